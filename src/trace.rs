@@ -1,8 +1,7 @@
-//! Exported traces, read back: what a journal, a collector's file, Jaeger or Tempo prove about
-//! elections, in one form.
+//! Reads and analyses recorded elections offline, whereas `telemetry` exports them at run time.
 //!
-//! Everything here stands alone. It shares no code with the machine whose traces it reads, and a
-//! test holds it to that: a checker that shared code with the accused would prove nothing.
+//! This module shares no code with the election core, so that its checks are independent of what
+//! they check. A test enforces that.
 //!
 //! ```
 //! use hustings::trace::{Fact, Reader};
@@ -20,23 +19,23 @@
 //! assert_eq!(leaders[0].1.node, "b");
 //! ```
 //!
-//! [`render`] draws what was read, for people.
+//! [`render`] draws the elections that were read.
 //!
 //! # What can be read
 //!
 //! Recognised by content, freely mixed, each also compressed by gzip:
 //! - journals, of both versions;
 //! - OTLP as JSON, one export a line: what the collector's file exporter writes;
-//! - what the APIs of Jaeger and Tempo answer, and what Jaeger's page downloads.
+//! - responses of the Jaeger and Tempo APIs, and downloads from Jaeger's UI.
 //!
 //! Each may have gone through `jq` or a container's log. Other lines give [one flaw](Flaw::is_foreign).
 //!
-//! Records come in the order of the input. That of a node is [`Record::sequence`]; wall clocks
-//! order nothing. Spans and journals differ in what they tell, so that many fields are optional;
-//! the same event may be told by several records, and one that was exported twice comes twice.
+//! Records come in input order. Order a node's records by [`Record::sequence`], never by wall time.
+//! Spans and journals hold different details, so many fields are optional. One event may yield
+//! several records, and a span that was exported twice is read twice.
 //!
-//! Memory does not grow with the input: a record is given away as soon as its cluster and its time
-//! are known, and at the latest when its file ends.
+//! Memory does not grow with the input: a record is emitted as soon as its cluster and its time are
+//! known, and at the latest when its file ends.
 
 pub mod agents;
 mod check;
@@ -67,33 +66,32 @@ pub use fact::{Ballot, Fact, LogId, Peer, Role, SignOfLife, Timeout};
 pub use input::{Evidence, Reader};
 pub use name::{Name, printable};
 
-/// Whoever takes what is read.
+/// A callback for each record or read error.
 pub type Each<'e> = &'e mut dyn FnMut(Result<Record, Flaw>);
 
-/// One thing that a trace tells of one node.
+/// One event of one node, read from a journal or a span.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Record {
-    /// The start of the node that tells it.
+    /// The process that recorded the event.
     pub who: Arc<Who>,
-    /// When, by the wall clock of the node: nanoseconds since 1970. `None` in a part of an older
-    /// journal that lacks its `run` line.
+    /// The node's wall-clock time, in nanoseconds since 1970. `None` in a part of an older journal
+    /// that lacks its `run` line.
     pub wall: Option<u64>,
-    /// When, by the node's own clock, in nanoseconds: journals only. It is never set, and comparable
-    /// within one start of the node.
+    /// The node's monotonic time in nanoseconds, comparable within one process. Journals only.
     pub local: Option<u64>,
-    /// Rises by one with each event of a start of a node, whether it is told or not.
+    /// The event's number in its process. Events that are not recorded also take a number.
     pub sequence: Option<u64>,
-    /// The term of the node after it.
+    /// The node's term after the event.
     pub term: Option<u64>,
-    /// What else the node was after it: journals only.
+    /// The node's role, leader and vote after the event. Journals only.
     pub state: Option<State>,
-    /// What happened.
+    /// The event.
     pub fact: Fact,
-    /// Where it was read.
+    /// The position in the input.
     pub source: Source,
 }
 
-/// A start of a node in a group.
+/// The identity of one process of a node, in one group.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Who {
     /// The cluster.
@@ -102,41 +100,40 @@ pub struct Who {
     pub group: Name,
     /// The node.
     pub node: Name,
-    /// Counts the starts of the node on its disk.
+    /// The number of times that the node has started on its disk.
     pub incarnation: u64,
-    /// The disk. Older spans name none.
+    /// The disk id. Older spans have none.
     pub disk: Option<u128>,
-    /// A random number that tells this start from any other, also from one on a copy of the disk.
-    /// Older spans name none.
+    /// A random process id, which differs even on a copy of the disk. Older spans have none.
     pub start: Option<u64>,
 }
 
-/// `b#3`: the third start of b.
+/// Formats as `b#3`: node b, incarnation 3.
 impl fmt::Display for Who {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}#{}", self.node, self.incarnation)
     }
 }
 
-/// What a node was after an event.
+/// A node's state after an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct State {
     /// Its role.
     pub role: Role,
     /// The leader that it knew.
     pub leader: Option<Name>,
-    /// Its vote in the term, as decided in memory.
+    /// Its vote in the current term, which may not be durable yet.
     pub voted_for: Option<Name>,
 }
 
-/// Where a record was read.
+/// The position of a record in the input.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
     /// The file.
     pub file: Name,
-    /// The line, from 1; where the whole file is one document, that of its beginning.
+    /// The line, from 1. For a multi-line document, its first line.
     pub line: u64,
-    /// The trace and the span that tell it.
+    /// The trace id and span id, if the record came from a span.
     pub span: Option<(u128, u64)>,
 }
 
@@ -151,16 +148,16 @@ impl fmt::Display for Source {
     }
 }
 
-/// A part of the input that cannot be used. The rest is read all the same.
+/// A read error in one part of the input. Reading continues after it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Flaw {
     /// The file.
     pub file: Name,
     /// The line, from 1; 0 if the file could not be opened.
     pub line: u64,
-    /// What is wrong with it.
+    /// The error message.
     pub reason: String,
-    /// The line breaks off: it was being written when its writer died.
+    /// Whether the line is truncated, as when its writer died.
     pub torn: bool,
 }
 

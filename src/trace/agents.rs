@@ -1,5 +1,4 @@
-//! What agents did, read back from exported spans: a request's way through a group of them, what it
-//! cost, and who talks to whom.
+//! Analyses the exported spans of agents: request timelines, costs and the call graph.
 //!
 //! ```
 //! use hustings::trace::Reader;
@@ -41,73 +40,73 @@ pub use request::{Request, requests};
 pub use shares::Shares;
 pub use stats::TaskStats;
 
-/// How far a chain of parents is followed: a broken trace may go in circles.
+/// The longest parent chain that is followed. A corrupt trace may contain a cycle.
 const DEPTH_MAX: usize = 256;
 
-/// One thing that an agent did. Nested spans of one call are one act.
+/// One operation of an agent. Nested spans of the same call are merged into one act.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Act {
-    /// What kind of thing.
+    /// The kind of operation.
     pub kind: Kind,
-    /// The task that it was done for, where it says so.
+    /// The task id, if the span has one.
     pub task: Option<Name>,
-    /// Who did it: the name of an agent, or of the member that led.
+    /// The agent or the leader that performed it.
     pub by: Option<Name>,
-    /// What it was about: a model, a tool, the worker that got a step, what was waited for.
+    /// The subject: a model, a tool, the worker assigned a step, or the object of a wait.
     pub about: Option<Name>,
-    /// The step of a task; of a resumption, the former leader; of a model call, the span's name.
+    /// The step name; for a resumption the former leader; for a model call the span name.
     pub detail: Option<Name>,
-    /// The trace. It may hold several tasks.
+    /// The trace id. One trace may hold several tasks.
     pub trace: u128,
-    /// The span.
+    /// The span id.
     pub id: u64,
-    /// The nearest act that it is part of, or else its parent span; 0 for the first of a trace.
+    /// The span id of the nearest enclosing act, or else of the parent span; 0 for a root.
     pub parent: u64,
-    /// In nanoseconds since 1970.
+    /// The start time, in nanoseconds since 1970.
     pub start: u64,
-    /// Likewise.
+    /// The end time, in nanoseconds since 1970.
     pub end: u64,
     /// Input and output tokens that no act below it counts; 0 if none are stated.
     pub tokens: [u64; 2],
-    /// What it cost, and in which currency.
+    /// The cost and its currency.
     pub cost: Option<(f64, Name)>,
-    /// What kind of failure it was.
+    /// The error type, if it failed.
     pub error: Option<Name>,
-    /// The election that allowed it: `planner/main/7`.
+    /// The id of the election that authorized it: `planner/main/7`.
     pub election: Option<Name>,
-    /// The spans of other traces that it came about by.
+    /// Links to the spans in other traces that caused it.
     pub links: Box<[Link]>,
 }
 
-/// A span of another trace, and what it is to an act.
+/// A link from an act to a span of another trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
     /// `triggered_by`, `resumed_from`, `delegated_by` or `authorized_by`.
     pub relation: Name,
-    /// The trace.
+    /// The trace id.
     pub trace: u128,
-    /// The span.
+    /// The span id.
     pub id: u64,
 }
 
-/// What kind of thing an agent did.
+/// The kind of an [`Act`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
     /// A task was announced.
     Announced,
-    /// A step of it was given to a worker.
+    /// A step was assigned to a worker.
     Awarded,
-    /// It stalled, or an agent waited.
+    /// A task stalled, or an agent waited.
     Waited,
-    /// Another leader went on with it.
+    /// A new leader resumed a task.
     Resumed,
-    /// It was over.
+    /// A task's outcome was reported.
     Reported,
     /// An agent worked.
     Worked,
-    /// An agent asked another one.
+    /// An agent called another agent.
     Asked,
-    /// A model was asked.
+    /// A model was called.
     Model,
     /// A tool was called.
     Tool,
@@ -120,7 +119,6 @@ impl Act {
         self.kind == Kind::Model && self.error.is_none() && self.tokens[0] == 0
     }
 
-    /// Whether the task as a whole waited, and not one agent.
     fn is_stall(&self) -> bool {
         self.kind == Kind::Waited && self.by.is_none()
     }
@@ -129,7 +127,6 @@ impl Act {
         self.is_stall() && self.about.as_deref() == Some("leader")
     }
 
-    /// Whether it is the span of a step that the leader ran itself.
     fn is_local_step(&self) -> bool {
         self.kind == Kind::Worked && self.detail.is_some()
     }
@@ -141,7 +138,6 @@ impl Act {
         self.error.as_deref().is_some_and(|error| !is_interruption(error))
     }
 
-    /// The election group of its leader: `planner/main`.
     fn group(&self) -> Option<&str> {
         Some(self.election.as_ref()?.rsplit_once('/')?.0)
     }
@@ -155,19 +151,17 @@ impl Act {
         (self.trace, self.id)
     }
 
-    /// The name of the step, if this is the span of one.
     fn step(&self) -> Option<&Name> {
         self.detail.as_ref().filter(|_| matches!(self.kind, Kind::Worked | Kind::Asked))
     }
 
-    /// How long it took.
+    /// Returns the duration.
     #[must_use]
     pub fn took(&self) -> Duration {
         Duration::from_nanos(self.end.saturating_sub(self.start))
     }
 }
 
-/// Finds what an act is part of.
 pub(super) struct Ancestors<'a>(HashMap<(u128, u64), &'a Act>);
 
 impl<'a> Ancestors<'a> {
@@ -175,12 +169,10 @@ impl<'a> Ancestors<'a> {
         Ancestors(acts.iter().map(|act| ((act.trace, act.id), act)).collect())
     }
 
-    /// The first that `tell` says something of: the act itself, what it is part of, and so on.
     pub(super) fn find<T>(&self, act: &'a Act, select: impl Fn(&'a Act) -> Option<T>) -> Option<T> {
         self.chain(act).find_map(select)
     }
 
-    /// The act, its parent, and so on.
     fn chain(&self, act: &'a Act) -> impl Iterator<Item = &'a Act> {
         std::iter::successors(Some(act), |act| self.parent(act)).take(DEPTH_MAX)
     }
@@ -190,7 +182,7 @@ impl<'a> Ancestors<'a> {
     }
 }
 
-/// How much of the time at least one of these spans covers, in nanoseconds.
+/// Returns the length of the union of these intervals, in nanoseconds.
 fn covered(spans: &mut [(u64, u64)]) -> u64 {
     spans.sort_unstable();
     let (mut covered, mut until) = (0, 0);

@@ -19,16 +19,15 @@
 //! Records may come from any mixture of files, in any order of them, and more than once. Memory grows
 //! with the number of nodes, terms and gaps, not with the length of the trace.
 //!
-//! # What no trace shows
+//! # Limits
 //!
-//! Heartbeats are in no journal, and so are neither the promises that they bring nor how long these
-//! last. E1 is judged by the promises that voters name with their votes, and by two leaders that were
-//! exclusive at once for longer than their clocks are in doubt, 10 ms. A lease that is too long by a
-//! round trip or a margin, and a promise that is broken before anybody else leads (E2, E3), remain
-//! unseen.
+//! Journals omit heartbeats, and with them the lease grants that they renew. E1 is checked against
+//! the grants that voters report with their votes, and against overlaps of two exclusive leaders
+//! that exceed the clock tolerance of 10 ms. A lease that is too long by a round trip or a margin,
+//! and a grant that is broken before another node leads (E2, E3), are not detected.
 //!
-//! Older spans name no disk: what differs between two starts may be due to a disk that was
-//! replaced. Where S2, S3, S4, S5 and D1 depend on that, they need journals.
+//! Older spans have no disk id, so a replaced disk may explain a difference between two processes.
+//! Where S2, S3, S4, S5 and D1 depend on that, they need journals.
 
 mod clocks;
 mod elections;
@@ -51,54 +50,54 @@ pub use elections::{BallotCast, Ballots};
 pub use findings::{Judgement, Missing, Proof, Verdict};
 pub use outcome::{Format, Outcome, Overall};
 
-/// Collects the evidence of a trace, and judges it.
+/// Collects records, and checks the protocol's rules against them.
 #[derive(Debug, Default)]
 pub struct Checker {
     groups: BTreeMap<(Name, Name), Group>,
 }
 
-/// What the evidence of one group comes to.
+/// The result of checking one group.
 #[derive(Debug, Clone)]
 pub struct Report {
     /// The cluster.
     pub cluster: Name,
     /// The group.
     pub group: Name,
-    /// The nodes that speak in the trace.
+    /// The nodes that have records.
     pub nodes: Vec<Name>,
     /// The first and the last term.
     pub terms: (u64, u64),
-    /// In how many terms somebody led.
+    /// The number of terms that had a leader.
     pub leaderships: u64,
-    /// One for each rule.
+    /// One result per rule.
     pub judgements: Vec<Judgement>,
-    /// What nodes have told their operators. It is no evidence, and worth a look.
+    /// The alarms that nodes raised. They do not affect the verdicts.
     pub alarms: Vec<Alarm>,
 }
 
 /// An alarm that a node has raised.
 #[derive(Debug, Clone)]
 pub struct Alarm {
-    /// Who raised it.
+    /// The process that raised it.
     pub by: Arc<Who>,
-    /// What: `equivocation`.
+    /// The alarm code, such as `equivocation`.
     pub alarm: Name,
-    /// About whom.
+    /// The peer that it concerns.
     pub about: Option<Name>,
-    /// Where it was read.
+    /// The position in the input.
     pub source: Source,
 }
 
 impl Checker {
-    /// A checker without evidence.
+    /// Returns an empty checker.
     #[must_use]
     pub fn new() -> Checker {
         Checker::default()
     }
 
-    /// Takes note of a record.
+    /// Adds a record.
     pub fn add(&mut self, record: &Record) {
-        // What a node says of its own health is no evidence.
+        // Health reports are not evidence for any rule.
         if let Fact::Alive(_)
         | Fact::Condition { .. }
         | Fact::WorkDropped { .. }
@@ -110,7 +109,6 @@ impl Checker {
             return;
         }
         let Who { cluster, group, .. } = &*record.who;
-        // Nearly every trace is of one group.
         if let Some(mut only) = self.groups.first_entry()
             && only.key().0 == *cluster
             && only.key().1 == *group
@@ -120,7 +118,7 @@ impl Checker {
         self.groups.entry((cluster.clone(), group.clone())).or_default().add(record);
     }
 
-    /// Who voted for whom in a term, in each group, and who is its leader by these votes.
+    /// Returns each group's votes in `term`, and the leader that they elect.
     #[must_use]
     pub fn ballots(&self, term: u64) -> Vec<Ballots> {
         let of =
@@ -128,7 +126,7 @@ impl Checker {
         self.groups.iter().filter_map(of).collect()
     }
 
-    /// Judges what was added.
+    /// Checks the rules, and returns one report per group.
     #[must_use]
     pub fn finish(self) -> Vec<Report> {
         self.groups.into_iter().map(|((cluster, name), group)| group.judge(cluster, name)).collect()

@@ -1,5 +1,5 @@
-//! How far apart the wall clocks of nodes are. A request arrives after it was sent, and an answer
-//! after it was given: each exchange that both sides tell of bounds the difference from both sides.
+//! Estimates the offsets between the wall clocks of nodes. A message arrives after it was sent, so
+//! a request and its response bound the offset from both sides.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -8,14 +8,14 @@ use std::time::Duration;
 use super::time::nanos;
 use super::{Ballot, Fact, LogId, Name, Record};
 
-/// How many exchanges of two nodes are kept: those of the newest terms.
+/// Exchanges kept per pair of nodes. The oldest terms are evicted first.
 const EXCHANGES_MAX: usize = 1024;
-/// How many exchanges of two nodes are asked about one moment.
+/// The number of exchanges that contribute to one estimate.
 const NEAREST: usize = 15;
-/// By how much clocks may drift apart between an exchange and the moment that is asked for.
+/// The drift allowed between an exchange and the time of the estimate.
 const DRIFT_PPM: u64 = 100;
 
-/// Collects what records tell of the clocks of one cluster.
+/// Estimates the clock offsets of one cluster from its records.
 ///
 /// ```
 /// use hustings::trace::{Clocks, Reader};
@@ -32,32 +32,28 @@ const DRIFT_PPM: u64 = 100;
 /// ```
 #[derive(Debug, Default)]
 pub struct Clocks {
-    /// By who asks and who is asked.
     pairs: BTreeMap<(Name, Name), BTreeMap<RequestKey, Exchange>>,
-    /// When each leader of a term sent its first entry.
     first_append: BTreeMap<(u64, Name), (u64, LogId)>,
-    /// What the exchanges show of each pair, in the order of time. The first question works it out.
+    /// Each pair's bounds, sorted by time. Computed on first use.
     bounds: OnceLock<BTreeMap<(Name, Name), Vec<Bounds>>>,
 }
 
-/// What was asked, and in which term. The first question and the first answer of a kind and term
-/// belong together.
+/// Term and ballot (`None` for AppendEntries). A key's first request and response are paired.
 type RequestKey = (u64, Option<Ballot>);
 
-/// A question and its answer: two moments on each of two clocks.
 #[derive(Debug, Clone, Copy, Default)]
 struct Exchange {
     sent: Option<u64>,
-    /// When it was received and when it was answered.
+    /// When the receiver got the request, and when it responded.
     handled: Option<(u64, u64)>,
     returned: Option<u64>,
-    /// When the newest answer was given, and when the newest one arrived.
+    /// The times of the last response at the receiver and at the sender.
     last: (u64, u64),
-    /// The oldest entry that was acknowledged. In a slice of the records it may not be the first.
+    /// The oldest acknowledged entry, which in a partial trace may not be the term's first.
     entry: Option<LogId>,
 }
 
-/// Between which values the difference of two clocks lies, and when that was seen.
+/// Bounds on the offset between two clocks, measured at `at`.
 #[derive(Debug, Clone, Copy)]
 struct Bounds {
     at: u64,
@@ -65,27 +61,27 @@ struct Bounds {
     most: i128,
 }
 
-/// How far the clock of a node is ahead of the others.
+/// The estimated offset of a node's clock from the median clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Offset {
-    /// In nanoseconds; negative if it is behind.
+    /// The offset in nanoseconds; negative if the clock is behind.
     pub ahead: i64,
-    /// How much more or less it may be.
+    /// The maximum error of the estimate.
     pub error: Duration,
 }
 
-/// The offsets of all clocks at one moment. That of the node in the middle is 0.
+/// The offsets of all clocks at one time, relative to the median clock.
 #[derive(Debug, Clone, Default)]
 pub struct Offsets(BTreeMap<Name, Offset>);
 
 impl Clocks {
-    /// Knows nothing.
+    /// Returns an empty estimator.
     #[must_use]
     pub fn new() -> Clocks {
         Clocks::default()
     }
 
-    /// Takes what a record tells. They may come in any order, and more than once.
+    /// Adds a record. Records may come in any order, and more than once.
     pub fn add(&mut self, record: &Record) {
         let (me, Some(wall)) = (&record.who.node, record.wall) else { return };
         self.bounds.take();
@@ -131,7 +127,7 @@ impl Clocks {
         exchanges.entry(request).or_default()
     }
 
-    /// The offsets at a moment, in nanoseconds since 1970.
+    /// Returns the offsets at `wall`, in nanoseconds since 1970.
     #[must_use]
     pub fn at(&self, wall: u64) -> Offsets {
         let bounds = self.bounds.get_or_init(|| self.sorted()).iter();
@@ -160,8 +156,8 @@ impl Clocks {
 }
 
 impl Exchange {
-    /// A pre-vote is asked again in the same term. If one side has lost its earlier records, as with
-    /// its disk, the first ones do not belong together, and the answers cover different times.
+    /// Whether the first request and response match. Pre-votes repeat within a term, so if one side
+    /// lost its early records, the two sides' responses cover different lengths of time.
     fn is_paired(&self) -> bool {
         let given = self.handled.map_or(0, |(_, first)| self.last.0.saturating_sub(first));
         let arrived = self.returned.map_or(0, |first| self.last.1.saturating_sub(first));
@@ -175,19 +171,19 @@ impl Exchange {
         }
     }
 
-    /// By how much the clock of whoever is asked is ahead of the asker's.
+    /// Bounds the receiver's clock minus the sender's.
     fn bounds(&self, sent: Option<u64>) -> Option<Bounds> {
         let (received, answered) = self.handled?;
         let (sent, returned) = (sent?, self.returned?);
         let between = |later: u64, earlier: u64| i128::from(later) - i128::from(earlier);
         let (least, most) = (between(answered, returned), between(received, sent));
-        // Otherwise these four do not belong together.
+        // An empty range means that the timestamps are of different requests.
         (least <= most).then_some(Bounds { at: sent, least, most })
     }
 }
 
-/// What most of the nearest exchanges agree on (Marzullo's algorithm, as NTP uses it): a clock that
-/// was set, or a question that was paired with a wrong answer, is outvoted.
+/// Returns the range on which most nearby exchanges agree (Marzullo's algorithm, as in NTP). This
+/// outvotes a clock step or a mismatched response.
 fn marzullo(all: &[Bounds], wall: u64) -> (i128, i128) {
     let next = all.partition_point(|bounds| bounds.at < wall);
     let mut seen = all[next.saturating_sub(NEAREST)..all.len().min(next + NEAREST)].to_vec();
@@ -210,7 +206,7 @@ fn marzullo(all: &[Bounds], wall: u64) -> (i128, i128) {
     found
 }
 
-/// Adds up differences along the chains that doubt least, from the clock in the middle.
+/// Returns offsets from the median clock, summed along the paths with the least error.
 fn centred(links: &BTreeMap<(&Name, &Name), (i128, i128)>) -> Offsets {
     let nodes: std::collections::BTreeSet<&Name> = links.keys().map(|(from, _)| *from).collect();
     let reached = nodes.iter().map(|root| offsets_from(root, links));
@@ -227,7 +223,7 @@ fn centred(links: &BTreeMap<(&Name, &Name), (i128, i128)>) -> Offsets {
     Offsets(all.map(|(node, found)| (node.clone(), offset(found))).collect())
 }
 
-/// How far each clock is ahead of that of `root`, and how much that may be wrong (Dijkstra).
+/// Returns each clock's offset from `root`, and its error (Dijkstra's algorithm).
 fn offsets_from<'n>(
     root: &'n Name,
     links: &BTreeMap<(&'n Name, &'n Name), (i128, i128)>,
@@ -251,14 +247,13 @@ fn offsets_from<'n>(
 }
 
 impl Offsets {
-    /// The offset of a node; `None` if nothing tells it.
+    /// Returns a node's offset, if it is known.
     #[must_use]
     pub fn of(&self, node: &str) -> Option<Offset> {
         self.0.get(node).copied()
     }
 
-    /// A moment on the clock of a node as the clock in the middle would show it. Unchanged where
-    /// nothing tells the offset, or where it is smaller than its error.
+    /// Converts a node's wall time to the median clock, if its offset is known and certain.
     #[must_use]
     pub fn correct(&self, node: &str, wall: u64) -> u64 {
         match self.of(node) {
@@ -267,7 +262,7 @@ impl Offsets {
         }
     }
 
-    /// The clock that is furthest off, if any is certainly off.
+    /// Returns the largest offset that exceeds its error, with its node.
     #[must_use]
     pub fn largest(&self) -> Option<(&Name, Offset)> {
         let certain = self.0.iter().filter(|(_, offset)| offset.is_certain());
@@ -277,7 +272,7 @@ impl Offsets {
 }
 
 impl Offset {
-    /// Whether the clock is off by more than may be an error.
+    /// Whether the offset exceeds its error.
     #[must_use]
     pub fn is_certain(&self) -> bool {
         u128::from(self.ahead.unsigned_abs()) > self.error.as_nanos()

@@ -1,4 +1,4 @@
-//! Explains incidents: joins what all members tell, finds what broke, and says why and what to do.
+//! Explains incidents: merges the records of all members, finds the cause, and gives advice.
 //!
 //! ```
 //! use hustings::trace::Reader;

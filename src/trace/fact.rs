@@ -1,4 +1,4 @@
-//! What a record can tell.
+//! The events that a record can hold.
 
 use std::fmt;
 use std::time::Duration;
@@ -20,16 +20,16 @@ impl fmt::Display for LogId {
     }
 }
 
-/// What voters are asked for.
+/// The kind of a vote request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Ballot {
-    /// Whether they would vote (dissertation §9.6).
+    /// A pre-vote, which changes no state (dissertation §9.6).
     PreVote,
-    /// To vote.
+    /// A real vote.
     Vote,
 }
 
-/// The part that a node plays.
+/// A node's Raft role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     /// Follows a leader, or waits for one.
@@ -40,12 +40,11 @@ pub enum Role {
     Candidate,
     /// Leads.
     Leader,
-    /// Has left.
+    /// Has shut down.
     Stopped,
 }
 
 impl Role {
-    /// The role with that name in traces: `pre_candidate`.
     pub(super) fn of(code: &str) -> Option<Role> {
         Some(match code {
             "follower" => Role::Follower,
@@ -73,21 +72,21 @@ impl Role {
 /// An election timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timeout {
-    /// The smallest that could be drawn.
+    /// The lower bound of the randomized range.
     pub min: Duration,
-    /// The largest that could be drawn.
+    /// The upper bound of the randomized range.
     pub max: Duration,
-    /// The one that was drawn.
+    /// The randomly chosen timeout.
     pub drawn: Duration,
-    /// How long it was waited for.
+    /// The time actually waited.
     pub elapsed: Duration,
 }
 
-/// What a running member reports every few seconds, also while nothing happens.
+/// The status report that a running member records every few seconds, even when idle.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct SignOfLife {
-    /// The next one is due within this time.
+    /// The longest time until the next report.
     pub interval: Duration,
     /// The role of the member.
     pub role: Role,
@@ -97,7 +96,7 @@ pub struct SignOfLife {
     pub is_exclusive: bool,
     /// Whether work runs under its leadership.
     pub is_working: bool,
-    /// Why it would run no work as leader: `drained`, `witness` or `finished`.
+    /// The reason that it would run no work as leader: `drained`, `witness` or `finished`.
     pub(crate) idle: Option<Name>,
     /// The other voters, and the members without a vote if it leads.
     pub peers: Box<[Peer]>,
@@ -109,39 +108,38 @@ pub struct SignOfLife {
     pub conditions: Box<[Name]>,
 }
 
-/// What a member knows of another one.
+/// A member's view of one peer.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Peer {
-    /// The other member.
+    /// The peer's name.
     pub node: Name,
     /// Whether it votes.
     pub votes: bool,
     /// Whether they are in contact. `None` if they have no reason to talk, as two followers.
     pub in_contact: Option<bool>,
-    /// Why they are not in contact: `connection_refused`, `silent`.
+    /// The reason for lost contact: `connection_refused`, `silent`.
     pub cause: Option<Name>,
     /// The median round trip since the previous sign of life, without the peer's processing time.
     pub round_trip: Option<Duration>,
 }
 
-/// What happened on a node. Reasons, causes and outcomes are the words of the trace, as its registry
-/// lists them: `already_voted`, `lease_lapsed`.
+/// An event on a node. Reasons, causes and outcomes are telemetry codes, such as `already_voted`.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Fact {
-    /// The node recovered its state and takes part.
+    /// The node started and recovered its state.
     Started {
-        /// Whether its disk may not vote yet.
+        /// Whether its disk is not admitted yet, so that it cannot vote.
         amnesiac: bool,
-        /// How long it refuses votes.
+        /// The time after the start in which it refuses votes.
         quarantine: Duration,
         /// The newest log entry that it recovered.
         last: Option<LogId>,
     },
-    /// The node left.
+    /// The node stopped.
     Stopped {
-        /// Why.
+        /// The cause code.
         cause: Option<Name>,
     },
     /// The role changed.
@@ -159,149 +157,149 @@ pub enum Fact {
 
     /// The node decided to campaign.
     ElectionStarted {
-        /// Counts the attempts since a leader was known, from 1.
+        /// The attempt number since a leader was last known, from 1.
         attempt: u64,
-        /// Why.
+        /// The trigger code, such as `startup` or `transfer`.
         trigger: Name,
-        /// The timeout, where one was waited for.
+        /// The election timeout, if one expired.
         timeout: Option<Timeout>,
         /// The leader before, and its term.
         previous: Option<(Name, u64)>,
-        /// Since the last accepted contact with it.
+        /// The time since the last accepted message from the previous leader.
         contact_age: Option<Duration>,
     },
-    /// A candidate asks the voters.
+    /// A candidate started a round of vote requests.
     RoundStarted {
-        /// For what.
+        /// Pre-vote or vote.
         ballot: Ballot,
-        /// Counts the rounds of the election, from 1.
+        /// The round number within the election, from 1.
         round: u64,
-        /// The term that is asked for.
+        /// The requested term.
         term: u64,
-        /// How many votes the candidate takes for a quorum.
+        /// The quorum size that the candidate uses.
         quorum: u64,
-        /// How many members vote.
+        /// The number of voters.
         voters: u64,
         /// The candidate's newest log entry.
         last: Option<LogId>,
     },
-    /// A candidate asks a voter. In a journal also when it asks again.
+    /// A candidate sent a vote request. Journals also record retries.
     VoteRequested {
-        /// For what.
+        /// Pre-vote or vote.
         ballot: Ballot,
-        /// Whom.
+        /// The voter.
         voter: Name,
-        /// The term that is asked for.
+        /// The requested term.
         term: u64,
-        /// Numbers the request among all of this start of the node: journals only.
+        /// The request's number within this process. Journals only.
         request: Option<u64>,
     },
-    /// A voter answers a candidate. A granted vote should be on its disk by now.
+    /// A voter responded to a candidate. A granted vote should be durable by now.
     VoteCast {
-        /// What was asked.
+        /// Pre-vote or vote.
         ballot: Ballot,
-        /// Who asked.
+        /// The candidate.
         candidate: Name,
-        /// Which start of it.
+        /// The candidate's incarnation.
         candidate_incarnation: Option<u64>,
-        /// The term that was asked for.
+        /// The requested term.
         term: u64,
-        /// The verdict.
+        /// Whether the vote was granted.
         granted: bool,
-        /// Why; `ok` for a yes.
+        /// The reason code; `ok` if granted.
         reason: Name,
-        /// For how long the voter is bound by promises to others.
+        /// The time left on the voter's lease grants to other leaders.
         remaining: Option<Duration>,
-        /// From the request to here.
+        /// The time from the request to the response.
         took: Option<Duration>,
         /// The candidate's newest log entry.
         candidate_last: Option<LogId>,
         /// The newest log entry on the voter's disk.
         last: Option<LogId>,
-        /// Whom it had voted for, if that is why it refused.
+        /// The voter's earlier vote, if that is why it refused.
         voted_for: Option<Name>,
     },
-    /// The answer of a voter arrived at the candidate.
+    /// A candidate received a voter's response.
     VoteCounted {
-        /// What was asked.
+        /// Pre-vote or vote.
         ballot: Ballot,
-        /// Who answers.
+        /// The voter.
         voter: Name,
-        /// The term that was asked for, where it is told.
+        /// The requested term, if recorded.
         term: Option<u64>,
-        /// The verdict.
+        /// Whether the vote was granted.
         granted: bool,
-        /// Why; `ok` for a yes.
+        /// The reason code; `ok` if granted.
         reason: Name,
-        /// Whether the candidate counts it: not if it came too late.
+        /// Whether the response came in time to be counted.
         counted: Option<bool>,
-        /// For how long the voter is bound by promises to others.
+        /// The time left on the voter's lease grants to other leaders.
         remaining: Option<Duration>,
-        /// How long the voter took, on its own clock.
+        /// The voter's processing time, on its own clock.
         peer_took: Option<Duration>,
         /// The number of the request that is answered: journals only.
         request: Option<u64>,
     },
-    /// A call brought no answer, or none before its round was decided.
+    /// A call failed, or had no response when its round ended.
     CallFailed {
-        /// Who was asked.
+        /// The peer that was called.
         to: Name,
-        /// What, if it was for a vote.
+        /// The ballot, if the call was a vote request.
         ballot: Option<Ballot>,
-        /// Why; `unanswered` where the round ended first.
+        /// The error code; `unanswered` if the round ended first.
         error: Name,
     },
     /// A round was decided.
     RoundEnded {
-        /// What was asked.
+        /// Pre-vote or vote.
         ballot: Ballot,
-        /// Which round of the election.
+        /// The round number within the election.
         round: u64,
-        /// Whether a quorum granted, where it is told.
+        /// Whether a quorum granted, if recorded.
         won: Option<bool>,
-        /// How many granted, by the candidate's word, itself included.
+        /// The number of grants that the candidate counted, including its own.
         granted: Option<u64>,
-        /// How many refused.
+        /// The number of refusals.
         denied: Option<u64>,
-        /// How many did not answer.
+        /// The number of voters that did not respond.
         unanswered: Option<u64>,
     },
     /// The election is over for this candidate.
     ElectionEnded {
-        /// How.
+        /// The outcome code.
         outcome: Name,
-        /// Why it campaigned.
+        /// The trigger code of the election.
         trigger: Option<Name>,
-        /// How many rounds it took.
+        /// The number of rounds.
         rounds: u64,
-        /// Who won the term instead, as far as it is known.
+        /// The node that won the term instead, if known.
         lost_to: Option<Name>,
-        /// When it campaigns again, if it will.
+        /// The delay until the next campaign, if there is one.
         retry_in: Option<Duration>,
     },
 
-    /// The node says that it was elected in its term.
+    /// The node reports that it won the election of its term.
     Elected {
-        /// How long its voters are still bound by promises to former leaders, by its own word.
+        /// The time that it must wait for its voters' lease grants to former leaders to expire.
         barrier: Duration,
     },
     /// The first entry of the leader's term is committed.
     Established {
-        /// From the first candidacy to the quorum.
+        /// The time from the first candidacy to the quorum.
         time_to_election: Option<Duration>,
-        /// From the first request for a vote to the first acknowledgement.
+        /// The time from the first vote request to the first acknowledgement.
         time_to_leadership: Option<Duration>,
-        /// From the last contact with the leader before.
+        /// The time since the last contact with the previous leader.
         leaderless: Option<Duration>,
     },
-    /// The leader is exclusive: no promise to a former leader is in force any more.
+    /// The leader became exclusive: all lease grants to former leaders have expired.
     Exclusive {
-        /// From the election to here.
+        /// The time since the election.
         after: Duration,
     },
-    /// The guard of the leader's work says no from here on.
+    /// The lease guard was revoked, so the work may no longer act as leader.
     GuardRevoked {
-        /// Why.
+        /// The cause code.
         cause: Name,
         /// Whether work still runs.
         work_running: bool,
@@ -310,45 +308,45 @@ pub enum Fact {
     LeadershipEnded {
         /// The term that it led.
         term: u64,
-        /// Why.
+        /// The cause code.
         cause: Name,
-        /// How long it lasted.
+        /// The duration of the leadership.
         lasted: Duration,
         /// Whether work still runs.
         work_running: bool,
-        /// Whose acknowledgements were missing, if it ended for that.
+        /// The voters whose missing acknowledgements ended it, if any.
         missing: Box<[Name]>,
     },
-    /// The leader is about to release its followers.
+    /// The leader resigned, and is about to notify its followers.
     Resigned {
         /// The term that it led.
         term: u64,
     },
-    /// The node follows a leader from here on, or leads.
+    /// The node learned of a leader, which may be itself.
     LeaderKnown {
-        /// Who leads.
+        /// The leader.
         leader: Name,
     },
     /// The node knows no leader any more.
     LeaderLost {
-        /// Who led.
+        /// The former leader.
         leader: Name,
-        /// In which term.
+        /// The former leader's term.
         term: u64,
-        /// Since the last accepted contact.
+        /// The time since its last accepted message.
         contact_age: Duration,
-        /// Why it is forgotten.
+        /// The cause code.
         cause: Name,
     },
-    /// A time without a leader is over: spans only.
+    /// A period without a leader ended. Spans only.
     Leaderless {
-        /// How long it lasted.
+        /// The duration.
         lasted: Duration,
-        /// Why there was none.
+        /// The cause code.
         cause: Name,
-        /// How often this node campaigned meanwhile.
+        /// The number of campaigns by this node in that period.
         attempts: u64,
-        /// Who leads now.
+        /// The new leader.
         leader: Name,
     },
     /// The user's work began under the node's term.
@@ -358,18 +356,18 @@ pub enum Fact {
         /// The term it began under.
         term: u64,
     },
-    /// The leader hands over.
+    /// A leadership transfer started.
     TransferStarted {
-        /// To whom.
+        /// The target of the transfer.
         to: Name,
-        /// Why.
+        /// The cause code.
         cause: Option<Name>,
     },
-    /// A hand-over ended.
+    /// A leadership transfer ended.
     TransferEnded {
-        /// To whom.
+        /// The target of the transfer.
         to: Name,
-        /// How.
+        /// The outcome code.
         outcome: Name,
     },
 
@@ -377,25 +375,25 @@ pub enum Fact {
     Appended {
         /// The entry.
         entry: LogId,
-        /// The one before: journals only.
+        /// The preceding entry. Journals only.
         parent: Option<LogId>,
-        /// Why.
+        /// The cause code.
         cause: Name,
     },
     /// A follower holds a new log entry in memory.
     Accepted {
         /// The entry.
         entry: LogId,
-        /// The one before: journals only.
+        /// The preceding entry. Journals only.
         parent: Option<LogId>,
-        /// Who sent it.
+        /// The sender.
         from: Name,
     },
-    /// A log entry was learned from a refusal, before leading.
+    /// A candidate adopted a newer log entry from a voter's refusal.
     Adopted {
         /// The entry.
         entry: LogId,
-        /// Whose refusal brought it.
+        /// The voter that refused.
         from: Name,
     },
     /// A follower answered a leader that sent it a log entry.
@@ -404,115 +402,114 @@ pub enum Fact {
         leader: Name,
         /// Whether it was accepted.
         accepted: bool,
-        /// Why not; `ok` for a yes.
+        /// The reason code; `ok` if accepted.
         reason: Name,
         /// The newest log entry on the follower's disk.
         last: Option<LogId>,
     },
-    /// The answer of a follower arrived at the leader.
+    /// A leader received a follower's response.
     AcknowledgementReceived {
-        /// Who answers.
+        /// The follower.
         follower: Name,
         /// Whether it was accepted.
         accepted: bool,
-        /// Why not; `ok` for a yes.
+        /// The reason code; `ok` if accepted.
         reason: Name,
     },
-    /// A log entry is committed: durable on a quorum, or told so by the leader.
+    /// A log entry is committed: durable on a quorum, or reported so by the leader.
     Committed {
         /// The entry.
         entry: LogId,
     },
-    /// Other members are in force, committed or not.
+    /// A new membership took effect, committed or not.
     MembersChanged {
-        /// Who votes.
+        /// The voters.
         voters: Box<[Name]>,
-        /// Who is a member without a vote.
+        /// The non-voting members.
         non_voters: Box<[Name]>,
-        /// The log entry that says so.
+        /// The log entry that holds the membership.
         entry: Option<LogId>,
     },
 
     /// A write of the hard state starts.
     PersistStarted {
-        /// Numbers the writes of this start of the node.
+        /// The write's number within this process.
         write: u64,
-        /// What waits for it: `vote`, `own_vote`.
+        /// The reasons for the write: `vote`, `own_vote`.
         causes: Box<[Name]>,
     },
     /// A write ended.
     PersistEnded {
-        /// Which.
+        /// The write's number within this process.
         write: u64,
-        /// From its start to here.
+        /// The duration of the write.
         took: Duration,
-        /// Why it failed, if it did.
+        /// The error, if the write failed.
         error: Option<Name>,
     },
     /// A write takes too long.
     PersistStalled {
-        /// For how long it has been under way.
+        /// The time for which the write has been pending.
         outstanding: Duration,
     },
 
-    /// A silence between a leader and a follower ended: spans only.
+    /// A gap in the heartbeats between a leader and a follower ended. Spans only.
     HeartbeatGap {
-        /// The leader, on a follower.
+        /// The leader, if a follower recorded the gap.
         peer: Option<Name>,
-        /// How long it lasted.
+        /// The duration.
         gap: Duration,
     },
-    /// The node, or its whole machine, stood still.
+    /// The process or its host was paused.
     Paused {
-        /// How late it served its deadline.
+        /// The time by which its timer fired late.
         lag: Duration,
     },
-    /// Something that an operator must know.
+    /// The node raised an alarm.
     Alarm {
-        /// What.
+        /// The alarm code.
         alarm: Name,
-        /// About whom.
+        /// The peer that it concerns.
         about: Option<Name>,
     },
-    /// The node is willing to lead from here on, or is not any more.
+    /// The node's availability to lead changed.
     WillingnessChanged {
-        /// Whether it is willing, or why not.
+        /// The new availability code.
         willingness: Name,
-        /// What the application says of it.
+        /// The application's explanation.
         why: Option<Name>,
     },
-    /// The whole group as this node sees it: spans only.
+    /// This node's view of all members. Spans only.
     CollectiveState {
-        /// What the application says of itself.
+        /// The application's status text.
         status: Option<Name>,
         /// A line for each member.
         members: Box<[Name]>,
     },
 
-    /// The member runs.
+    /// A periodic status report.
     Alive(Box<SignOfLife>),
-    /// A peer that should answer does not: a follower of this leader, or a voter of this candidate.
-    /// Comes again when the cause changes.
+    /// A leader lost a follower, or a candidate a voter. Recorded again if the cause changes.
     PeerLost {
-        /// Which.
+        /// The peer.
         peer: Name,
         /// The outcome of the newest attempt: `connection_refused`, `silent`, `tls`.
         cause: Name,
-        /// Since its last answer; `None` if it has never answered this process.
+        /// The time since its last response; `None` if it never responded to this process.
         silent_for: Option<Duration>,
     },
     /// A lost peer answers again.
     PeerRegained {
-        /// Which.
+        /// The peer.
         peer: Name,
     },
-    /// A condition that an operator must hear of began, changed or ended.
+    /// A condition (a lasting problem) began, changed or ended.
     Condition {
         /// Its code: `no_quorum`, `other_cluster`.
         condition: Name,
         /// `false` if it ended.
         holds: bool,
-        /// The other nodes that it is about, each with the code of its cause.
+        /// The peers that it concerns, each with a cause code.
         peers: Box<[(Name, Name)]>,
         /// The condition in words, with addresses and the names of other clusters.
         text: Name,
@@ -521,7 +518,7 @@ pub enum Fact {
     WorkDropped {
         /// The term under which the work began.
         term: u64,
-        /// Why: `drain_limit`, `lease_lost`.
+        /// The cause code: `drain_limit`, `lease_lost`.
         cause: Name,
         /// The member's drain limit.
         drain_limit: Duration,
@@ -531,7 +528,7 @@ pub enum Fact {
     WorkOutcome {
         /// The term under which the work began.
         term: u64,
-        /// How long it ran.
+        /// The duration of the run.
         ran: Duration,
         /// Its error, exit status or signal; `None` if it finished.
         failure: Option<Box<str>>,
@@ -541,7 +538,7 @@ pub enum Fact {
     WorkStalled {
         /// The term under which the work began.
         term: u64,
-        /// Since its last progress.
+        /// The time since its last progress.
         silent_for: Duration,
         /// `false` if it shows progress again.
         holds: bool,
@@ -549,23 +546,23 @@ pub enum Fact {
     /// The leader gives up leadership.
     #[non_exhaustive]
     Handover {
-        /// Why: `failure`, `drain`, `failback`, `request`.
+        /// The reason code: `failure`, `drain`, `failback`, `request`.
         reason: Name,
     },
 
-    /// Events that were left out of a journal, since each only repeated one before.
+    /// A summary of repetitive events that a journal omitted.
     Repeated {
-        /// How many.
+        /// The number of events.
         events: u64,
-        /// How many elections among them ended in each way.
+        /// The number of omitted elections, by outcome.
         elections: Box<[(Name, u64)]>,
     },
-    /// Events that a journal had no room for.
+    /// Events were dropped because the journal's queue was full.
     Dropped {
-        /// How many.
+        /// The number of events.
         events: u64,
     },
-    /// Anything else. Its sequence shows that nothing is missing here.
+    /// Any other event. Kept so that its sequence number leaves no gap.
     Other {
         /// Its name in the trace.
         name: Name,

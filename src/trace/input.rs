@@ -1,4 +1,4 @@
-//! Files, lines and documents: finds the records in them, whatever their format.
+//! Detects the format of the input, and passes its lines and documents to the right parser.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -19,19 +19,16 @@ use super::span::{Found, Spans, Within};
 use super::span_reader::SpanReader;
 use super::{Each, Flaw};
 
-/// How many bytes are read at once.
 const BLOCK: usize = 64 * 1024;
-/// A longer line is not kept in memory as a whole.
+/// Longer lines are streamed instead of buffered.
 const LINE_KEPT_MAX: usize = 8 * 1024 * 1024;
-/// The most that may stand between two spans of a longer line, or in one of them.
+/// The most bytes in one span of a streamed document, or between two.
 const SPAN_MAX: u64 = 16 * 1024 * 1024;
-/// How the flaw begins that sums up the foreign lines of a file.
 const FOREIGN: &str = "skipped a line that is neither a journal line nor spans";
 
-/// What traces can be read from: the path of a file, `-` for the standard input, and with the feature
-/// `otel-sdk` the spans that an exporter in memory has collected.
+/// A source of records: a path, `-` for standard input, or in-memory spans (feature `otel-sdk`).
 pub trait Evidence {
-    /// Gives each record and each flaw to `each`.
+    /// Calls `each` with every record and flaw.
     fn read(&self, reader: &mut Reader, each: Each<'_>);
 }
 
@@ -53,7 +50,7 @@ impl<E: Evidence + ?Sized> Evidence for &E {
     }
 }
 
-/// Reads traces.
+/// Reads journals and exported spans into [`Record`]s.
 ///
 /// One reader for all files of a cluster: it remembers names, and how the clock of each node relates
 /// to the wall clock, so that the older part of a journal helps to read the newer one.
@@ -64,30 +61,29 @@ pub struct Reader {
     journal: Journal,
     span_reader: SpanReader,
     recognised: u64,
-    /// Of the foreign lines in this file: the first, the last, and how many.
+    /// The first line, last line and count of this file's unrecognised lines.
     foreign: Option<(u64, u64, u64)>,
-    /// The beginning of a line that a container runtime has split: on stdout, and on stderr.
+    /// The buffered parts of a line that a container runtime split, for stdout and stderr.
     split: [Vec<u8>; 2],
-    /// Whether the line was taken out of a container's log. That is done once.
+    /// Set while reading a line from a container's log, so that it is unwrapped only once.
     is_unwrapped: bool,
 }
 
 impl Reader {
-    /// A reader that has read nothing.
+    /// Returns a new reader.
     #[must_use]
     pub fn new() -> Reader {
         Reader::default()
     }
 
-    /// Remembers what agents did, too: see [`agents`](super::agents).
+    /// Also collects the acts of [`agents`](super::agents).
     #[must_use]
     pub fn with_acts(mut self) -> Reader {
         self.span_reader.acts = Some(Collector::default());
         self
     }
 
-    /// What agents did, by all that was read since this was asked last: each act once, however often it
-    /// was told.
+    /// Removes and returns the acts read so far, without duplicates.
     pub fn take_acts(&mut self) -> Vec<Act> {
         self.take_acts_and_notes().0
     }
@@ -104,14 +100,13 @@ impl Reader {
         self.span_reader.acts.as_mut().map(Collector::take).unwrap_or_default()
     }
 
-    /// How many spans and lines of journals were read, whether they gave records or not.
+    /// Returns the number of spans and journal lines read, including those that gave no record.
     #[must_use]
     pub fn recognised(&self) -> u64 {
         self.recognised
     }
 
-    /// Reads a file; `-` is the standard input. Gives each record and each flaw to `each`, in the
-    /// order of the file.
+    /// Reads a file, or standard input for `-`, and calls `each` with its records and flaws.
     pub fn read_file(&mut self, path: impl AsRef<Path>, each: Each<'_>) {
         let path = path.as_ref();
         if path.as_os_str() == "-" {
@@ -127,7 +122,7 @@ impl Reader {
         }
     }
 
-    /// Reads from anything. `name` stands for the file in the source of each record.
+    /// Reads a stream. `name` is used as the file name in records and flaws.
     pub fn read(&mut self, name: &str, from: impl Read, each: Each<'_>) {
         const GZIP: &[u8] = &[0x1f, 0x8b];
         let mut place = Place { file: self.names.get(name), line: 0 };
@@ -161,7 +156,7 @@ impl Reader {
         loop {
             place.line += 1;
             let ahead = from.fill_buf()?;
-            // Nearly every line stands there as a whole, and need not be copied.
+            // Fast path: the whole line is in the buffer, and need not be copied.
             if let Some(end) =
                 memchr(b'\n', ahead).filter(|at| document_start(&ahead[..*at]).is_none())
             {
@@ -180,7 +175,7 @@ impl Reader {
                     let line = json_in(&bytes).unwrap_or(&bytes);
                     self.stream(place, line.chain(&mut from), false, each)?;
                 }
-                // If the next line begins alike, this one is torn.
+                // If the next line has the same prefix, this one is torn rather than multi-line.
                 Some(first) if !from.fill_buf()?.starts_with(&first[..first.len().min(6)]) => {
                     self.stream(place, first.chain(&mut from), true, each)?;
                 }
@@ -204,14 +199,14 @@ impl Reader {
         if is_journal && self.read_journal(place, json, each).is_ok() {
             return;
         }
-        // Once for the whole line: a good part of the time would go into looking at each text.
+        // Validating UTF-8 once per line is much faster than once per string.
         let text = std::str::from_utf8(json).map_err(|_| place.flaw("is not UTF-8 text"));
         let read = text.map(Deserializer::from_str).and_then(|json| {
             self.read_documents(place, json, &ReadLimits::default(), each)
                 .map_err(|error| place.no_json(&error))
         });
         let Err(flaw) = read else { return };
-        // Brackets in the message of a log are no damaged evidence, which names an incarnation.
+        // Brackets in a log message are not a damaged record, which would name an incarnation.
         if is_journal || json == line || memmem::find(line, b"incarnation\"").is_some() {
             return each(Err(flaw));
         }
@@ -223,7 +218,6 @@ impl Reader {
         self.journal.read_line(names, processes, place, line, each).map(|()| self.recognised += 1)
     }
 
-    /// Reads one document, and those that follow it in its last line.
     fn read_documents<'de>(
         &mut self,
         place: &Place,
@@ -279,7 +273,6 @@ impl Reader {
         }
     }
 
-    /// Takes a part of a line from a container's log.
     fn append_log_part(
         &mut self,
         place: &Place,
@@ -302,7 +295,7 @@ impl Reader {
         *count += u64::from(std::mem::replace(last, place.line) != place.line);
     }
 
-    /// Reads an indented document, or a line that is too long to be kept.
+    /// Reads a multi-line document, or a line that is too long to buffer.
     fn stream(
         &mut self,
         place: &mut Place,
@@ -327,7 +320,7 @@ impl Reader {
     }
 }
 
-/// The line from where JSON begins: after a byte order mark, or the prefix that a log has added.
+/// Skips a byte order mark or a log prefix, and returns the line from where JSON begins.
 fn json_in(line: &[u8]) -> Option<&[u8]> {
     let begins = |json: &&[u8]| {
         let next = json[1..].trim_ascii_start().first();
@@ -337,15 +330,13 @@ fn json_in(line: &[u8]) -> Option<&[u8]> {
     starts.map(|at| &line[at..]).find(begins)
 }
 
-/// The line, if it is the first of a document with several.
 fn document_start(line: &[u8]) -> Option<&[u8]> {
     line.trim_ascii_end().last().filter(|last| b"{[,".contains(last))?;
     let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii_start();
     json_in(line).filter(|json| json.len() == line.len() && !json.starts_with(b"{\"v\":"))
 }
 
-/// `2026-11-20T08:18:37Z stdout F text`, as Kubernetes stores logs: which stream, whether the part
-/// is the last of its line, and the part.
+/// Parses a CRI log line, `2026-11-20T08:18:37Z stdout F text`, into (stream, is last part, text).
 fn parse_cri(line: &[u8]) -> Option<(usize, bool, &[u8])> {
     line.first().filter(|first| first.is_ascii_digit())?;
     let mut words = line.strip_suffix(b"\r").unwrap_or(line).splitn(4, |byte| *byte == b' ');
@@ -356,27 +347,25 @@ fn parse_cri(line: &[u8]) -> Option<(usize, bool, &[u8])> {
 }
 
 impl Flaw {
-    /// Whether it sums up the lines of a file that are no evidence: a banner, another program's log.
+    /// Whether this flaw summarizes unrecognised lines, such as a banner or another program's log.
     #[must_use]
     pub fn is_foreign(&self) -> bool {
         self.reason.starts_with(FOREIGN)
     }
 }
 
-/// How far a [`Part`] goes. Its reader changes that while serde holds the part.
+/// The limits of a [`LineReader`], in cells because they change while serde holds the reader.
 #[derive(Default)]
 struct ReadLimits {
     has_more_lines: Cell<bool>,
-    /// Bytes.
     since_span: Cell<u64>,
 }
 
-/// The input line by line, so that no buffer takes what follows a document.
+/// Reads one line at a time, so that no buffer consumes input beyond the document.
 struct LineReader<'b, R> {
     from: R,
     bounds: &'b ReadLimits,
     is_line_over: bool,
-    /// How many were begun after the first.
     lines: u64,
 }
 

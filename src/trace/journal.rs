@@ -1,4 +1,4 @@
-//! The lines of a journal: `{"v":2,"event":{...}}`. Version 1 has other words for some things.
+//! Parses journal lines: `{"v":2,"event":{...}}`. Version 1 has other names for some fields.
 
 mod kind;
 mod scan;
@@ -13,21 +13,18 @@ use super::value::{Fields, Value};
 use super::{Each, Flaw, Record, State, Who, report};
 use kind::KindReader;
 
-/// Versions of lines that are understood.
 const VERSIONS: [u64; 2] = [1, 2];
-/// More requests than a node has open at a time.
 const PENDING_VOTES_MAX: usize = 64;
 const UNKNOWN: &str = "is a journal line with a missing field, or of a kind that this release does \
                        not know: use the original file, or a newer hustings";
 
-/// What is remembered from one line to the next.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
-    /// The wall clock of each start minus its own. Without its random number: a `run` may name none.
+    /// Wall clock minus monotonic clock, per process. Keys omit `start`, which a `run` may lack.
     offsets: HashMap<Who, i128>,
 }
 
-/// An event, without who says it and without its kind.
+/// The fields that all events have, except `who`.
 struct Event<'a> {
     at: u64,
     wall: Option<u64>,
@@ -38,7 +35,6 @@ struct Event<'a> {
     voted_for: Option<&'a str>,
 }
 
-/// The reading of one line.
 struct LineParser<'r> {
     offsets: &'r mut HashMap<Who, i128>,
     names: &'r mut Names,
@@ -48,7 +44,6 @@ struct LineParser<'r> {
 }
 
 impl Journal {
-    /// Reads a line, and gives its record away.
     pub(super) fn read_line(
         &mut self,
         names: &mut Names,
@@ -57,7 +52,7 @@ impl Journal {
         text: &[u8],
         each: Each<'_>,
     ) -> Result<(), Flaw> {
-        // Once for the whole line: a good part of the time would go into looking at each name.
+        // Validating UTF-8 once per line is much faster than once per string.
         let text = std::str::from_utf8(text).map_err(|_| place.flaw("is not UTF-8 text"))?;
         let mut parser = LineParser { offsets: &mut self.offsets, names, processes, place, each };
         let read = if let Some((who, event, kind)) =
@@ -79,7 +74,6 @@ impl Journal {
 }
 
 impl LineParser<'_> {
-    /// Reads a line whose fields are in any order.
     fn line(&mut self, line: &Fields<'_>) -> Option<()> {
         let (part, wall) = (|key| line.get(key)?.fields(), line.number("wall_unix_ns"));
         let record = if let Some(fields) = part("event") {
@@ -118,7 +112,7 @@ impl LineParser<'_> {
             self.record(wall, repeated.number("until"), fact)
         } else {
             let fact = Fact::Dropped { events: line.number("dropped")? };
-            // What is missing before the first line is missing anyway.
+            // Events dropped before the first line belong to no known process.
             let Some(_) = self.processes.current() else { return Some(()) };
             self.record(None, None, fact)
         };
@@ -153,7 +147,7 @@ impl LineParser<'_> {
         Some(())
     }
 
-    /// Takes who speaks from a `who`, or from a `run` with the offset of its clocks from here on.
+    /// Selects the process named in a `who` or `run` object. A `run` also gives the clock `offset`.
     fn select(&mut self, fields: &Fields<'_>, offset: Option<i128>) -> Option<()> {
         let hex = |key| u128::from_str_radix(fields.text(key)?, 16).ok();
         let mut name = |key| Some(self.names.get(fields.text(key)?));

@@ -1,4 +1,4 @@
-//! Names, each kept once however often it is read.
+//! Interned strings, and escaping for terminals.
 
 use std::borrow::{Borrow, Cow};
 use std::collections::HashSet;
@@ -6,9 +6,9 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// A text that comes again and again: a node, a reason, an outcome. Clones share it.
+/// A shared string that is cheap to clone: a node name, a reason or an outcome.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-// One pointer wide, not two: records and acts are kept in hundreds of thousands, and are mostly names.
+// One pointer wide, because hundreds of thousands of records consist mostly of names.
 pub struct Name(Arc<Box<str>>);
 
 impl From<&str> for Name {
@@ -78,17 +78,15 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(text.chars().map(escape).collect())
 }
 
-/// More different names than any cluster has. Those beyond are not kept: hostile input must not fill
-/// the memory.
+/// The limit on interned names, which bounds memory on hostile input.
 const KEPT_MAX: usize = 64 * 1024;
-/// How many names are found without a search.
 const CACHE_SLOTS: usize = 256;
 
-/// The names that were read.
+/// A string interner.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     kept: HashSet<Name>,
-    /// The newest of those that are alike in length and ends.
+    /// A direct-mapped cache, indexed by length and first and last byte.
     cache: Vec<Option<Name>>,
 }
 
@@ -126,7 +124,7 @@ fn cache_slot(text: &str) -> usize {
     (bytes.len() * 37 + end(bytes.first()) * 5 + end(bytes.last()) * 11) % CACHE_SLOTS
 }
 
-/// A word of the trace for people: `already_voted` is *already voted*.
+/// Formats a code for display: `already_voted` becomes `already voted`.
 pub(super) fn plain(code: &str) -> String {
     printable(code).replace("pre_", "pre-").replace('_', " ")
 }

@@ -2,7 +2,6 @@
 
 use super::{Flaw, Name, Source, printable};
 
-/// Where the reader is.
 #[derive(Debug)]
 pub(super) struct Place {
     pub(super) file: Name,

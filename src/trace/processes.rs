@@ -1,14 +1,14 @@
-//! Assigns records to starts of nodes, and starts to clusters.
+//! Assigns records to processes, and processes to clusters.
 //!
-//! Clusters of one name differ in the hash of their bootstrap. A node does not know it at its first
-//! start, so these records wait for a later one of the same start, or for the end of the input.
+//! Clusters with the same name differ in their bootstrap hash. A node lacks it at its first start,
+//! so its records are buffered until a later one has the hash, or the input ends.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use super::{Each, Fact, Flaw, LogId, Name, Record, Source, Who};
 
-/// How many starts are remembered, and how many records wait. Hostile input must not fill the memory.
+/// The limit on known processes and on buffered records, which bounds memory on hostile input.
 pub(super) const KEPT_MAX: usize = 64 * 1024;
 /// `jq` turns 64-bit numbers into doubles, which moves them by less than this.
 const ROUNDING_MAX: u64 = 4096;
@@ -19,27 +19,24 @@ const AMBIGUOUS: &str = "has spans from before a bootstrap that fit two clusters
 
 #[derive(Debug, Default)]
 pub(super) struct Processes {
-    /// By what they say of themselves; spans that name no start also by their resource.
+    /// Indexes into `processes`. Spans without a process id are also keyed by their resource.
     known: HashMap<(Who, Option<Name>), usize>,
     processes: Vec<Process>,
-    /// The start that speaks, and its place among the bootstraps of that start.
+    /// The selected process, and the index into its `bootstraps`.
     current: (usize, Option<usize>),
-    /// How a journal wrote that start: nearly always its next line says the same.
+    /// The raw `who` JSON of the selected process. The next line nearly always repeats it.
     pub(super) raw_who: Option<Box<str>>,
-    /// By cluster and group, in the order in which they were read.
     clusters: HashMap<(Name, Name), Vec<Cluster>>,
     ids: BTreeSet<u64>,
     waiting: usize,
-    /// The flaws that this input was reported for.
     reported: Vec<&'static str>,
 }
 
-/// Where spans come from: what tells their process from others, and its deployment environment.
+/// The process identity and the deployment environment from an OpenTelemetry resource.
 pub(super) type Resource = (Option<Name>, Option<Name>);
 
 #[derive(Debug)]
 struct Cluster {
-    /// 0 while it is unknown.
     hash: u64,
     environment: Option<Name>,
     group: Name,
@@ -47,26 +44,25 @@ struct Cluster {
 
 #[derive(Debug)]
 pub(super) struct Process {
-    /// With the plain name of the group.
+    /// The identity, without a cluster suffix on the group name.
     pub(super) who: Arc<Who>,
-    /// Its wall clock minus its own clock.
+    /// Wall clock minus monotonic clock.
     pub(super) offset: Option<i128>,
-    /// Who asked it for votes and was not answered yet.
     pub(super) pending: VecDeque<PendingVote>,
     environment: Option<Name>,
-    /// Each with the first and last time in it. Several if spans do not tell starts apart.
+    /// Hash, identity, first and last time. Several if spans do not distinguish processes.
     bootstraps: Vec<(u64, Arc<Who>, u64, u64)>,
     waiting: Vec<Record>,
 }
 
 impl Processes {
-    /// Makes a start the speaker. `hash` is 0 if it does not know its bootstrap.
+    /// Selects the process that the next records belong to. `hash` is 0 if unknown.
     pub(super) fn select(&mut self, mut who: Who, hash: u64, resource: Resource, each: Each<'_>) {
         if self.processes.len().max(self.ids.len()) >= KEPT_MAX {
             self.end(each);
             *self = Processes::default();
         }
-        // An earlier release says 0.
+        // An earlier release writes 0 for "none".
         who.start = who.start.filter(|start| *start != 0).map(|start| self.canonical_id(start));
         let (hash, (instance, environment)) = (self.canonical_id(hash), resource);
         let instance = instance.filter(|_| who.start.is_none());
@@ -85,7 +81,7 @@ impl Processes {
         (self.current, self.raw_who) = ((at, bootstrap), None);
     }
 
-    /// The first number that was read of those that `jq` makes alike.
+    /// Maps ids that differ only by `jq`'s rounding to the first one read.
     fn canonical_id(&mut self, id: u64) -> u64 {
         let slack = if id >> f64::MANTISSA_DIGITS == 0 { 0 } else { ROUNDING_MAX };
         let known = self.ids.range(id - slack..=id.saturating_add(slack)).next().copied();
@@ -123,19 +119,17 @@ impl Processes {
         Arc::new(Who { group: clusters[at].group.clone(), ..Who::clone(who) })
     }
 
-    /// The start that speaks; `None` before the first.
     pub(super) fn current(&mut self) -> Option<&mut Process> {
         self.processes.get_mut(self.current.0)
     }
 
-    /// A record of the start that speaks.
     pub(super) fn record(&self, wall: Option<u64>, fact: Fact, source: Source) -> Record {
         let process = &self.processes[self.current.0];
         let who = Arc::clone(self.current.1.map_or(&process.who, |at| &process.bootstraps[at].1));
         Record { who, wall, local: None, sequence: None, term: None, state: None, fact, source }
     }
 
-    /// Gives that record away, once its cluster and its time are known.
+    /// Emits a record, or buffers it until its cluster and time are known.
     pub(super) fn emit(&mut self, mut record: Record, each: Each<'_>) {
         let (at, bootstrap) = self.current;
         let process = &mut self.processes[at];
@@ -162,7 +156,6 @@ impl Processes {
         }
     }
 
-    /// Gives away what still waits at the end of an input.
     pub(super) fn end(&mut self, each: Each<'_>) {
         (0..self.processes.len()).for_each(|process| self.release(process, None, each));
         self.reported.clear();
@@ -191,8 +184,8 @@ impl Processes {
         }
     }
 
-    /// A start that never knew its bootstrap, as on a wiped disk, is of the only cluster that fits.
-    /// Among several, a journal stays with the start of that node before it.
+    /// Assigns a process without a bootstrap hash, as on a wiped disk, to the only cluster that
+    /// fits. If several fit, a journal keeps the cluster of the node's previous process.
     fn guess_cluster(&mut self, at: usize, record: &Record) -> Arc<Who> {
         let Who { cluster, group, node, .. } = &*record.who;
         let known = self.clusters.get(&(cluster.clone(), group.clone())).map_or(0, Vec::len);
@@ -220,7 +213,7 @@ impl Process {
         record.local.is_none() || record.wall.is_some() || self.offset.is_some()
     }
 
-    /// The bootstrap that came next after that time, else the last. `None` if two ran at once.
+    /// Returns the first bootstrap after `wall`, else the last; `None` if two overlap.
     fn bootstrap_after(&self, wall: u64) -> Option<&Arc<Who>> {
         if let [(_, only, ..)] = &self.bootstraps[..] {
             return Some(only);

@@ -1,4 +1,4 @@
-//! Elections drawn: as a page of HTML, as a picture, and as a diagram for Mermaid.
+//! Renders elections as an HTML page, an SVG image or a Mermaid diagram.
 //!
 //! ```
 //! use hustings::trace::Reader;
@@ -14,13 +14,11 @@
 //! assert_eq!(error.to_string(), "there are no election events");
 //! ```
 //!
-//! The page also shows what agents did for each task, beside the leader who had it done: give it the
-//! acts of [`Reader::take_acts`](super::Reader::take_acts).
+//! The page also shows agent tasks, if given the [acts](super::Reader::take_acts).
 //!
-//! All three draw the [history](super::explain::History) that `why`, `terms` and `stats` read: what
-//! each node was, who asked whom, what was answered and why, which writes that took, and when nobody
-//! led or nothing was recorded. The page adds the cause of each incident, and what to do. Names and
-//! texts of a trace are hostile input: nothing of them becomes markup.
+//! All three formats draw the [history](super::explain::History) that `why`, `terms` and `stats`
+//! use: roles, vote requests and responses, disk writes, and leaderless or unobserved intervals.
+//! The page adds each incident's cause and advice. Text from a trace is untrusted, and is escaped.
 
 mod describe;
 mod election;
@@ -45,25 +43,23 @@ use election::Election;
 use lane::Lane;
 use tasks::Tasks;
 
-/// For [`Part::At`], so many records of other times are kept. With more, none of them is.
+/// For [`Part::At`], the limit on records far from that time. Beyond it, all are dropped.
 const FAR_MAX: usize = 50_000;
-/// More members than a group has. Those beyond get no lane.
 const NODES_MAX: usize = 32;
-/// More groups than one process has.
 const GROUPS_MAX: usize = 1024;
 
-/// What to draw.
+/// The part of a trace to draw.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
     /// Everything.
     All,
     /// The election of a term.
     Term(u64),
-    /// What happened at a time, with each election that it touches.
+    /// A time, with every election that overlaps it.
     At(When),
 }
 
-/// Collects what is to be drawn.
+/// Collects the records for a [`Chart`].
 #[derive(Debug)]
 pub struct Timeline {
     part: Part,
@@ -74,53 +70,50 @@ pub struct Timeline {
     has_untimed: bool,
 }
 
-/// What was collected, ready to be drawn.
+/// Elections that are ready to be rendered.
 #[derive(Debug)]
 pub struct Chart {
     groups: Vec<GroupChart>,
     remarks: Vec<String>,
 }
 
-/// Why there is nothing to draw.
+/// The error when there is nothing to draw.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Nothing {
-    /// No record tells of a node.
+    /// The input has no election events.
     Empty,
-    /// No record says when it happened: the beginning of the journals is missing.
+    /// No record has a wall time, because the journals' first lines are missing.
     Untimed,
     /// Nobody campaigned in that term.
     Term {
-        /// Which.
+        /// The requested term.
         term: u64,
         /// The terms that have an election: the first and the last.
         known: Option<(u64, u64)>,
     },
-    /// Nothing happened then.
+    /// The requested time is outside the trace.
     At {
-        /// When the trace begins and ends.
+        /// The time range of the trace, as text.
         known: String,
     },
 }
 
-/// What happened in one group, seen from all sides.
 #[derive(Debug)]
 struct GroupChart {
-    /// `planner/main`
     name: String,
     history: History,
-    /// Who takes part, also those without records, in the order of names.
+    /// All members, including those without records, sorted by name.
     nodes: Vec<Name>,
     lanes: Vec<Lane>,
-    /// When nobody led, and when that is not known.
+    /// The leaderless intervals, and the unobserved ones.
     outages: [Vec<Band>; 2],
     elections: Vec<Election>,
     tasks: Tasks,
-    /// What of it is drawn.
     shown: Band,
 }
 
 impl Timeline {
-    /// Without events.
+    /// Returns an empty timeline.
     #[must_use]
     pub fn new(part: Part) -> Timeline {
         // The same records as `why` keeps, so that every figure is the same.
@@ -128,12 +121,12 @@ impl Timeline {
         Timeline { part, histories, acts, far: Some(Vec::new()), has_untimed }
     }
 
-    /// Takes what agents did, for the page.
+    /// Adds the acts of agents, which only the HTML page shows.
     pub fn add_acts(&mut self, acts: Vec<Act>) {
         self.acts.extend(acts);
     }
 
-    /// Takes a record, in any order.
+    /// Adds a record. Records may come in any order.
     pub fn add(&mut self, record: Record) {
         self.has_untimed |= record.wall.is_none();
         match (self.part, record.wall, &mut self.far) {
@@ -145,7 +138,7 @@ impl Timeline {
         }
     }
 
-    /// Puts everything in order.
+    /// Builds the chart.
     ///
     /// # Errors
     ///
@@ -180,7 +173,6 @@ impl Timeline {
                 requests.len()
             ));
         }
-        // The one with most to tell comes first.
         groups.sort_by_key(|group| std::cmp::Reverse(group.elections.len()));
         if groups.is_empty() { Err(nothing) } else { Ok(Chart { groups, remarks }) }
     }
@@ -189,7 +181,7 @@ impl Timeline {
 impl GroupChart {
     fn of(history: History, mut tasks: Tasks, part: Part) -> Result<GroupChart, Nothing> {
         let (first, last) = history.span();
-        // A leader may have work done long after the last record of a member.
+        // A leader's tasks may run long after the last record of any member.
         let time = tasks.time().into_iter().fold(Band::new(first.0, last.0), Band::with);
         let mut elections = election::elections(&history, campaigns(&history.events));
         let mut nodes = BTreeSet::from_iter([history.nodes(), history.silent()].concat());
@@ -221,7 +213,6 @@ impl GroupChart {
         Ok(GroupChart { name, history, nodes, lanes, outages, elections, tasks, shown })
     }
 
-    /// The lane of a node.
     fn node(&self, name: &Name) -> Option<usize> {
         self.nodes.binary_search(name).ok()
     }
@@ -230,8 +221,7 @@ impl GroupChart {
         self.history.during(Moment(time.from), Moment(time.to))
     }
 
-    /// The first elections and outages, and how many more there are. Only the page lists the
-    /// incidents of single members.
+    /// Returns the first elections and outages, and the number left out.
     fn first(&self) -> (Vec<&Election>, usize) {
         const DRAWN_MAX: usize = 6;
         let mut all =
@@ -239,7 +229,6 @@ impl GroupChart {
         (all.by_ref().take(DRAWN_MAX).collect(), all.count())
     }
 
-    /// What was corrected by a millisecond or more, and what is left out.
     fn remarks(&self) -> Vec<String> {
         let GroupChart { name, history, .. } = self;
         let mut clocks: BTreeMap<&Name, (u64, &str)> = BTreeMap::new();
@@ -267,37 +256,37 @@ impl GroupChart {
 }
 
 impl Chart {
-    /// How many elections are drawn.
+    /// Returns the number of elections drawn.
     #[must_use]
     pub fn elections(&self) -> usize {
         self.groups.iter().flat_map(|group| &group.elections).filter_map(Election::term).count()
     }
 
-    /// How many tasks of agents are on the page.
+    /// Returns the number of agent tasks on the page.
     #[must_use]
     pub fn tasks(&self) -> usize {
         self.groups.iter().map(|group| group.tasks.all).sum()
     }
 
-    /// What a reader should know: clocks that were corrected, events that were left out.
+    /// Returns notes on corrected clocks and omitted events.
     #[must_use]
     pub fn remarks(&self) -> &[String] {
         &self.remarks
     }
 
-    /// A page that needs nothing else: one file, which opens without a network.
+    /// Renders a self-contained HTML page, which needs no network.
     #[must_use]
     pub fn html(&self) -> String {
         page::page(self)
     }
 
-    /// A picture, readable on light and on dark pages.
+    /// Renders an SVG image, readable on light and dark backgrounds.
     #[must_use]
     pub fn svg(&self) -> String {
         picture::picture(&self.groups)
     }
 
-    /// A sequence diagram for Mermaid, which GitHub draws.
+    /// Renders a Mermaid sequence diagram.
     #[must_use]
     pub fn mermaid(&self) -> String {
         mermaid::diagram(&self.groups)
@@ -324,7 +313,6 @@ impl fmt::Display for Nothing {
 
 impl std::error::Error for Nothing {}
 
-/// Whether a fact is neither drawn nor listed.
 fn is_detail(fact: &Fact) -> bool {
     matches!(fact, Fact::Other { .. } | Fact::PersistStarted { .. })
 }

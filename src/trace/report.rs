@@ -1,4 +1,4 @@
-//! What members report beside their events: signs of life, peers and conditions.
+//! Parses the status reports of members: signs of life, peers, work and conditions.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::name::{Name, Names};
 use super::span::Span;
 use super::value::Fields;
 
-/// The state of the member in a journal's line, which leaves out the usual values.
+/// Parses the member's state from a report line, which omits default values.
 pub(super) fn state(line: &Fields<'_>, node: &Name, names: &mut Names) -> Option<State> {
     let role = Role::of(line.text("alive").or_else(|| line.text("role"))?)?;
     let mut name = |key| Some(names.get(line.text(key)?));
@@ -18,7 +18,6 @@ pub(super) fn state(line: &Fields<'_>, node: &Name, names: &mut Names) -> Option
     Some(State { role, leader, voted_for })
 }
 
-/// The report in a journal's line.
 pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Option<Fact> {
     let millis = |key| line.number(key).map(|ms| Duration::from_millis(ms.min(1 << 42)));
     let mut name = |key| Some(names.get(line.text(key)?));
@@ -64,7 +63,6 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
     })))
 }
 
-/// The report that a span is, if it is one.
 pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
     let attributes = &span.attributes;
     let mut name = |key| Some(names.get(attributes.text(key)?));

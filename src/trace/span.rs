@@ -1,4 +1,4 @@
-//! Spans, however they are wrapped: OTLP as JSON, and what Jaeger and Tempo make of it.
+//! Parses spans from OTLP JSON and from the responses of Jaeger and Tempo.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -16,13 +16,12 @@ use super::name::{Name, Names};
 use super::time::signed;
 use super::value::{Fields, Text, Value};
 
-/// Finds the spans in a document, and gives them away one by one.
+/// A serde visitor that calls `each` for every span in a document.
 pub(super) struct Spans<'s> {
     pub(super) each: &'s mut dyn FnMut(Found<'_>),
     pub(super) within: Within,
 }
 
-/// What is around a value, lists apart.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Within {
     Nothing,
@@ -30,19 +29,17 @@ pub(super) enum Within {
     Spans,
 }
 
-/// What a document holds.
 pub(super) enum Found<'f> {
     Span(&'f Fields<'f>),
     /// The resource of the spans that follow; empty after the last of them.
     Resource(&'f Fields<'f>),
-    /// An outermost object that wraps no spans: its first fields, as they are written.
+    /// A top-level object without spans: its first fields, unparsed.
     Other(BTreeMap<String, Box<RawValue>>),
 }
 
-/// More fields than a line of a journal or a log has.
 const FIELDS_MAX: usize = 64;
 
-/// What spans are wrapped in: by the collector, by Tempo (two versions), by Jaeger (two).
+/// The keys that enclose spans in the collector's, Tempo's and Jaeger's formats.
 const WRAPPERS: &[&str] = &[
     "resourceSpans",
     "scopeSpans",
@@ -115,20 +112,16 @@ impl<'de> Visitor<'de> for Spans<'_> {
     ignore_values!(visit_u64(u64), visit_i64(i64), visit_f64(f64));
 }
 
-/// A span in one form.
+/// A span, independent of its export format.
 #[derive(Debug)]
 pub(super) struct Span<'a> {
     pub(super) name: &'a str,
     pub(super) trace: u128,
     pub(super) id: u64,
-    /// 0 for the first of a trace.
     pub(super) parent: u64,
-    /// In nanoseconds since 1970.
     pub(super) start: u64,
     pub(super) end: u64,
-    /// Whether it handles a request of another node.
     pub(super) is_server: bool,
-    /// Whether it is such a request.
     pub(super) is_client: bool,
     pub(super) attributes: Attributes<'a>,
     pub(super) events: Vec<SpanEvent<'a>>,
@@ -142,7 +135,7 @@ pub(super) struct SpanEvent<'a> {
 }
 
 impl<'a> Span<'a> {
-    /// `None` for what lacks a name or a time.
+    /// Returns `None` if the name or a time is missing.
     pub(super) fn of(fields: &'a Fields<'_>) -> Option<Span<'a>> {
         if let Some(name) = fields.text("operationName") {
             return Span::of_jaeger(name, fields);
@@ -175,8 +168,7 @@ impl<'a> Span<'a> {
         })
     }
 
-    /// Times are microseconds there, and events are lists of fields, their name among them. Where
-    /// clocks differ, they were moved: back to what the node itself said.
+    /// Parses Jaeger's format, which uses microseconds, and undoes its clock skew adjustment.
     fn of_jaeger(name: &'a str, fields: &'a Fields<'_>) -> Option<Span<'a>> {
         let moved_by = |text: &str| signed(text.split_once("timestamps were adjusted by ")?.1);
         let moved = fields.list("warnings").iter().filter_map(Value::text).find_map(moved_by);
@@ -207,16 +199,14 @@ impl<'a> Span<'a> {
     }
 }
 
-/// A link to another span.
 #[derive(Debug)]
 pub(super) struct SpanLink<'a> {
     pub(super) trace: u128,
     pub(super) id: u64,
-    /// Nothing in an answer of Jaeger.
+    /// Empty in Jaeger's responses.
     pub(super) attributes: Attributes<'a>,
 }
 
-/// What a span is linked to.
 pub(super) fn links<'a>(fields: &'a Fields<'_>) -> impl Iterator<Item = SpanLink<'a>> {
     let link = |link: &'a Value<'_>| {
         let link = link.fields().filter(|link| link.text("refType") != Some("CHILD_OF"))?;
@@ -230,7 +220,7 @@ pub(super) fn links<'a>(fields: &'a Fields<'_>) -> impl Iterator<Item = SpanLink
     fields.list("links").iter().chain(fields.list("references")).filter_map(link)
 }
 
-/// Jaeger's references are links, too.
+/// Returns the parent's id from a Jaeger reference; `None` if the reference is a link.
 fn parent_of(reference: &Value<'_>) -> Option<u64> {
     let reference = reference.fields()?;
     let is_parent = reference.text("refType") == Some("CHILD_OF");
@@ -250,7 +240,6 @@ fn short(id: u128) -> u64 {
     u64::try_from(id).unwrap_or_default()
 }
 
-/// The attributes of a span or of one of its events.
 #[derive(Debug)]
 pub(super) struct Attributes<'a>(Vec<(&'a str, &'a Value<'a>)>);
 
@@ -276,7 +265,7 @@ impl<'a> Attributes<'a> {
         self.get(key)?.text()
     }
 
-    /// Whether one of the values of that key is this text: a key may come twice.
+    /// Checks every value of `key`, because a key may occur twice.
     pub(super) fn has_text(&self, key: &str, text: &str) -> bool {
         self.0.iter().any(|(known, value)| *known == key && value.text() == Some(text))
     }
@@ -297,13 +286,11 @@ impl<'a> Attributes<'a> {
         Some(super::value::DURATION_MAX.min(Duration::try_from_secs_f64(self.float(key)?).ok()?))
     }
 
-    /// The log entry whose term and index have that prefix.
     pub(super) fn entry(&self, prefix: &str) -> Option<LogId> {
         let part = |name: &str| self.number(&[prefix, name].join("."));
         Some(LogId { term: part("last_term")?, index: part("last_index")? })
     }
 
-    /// A list of texts: as such, as Jaeger writes it, or names with spaces between.
     pub(super) fn names(&self, key: &str, names: &mut Names) -> Box<[Name]> {
         let Some(value) = self.get(key) else { return Box::default() };
         if let Some(text) = value.text() {

@@ -1,4 +1,4 @@
-//! What the spans of the trace tell, as records. Spans of applications are passed over.
+//! Converts exported `raft.*` spans and their events to records.
 
 use std::time::Duration;
 
@@ -11,16 +11,13 @@ use super::span::{Attributes, Span, SpanEvent};
 use super::value::Fields;
 use super::{Each, Record, Who, report};
 
-/// What is remembered from one span to the next.
 #[derive(Debug, Default)]
 pub(super) struct SpanReader {
     resource: Resource,
-    /// What agents did, if somebody asks for it.
     pub(super) acts: Option<Collector>,
 }
 
 impl SpanReader {
-    /// Takes the resource of the spans that follow.
     pub(super) fn set_resource(&mut self, names: &mut Names, resource: &Fields<'_>) {
         const INSTANCE_KEYS: [&str; 4] =
             ["service.instance.id", "service.namespace", "k8s.namespace.name", "k8s.cluster.name"];
@@ -32,7 +29,6 @@ impl SpanReader {
         self.resource = (Some(names.get(&process)), environment.map(|name| names.get(name)));
     }
 
-    /// Gives the records of a span away.
     pub(super) fn read(
         &mut self,
         names: &mut Names,
@@ -57,7 +53,7 @@ impl SpanReader {
         }
         let sequence = span.attributes.number(SEQUENCE);
         if let Some(start_fact) = FactReader::of(&span, &span.attributes, names).start_fact() {
-            // Of the other spans the term may be one that was asked for.
+            // On other spans the term may be a requested one, and not the node's own.
             let is_write = matches!(start_fact, Fact::PersistStarted { .. });
             let term = span.attributes.number(TERM).filter(|_| is_write);
             emit(span.start, sequence, term, start_fact);
@@ -88,7 +84,7 @@ impl SpanReader {
     }
 }
 
-/// The start that speaks, and the hash of its bootstrap. `None` for a span that is not of an election.
+/// Returns the span's process and bootstrap hash; `None` unless it is a `raft.*` span.
 fn who(names: &mut Names, span: &Span<'_>) -> Option<(Who, u64)> {
     let attributes = Some(&span.attributes).filter(|_| span.name.starts_with("raft."))?;
     let hex = |key| u128::from_str_radix(attributes.text(key)?, 16).ok();
@@ -107,14 +103,13 @@ fn who(names: &mut Names, span: &Span<'_>) -> Option<(Who, u64)> {
 const SEQUENCE: &str = "raft.event.sequence";
 const TERM: &str = "raft.term";
 
-/// Reads the attributes of a span, or of one of its events.
+/// Builds facts from the attributes of a span, or of one of its events.
 struct FactReader<'t> {
     span: &'t Span<'t>,
     attributes: &'t Attributes<'t>,
     names: &'t mut Names,
 }
 
-/// The name of a span without the outcome that it ends with.
 fn base_name(name: &str) -> &str {
     const NAMED_BY_OUTCOME: [&str; 4] =
         ["raft.election", "raft.leaderless", "raft.leadership", "raft.transfer"];
@@ -130,7 +125,6 @@ impl<'t> FactReader<'t> {
         FactReader { span, attributes, names }
     }
 
-    /// What began with the span.
     fn start_fact(&mut self) -> Option<Fact> {
         let Span { name, attributes, is_server, .. } = self.span;
         Some(match base_name(name) {
@@ -162,7 +156,6 @@ impl<'t> FactReader<'t> {
         })
     }
 
-    /// What was known when the span ended.
     fn end_fact(&mut self) -> Option<Fact> {
         let Span { name, attributes, is_server, start, end, .. } = self.span;
         Some(match base_name(name) {
@@ -275,7 +268,6 @@ impl<'t> FactReader<'t> {
         })
     }
 
-    /// An election, as its span tells it or an event of another one.
     fn election_ended(&mut self) -> Option<Fact> {
         Some(Fact::ElectionEnded {
             outcome: self.name("raft.election.outcome")?,
@@ -286,13 +278,11 @@ impl<'t> FactReader<'t> {
         })
     }
 
-    /// A hand-over, likewise.
     fn transfer_ended(&mut self) -> Option<Fact> {
         let (to, outcome) = (self.name("raft.transfer.to")?, self.name("raft.transfer.outcome")?);
         Some(Fact::TransferEnded { to, outcome })
     }
 
-    /// A round, likewise.
     fn round_started(&self) -> Option<Fact> {
         let is_pre_vote = self.attributes.number("raft.term.asked").is_some();
         Some(Fact::RoundStarted {
@@ -309,7 +299,6 @@ impl<'t> FactReader<'t> {
         Some(self.names.get(self.attributes.text(key)?))
     }
 
-    /// What an event tells. Its name is that of the registry.
     fn event(&mut self, name: &str) -> Option<Fact> {
         let fact = name.starts_with("raft.").then(|| self.event_fact(name))?;
         Some(fact.unwrap_or_else(|| Fact::Other { name: self.names.get(name) }))
@@ -401,7 +390,7 @@ impl<'t> FactReader<'t> {
         Some(Fact::VoteCounted {
             ballot: if is_pre_vote { Ballot::PreVote } else { Ballot::Vote },
             voter: self.name("raft.peer.id")?,
-            // An election that came to a vote has the term of that.
+            // The election span has the term of its real vote, if it reached one.
             term: self.span.attributes.number("raft.term").filter(|_| !is_pre_vote),
             granted: self.attributes.flag("raft.vote.granted")?,
             reason: self.name("raft.vote.reason")?,
@@ -413,14 +402,14 @@ impl<'t> FactReader<'t> {
     }
 }
 
-/// The term of events that belong to a leadership and do not name it.
+/// Returns the span's term for leadership events that carry none themselves.
 fn implied_term(span: &Span<'_>, event: &SpanEvent<'_>) -> Option<u64> {
     const WITHOUT_TERM: [&str; 3] =
         ["raft.guard.revoked", "raft.record.committed", "raft.record.appended"];
     span.attributes.number("raft.term").filter(|_| WITHOUT_TERM.contains(&event.name))
 }
 
-/// The term that a request names: a pre-vote has an attribute of its own for it.
+/// A pre-vote has its own attribute for the requested term.
 fn requested_term(attributes: &Attributes<'_>) -> Option<u64> {
     attributes.number("raft.term.asked").or_else(|| attributes.number(TERM))
 }

@@ -1,4 +1,4 @@
-//! Moments and lengths of time, as people write them. In UTC.
+//! Parses and formats times and durations, in UTC.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,10 +11,10 @@ use jiff::{Span, SpanRelativeTo, Timestamp};
 
 const SECOND: u64 = 1_000_000_000;
 const DAY: u64 = 86_400 * SECOND;
-/// Clocks that differ by more are not looked at.
+/// The largest clock offset that is considered.
 const NEAR: u64 = 600 * SECOND;
 
-/// A time as a person names it; [`NoTime`] shows the forms. What it leaves open it covers: `08:18`
+/// A time as given by a user; the message of [`NoTime`] lists the forms. It covers a range: `08:18`
 /// is a whole minute, and `08:18:37` a second. Without a date it is the last such time. A duration
 /// counts back from the end of the trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,11 +29,11 @@ pub struct When {
 enum Origin {
     Epoch,
     Midnight,
-    /// Backwards.
+    /// Counts backwards from the end of the trace.
     End,
 }
 
-/// A text that is no time.
+/// The error from parsing a [`When`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NoTime;
 
@@ -67,7 +67,7 @@ impl FromStr for When {
 }
 
 impl When {
-    /// Whether a wall clock may mean that time, in whatever way it is wrong.
+    /// Whether `wall` is within [`NEAR`] of this time.
     pub(super) fn is_near(self, wall: u64) -> bool {
         let apart = |from: u64, wall: u64| {
             wall.saturating_add(NEAR) >= from && wall.saturating_sub(self.len + NEAR) <= from
@@ -80,7 +80,7 @@ impl When {
         apart(self.from, wall) || apart(self.from + DAY, wall) || apart(self.from, wall + DAY)
     }
 
-    /// Its beginning; without a date that on the day on which it is nearest to `wall`.
+    /// Returns the start of the range. Without a date, uses the day nearest to `wall`.
     pub(super) fn nearest(self, wall: u64) -> u64 {
         let today = (wall - wall % DAY).saturating_add(self.from);
         let days = [today.saturating_sub(DAY), today, today.saturating_add(DAY)].into_iter();
@@ -91,7 +91,6 @@ impl When {
         }
     }
 
-    /// That time in a trace; `None` if it lies outside.
     pub(super) fn within(self, trace: Band) -> Option<Band> {
         let from = self.nearest(trace.to);
         let days = if self.origin == Origin::Midnight { 2 } else { 1 };
@@ -152,7 +151,7 @@ fn civil(text: &str) -> Option<When> {
     Some(When { from: if origin == Origin::Midnight { from % DAY } else { from }, len, origin })
 }
 
-/// From one moment to another, in nanoseconds since 1970.
+/// A time range, in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Band {
     pub(super) from: u64,
@@ -160,7 +159,7 @@ pub(super) struct Band {
 }
 
 impl Band {
-    /// One that ends before it begins is empty.
+    /// An end before the start gives an empty range.
     pub(super) fn new(from: u64, to: u64) -> Band {
         Band { from, to: to.max(from) }
     }
@@ -177,19 +176,16 @@ impl Band {
         (self.from..=self.to).contains(&at)
     }
 
-    /// From the first to the last of both.
     pub(super) fn with(self, other: Band) -> Band {
         Band { from: self.from.min(other.from), to: self.to.max(other.to) }
     }
 
-    /// With some room on both sides.
     pub(super) fn widened(self) -> Band {
         let room = (self.len() / 16).max(100_000);
         Band { from: self.from.saturating_sub(room), to: self.to.saturating_add(room) }
     }
 }
 
-/// `2026-11-20 08:18:37 to 08:19:02`
 impl fmt::Display for Band {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let second = |at: u64| clock(at).chars().take(8).collect::<String>();
@@ -206,14 +202,12 @@ pub(super) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// `08:18:37.648`
 pub(super) fn clock(at: u64) -> String {
     let ms = at % DAY / 1_000_000;
     let (hour, minute) = (ms / 3_600_000, ms / 60_000 % 60);
     format!("{hour:02}:{minute:02}:{:02}.{:03}", ms / 1000 % 60, ms % 1000)
 }
 
-/// `2026-11-20`
 pub(super) fn date(at: u64) -> String {
     let at = Timestamp::from_nanosecond(at.into()).unwrap_or_default();
     Offset::UTC.to_datetime(at).date().to_string()

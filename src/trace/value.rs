@@ -1,4 +1,4 @@
-//! JSON as it is needed here: borrowed from the line where that is possible, and looked up by name.
+//! A JSON value that borrows from the input where possible.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -12,24 +12,21 @@ use super::LogId;
 /// Longer durations are cut to this, so that no sum of them overflows.
 pub(super) const DURATION_MAX: Duration = Duration::from_secs(1 << 32);
 
-/// Any value.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Value<'a> {
     Null,
     Flag(bool),
     Number(u64),
-    /// Also a negative number.
     Float(f64),
     Text(Cow<'a, str>),
     List(Vec<Value<'a>>),
     Object(Fields<'a>),
-    /// `{"secs":0,"nanos":150000000}`, where it was recognised as such.
+    /// `{"secs":0,"nanos":150000000}`, if the journal scanner recognised it.
     Duration(Duration),
-    /// `{"term":4,"index":3}`, likewise.
+    /// `{"term":4,"index":3}`, if the journal scanner recognised it.
     Entry(LogId),
 }
 
-/// The fields of an object.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Fields<'a>(pub(super) Vec<(Cow<'a, str>, Value<'a>)>);
 
@@ -41,7 +38,7 @@ impl Value<'_> {
         }
     }
 
-    /// A whole number, also as text, as OTLP writes those of 64 bits, or as `1.8e+18`, as `jq` does.
+    /// Also accepts a string (OTLP's 64-bit integers) and a whole float (`jq`'s `1.8e+18`).
     pub(super) fn number(&self) -> Option<u64> {
         let is_whole = |it: &f64| it.fract() == 0.0 && (0.0..=u64::MAX as f64).contains(it);
         let rounded = || self.float().filter(is_whole).map(|float| float as u64);
@@ -51,7 +48,7 @@ impl Value<'_> {
         }
     }
 
-    /// A number with a fraction or without, also as text.
+    /// Also accepts a string.
     pub(super) fn float(&self) -> Option<f64> {
         match self {
             Value::Float(number) => Some(*number),
@@ -60,7 +57,7 @@ impl Value<'_> {
         }
     }
 
-    /// Also as text.
+    /// Also accepts a string.
     pub(super) fn flag(&self) -> Option<bool> {
         match self {
             Value::Flag(flag) => Some(*flag),
@@ -143,7 +140,6 @@ impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
     }
 }
 
-/// A text that is borrowed if it has no escapes.
 #[derive(Deserialize)]
 #[serde(transparent)]
 pub(super) struct Text<'a>(#[serde(borrow)] pub(super) Cow<'a, str>);
@@ -207,7 +203,7 @@ impl<'de> Visitor<'de> for AnyValue {
                 value = Value::Text(number.to_string().into());
             }
             next = entries.next_key()?;
-            // OTLP names the type of each value. To keep that would double the allocations.
+            // Unwrap OTLP's typed values: keeping the wrapper would double the allocations.
             let is_typed =
                 matches!(&*name, "stringValue" | "intValue" | "boolValue" | "doubleValue");
             if is_typed && next.is_none() && fields.0.is_empty() {

@@ -10,9 +10,8 @@ use super::{Act, Ancestors, Kind, covered};
 use crate::trace::Name;
 use crate::trace::explain::{Moment, spoken};
 
-/// The text names so many origins of each kind.
 const NAMED_MAX: usize = 5;
-/// An own time is slow above this multiple of the usual one, plus `NOISE`.
+/// A time without calls to other agents is slow above this multiple of the usual, plus `NOISE`.
 const SLOW_FACTOR: u32 = 3;
 const NOISE: Duration = Duration::from_millis(50);
 
@@ -33,10 +32,8 @@ struct ErrorOrigin {
     is_confirmed: bool,
     count: u64,
     first: Moment,
-    /// The first error, and the model or tool that failed with it.
     error: Option<Name>,
     source: Option<Name>,
-    /// The callers that failed with it.
     reached: BTreeSet<Name>,
 }
 
@@ -49,7 +46,7 @@ struct Slowdown {
 }
 
 impl Cascades {
-    /// Analyses what was read.
+    /// Finds the origins in `acts`.
     #[must_use]
     pub fn of(acts: &[Act]) -> Cascades {
         let above = Ancestors::of(acts);
@@ -91,7 +88,7 @@ impl Cascades {
     }
 }
 
-/// A step that a leader runs itself belongs to no agent, and stands for itself.
+/// A step that the leader runs itself has no agent, and is named after the step.
 fn agent_of(act: &Act) -> Option<Name> {
     match act.step().filter(|_| act.is_local_step()) {
         Some(step) => Some(format!("step {}", &**step).as_str().into()),
@@ -109,7 +106,7 @@ fn error_origins(acts: &[Act], above: &Ancestors<'_>) -> Vec<ErrorOrigin> {
     for act in &failed {
         if is_agent(act) {
             passed_on.extend(callers(act).map(Act::key));
-            // A worker's span lies beside that of its step.
+            // A worker's span is a sibling of its step's span.
             let is_worker = act.kind == Kind::Worked;
             workers.extend(is_worker.then_some((act.trace, act.parent, &act.about)));
         } else {
@@ -161,7 +158,7 @@ fn slowdowns(acts: &[Act], above: &Ancestors<'_>) -> Vec<Slowdown> {
     found
 }
 
-/// Finds the first run of requests of which most were slow. The first fifth shows what is usual.
+/// Finds the first run of mostly slow requests. The first fifth is the baseline.
 fn slowdown(agent: Name, mut own: Vec<(u64, Duration)>) -> Option<Slowdown> {
     own.sort_unstable();
     let sorted = |mut times: Vec<Duration>| {

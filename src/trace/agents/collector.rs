@@ -10,21 +10,20 @@ use crate::trace::name::Names;
 use crate::trace::span::Span;
 use crate::trace::value::Fields;
 
-/// More acts are not kept: about half a gigabyte. Four times as many other spans take 128 MB.
+/// About half a gigabyte of acts. Four times as many other spans take 128 MB.
 const ACTS_MAX: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 pub(in crate::trace) struct Collector {
     acts: Vec<Act>,
-    /// Trace, id and parent of the spans that are no acts: they may lie between two.
+    /// Trace, id and parent of the other spans, which may lie between two acts.
     others: Vec<(u128, u64, u64)>,
     has_warned: [bool; 3],
-    /// Collected only if this is set.
     pub(in crate::trace) notes: Option<Notes>,
 }
 
 impl Collector {
-    /// Returns a warning when it first has no room for a span.
+    /// Returns a warning the first time that a limit is reached.
     pub(in crate::trace) fn add(
         &mut self,
         span: &Span<'_>,
@@ -97,7 +96,6 @@ impl Collector {
     }
 }
 
-/// For each act, the index of the nearest act above it.
 struct Tree(Vec<Option<usize>>);
 
 impl Tree {
@@ -105,13 +103,12 @@ impl Tree {
         successors(self.0[at], |at| self.0[*at]).take(DEPTH_MAX)
     }
 
-    /// Each act that has a parent, with it.
     fn pairs(&self) -> impl Iterator<Item = (usize, usize)> {
         self.0.iter().enumerate().filter_map(|(inner, outer)| Some((inner, (*outer)?)))
     }
 
-    /// An instrumentation that does not make its span the current one has the span of the next
-    /// beside it: same model and result, within its time, under another name. Puts it below.
+    /// Nests sibling spans of one model call: same model and result, contained in time, different
+    /// name. They arise when an instrumentation does not make its span current.
     fn nest_duplicates(&mut self, acts: &[Act]) {
         let key = |at: usize, act: &Act| (act.trace, self.0[at], act.tokens, act.error.is_some());
         let models = acts.iter().enumerate().filter(|(_, act)| act.kind == Kind::Model);
@@ -127,8 +124,7 @@ impl Tree {
         }
     }
 
-    /// Whether each act is the same call as its parent, or one attempt of it. A call of another
-    /// model with other usage is neither: a guardrail, for example.
+    /// Whether each act repeats its parent's call. Another model with other usage does not.
     fn repeats(&self, acts: &[Act]) -> Vec<bool> {
         let (mut sums, mut repeats) = (vec![0_u64; acts.len()], vec![false; acts.len()]);
         for (inner, outer) in self.pairs().filter(|(inner, _)| acts[*inner].kind == Kind::Model) {
@@ -147,8 +143,8 @@ impl Tree {
         repeats
     }
 
-    /// Keeps usage on the innermost span that states it: those above repeat it or add it up. But a
-    /// model's usage is its own, whatever a tool below it spends, and so is the price of a tool.
+    /// Keeps usage only on the innermost span that has it, since outer spans repeat or sum it. A
+    /// model's own usage and a tool's own price are kept, whatever is spent below them.
     fn count_usage_once(&self, acts: &mut [Act], repeats: &[bool]) {
         for at in 0..acts.len() {
             let (tokens, has_cost) = (acts[at].tokens, acts[at].cost.is_some());
@@ -165,8 +161,7 @@ impl Tree {
         }
     }
 
-    /// Merges the last attempt of each call into the span around it; earlier attempts stay calls of
-    /// their own. Returns which acts were merged.
+    /// Merges each call's last attempt into its enclosing span, and returns the merged acts.
     fn merge(&self, acts: &mut [Act], repeats: &[bool]) -> Vec<bool> {
         for (inner, outer) in self.pairs() {
             // ADK 1 leaves a model's span open while the tools run that the model asked for.

@@ -1,12 +1,11 @@
-//! Reads one span as an act: by OpenTelemetry's GenAI conventions, old and new, by OpenLLMetry's and
-//! OpenInference's, or as a span of a task.
+//! Converts a span to an act, by the GenAI, OpenLLMetry, OpenInference or task conventions.
 
 use super::{Act, Kind, Link};
 use crate::trace::name::Names;
 use crate::trace::span::{self, Attributes, Span};
 use crate::trace::value::{Fields, Value};
 
-// In each list the first attribute that a span has counts.
+// In each list, the first attribute present wins.
 const OPERATION: &[&str] =
     &["gen_ai.operation.name", "openinference.span.kind", "traceloop.span.kind"];
 const AGENT: &[&str] = &["gen_ai.agent.name", "agent.name", "agent_name", "traceloop.entity.name"];
@@ -14,7 +13,6 @@ const TOOL: &[&str] = &["gen_ai.tool.name", "tool.name", "traceloop.entity.name"
 const REQUESTED: &[&str] = &["gen_ai.request.model", "llm.request.model", "llm.request.model_name"];
 const ANSWERED: &[&str] = &["gen_ai.response.model", "llm.model_name", "embedding.model_name"];
 const PROVIDER: &[&str] = &["gen_ai.provider.name", "gen_ai.system", "llm.system", "llm.vendor"];
-/// Attributes for input and for output tokens.
 const TOKENS: [[&str; 2]; 5] = [
     ["gen_ai.usage.input_tokens", "gen_ai.usage.output_tokens"],
     ["gen_ai.usage.prompt_tokens", "gen_ai.usage.completion_tokens"],
@@ -23,7 +21,6 @@ const TOKENS: [[&str; 2]; 5] = [
     ["llm.usage.prompt_tokens", "llm.usage.completion_tokens"],
 ];
 const DOLLARS: &[&str] = &["operation.cost", "llm.cost.total", "gen_ai.usage.cost"];
-/// Each relation with the attribute that repeats it on the span.
 const RELATIONS: [(&str, &str); 4] = [
     ("triggered_by", "agent.link.triggered_by"),
     ("resumed_from", "agent.link.resumed_from"),
@@ -31,7 +28,7 @@ const RELATIONS: [(&str, &str); 4] = [
     ("authorized_by", "raft.link.authorized_by"),
 ];
 
-/// `None` for spans of anything else.
+/// Returns `None` for a span that is not an agent's operation.
 pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Option<Act> {
     let attributes = &span.attributes;
     let text = |keys: &[&str]| first(attributes, keys);
@@ -59,7 +56,7 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
         _ => text(&["gen_ai.agent.name", "raft.node.id"]),
     };
     let step = text(&["agent.task.step", "agent.task.resumed_from"]);
-    // Only hustings writes the spans of tasks: looking for other names there is a waste of time.
+    // Only hustings writes task spans, so other conventions need no lookup.
     let is_task = !matches!(kind, Kind::Worked | Kind::Asked | Kind::Model | Kind::Tool);
     let (counts, prices) = if is_task { (&TOKENS[..1], &[][..]) } else { (&TOKENS[..], DOLLARS) };
     let dollars = || prices.iter().find_map(|key| attributes.float(key)).zip(Some("USD"));
@@ -95,7 +92,6 @@ fn tokens(attributes: &Attributes<'_>, keys: &[[&str; 2]]) -> Option<[u64; 2]> {
     })
 }
 
-/// `named` is the first word of the span's name.
 fn kind(span: &Span<'_>, named: &str) -> Option<Kind> {
     let has = |keys: &[&str]| first(&span.attributes, keys).is_some();
     Some(match (named, first(&span.attributes, OPERATION).unwrap_or(named)) {
@@ -113,7 +109,7 @@ fn kind(span: &Span<'_>, named: &str) -> Option<Kind> {
         (_, "agent" | "workflow") if has(AGENT) => Kind::Worked,
         (_, "execute_tool" | "tool_call" | "TOOL") => Kind::Tool,
         (_, "tool" | "running") if has(TOOL) => Kind::Tool,
-        // These may name a model, and call none.
+        // These may name a model without calling it.
         (_, "create_agent" | "invoke_workflow" | "CHAIN") => return None,
         (_, "LLM" | "EMBEDDING" | "generate_content" | "text_completion") => Kind::Model,
         (_, "chat" | "embeddings") if has(OPERATION) => Kind::Model,

@@ -1,4 +1,4 @@
-//! Tokens and money, by who spent them.
+//! Sums tokens and money by agent, model and leadership.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,49 +6,49 @@ use std::time::Duration;
 use super::{Act, Ancestors, Kind};
 use crate::trace::Name;
 
-/// What models and tools took.
+/// The usage and cost of models and tools.
 #[derive(Debug, Clone, Default)]
 pub struct Costs {
-    /// One for each agent, model and leadership; the dearest first.
+    /// One row per agent, model and leadership, the most expensive first.
     pub rows: Vec<Row>,
 }
 
-/// What one agent had of one model or tool under one leader.
+/// One agent's use of one model or tool under one leader.
 #[derive(Debug, Clone)]
 pub struct Row {
-    /// Who asked.
+    /// The calling agent.
     pub agent: Option<Name>,
     /// The model or the tool; or an agent that states usage which no call below it does.
     pub of: Name,
     /// The election of the leader for whom the agent worked: `planner/main/7`.
     pub election: Option<Name>,
-    /// What it took.
+    /// The total usage.
     pub cost: Cost,
 }
 
-/// What some calls took.
+/// The total usage of a set of calls.
 #[derive(Debug, Clone, Default)]
 pub struct Cost {
-    /// How many calls.
+    /// The number of calls.
     pub calls: u64,
-    /// How many of them failed.
+    /// The number of failed calls.
     pub failed: u64,
     /// Input and output tokens, as far as they are stated.
     pub tokens: [u64; 2],
-    /// How long they took, all together.
+    /// The total duration.
     pub took: Duration,
     /// Money, by currency.
     pub money: BTreeMap<Name, f64>,
 }
 
 impl Costs {
-    /// Adds up what was read.
+    /// Sums the costs of `acts`.
     #[must_use]
     pub fn of(acts: &[Act]) -> Costs {
         Costs::of_matching(acts, |_| true)
     }
 
-    /// Adds up some of it: the calls that [lack usage](Act::lacks_usage), for example.
+    /// Sums the acts that match, such as those that [lack usage](Act::lacks_usage).
     #[must_use]
     pub fn of_matching(acts: &[Act], matches: impl Fn(&Act) -> bool) -> Costs {
         let above = Ancestors::of(acts);
@@ -111,7 +111,6 @@ impl Cost {
         }
     }
 
-    /// The tokens and the money of these acts.
     pub(super) fn of<'a>(acts: impl IntoIterator<Item = &'a Act>) -> Cost {
         let mut cost = Cost::default();
         acts.into_iter().for_each(|act| cost.add(act));

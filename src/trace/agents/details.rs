@@ -10,21 +10,17 @@ use super::request::spent;
 use super::{Act, Kind, Notes, Request};
 use crate::trace::explain::{Moment, spoken};
 
-/// The text lists so many triggered requests, and so many remarks of one kind.
 const LISTED_MAX: usize = 20;
 
-/// What `hustings request` prints: a [`Request`] with its plans, events and compensations, and the
-/// work that it triggered, whose cost is stated apart.
+/// The output of `hustings request`: a [`Request`], its events, and the work that it triggered.
 #[derive(Debug, Clone)]
 pub struct RequestDetails<'a> {
     request: &'a Request,
     events: Vec<Note>,
-    /// Directly or through others, in the order of time.
     triggered: Vec<&'a Request>,
     remarks: Vec<String>,
 }
 
-/// Finds the request that a span belongs to.
 struct Owners {
     by_span: HashMap<(u128, u64), usize>,
     by_trace: HashMap<u128, BTreeSet<usize>>,
@@ -48,7 +44,7 @@ impl Owners {
         self.by_span.get(&(trace, span)).or_else(only).copied()
     }
 
-    /// The requests that set an act off: by a link, or by announcing its task.
+    /// Returns the requests that linked to or announced an act. `Err` is an unknown trace.
     fn causes<'a>(&'a self, act: &'a Act) -> impl Iterator<Item = Result<usize, u128>> + 'a {
         let announcer = self.by_span.get(&(act.trace, act.parent));
         let announcer = announcer.filter(|_| act.kind == Kind::Announced).copied();
@@ -159,7 +155,6 @@ fn triggered_by(first: usize, requests: &[Request], owners: &Owners) -> (BTreeSe
     (seen.into_keys().filter(|at| *at != first).collect(), has_cycle)
 }
 
-/// `trip-44 (2026-12-20 22:50:49.947, trace f98d…)`.
 fn title(request: &Request) -> String {
     let name = request.task.as_ref().or_else(|| request.acts.first()?.about.as_ref());
     let name = name.map_or("a request".to_owned(), ToString::to_string);

@@ -1,4 +1,4 @@
-//! Who talks to whom.
+//! The call graph of agents, models and tools.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Write as _;
@@ -7,50 +7,49 @@ use super::{Act, Ancestors, Cost, Kind, grouping};
 use crate::trace::explain::{Spread, spoken};
 use crate::trace::{Name, printable};
 
-/// Stands for the caller of a model or tool where the trace names none.
 const UNKNOWN: &str = "(unknown)";
 
-/// Agents, models and tools, and what passes between them.
+/// The call graph of agents, models and tools.
 #[derive(Debug, Clone, Default)]
 pub struct Graph {
-    /// Each by its name.
+    /// The nodes, by name.
     pub nodes: BTreeMap<Name, Node>,
-    /// From whom, and to whom.
+    /// The edges, by caller and callee.
     pub edges: BTreeMap<(Name, Name), Edge>,
-    /// How many requests were seen.
+    /// The number of requests.
     pub requests: usize,
-    /// Who gave a step away last.
+    /// The leader that assigned a step most recently.
     pub leader: Option<Name>,
 }
 
 /// An agent, a model or a tool.
 #[derive(Debug, Clone, Default)]
 pub struct Node {
-    /// In how many terms it led.
+    /// The number of terms that it led.
     pub led: usize,
-    /// Whether it is a model or a tool, and no agent.
+    /// Whether it is a model or a tool rather than an agent.
     pub is_asked: bool,
-    /// How many requests came to it.
+    /// The number of requests that reached it.
     pub requests: usize,
 }
 
-/// What passes from one to another.
+/// The calls from one node to another.
 #[derive(Debug, Clone, Default)]
 pub struct Edge {
-    /// All calls together. Of steps that a leader gave away: how long the worker took.
+    /// The total of all calls. For assigned steps, the duration is the worker's.
     pub cost: Cost,
-    /// How long each took.
+    /// The durations of the calls.
     pub took: Spread,
-    /// How many of them nobody called: they were set off by what the other one had written.
+    /// The number of calls that were triggered indirectly, through a span link.
     pub triggered: u64,
 }
 
 impl Graph {
-    /// Draws what was read.
+    /// Builds the graph of `acts`.
     #[must_use]
     pub fn of(acts: &[Act]) -> Graph {
         let above = Ancestors::of(acts);
-        // Whoever gives steps away leads: its name is in no span of the worker.
+        // Only award spans name the leader; a worker's spans have just the election id.
         let awards = acts.iter().filter(|act| act.kind == Kind::Awarded);
         let leaders: BTreeMap<&Name, &Name> =
             awards.clone().filter_map(|act| act.election.as_ref().zip(act.by.as_ref())).collect();
@@ -104,20 +103,20 @@ impl Graph {
         graph
     }
 
-    /// Those without whom no request was done: if one is gone, so is the group.
+    /// Returns the single points of failure: the nodes that took part in every request.
     pub fn single_points(&self) -> impl Iterator<Item = &Name> {
         let all = self.requests;
         let is_single = move |node: &Node| node.requests == all && all > 1;
         self.nodes.iter().filter(move |(_, node)| is_single(node)).map(|(name, _)| name)
     }
 
-    /// Where most of the time goes, and its share of all time.
+    /// Returns the edge to a leaf that took the most time, and its share of all such edges.
     #[must_use]
     pub fn bottleneck(&self) -> Option<(&(Name, Name), f64)> {
-        // What a worker does itself is part of its work.
+        // Only leaves count, since a caller's time includes that of its calls.
         let callers: BTreeSet<&Name> = self.edges.keys().map(|(from, _)| from).collect();
         let leaf = |(_, to): &(Name, Name)| !callers.contains(to);
-        // Nobody waits for what is only triggered.
+        // No caller waits for triggered work.
         let is_awaited = |edge: &Edge| edge.triggered < edge.cost.calls;
         let leaves = || self.edges.iter().filter(|(ends, edge)| leaf(ends) && is_awaited(edge));
         let total: f64 = leaves().map(|(_, edge)| edge.cost.took.as_secs_f64()).sum();
@@ -125,7 +124,7 @@ impl Graph {
         (total > 0.0 && ends.0 != UNKNOWN).then(|| (ends, edge.cost.took.as_secs_f64() / total))
     }
 
-    /// What to know before anything breaks, each with its evidence.
+    /// Describes the single points of failure and the bottleneck, one line each.
     #[must_use]
     pub fn findings(&self) -> Vec<String> {
         let names: Vec<String> = self.single_points().map(Name::to_string).collect();
@@ -140,7 +139,7 @@ impl Graph {
         single.into_iter().chain(bottleneck).collect()
     }
 
-    /// For GitHub, and whatever else draws Mermaid.
+    /// Renders a Mermaid flowchart.
     #[must_use]
     pub fn mermaid(&self) -> String {
         let mut text = String::from("flowchart LR\n");
@@ -160,7 +159,7 @@ impl Graph {
         text
     }
 
-    /// For Graphviz.
+    /// Renders Graphviz DOT.
     #[must_use]
     pub fn dot(&self) -> String {
         let quoted = |text: &str| printable(text).replace('\\', "\\\\").replace('"', "\\\"");
@@ -178,16 +177,16 @@ impl Graph {
     }
 }
 
-/// Agents that set others off without a call: by what they wrote on a blackboard, or into a queue.
+/// Maps spans to their agents, to resolve links from work triggered by a queue or blackboard.
 fn causes(acts: &[Act]) -> HashMap<(u128, u64), &Name> {
     let works = acts.iter().filter(|act| act.kind == Kind::Worked);
-    // The link may lead to the span around the work: whatever was written, was written there.
+    // A link may point to the parent span of the work.
     let spans = works.flat_map(|act| [(act, act.id), (act, act.parent)]).filter(|(_, id)| *id != 0);
     spans.filter_map(|(act, id)| Some(((act.trace, id), act.about.as_ref()?))).collect()
 }
 
 impl Node {
-    /// `planner-0 (led 2 terms)`.
+    /// Returns a label such as `planner-0 (led 2 terms)`.
     #[must_use]
     pub fn label(&self, name: &str) -> String {
         let terms = self.terms().map(|terms| format!(" ({terms})")).unwrap_or_default();
@@ -204,7 +203,7 @@ impl Node {
 }
 
 impl Edge {
-    /// `26 calls, 12 ms, 99 % within 31 ms, 1 failed`: the first duration is that in the middle.
+    /// Returns a label such as `26 calls, 12 ms, p99 31 ms, 1 failed`, with the median first.
     #[must_use]
     pub fn label(&self) -> String {
         let Cost { calls, failed, .. } = self.cost;

@@ -1,5 +1,4 @@
-//! Assigns acts to requests. A task is one request, wherever it was announced, and the rest of a
-//! trace is another.
+//! Assigns acts to requests: one per task, and one for the rest of each trace.
 
 use std::collections::{BTreeMap, HashSet};
 use std::iter::successors;
@@ -31,7 +30,6 @@ pub(super) fn group(acts: &[Act]) -> Vec<Vec<usize>> {
     requests
 }
 
-/// Splits one trace, whose acts are sorted by id.
 fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> {
     let parent = |act: &&Act| {
         let found = trace.binary_search_by_key(&act.parent, |at| acts[*at].id).ok();
@@ -92,7 +90,6 @@ fn lost_steps<'a>(acts: &'a [Act], task: &'a [usize]) -> impl Iterator<Item = Ra
     })
 }
 
-/// The acts under one announcement.
 struct Part<'a> {
     task: &'a Name,
     start: u64,
@@ -116,8 +113,7 @@ impl<'a> Part<'a> {
     }
 }
 
-/// Joins the parts of one task id, which are in the order of time. Work after a report, or in
-/// another election group, is another task with the same id.
+/// Joins one task id's parts. Work after a report, or in another group, is a new task.
 fn join(parts: &mut [Part<'_>]) -> Vec<Vec<usize>> {
     if !parts.iter().any(|part| part.has_work) {
         return vec![std::mem::take(&mut parts[0].positions)];

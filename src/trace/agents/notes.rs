@@ -1,4 +1,4 @@
-//! What agent spans say beside their acts: plans, events, compensations and published states.
+//! Collects the plans, events, compensations and published states in agent spans.
 
 use std::time::Duration;
 
@@ -16,8 +16,7 @@ const EVENTS: [(&str, &str, &str); 6] = [
     ("agent.failed", "failed", "error.type"),
 ];
 
-/// What agent spans say beside their [acts](super::Act), from
-/// [`Reader::take_acts_and_notes`](crate::trace::Reader::take_acts_and_notes).
+/// The plans, events and worker states that a [`Reader`](crate::trace::Reader) found in spans.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Notes {
@@ -79,7 +78,6 @@ impl Notes {
 }
 
 impl Note {
-    /// `writer reflects: retry`.
     pub(super) fn sentence(&self) -> String {
         let name = |name: &Option<Name>| name.as_ref().map_or("(unknown)".into(), Name::to_string);
         let (by, about) = (name(&self.by), name(&self.about));

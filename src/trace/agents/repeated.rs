@@ -14,15 +14,13 @@ use crate::trace::explain::{Moment, spoken};
 pub struct RepeatedStep {
     /// The step.
     pub step: Name,
-    /// Who had this attempt.
+    /// The worker of this attempt.
     pub worker: Name,
     /// The leader ran it itself and was interrupted, so its work is lost. Another worker may have kept its result.
     pub is_lost: bool,
-    /// How long the attempt ran: until its span ended or its leader was last heard, whichever came first.
-    /// `None` if the trace shows neither.
+    /// The time until its span ended or its leader was last heard, whichever is first, if known.
     pub ran: Option<Duration>,
     began: Moment,
-    /// It ended with its own error.
     has_failed: bool,
 }
 
@@ -78,7 +76,6 @@ impl RepeatedStep {
         })
     }
 
-    /// When the lost work ran, in nanoseconds since 1970.
     pub(super) fn lost_interval(&self) -> Option<(u64, u64)> {
         self.ran.filter(|_| self.is_lost).map(|ran| (self.began.0, self.began.after(ran).0))
     }

@@ -1,4 +1,4 @@
-//! The story of a request.
+//! The timeline of one request.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -9,30 +9,28 @@ use super::{Act, Cost, Kind, grouping};
 use crate::trace::explain::{Moment, spoken};
 use crate::trace::{Name, printable};
 
-/// A task, or the part of a trace that belongs to no task. Its [`Display`](fmt::Display) is its
-/// timeline.
+/// A task, or the part of a trace that belongs to no task. `Display` gives its timeline.
 #[derive(Debug, Clone)]
 pub struct Request {
-    /// Its trace.
+    /// The trace id.
     pub trace: u128,
-    /// The task, if it has a name.
+    /// The task id, if it is a task.
     pub task: Option<Name>,
-    /// When it began.
+    /// The start time.
     pub from: Moment,
-    /// From its first act to its report, or else to the end of its last act.
+    /// The time from its first act to its report, or else to the end of its last act.
     pub lasted: Duration,
-    /// For how long it was queued, had no leader, or waited. It does not overlap `worked`.
+    /// The time spent queued, without a leader, or waiting. Does not overlap `worked`.
     pub waited: Duration,
-    /// For how long agents, models or tools worked on it.
+    /// The time in which agents, models or tools worked on it.
     pub worked: Duration,
-    /// How often another leader went on with it.
+    /// The number of times that a new leader resumed it.
     pub resumed: usize,
-    /// What was done for it, in the order of time.
+    /// The acts, in time order.
     pub acts: Vec<Act>,
 }
 
-/// Returns the requests in the order in which they began. A task that was submitted several times
-/// is one request.
+/// Returns the requests by start time. A task that was submitted several times counts once.
 #[must_use]
 pub fn requests(acts: &[Act]) -> Vec<Request> {
     let copy = |positions: Vec<usize>| positions.into_iter().map(|at| acts[at].clone()).collect();
@@ -70,46 +68,46 @@ impl Request {
         self.acts.iter().any(|act| act.kind == Kind::Announced)
     }
 
-    /// How it ended: `done`. `None` if nobody tells.
+    /// Returns the reported outcome, such as `done`, if there is one.
     #[must_use]
     pub fn outcome(&self) -> Option<&Name> {
         self.acts.iter().rev().find(|act| act.kind == Kind::Reported)?.about.as_ref()
     }
 
-    /// Why a request that is no task failed: the error of the act that ended last.
+    /// Returns the error of the act that ended last. Always `None` for a task.
     #[must_use]
     pub fn error(&self) -> Option<&Name> {
         let last = self.acts.iter().rev().max_by_key(|act| act.end)?;
         last.error.as_ref().filter(|_| self.task.is_none())
     }
 
-    /// How many acts failed.
+    /// Returns the number of failed acts.
     #[must_use]
     pub fn failures(&self) -> usize {
         self.acts.iter().filter(|act| act.error.is_some()).count()
     }
 
-    /// The group whose leader had it done, the last one if there were several: `planner/main`.
+    /// Returns the election group of its last leader: `planner/main`.
     #[must_use]
     pub fn group(&self) -> Option<&str> {
         self.acts.iter().rev().find_map(Act::group)
     }
 
-    /// `Time: no leader 171 ms (55 %), working 140 ms (45 %); 1910 tokens, 0.000880 EUR`.
+    /// Returns a line such as `Time: no leader 171 ms (55 %), working 140 ms (45 %); 1910 tokens`.
     #[must_use]
     pub fn summary(&self) -> String {
         let spent = spent(&self.acts).replacen(',', ";", 1);
         format!("Time: {}{spent}", self.shares())
     }
 
-    /// How many changes of leader have no recorded wait, and so are missing from `waited`.
+    /// Returns the number of leader changes with no recorded wait, which `waited` omits.
     #[must_use]
     pub fn unknown_gaps(&self) -> usize {
         takeovers(&self.acts).filter(|(before, _)| !before.iter().any(Act::is_stall)).count()
     }
 }
 
-/// The first resumption of each leadership, after the acts since the one before.
+/// Returns each leader's first resumption, with the acts since the previous one.
 pub(super) fn takeovers(acts: &[Act]) -> impl Iterator<Item = (&[Act], &Act)> {
     let (mut seen, mut from) = (HashSet::new(), 0);
     let resumed = acts.iter().enumerate().filter(|(_, act)| act.kind == Kind::Resumed);
@@ -118,7 +116,6 @@ pub(super) fn takeovers(acts: &[Act]) -> impl Iterator<Item = (&[Act], &Act)> {
         .map(move |(at, act)| (&acts[std::mem::replace(&mut from, at)..at], act))
 }
 
-/// `, 1910 tokens, 0.000880 EUR`; empty for acts that spend nothing.
 pub(super) fn spent<'a>(acts: impl IntoIterator<Item = &'a Act> + Clone) -> String {
     let Cost { tokens: [input, output], money, .. } = Cost::of(acts.clone());
     let tokens = match (input.saturating_add(output), acts.into_iter().any(Act::lacks_usage)) {
@@ -131,7 +128,7 @@ pub(super) fn spent<'a>(acts: impl IntoIterator<Item = &'a Act> + Clone) -> Stri
 }
 
 impl Act {
-    /// `orchestrator-0 assigns research to writer, elected in T4`.
+    /// Returns a line such as `planner-0 assigns research to writer (elected in T4)`.
     pub(in crate::trace) fn sentence(&self) -> String {
         let name =
             |name: &Option<Name>| name.as_ref().map_or("(unknown)".to_owned(), Name::to_string);
@@ -176,7 +173,6 @@ impl fmt::Display for Request {
 }
 
 impl Request {
-    /// Writes the timeline, with these notes among the acts.
     pub(super) fn write(&self, f: &mut fmt::Formatter<'_>, notes: &[Note]) -> fmt::Result {
         let task = self.task.as_ref().map_or("a request".to_owned(), Name::to_string);
         write!(f, "{task}, {}: {}", self.from, spoken(self.lasted))?;
@@ -195,7 +191,7 @@ impl Request {
         let (marks, events): (Vec<_>, _) = notes.iter().partition(|it| it.kind == "compensation");
         let marks: HashMap<_, _> = marks.into_iter().map(|it| ((it.trace, it.span), it)).collect();
         let line = |act: &Act| {
-            // What a worker does itself stands below its work.
+            // Indent model and tool calls under their worker.
             let inner = if matches!(act.kind, Kind::Model | Kind::Tool) { "  " } else { "" };
             let mark = marks.get(&act.key()).map(|mark| format!(", {}", mark.sentence()));
             (act.start, format!("{inner}{}{}", act.sentence(), mark.unwrap_or_default()))

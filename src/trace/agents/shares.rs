@@ -10,10 +10,9 @@ use super::request::takeovers;
 use super::{Act, Ancestors, Kind, Request, covered};
 use crate::trace::explain::spoken;
 
-/// From and until, in nanoseconds since 1970.
 type Interval = (u64, u64);
 
-/// Where the time of requests went. Each moment counts once, in the first part that fits of:
+/// A breakdown of the time of requests. Each instant counts once, in the first part that applies:
 /// no leader, working, queued, other.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -26,14 +25,12 @@ pub struct Shares {
     pub working: Duration,
     /// Coordination, `wait` spans, and time that the trace does not explain.
     pub other: Duration,
-    /// The part of `other` that wait spans cover.
     pub(super) other_waits: Duration,
-    /// Changes of leader whose time is unknown, and so is part of `other`.
     unknown_gaps: usize,
 }
 
 impl Request {
-    /// Divides [`lasted`](Request::lasted).
+    /// Breaks down [`lasted`](Request::lasted).
     #[must_use]
     pub fn shares(&self) -> Shares {
         let (from, until) = (self.from.0, self.from.after(self.lasted).0);
@@ -59,8 +56,7 @@ impl Request {
         }
     }
 
-    /// The times of work, without the waits inside it and without a step's time after its leader
-    /// was lost: a frozen leader ends that span only when it wakes.
+    /// Excludes waits, and a step's time after its leader was lost: a paused leader ends it late.
     fn work(&self) -> Vec<Interval> {
         let is_work = |act: &&Act| matches!(act.kind, Kind::Worked | Kind::Model | Kind::Tool);
         let works = self.acts.iter().filter(is_work);
@@ -96,7 +92,6 @@ impl Request {
     }
 }
 
-/// The times in which a task was ready for a leader to start a step.
 fn queueing(acts: &[Act]) -> Vec<Interval> {
     let unknown = takeovers(acts).filter(|(before, _)| !before.iter().any(Act::is_stall));
     let unknown: HashSet<_> = unknown.map(|(_, act)| act.key()).collect();
@@ -123,7 +118,7 @@ fn queueing(acts: &[Act]) -> Vec<Interval> {
 }
 
 impl Shares {
-    /// Adds those of another request.
+    /// Adds the shares of another request.
     pub fn merge(&mut self, more: &Shares) {
         self.queued = self.queued.saturating_add(more.queued);
         self.no_leader = self.no_leader.saturating_add(more.no_leader);

@@ -1,4 +1,4 @@
-//! Figures of tasks: how they ended, how long they took, and what they cost.
+//! Statistics of tasks: outcomes, durations and costs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,40 +10,37 @@ use super::{Act, Cost, Kind, Request};
 use crate::trace::Name;
 use crate::trace::explain::{History, Moment, Spread};
 
-/// How long the SDK holds a span back by default.
 const EXPORT_DELAY: Duration = Duration::from_secs(5);
 
-/// The figures of tasks. Where nobody names tasks, each trace is one.
+/// Statistics of tasks. If no span has a task id, each trace counts as one task.
 #[derive(Debug, Clone, Default)]
 pub struct TaskStats {
-    /// How tasks ended, and how many of them. A trace without a task is `done` or `failed`.
+    /// The number of tasks by outcome. A trace without a task is `done` or `failed`.
     pub outcomes: BTreeMap<Name, u64>,
-    /// How many were left open, though their leader lived on for longer than any other task took.
+    /// The number of unfinished tasks whose leader outlived them by more than the longest task.
     pub stuck: u64,
-    /// How many have no end in the trace, and may have had one: they were new, or their leader died, and
-    /// took its last spans along.
+    /// The number of tasks whose end may only be unrecorded: they are recent, or their leader died.
     pub untold: u64,
     /// From the announcement of a task to its report, where both are recorded.
     pub duration: Spread,
-    /// After a change of leader: for how long a task stalled.
+    /// The time for which a task stalled at a change of leader.
     pub time_to_resume: Spread,
-    /// The share of its time in which nobody worked on a task: queues, awards, waiting.
+    /// The fraction of each task's time without work: queueing, assignment and waiting.
     pub overhead: Spread<f64>,
     /// The tokens of a task, where all its model calls state them.
     pub tokens: Spread<u64>,
-    /// What a task costs, by currency.
+    /// The cost per task, by currency.
     pub cost: BTreeMap<Name, Spread<f64>>,
 }
 
 impl TaskStats {
-    /// Measures tasks.
+    /// Computes the statistics of `requests`.
     #[must_use]
     pub fn of(requests: &[&Request]) -> TaskStats {
         TaskStats::measure(requests, None)
     }
 
-    /// Measures the tasks of one group. Its history shows that a leader lived on even if it then
-    /// recorded no task, as when a step hangs.
+    /// Like [`of`](Self::of), but uses `history` to see that a leader outlived a hanging step.
     #[must_use]
     pub fn during(requests: &[&Request], history: &History) -> TaskStats {
         TaskStats::measure(requests, Some(history))
@@ -89,10 +86,9 @@ impl TaskStats {
         self.cost.values_mut().for_each(Spread::sort);
     }
 
-    /// Tells tasks that were left open from those whose end may only be missing.
     fn count_open(&mut self, tasks: &[&Request], history: Option<&History>) {
         let longest = self.duration.percentile(100).unwrap_or_default();
-        // The last sign of each leader, and of anybody.
+        // The latest activity under each leader, and under any (`None`).
         let mut last: BTreeMap<Option<&Name>, u64> = BTreeMap::new();
         for act in tasks.iter().flat_map(|task| &task.acts) {
             for key in [None, act.election.as_ref()] {
@@ -114,13 +110,13 @@ impl TaskStats {
         }
     }
 
-    /// How many tasks there are.
+    /// Returns the number of tasks.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.stuck + self.untold + self.outcomes.values().sum::<u64>()
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let outcomes = self.outcomes.iter().map(|(name, count)| (&**name, *count));
@@ -141,18 +137,15 @@ impl TaskStats {
 }
 
 impl Request {
-    /// The share of its time in which nobody worked on it.
     fn overhead(&self) -> f64 {
         let lasted = self.lasted.as_secs_f64();
         if lasted > 0.0 { (1.0 - self.worked.as_secs_f64() / lasted).max(0.0) } else { 0.0 }
     }
 
-    /// For how long it stalled, each time before another leader resumed it, where that is known.
     fn resumptions(&self) -> impl Iterator<Item = Duration> {
         takeovers(&self.acts).filter_map(|(before, act)| {
             let wait = before.iter().rev().find(|act| act.is_stall()).map(|wait| wait.start);
-            // Whoever keeps no account of it leaves a gap. But a leader that was killed in a step
-            // of its own has worked in that gap.
+            // Without a wait span, use the gap, unless a killed leader ran its own step in it.
             let last = before.iter().max_by_key(|act| act.end).filter(|_| act.detail.is_some());
             let gap = last.filter(|last| last.kind != Kind::Awarded || last.by != last.about);
             Some(Moment(act.start).since(Moment(wait.or(gap.map(|last| last.end))?)))

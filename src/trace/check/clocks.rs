@@ -1,32 +1,29 @@
-//! Compares moments on the clocks of different nodes. Nobody's wall clock is trusted: a request
-//! arrives after it was sent, and an answer after it was given, which bounds how far apart two clocks
-//! are.
+//! Orders events on different nodes by message causality, without trusting their wall clocks.
 
 use std::iter::repeat;
 
 use super::group::{Answer, Cast, Group};
 use super::process::When;
 
-/// How much one clock may run faster than another: ten times what the machine permits itself.
+/// The allowed difference in clock rates: ten times what the protocol assumes.
 const DRIFT: f64 = 0.1;
-/// What is left of a doubt in nanoseconds. Wall clocks are slewed, and each trace reads them anew.
+/// Wall clocks are slewed, and each trace reads them anew.
 const TOLERANCE_NS: f64 = 10_000_000.0;
 
-/// A request and its answer, each seen by both.
+/// A request and its response, each recorded by both nodes.
 #[derive(Debug, Clone, Copy)]
 struct Exchange {
     term: u64,
     asker: usize,
     asked: usize,
-    /// When the request was sent and received, and when the answer was.
+    /// Request sent, request received, response sent, response received.
     times: [u64; 4],
 }
 
-/// What the elections of two terms tell about clocks.
+/// The vote exchanges of two terms.
 #[derive(Debug)]
 pub(super) struct Clocks(Vec<Exchange>);
 
-/// Something that a start of a node did in a term.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Moment {
     pub(super) term: u64,
@@ -34,7 +31,7 @@ pub(super) struct Moment {
     pub(super) at: When,
 }
 
-/// A moment as the clock of some node would show it, between two readings.
+/// The range of readings that one process's clock may have shown at some moment.
 #[derive(Debug, Clone, Copy)]
 struct Projection {
     process: usize,
@@ -53,8 +50,7 @@ impl Clocks {
                         let incarnation = group.who(it.process).incarnation;
                         cast.candidate_incarnation.is_none_or(|named| named == incarnation)
                     });
-                // Two starts of a candidate in one term would be confused, and two of a voter: one may
-                // answer, and the next get the same request once more.
+                // If either node restarted in this term, requests and responses are ambiguous.
                 let (Some(candidacy), None) = (asked_by.next(), asked_by.next()) else { continue };
                 let is_other_start = |other: &Cast| {
                     other.voter != cast.voter && group.who(other.voter).node == *voter
@@ -63,7 +59,7 @@ impl Clocks {
                     continue;
                 }
                 let sent = candidacy.asked.iter().find(|(asked, _)| asked == voter);
-                // A request that comes late once more may be answered otherwise, and nobody hears it.
+                // A late duplicate request may get a different response, which is never received.
                 let same =
                     |answer: &&Answer| answer.voter == *voter && answer.granted == cast.granted;
                 let answer = candidacy.answers.iter().find(same);
@@ -76,9 +72,9 @@ impl Clocks {
         Clocks(exchanges)
     }
 
-    /// Whether the first moment was certainly later than the second. Where a wall clock was set in
-    /// between, others contradict it, and nothing is certain. What contradicts may be missing, so that
-    /// two have to agree that have not moved against each other; a journal's own clock is never set.
+    /// Whether `first` was certainly later than `second`. A wall clock may have been stepped, so
+    /// two clocks that kept their offset must agree, and none may contradict them. With journals,
+    /// whose clocks are monotonic, one is enough.
     pub(super) fn is_later(&self, first: Moment, second: Moment) -> bool {
         let is_wall = !first.at.is_of_journal() || !second.at.is_of_journal();
         let projections = |moment| self.projections(moment, is_wall);
@@ -102,8 +98,7 @@ impl Clocks {
         is_proven && !pairs().any(|(first, second)| first.latest < second.earliest)
     }
 
-    /// The moment on its own clock, and on those with which there was an exchange: for a wall clock in
-    /// the same term.
+    /// Projects a moment onto its own and its peers' clocks; for wall clocks, within one term.
     #[expect(clippy::cast_precision_loss, reason = "differences are what counts, and are small")]
     fn projections(&self, moment: Moment, is_wall: bool) -> Option<Vec<Projection>> {
         let (process, at) = (moment.process, moment.at.time?);
@@ -112,7 +107,7 @@ impl Clocks {
         for exchange in self.0.iter().filter(|seen| !is_wall || seen.term == moment.term) {
             let Exchange { asker, asked, times: [sent, received, answered, returned], .. } =
                 *exchange;
-            // At `early` here it was at least `least` there, and at `late` at most `most`.
+            // At `early` here, the peer's clock was >= `least`; at `late`, it was <= `most`.
             let (there, early, least, late, most) = if asker == process {
                 (asked, returned, answered, sent, received)
             } else if asked == process {
@@ -134,7 +129,7 @@ impl Clocks {
     }
 }
 
-/// Whether two clocks, each at the same two moments, may have been as far apart at both.
+/// Whether two clocks may have had the same offset at both moments.
 fn is_steady(one: &(&Projection, &Projection), other: &(&Projection, &Projection)) -> bool {
     let apart = |one: &Projection, other: &Projection| {
         (one.earliest - other.latest - TOLERANCE_NS, one.latest - other.earliest + TOLERANCE_NS)

@@ -1,4 +1,4 @@
-//! Who leads a term, by the votes: S1 and S7.
+//! Checks the leader of each term against the votes: S1 and S7.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,7 +8,6 @@ use super::group::{Candidacy, Group, Term};
 use super::process::Process;
 use crate::trace::{Name, Source, printable};
 
-/// The smallest number that is more than half of the voters.
 pub(super) fn majority(voters: u64) -> u64 {
     voters / 2 + 1
 }
@@ -24,24 +23,24 @@ pub struct Ballots {
     pub term: u64,
     /// Every vote that is known.
     pub votes: Vec<BallotCast>,
-    /// How many members vote, if that is told.
+    /// The number of voters, if recorded.
     pub voters: Option<u64>,
-    /// Who has a quorum of these votes. Two of them are two leaders.
+    /// The candidates with a quorum of these votes. More than one is a violation.
     pub elected: Vec<Name>,
-    /// Who says that it was elected.
+    /// The nodes that led this term, by their own or their followers' records.
     pub claimed: Vec<Name>,
 }
 
-/// A vote that was given.
+/// A granted vote.
 #[derive(Debug, Clone)]
 pub struct BallotCast {
-    /// Who voted.
+    /// The voter.
     pub voter: Name,
-    /// For whom.
+    /// The candidate.
     pub candidate: Name,
-    /// Whether the voter itself says so, and not only the candidate.
+    /// Whether the voter recorded it, and not only the candidate.
     pub confirmed: bool,
-    /// Where it was read.
+    /// The position in the input.
     pub source: Option<Source>,
 }
 
@@ -79,7 +78,7 @@ impl fmt::Display for Ballots {
 }
 
 impl Term {
-    /// Whoever led the term, as those say who led or followed.
+    /// Returns the term's leaders, as recorded by themselves or their followers.
     pub(super) fn leaders<'t>(
         &'t self,
         processes: &'t [Process],
@@ -94,7 +93,6 @@ impl Term {
         followed.chain(self.candidacies.iter().filter_map(led)).collect()
     }
 
-    /// What the starts of one node did as candidates.
     pub(super) fn candidacies_of(
         &self,
         node: &Name,
@@ -105,7 +103,7 @@ impl Term {
             .filter(move |candidacy| processes[candidacy.process].who.node == *node)
     }
 
-    /// The votes for a candidate: those that voters tell themselves, and those that it tells.
+    /// Returns the votes for a candidate, each with whether the voter itself recorded it.
     fn votes_for(&self, group: &Group, candidate: &Name) -> BTreeMap<Name, (bool, Option<Source>)> {
         let mut votes = BTreeMap::new();
         for answer in self.candidacies_of(candidate, &group.processes).flat_map(Candidacy::grants) {
@@ -145,7 +143,7 @@ impl Group {
         }
     }
 
-    /// S7 by the candidate's own account, if that is complete: it cannot have counted more.
+    /// Checks S7 against the candidate's own count, if its records are complete.
     fn check_counted_quorum(&self, term: u64, candidacy: &Candidacy, findings: &mut Findings) {
         let who = self.who(candidacy.process);
         let (Some(voters), Some(quorum), Some(elected)) =
@@ -167,7 +165,7 @@ impl Group {
         }
     }
 
-    /// S7 by the votes, and S1: whoever else wants a quorum needs one of these voters twice.
+    /// Checks S7 against the votes, and S1: a second quorum would need one of these voters.
     fn check_quorum(
         &self,
         number: u64,

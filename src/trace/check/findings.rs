@@ -1,49 +1,49 @@
-//! What a rule comes to: it held, it was violated, or evidence is missing.
+//! The result of checking each rule: held, violated, or lacking evidence.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::trace::{Name, Source};
 
-/// What the evidence says of one rule.
+/// The result of checking one rule.
 #[derive(Debug, Clone)]
 pub struct Judgement {
-    /// The rule: `S1`.
+    /// The rule id, such as `S1`.
     pub rule: &'static str,
-    /// What it says.
+    /// The statement of the rule.
     pub says: &'static str,
     /// Whether it held.
     pub verdict: Verdict,
-    /// In how many cases it is proven to have held.
+    /// The number of cases in which the rule provably held.
     pub proven: u64,
-    /// What these cases are: `terms`.
+    /// The unit of `proven`, such as `terms`.
     pub cases: &'static str,
 }
 
 /// Whether a rule held.
 #[derive(Debug, Clone)]
 pub enum Verdict {
-    /// In every case that the trace shows.
+    /// The rule held in every case in the trace.
     Holds,
-    /// It did not.
+    /// The rule was violated.
     Violated {
-        /// What proves it: the first ones.
+        /// The first violations.
         proofs: Vec<Proof>,
-        /// How many more there are.
+        /// The number of further violations.
         more: u64,
     },
-    /// Nothing speaks against it, and some of what would prove it is missing.
+    /// No violation was found, but some evidence is missing.
     Unprovable {
-        /// What, and for which terms.
+        /// The missing evidence.
         missing: Vec<Missing>,
     },
-    /// A trace of this kind does not tell, or there was no case.
+    /// This kind of trace has no evidence for the rule, or no case occurred.
     Untold,
 }
 
 /// A violation.
 #[derive(Debug, Clone)]
 pub struct Proof {
-    /// What happened.
+    /// A description of the violation.
     pub says: String,
     /// The records that prove it.
     pub sources: Vec<Source>,
@@ -52,13 +52,13 @@ pub struct Proof {
 /// Evidence that a trace lacks.
 #[derive(Debug, Clone)]
 pub struct Missing {
-    /// What it is.
+    /// A description of the evidence.
     pub what: String,
     /// The terms for which it is missing.
     pub terms: BTreeSet<u64>,
 }
 
-/// The rules that a trace can show, in the order in which they are told.
+/// The id, statement and unit of each checkable rule, in output order.
 const RULES: &[(&str, &str, &str)] = &[
     ("S1", "a term has at most one leader", "terms"),
     ("S2", "a node votes at most once in a term", "votes"),
@@ -76,10 +76,8 @@ const RULES: &[(&str, &str, &str)] = &[
     ("F1", "fencing tokens increase from leader to leader", "terms"),
 ];
 
-/// Proofs that are told of one rule. One is enough; thousands would only repeat it.
 const PROOFS_MAX: usize = 10;
 
-/// What was found, by rule.
 #[derive(Debug, Default)]
 pub(super) struct Findings(BTreeMap<&'static str, Tally>);
 
@@ -97,7 +95,6 @@ impl Findings {
         self.0.entry(rule).or_default()
     }
 
-    /// The rule held in one more case.
     pub(super) fn prove(&mut self, rule: &'static str) {
         self.tally(rule).proven += 1;
     }
@@ -117,7 +114,6 @@ impl Findings {
         }
     }
 
-    /// In that term it would take more evidence.
     pub(super) fn lack(&mut self, rule: &'static str, what: String, term: u64) {
         self.tally(rule).missing.entry(what).or_default().insert(term);
     }

@@ -1,4 +1,4 @@
-//! The evidence of one group, by term.
+//! Collects the evidence of one group by term, and checks S8, L4 and D1.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,38 +10,32 @@ use super::{Alarm, Report};
 use crate::trace::time::nanos;
 use crate::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
 
-/// More alarms than are worth reading.
 const ALARMS_MAX: usize = 20;
-/// The first log entry of a cluster, which no leader creates.
 const FIRST: LogId = LogId { term: 0, index: 0 };
 
-/// The evidence of one group.
 #[derive(Debug, Default)]
 pub(super) struct Group {
     pub(super) processes: Vec<Process>,
-    /// By the start, and whether spans tell it.
+    /// Indexes into `processes`, by identity and by whether the source is spans.
     known: BTreeMap<(Arc<Who>, bool), usize>,
-    /// The life of the newest record: nearly always the next one is of the same.
+    /// The process of the previous record, which the next one nearly always shares.
     newest: usize,
     pub(super) terms: BTreeMap<u64, Term>,
-    /// For each node the terms in which events of it are missing: known when all is read.
+    /// Each node's ranges of terms with missing events. Filled in by `judge`.
     gaps: BTreeMap<Name, Vec<(u64, u64)>>,
     findings: Findings,
     alarms: Vec<Alarm>,
 }
 
-/// What happened in one term.
 #[derive(Debug, Default)]
 pub(super) struct Term {
     pub(super) casts: Vec<Cast>,
     pub(super) candidacies: Vec<Candidacy>,
-    /// Whom members followed, by the first one that said so.
     pub(super) followed: Vec<(Name, Source)>,
-    /// The newest entry of this term that was committed.
     pub(super) committed: Option<(LogId, Source)>,
 }
 
-/// A voter's answer to a candidate, by the voter's own word.
+/// A vote response, as the voter recorded it.
 #[derive(Debug)]
 pub(super) struct Cast {
     pub(super) voter: usize,
@@ -49,45 +43,38 @@ pub(super) struct Cast {
     pub(super) candidate_incarnation: Option<u64>,
     pub(super) granted: bool,
     pub(super) at: When,
-    /// When the request came.
     pub(super) asked_at: Option<u64>,
     pub(super) candidate_last: Option<LogId>,
     pub(super) last: Option<LogId>,
     pub(super) source: Source,
 }
 
-/// A round of an election, and the span that tells it: older spans do not tell a start on a new disk
-/// from the first one on the old.
+/// A round number and its span. Older spans have no disk id, so the number alone is ambiguous.
 type Round = (u64, Option<(u128, u64)>);
 
-/// What a candidate did in a term, and the leader that it became.
+/// One process's candidacy in a term, and the leadership that followed.
 #[derive(Debug, Default)]
 pub(super) struct Candidacy {
     pub(super) process: usize,
-    /// When it began to ask for votes.
     pub(super) began: Option<(When, Source)>,
     pub(super) voters: Option<u64>,
     pub(super) quorum: Option<u64>,
-    /// The newest log entry with which it asked, by round.
     logs: Vec<(Round, LogId)>,
-    /// The round that it won.
     won: Option<Round>,
-    /// Requests are numbered upward: answers to earlier ones are of an earlier round.
+    /// Responses to lower request numbers belong to an earlier round.
     pub(super) first_request: Option<u64>,
     pub(super) asked: Vec<(Name, When)>,
     pub(super) answers: Vec<Answer>,
-    /// Each time that it says it was elected.
     pub(super) elected: Vec<Elected>,
     pub(super) established: Option<Source>,
     pub(super) exclusive: Option<Exclusive>,
-    /// The last sign that its lease still held, but for the next.
+    /// The last evidence that its lease held, apart from `ended`.
     held: Option<(When, Source)>,
     /// When a higher term ended it: its lease held until then, if its guard had not been revoked.
     ended: Option<(When, Source)>,
     revoked: bool,
 }
 
-/// A voter's answer, as the candidate received it.
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) voter: Name,
@@ -102,7 +89,7 @@ pub(super) struct Answer {
 pub(super) struct Elected {
     pub(super) at: When,
     pub(super) barrier: Duration,
-    /// Whether the span that tells it tells every vote before it, too.
+    /// Whether the same span also records every vote before it.
     pub(super) with_votes: bool,
     pub(super) source: Source,
 }
@@ -110,36 +97,31 @@ pub(super) struct Elected {
 #[derive(Debug)]
 pub(super) struct Exclusive {
     pub(super) at: When,
-    /// Since the election.
     pub(super) after: Duration,
     pub(super) source: Source,
 }
 
 impl Candidacy {
-    /// The newest log entry with which it asked. Who is refused by a newer log adopts it, and asks
-    /// again.
+    /// Returns the newest entry in its requests. A candidate adopts newer logs and asks again.
     pub(super) fn last(&self) -> Option<LogId> {
         self.logs.iter().map(|(_, last)| *last).max()
     }
 
-    /// The newest log entry with which it won.
     pub(super) fn elected_with(&self) -> Option<LogId> {
         let won = self.won?;
         self.logs.iter().find(|(round, _)| *round == won).map(|(_, last)| *last)
     }
 
-    /// The last sign that its lease still held.
     pub(super) fn held(&self) -> Option<&(When, Source)> {
         let ended = self.ended.as_ref().filter(|_| !self.revoked);
         self.held.iter().chain(ended).max_by_key(|(at, _)| at.time)
     }
 
-    /// Whether its journal has every event from its request for votes to that moment.
     pub(super) fn is_complete(&self, processes: &[Process], until: When) -> bool {
         matches!(self.began, Some((began, _)) if processes[self.process].has_all_between(began, until))
     }
 
-    /// Those that granted it their votes, as it says.
+    /// Returns the granted votes that it received, except those of earlier rounds.
     pub(super) fn grants(&self) -> impl Iterator<Item = &Answer> {
         let is_late =
             |answer: &Answer| answer.request.is_some() && answer.request < self.first_request;
@@ -259,7 +241,7 @@ impl Group {
         match &record.fact {
             Fact::RoundStarted { term, round, quorum, voters, last, .. } => {
                 let candidacy = self.candidacy(*term, process);
-                // The last round counts, in whatever order they are told.
+                // The last round counts, in whatever order the records come.
                 let is_newer = |(known, _): &(When, Source)| known.time <= at.time;
                 if candidacy.began.as_ref().is_none_or(is_newer) {
                     candidacy.began = Some((at, record.source.clone()));
@@ -290,7 +272,7 @@ impl Group {
                 let worth = |answer: &Answer| (answer.granted, answer.remaining.is_some());
                 match answers.iter_mut().find(|known| known.voter == *voter) {
                     None => answers.push(answer),
-                    // Spans tell an answer twice, once with all that it said.
+                    // Spans record a response twice, once with all its fields.
                     Some(known) if worth(&answer) > worth(known) => *known = answer,
                     Some(_) => {}
                 }
@@ -325,7 +307,7 @@ impl Group {
                 candidacy.exclusive.get_or_insert(Exclusive { at, after: *after, source });
             }
             Fact::GuardRevoked { .. } => candidacy.revoked = true,
-            // Another end shows only that it was noticed then: the lease may have lapsed before.
+            // Other causes show only when the end was noticed; the lease may have lapsed earlier.
             Fact::LeadershipEnded { cause, .. } => {
                 if *cause == "higher_term" {
                     candidacy.ended.get_or_insert((at, source));
@@ -339,7 +321,7 @@ impl Group {
         }
     }
 
-    /// S8.
+    /// Checks S8.
     fn add_entry(&mut self, record: &Record, entry: LogId) {
         let Some(term) = record.term.filter(|_| record.state.is_some()) else { return };
         if entry.term <= term {
@@ -349,7 +331,7 @@ impl Group {
         self.findings.violate("S8", says, [&record.source]);
     }
 
-    /// L4, where a leader says it.
+    /// Checks L4 for a leader's commit, and notes the term's newest committed entry.
     fn add_commit(&mut self, record: &Record, entry: LogId) {
         let leads = record.state.as_ref().is_some_and(|state| state.role == Role::Leader);
         if let Some(term) = record.term.filter(|_| leads && entry != FIRST) {
@@ -393,7 +375,7 @@ impl Group {
         }
     }
 
-    /// What is missing may have been the very event that breaks a rule.
+    /// A missing event may be the one that breaks a rule.
     fn report_gaps(&self, findings: &mut Findings) {
         // S1 and S2 know which events they need.
         const RULES: [&str; 11] =
@@ -405,13 +387,12 @@ impl Group {
         }
     }
 
-    /// Whether nothing that the node did in that term is missing, as far as a trace can show it.
     pub(super) fn has_all_events(&self, node: &Name, term: u64) -> bool {
         let mut gaps = self.gaps.get(node).into_iter().flatten();
         !gaps.any(|(first, last)| (*first..=*last).contains(&term))
     }
 
-    /// D1, and what S4 and S5 say of each start.
+    /// Checks D1, and counts the processes for which S4 and S5 held.
     fn judge_starts(&self, findings: &mut Findings) {
         let mut starts: BTreeMap<(&Name, u128, u64), &Process> = BTreeMap::new();
         for process in &self.processes {
@@ -422,7 +403,7 @@ impl Group {
             if process.has_recorded_vote() {
                 findings.prove("S5");
             }
-            // Storage that is empty after each start counts none.
+            // Volatile storage (disk 0) does not count incarnations.
             let (Some(disk), Some(start)) = (disk.filter(|disk| *disk != 0), start) else {
                 continue;
             };

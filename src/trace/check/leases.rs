@@ -1,4 +1,4 @@
-//! Exclusive leaders, one after the other: E1 and F1.
+//! Checks that exclusive leaderships do not overlap, and that their tokens rise: E1 and F1.
 
 use std::time::Duration;
 
@@ -6,10 +6,8 @@ use super::clocks::{Clocks, Moment};
 use super::findings::Findings;
 use super::group::{Answer, Candidacy, Exclusive, Group};
 
-/// What times lose on their way through a backend.
 const ROUNDING_ERROR: Duration = Duration::from_micros(10);
 
-/// An exclusive leadership.
 struct ExclusiveLeader<'g> {
     term: u64,
     candidacy: &'g Candidacy,
@@ -32,7 +30,7 @@ impl Group {
                 let Some(exclusive) = &candidacy.exclusive else { continue };
                 let leader = ExclusiveLeader { term: *number, candidacy, exclusive };
                 self.check_lease_grants(&leader, findings);
-                // One that is still exclusive two leaderships later is found as well.
+                // Also finds a leader that is still exclusive two leaderships later.
                 for former in before.iter().rev().take(3) {
                     self.check_overlap(former, &leader, findings);
                 }
@@ -41,8 +39,8 @@ impl Group {
         }
     }
 
-    /// E1 by what the voters were still bound to: a quorum of them must be free. It has a voter in
-    /// common with every quorum on which a former leader counts. That is why tokens rise with it, too.
+    /// Checks E1: the earlier lease grants of a quorum must have expired. That quorum overlaps
+    /// every former leader's quorum, which also proves F1.
     fn check_lease_grants(&self, leader: &ExclusiveLeader<'_>, findings: &mut Findings) {
         let ExclusiveLeader { term, candidacy, exclusive } = leader;
         let who = self.who(candidacy.process);
@@ -60,7 +58,7 @@ impl Group {
             );
             return findings.violate("E1", says, [&exclusive.source]);
         }
-        // When each voter was free, counted from the election.
+        // When each voter's earlier grant expired, counted from the election.
         let free_after = |remaining: Duration, at: Option<u64>| {
             let before = Duration::from_nanos(elected.at.time?.saturating_sub(at?));
             Some(remaining.saturating_sub(before))
@@ -88,7 +86,7 @@ impl Group {
         }
     }
 
-    /// E1 and F1 by what both leaders say, on corrected clocks.
+    /// Checks E1 and F1 against the records of both leaders, on corrected clocks.
     fn check_overlap(
         &self,
         former: &ExclusiveLeader<'_>,

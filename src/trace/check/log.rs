@@ -1,4 +1,4 @@
-//! What leaders have in their logs: L3 and E8, and the term of a node after a restart: S4.
+//! Checks the logs of leaders (L3, E8), and the state recovered after a restart (S3, S4).
 
 use std::collections::BTreeMap;
 
@@ -48,8 +48,7 @@ impl Group {
         }
     }
 
-    /// S4: after a restart the term is at least every one in which the node has voted or led. S3: and
-    /// the vote of that term is still known.
+    /// Checks that a restart keeps the highest term voted in (S4), and that term's vote (S3).
     pub(super) fn judge_restarts(&self, findings: &mut Findings) {
         let mut voted: BTreeMap<usize, Vote<'_>> = BTreeMap::new();
         for (number, term) in &self.terms {
@@ -57,7 +56,7 @@ impl Group {
                 voted.insert(given.voter, (*number, self.who(given.voter), given.source));
             }
         }
-        // In the order of their starts, on each disk. Journal and spans may tell the same start.
+        // Processes by disk and incarnation. A journal and spans may cover the same process.
         let mut disks: BTreeMap<_, BTreeMap<u64, Vec<usize>>> = BTreeMap::new();
         for (at, Process { who, .. }) in self.processes.iter().enumerate() {
             if let Some(disk) = who.disk.filter(|disk| *disk != 0) {
@@ -80,7 +79,6 @@ impl Group {
     }
 }
 
-/// A vote that counted: its term, who gave it, and where that was read.
 type Vote<'g> = (u64, &'g Who, Option<&'g Source>);
 
 fn check_recovered_vote(

@@ -1,4 +1,4 @@
-//! What some files come to, and how it is told: to people, to programs, to those who run tests.
+//! The result of checking a set of files, and its output formats.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -9,9 +9,8 @@ use serde_json::{Value, json};
 use super::{Checker, Judgement, Missing, Proof, Report, Verdict};
 use crate::trace::{Each, Flaw, Reader, Source, printable};
 
-/// Panics if a rule of the protocol was violated, and shows the evidence: for tests of services. Takes
-/// any [`Evidence`](crate::trace::Evidence): the journals of their members, files of exported traces, or
-/// the spans that an exporter in memory has collected.
+/// Checks recorded elections in a test, and panics with the evidence unless the rules hold. Takes
+/// any [`Evidence`](crate::trace::Evidence): journals, exported traces, or in-memory spans.
 ///
 /// ```no_run
 /// hustings::assert_trace_holds!("data/a/journal", "data/b/journal", "data/c/journal");
@@ -28,54 +27,52 @@ macro_rules! assert_trace_holds {
     }};
 }
 
-/// Flaws that are told. Thousands of them only say that it is the wrong file.
 const FLAWS_MAX: usize = 20;
-/// Terms that are named where evidence is missing.
 const TERMS_MAX: usize = 8;
 
-/// What the evidence of some files comes to. Its text is for people.
+/// The result of checking a set of files. `Display` gives the text report.
 #[derive(Debug, Default, Clone)]
 pub struct Outcome {
-    /// One for each group.
+    /// One report per group.
     pub reports: Vec<Report>,
-    /// What could not be read: the first ones.
+    /// The first read errors.
     pub flaws: Vec<Flaw>,
-    /// How many more there are.
+    /// The number of further read errors.
     pub more_flaws: u64,
 }
 
-/// The verdict on everything.
+/// The verdict over all groups and rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Overall {
-    /// Every rule held, as far as this kind of trace tells.
+    /// Every rule that this kind of trace can verify held.
     Holds,
-    /// Nothing speaks against it, and evidence is missing.
+    /// No violation was found, but evidence is missing.
     Unprovable,
     /// A rule was violated.
     Violated,
 }
 
-/// How an outcome is written.
+/// The output format of an [`Outcome`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// For people.
+    /// Plain text.
     Text,
-    /// One object.
+    /// One JSON object.
     Json,
     /// JUnit's XML: a suite for each group, a case for each rule.
     Junit,
-    /// Commands that GitHub shows beside the files.
+    /// GitHub Actions annotations.
     Github,
 }
 
 impl Outcome {
-    /// Reads files and judges them; `-` is the standard input.
+    /// Reads and checks files; `-` is standard input.
     pub fn of_files<P: AsRef<Path>>(files: impl IntoIterator<Item = P>) -> Outcome {
         let mut reader = Reader::new();
         Outcome::of(|each| files.into_iter().for_each(|file| reader.read_file(file, each)))
     }
 
-    /// Judges what `read` gives away.
+    /// Checks the records that `read` passes to its callback.
     pub fn of(read: impl FnOnce(Each<'_>)) -> Outcome {
         let (mut checker, mut outcome) = (Checker::new(), Outcome::default());
         read(&mut |read| match read {
@@ -86,8 +83,7 @@ impl Outcome {
         Outcome { reports: checker.finish(), ..outcome }
     }
 
-    /// The verdict. A `strict` one wants every rule proven, also those that this kind of trace does
-    /// not tell.
+    /// Returns the verdict. `strict` also requires evidence for every rule, and no torn line.
     #[must_use]
     pub fn overall(&self, strict: bool) -> Overall {
         let worst = |judgement: &Judgement| match judgement.verdict {
@@ -96,7 +92,7 @@ impl Outcome {
             Verdict::Untold if strict => Overall::Unprovable,
             Verdict::Untold | Verdict::Holds => Overall::Holds,
         };
-        // What a process was writing when it died is missing from every journal of a crash.
+        // A torn last line is normal after a crash.
         let unread = self.more_flaws > 0 || self.flaws.iter().any(|flaw| !flaw.torn || strict);
         let proven =
             |report: &Report| report.judgements.iter().any(|judgement| judgement.proven > 0);
@@ -106,10 +102,10 @@ impl Outcome {
         judgements.map(worst).fold(read, Overall::max)
     }
 
-    /// Writes it.
+    /// Writes the report in `format`.
     ///
     /// # Errors
-    /// What `out` says.
+    /// Any error from `out`.
     pub fn write(&self, format: Format, strict: bool, out: &mut dyn Write) -> io::Result<()> {
         match format {
             Format::Text => write!(out, "{self}\n{}\n", self.overall(strict)),
@@ -204,7 +200,7 @@ impl Outcome {
 }
 
 impl Overall {
-    /// A stable name for programs.
+    /// Returns the stable machine-readable name.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -226,7 +222,7 @@ impl fmt::Display for Overall {
 }
 
 impl Verdict {
-    /// A stable name for programs.
+    /// Returns the stable machine-readable name.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {
@@ -239,7 +235,6 @@ impl Verdict {
 }
 
 impl Judgement {
-    /// What there is to say beside the verdict, line by line.
     fn details(&self) -> Vec<String> {
         match &self.verdict {
             Verdict::Holds => Vec::new(),
@@ -358,7 +353,7 @@ fn escaped(text: &str, table: &[(char, &str)]) -> String {
     for c in text.chars() {
         match table.iter().find(|(special, _)| *special == c) {
             Some((_, code)) => escaped.push_str(code),
-            // Neither format has a way to write the others.
+            // Neither format can represent other control characters.
             None if c.is_control() => escaped.push(' '),
             None => escaped.push(c),
         }

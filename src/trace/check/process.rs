@@ -1,4 +1,4 @@
-//! What one start of a node was seen to do: its terms in their order, its votes, its writes.
+//! Tracks the terms, votes and disk writes of one process, and checks S4 and S5.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -7,53 +7,44 @@ use super::findings::Findings;
 use super::ranges::Ranges;
 use crate::trace::{Fact, LogId, Name, Record, Source, Who};
 
-/// More writes than a node has open at a time.
 const WRITES_MAX: usize = 64;
-/// More than a node learns from refusals in its life.
 const ADOPTED_MAX: usize = 1024;
 
-/// A start of a node, as journals tell it or as spans do: never both, since their clocks differ.
+/// One process, from either its journal or its spans: never both, since their clocks differ.
 #[derive(Debug)]
 pub(super) struct Process {
     pub(super) who: Arc<Who>,
-    /// Which events were seen: journals tell all of them.
+    /// The sequence numbers seen. Only journals record every event.
     seen: Ranges,
-    /// The same, with those that `repeated` lines count: known when all is read.
+    /// `seen` plus the events that `repeated` lines count. Filled in by `find_gaps`.
     accounted: Ranges,
-    /// How many events each `repeated` line counts, by the time of the last one.
     repeated: BTreeMap<u64, u64>,
     is_journal: bool,
-    /// Rising by term.
     terms_seen: Vec<TermState>,
     writes: VecDeque<Write>,
-    /// Log entries that were learned from refusals.
     pub(super) adopted: BTreeSet<LogId>,
-    /// How often it is told that the node started.
+    /// The number of `Started` records.
     pub(super) starts: u64,
-    /// The newest election that its spans told from the start.
     pub(super) election: Option<(u128, u64)>,
-    /// Where it was first heard of.
     pub(super) source: Source,
 }
 
-/// What happened in one term.
+/// One process's events in one term. `first` and `last` are sequence numbers.
 #[derive(Debug, Default)]
 struct TermState {
     term: u64,
     first: u64,
     last: u64,
-    /// Whether the first event is the one that began the term.
     from_start: bool,
-    /// Whether its first event shows that it had not voted yet.
     is_unvoted: bool,
-    /// The first write that held the vote of the term.
+    /// The sequence number of the first write with this term's vote.
     vote_write: Option<u64>,
     vote: Option<(Name, Box<Source>)>,
-    /// When the vote of the term was durable, once for each trace that tells it.
+    /// When the vote became durable, once per trace that records it.
     durable: Vec<When>,
 }
 
-/// A write of which only one part was seen yet.
+/// A write of which only the start or only the end has been seen.
 #[derive(Debug)]
 struct Write {
     number: u64,
@@ -63,19 +54,18 @@ struct Write {
 
 #[derive(Debug, Clone, Copy)]
 enum Part {
-    /// It holds the vote of a term, or none.
+    /// The term whose vote it holds, if any.
     Started(Option<u64>),
-    /// When it was durable, if it did not fail.
     Ended(Option<When>),
 }
 
-/// A moment on the clock of one start of a node.
+/// A time on the clock of one process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct When {
     pub(super) sequence: Option<u64>,
-    /// In nanoseconds: of the node's own clock in journals, else of its wall clock.
+    /// Nanoseconds: monotonic in journals, wall clock in spans.
     pub(super) time: Option<u64>,
-    /// The trace whose reading of the clock it is; 0 in journals.
+    /// The trace that read the clock; 0 in journals.
     trace: u128,
 }
 
@@ -88,12 +78,11 @@ impl When {
         }
     }
 
-    /// Whether it is a reading of the node's own clock, which is never set.
     pub(super) fn is_of_journal(self) -> bool {
         self.trace == 0
     }
 
-    /// Whether it was before the other moment of the same life; `None` if that cannot be told.
+    /// Compares two moments of one process; `None` if they are not comparable.
     fn is_before(self, other: When) -> Option<bool> {
         if let (Some(own), Some(other)) = (self.sequence, other.sequence) {
             return Some(own < other);
@@ -138,7 +127,7 @@ impl Process {
             }
             Fact::PersistStarted { write, causes } => {
                 let first = causes.iter().any(|cause| *cause == "vote" || *cause == "own_vote");
-                // All that is held, once more. Spans would not tell that it was there before.
+                // A storage restart rewrites all state. Spans would not show the earlier write.
                 let again = self.is_journal && causes.iter().any(|it| *it == "storage_restart");
                 let term = record.term.filter(|_| first || again);
                 let is_vote_term = |entry: &&mut TermState| Some(entry.term) == term;
@@ -175,7 +164,7 @@ impl Process {
         for (other, number) in
             fallen.into_iter().chain(later.map(|entry| (entry.term, entry.first)))
         {
-            // A disk that takes the place of a lost one counts its starts anew.
+            // A replacement disk restarts the incarnation count.
             if who.disk.is_none() {
                 let what = format!("the disks of {}, which these spans do not name", who.node);
                 findings.lack("S4", what, term);
@@ -202,7 +191,7 @@ impl Process {
         }
     }
 
-    /// Takes note of a part of a write. Both parts may come in any order.
+    /// Pairs the start and the end of a write, which may come in either order.
     fn write(&mut self, number: u64, trace: u128, part: Part) {
         let same = |write: &Write| (write.number, write.trace) == (number, trace);
         let known = self.writes.iter().position(same);
@@ -228,8 +217,8 @@ impl Process {
         }
     }
 
-    /// S3: whether this node's vote of that term was on its disk at a moment. A later term on the
-    /// disk is as good: no vote of an earlier one counts any more. `None` if the trace does not tell.
+    /// S3: whether the vote of `term` was durable at `at`; `None` if unknown. A durable later term
+    /// also counts, since it voids earlier votes.
     pub(super) fn has_durable_vote(&self, term: u64, at: When) -> Option<bool> {
         let from = self.terms_seen.partition_point(|entry| entry.term < term);
         let mut is_proven = false;
@@ -237,7 +226,7 @@ impl Process {
             for durable in &entry.durable {
                 match durable.is_before(at) {
                     Some(true) => return Some(true),
-                    // By time, within one trace. By sequence it is only told if nothing is missing.
+                    // Times prove it within one trace; sequence numbers only if none is missing.
                     Some(false) => is_proven |= entry.term == term && durable.sequence.is_none(),
                     None => {}
                 }
@@ -251,7 +240,7 @@ impl Process {
         (is_proven || entry.zip(at.sequence).is_some_and(whole)).then_some(false)
     }
 
-    /// Whether no event of that term is missing from the journal. Spans do not tell every event.
+    /// Whether the journal has every event of `term`. Always false for spans.
     pub(super) fn is_whole_journal_in(&self, term: u64) -> bool {
         let at = self.terms_seen.partition_point(|entry| entry.term < term);
         let entry = self.terms_seen.get(at).filter(|entry| entry.term == term && self.is_journal);
@@ -264,11 +253,11 @@ impl Process {
         begins && ends && self.accounted.cover(entry.first, entry.last)
     }
 
-    /// The terms in which something that the node did is missing, as ranges. Call it when all is read.
+    /// Returns the ranges of terms with missing events. Call it after all records are added.
     pub(super) fn find_gaps(&mut self) -> Vec<(u64, u64)> {
         self.seen.join();
         self.accounted = self.seen.bridged(&self.repeated);
-        // Events between two terms may be of any between them.
+        // Events missing between two terms may belong to any term in between.
         let between = |pair: &[TermState]| match pair {
             [one, next]
                 if next.term - one.term > 1 && !self.accounted.cover(one.last, next.first) =>
@@ -285,33 +274,29 @@ impl Process {
         broken.chain(self.terms_seen.windows(2).filter_map(between)).collect()
     }
 
-    /// Whether every event between two of them was seen.
     pub(super) fn has_all_between(&self, first: When, last: When) -> bool {
         first.sequence.zip(last.sequence).is_some_and(|(first, last)| self.seen.cover(first, last))
     }
 
-    /// The term of its first event.
     pub(super) fn first_term(&self) -> Option<u64> {
         self.terms_seen.first().map(|entry| entry.term)
     }
 
-    /// Whether it had no vote in its first term when it started.
     pub(super) fn starts_unvoted(&self) -> bool {
         self.terms_seen.first().is_some_and(|entry| entry.is_unvoted)
     }
 
-    /// Whether the votes of its terms are known from its own state.
     pub(super) fn has_recorded_vote(&self) -> bool {
         self.terms_seen.iter().any(|entry| entry.vote.is_some())
     }
 
-    /// Whether both are starts on one disk; `None` where that is not told.
+    /// Whether both processes ran on one disk; `None` if unknown.
     pub(super) fn shares_disk_with(&self, other: &Process) -> Option<bool> {
         match (self.who.disk, other.who.disk) {
-            // Storage that is empty after each start is no disk.
+            // Volatile storage (disk 0) is not shared between processes.
             (Some(0), Some(0)) => Some(self.who == other.who),
             (Some(own), Some(disk)) => Some(own == disk),
-            // Older spans do not name the disk. A new one begins to count starts anew.
+            // Older spans have no disk id, and a new disk restarts the incarnation count.
             _ if self.starts.max(other.starts) >= 2 => None,
             _ => (self.who.incarnation == other.who.incarnation).then_some(true),
         }

@@ -1,18 +1,16 @@
-//! Which events of a start of a node were seen, by their sequence.
+//! A set of event sequence numbers, stored as ranges.
 
 use std::collections::BTreeMap;
 
-/// The sequence of an event, and its time on the node's own clock.
 type Event = (u64, u64);
 
-/// The first and the last event of each run without a gap. [`join`](Ranges::join) puts them in order.
+/// The first and last event of each contiguous run. Sorted only after [`join`](Ranges::join).
 #[derive(Debug, Default)]
 pub(super) struct Ranges(Vec<(Event, Event)>);
 
 impl Ranges {
-    /// Events may come in any order, and more than once.
     pub(super) fn add(&mut self, event: Event) {
-        // Joined before they grow: memory follows the gaps, not the events.
+        // Merge before growing, so that memory is proportional to the gaps.
         if self.0.len() == self.0.capacity() {
             self.join();
             self.0.reserve_exact(self.0.len() + 2);
@@ -23,7 +21,7 @@ impl Ranges {
         }
     }
 
-    /// Call it before any question.
+    /// Sorts and merges the ranges. Call it before any query.
     pub(super) fn join(&mut self) {
         self.0.sort_unstable();
         self.0.dedup_by(|(first, last), (_, end)| {
@@ -33,8 +31,7 @@ impl Ranges {
         });
     }
 
-    /// The same without the gaps that `repeated` lines account for exactly. `counts` has the time of
-    /// the last event that each line left out, and their number.
+    /// Closes the gaps that `repeated` lines explain exactly. `counts` is keyed by end time.
     pub(super) fn bridged(&self, counts: &BTreeMap<u64, u64>) -> Ranges {
         let (mut bridged, mut counts) = (self.0.clone(), counts.iter().peekable());
         bridged.dedup_by(|(first, last), (_, before)| {
@@ -49,13 +46,11 @@ impl Ranges {
         Ranges(bridged)
     }
 
-    /// Whether every event from `first` to `last` was seen.
     pub(super) fn cover(&self, first: u64, last: u64) -> bool {
         let begun = &self.0[..self.0.partition_point(|(start, _)| start.0 <= first)];
         begun.last().is_some_and(|(_, end)| first.max(last) <= end.0)
     }
 
-    /// The sequence of the last event that was seen.
     pub(super) fn last(&self) -> Option<u64> {
         self.0.last().map(|(_, last)| last.0)
     }

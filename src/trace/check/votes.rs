@@ -1,4 +1,4 @@
-//! Single votes: S2, S3 and S6.
+//! Checks individual votes: S2, S3 and S6.
 
 use std::collections::BTreeMap;
 use std::iter::repeat;
@@ -8,18 +8,16 @@ use super::group::{Answer, Candidacy, Cast, Elected, Group, Term};
 use super::process::{Process, When};
 use crate::trace::{Name, Source};
 
-/// A vote that a node has given, by its own word: to another candidate, or to itself.
 pub(super) struct GrantedVote<'t> {
     pub(super) voter: usize,
     pub(super) candidate: &'t Name,
-    /// Whether it counted. A candidate asks while its own vote is being written, and may forget both.
+    /// A candidate requests votes while its own is being written, so a crash may undo that one.
     pub(super) is_counted: bool,
     pub(super) source: Option<&'t Source>,
 }
 
 impl Term {
-    /// All votes of the term, as those say who gave them. Who asks for votes has voted for itself
-    /// (paper §5.2).
+    /// A node that requests votes has voted for itself (paper §5.2).
     pub(super) fn granted_votes<'t>(&'t self, group: &'t Group) -> Vec<GrantedVote<'t>> {
         let cast = self.casts.iter().filter(|cast| cast.granted).map(|cast| GrantedVote {
             voter: cast.voter,
@@ -39,7 +37,6 @@ impl Term {
 }
 
 impl Candidacy {
-    /// Whether it asked for votes, or says that it was elected.
     fn has_campaigned(&self) -> bool {
         self.began.is_some() || !self.asked.is_empty() || !self.elected.is_empty()
     }
@@ -67,13 +64,13 @@ impl Group {
         }
     }
 
-    /// S2.
+    /// Checks S2.
     fn check_single_vote(&self, number: u64, term: &Term, findings: &mut Findings) {
         let mut by_node: BTreeMap<&Name, Vec<GrantedVote<'_>>> = BTreeMap::new();
         for given in term.granted_votes(self) {
             by_node.entry(&self.who(given.voter).node).or_default().push(given);
         }
-        // Whoever does not tell its vote may have given others.
+        // A voter that did not record this vote may have granted others.
         for candidacy in &term.candidacies {
             let candidate = &self.who(candidacy.process).node;
             for Answer { voter, .. } in candidacy.grants() {
@@ -112,8 +109,7 @@ impl Group {
         }
     }
 
-    /// S6. The log on the disk may have grown since the vote: by entries of the term's leader, or by
-    /// what was learned.
+    /// Checks S6. The voter's log may have grown since the vote, by appended or adopted entries.
     fn check_candidate_log(&self, number: u64, term: &Term, cast: &Cast, findings: &mut Findings) {
         let voter = &self.processes[cast.voter];
         let of_candidate = || term.candidacies_of(&cast.candidate, &self.processes).next()?.last();
@@ -135,7 +131,7 @@ impl Group {
     }
 }
 
-/// S3.
+/// Checks S3.
 fn check_durable_vote(
     process: &Process,
     term: u64,

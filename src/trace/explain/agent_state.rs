@@ -1,30 +1,30 @@
-//! What agents say of themselves, as the status of their member.
+//! Parses an agent's state from its member's status text.
 
 use serde_json::{Value, json};
 
 use super::Name;
 
-/// The state of an agent, by its own word.
+/// The state that an agent reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AgentState {
     /// `idle`, `working`, `waiting` or `degraded`.
     pub activity: &'static str,
     /// The member that it waits for.
     pub waits_for: Option<Name>,
-    /// What it wants to achieve.
+    /// Its current goal.
     pub goal: Option<Name>,
-    /// How many tasks it has.
+    /// The number of queued tasks.
     pub queue: u64,
-    /// How many it has completed since it started.
+    /// The number of tasks completed since it started.
     pub done: u64,
-    /// A digest of what it holds to be true.
+    /// A digest of its beliefs.
     pub beliefs: Option<Name>,
 }
 
 const ACTIVITIES: [&str; 4] = ["idle", "working", "waiting", "degraded"];
 
 impl AgentState {
-    /// `None` for a status in words of the application's own.
+    /// Returns `None` for a free-form status.
     pub(super) fn parse(status: &str) -> Option<AgentState> {
         let (fields, goal) = match status.split_once(" goal=") {
             Some((fields, goal)) => (fields, Some(Name::from(goal))),
@@ -62,11 +62,11 @@ impl AgentState {
         ]
     }
 
-    /// What the cells are.
+    /// The column headers for [`cells`](Self::cells).
     pub const COLUMNS: [&'static str; 7] =
         ["agent", "activity", "waits for", "queue", "done", "beliefs", "goal"];
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         json!({

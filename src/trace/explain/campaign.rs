@@ -8,17 +8,16 @@ use super::event::Event;
 use super::moment::Moment;
 use super::{Ballot, Fact, Name, plain};
 
-/// An answer belongs to one of so many rounds before or after it.
+/// The most rounds searched, in each direction, for the round of a response.
 const NEAR: usize = 32;
 /// Rounds that only voters recorded are of one campaign if they are closer than this.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// A node tries to become leader.
 #[derive(Debug)]
 pub(crate) struct Campaign {
     pub(crate) candidate: Name,
     pub(crate) at: Moment,
-    /// Counts since a leader was known, from 1; 0 if its start was not recorded.
+    /// The attempt number since a leader was known, from 1; 0 if its start was not recorded.
     pub(crate) attempt: u64,
     pub(crate) trigger: Option<Name>,
     pub(crate) outcome: Option<Name>,
@@ -27,41 +26,35 @@ pub(crate) struct Campaign {
     pub(crate) rounds: Vec<Round>,
 }
 
-/// A candidate asks all voters.
 #[derive(Debug)]
 pub(crate) struct Round {
     pub(crate) candidate: Name,
     pub(crate) ballot: Ballot,
     pub(crate) term: u64,
-    /// How many votes are needed, and how many there are; `None` if only voters recorded the round.
+    /// The quorum size and the number of voters; `None` if only voters recorded the round.
     pub(crate) quorum: Option<(u64, u64)>,
     pub(crate) at: Moment,
     ended: Option<Moment>,
     pub(crate) won: Option<bool>,
     /// The votes that the candidate had counted when the round ended, its own included.
     pub(crate) granted: Option<u64>,
-    /// The number of its first request.
     request: Option<u64>,
     pub(crate) votes: Vec<Vote>,
 }
 
-/// A voter is asked.
 #[derive(Debug)]
 pub(crate) struct Vote {
     pub(crate) voter: Name,
     pub(crate) asked: Option<Moment>,
-    /// When the voter received the request, and when it answered.
     pub(crate) handled: Option<(Moment, Moment)>,
-    /// When the answer arrived.
     pub(crate) returned: Option<Moment>,
     pub(crate) answer: Answer,
 }
 
-/// What came of a request. Where several records differ, the later variant holds.
+/// The result of a vote request. If records disagree, the later variant wins.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Answer {
     Unanswered,
-    /// The call failed with this error.
     Failed(Name),
     /// With the reason, and for whom the voter had voted.
     Refused(Name, Option<Name>),
@@ -72,7 +65,6 @@ pub(crate) enum Answer {
     Granted,
 }
 
-/// All campaigns that these events show, in the order of their starts.
 pub(crate) fn campaigns(events: &[Event]) -> Vec<Campaign> {
     let mut all = Campaigns::default();
     // Requests come first: clocks are not so exact that each answer follows its request.
@@ -83,19 +75,16 @@ pub(crate) fn campaigns(events: &[Event]) -> Vec<Campaign> {
 }
 
 impl Campaign {
-    /// The term of its last round.
     pub(crate) fn term(&self) -> Option<u64> {
         self.rounds.last().map(|round| round.term)
     }
 
-    /// When it ended, or else the last sign of it.
     pub(crate) fn end(&self) -> Moment {
         let votes = self.rounds.iter().flat_map(|round| &round.votes);
         let signs = votes.filter_map(|vote| vote.returned.or(vote.handled.map(|(_, at)| at)));
         self.ended.or(self.elected).or_else(|| signs.max()).unwrap_or(self.at)
     }
 
-    /// `b stood for T2: c granted, a unreachable (connection refused)`
     pub(crate) fn describe(&self) -> String {
         let candidate = &self.candidate;
         let Some(round) = self.rounds.last() else { return format!("{candidate} campaigned") };
@@ -127,8 +116,7 @@ impl Campaign {
         }
     }
 
-    /// Whether a round belongs to it. Of a candidate without records, only the voters' answers show
-    /// when one campaign ends and the next starts.
+    /// Whether `round` belongs here. Without the candidate's records, time and term decide.
     fn may_have(&self, round: &Round) -> bool {
         let last = self.rounds.last().map_or(self.at, |last| last.at);
         let is_near = round.at.since(last).max(last.since(round.at)) < PAUSE;
@@ -144,7 +132,7 @@ impl Round {
         Round { candidate, ballot, term, quorum, at, ended, won, granted, request, votes }
     }
 
-    /// The vote of a voter, whose answer is at least this.
+    /// Returns the voter's entry, after raising its answer to at least `answer`.
     fn vote(&mut self, voter: &Name, answer: Answer) -> &mut Vote {
         let place = self.votes.binary_search_by_key(&voter, |vote| &vote.voter);
         let place = place.unwrap_or_else(|place| {
@@ -158,14 +146,12 @@ impl Round {
         vote
     }
 
-    /// Whether the candidate recorded its request to that voter.
     fn has_asked(&self, voter: &Name) -> bool {
         self.votes.iter().any(|vote| vote.voter == *voter && vote.asked.is_some())
     }
 }
 
 impl Vote {
-    /// From the request to the arrival of the answer.
     pub(crate) fn took(&self) -> Option<Duration> {
         Some(self.returned?.since(self.asked?))
     }
@@ -174,11 +160,9 @@ impl Vote {
 #[derive(Default)]
 struct Campaigns<'h> {
     campaigns: Vec<Campaign>,
-    /// The newest campaign of each node.
     newest: BTreeMap<&'h Name, usize>,
     /// The rounds of each node: the start, the campaign, and the place in it.
     rounds: BTreeMap<&'h Name, Vec<(Moment, usize, usize)>>,
-    /// The term that each node recorded last.
     terms: BTreeMap<&'h Name, u64>,
 }
 
@@ -201,13 +185,11 @@ impl<'h> Campaigns<'h> {
         own.rounds.push(round);
     }
 
-    /// The campaign of a node that has not ended.
     fn open(&mut self, node: &Name) -> Option<&mut Campaign> {
         self.campaigns.get_mut(*self.newest.get(node)?).filter(|own| own.ended.is_none())
     }
 
-    /// The newest round of a candidate that had begun by then and fits; or else, as clocks differ,
-    /// the next one.
+    /// Returns the newest matching round before `at`, or else, as clocks differ, the next.
     fn find(&mut self, of: &Name, at: Moment, fits: impl Fn(&Round) -> bool) -> Option<&mut Round> {
         let all = self.rounds.get(of)?;
         let (before, after) = all.split_at(all.partition_point(|(began, ..)| *began < at));
@@ -292,7 +274,7 @@ impl<'h> Campaigns<'h> {
                 };
                 let vote = round.vote(voter, answer);
                 vote.returned = Some(at);
-                // Without the voter's record, the way there is taken to be as long as the way back.
+                // Without the voter's record, assume equal latency in both directions.
                 let way = at.since(vote.asked?).saturating_sub(peer_took.unwrap_or_default()) / 2;
                 vote.handled.get_or_insert((vote.asked?.after(way), at.before(way)));
             }

@@ -1,35 +1,34 @@
-//! Causes of incidents, with what speaks for and against them, and what to do.
+//! The causes of incidents, with their evidence and advice.
 
 use serde_json::{Value, json};
 
 use super::Name;
 use super::moment::{Moment, iso};
 
-/// Every cause for which a leader resigns or hands over.
 pub(super) const HANDOVER_CAUSES: [Cause; 5] =
     [Cause::Planned, Cause::WorkFailed, Cause::WorkStalled, Cause::SlowDisk, Cause::FailedDisk];
 
-/// What caused an incident.
+/// The cause of an incident.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Cause {
     /// The members were started, and elected their first leader.
     ColdStart,
-    /// Somebody gave leadership up, or restarted, in order.
+    /// A member handed over leadership or restarted cleanly.
     Planned,
-    /// A process ended without a word.
+    /// A process exited without recording a shutdown.
     Crash,
-    /// A process ended again and again.
+    /// A process crashed repeatedly.
     RestartLoop,
-    /// A process, or its machine, stood still.
+    /// A process or its host was paused.
     Paused,
-    /// Processes stood still again and again.
+    /// A process stalled repeatedly.
     StarvedCpu,
     /// Messages passed in one direction only.
     OneWayCut,
-    /// No messages passed.
+    /// A network partition: no messages passed.
     Cut,
-    /// A link was cut again and again.
+    /// A link failed repeatedly.
     FlappingLink,
     /// The network is slower than the timeouts allow for.
     ShortTimeouts,
@@ -37,11 +36,11 @@ pub enum Cause {
     SlowDisk,
     /// A disk refused writes.
     FailedDisk,
-    /// Candidates took the votes from each other.
+    /// Several candidates split the votes.
     SplitVote,
-    /// Too few members were left to elect anybody.
+    /// Too few voters were running for a quorum.
     NoQuorum,
-    /// The evidence does not say.
+    /// The evidence does not determine the cause.
     Unknown,
     /// A member came back with an empty disk, or with an older copy of its own.
     LostDisk,
@@ -55,14 +54,14 @@ pub enum Cause {
     WorkFinished,
     /// The members that could have run the work were drained.
     Drained,
-    /// Somebody led, and no member in contact asked for the work.
+    /// There was a leader, but no reachable member asked to run the work.
     NoWorker,
     /// Members refused each other's certificates, which had expired.
     CertificateExpired,
 }
 
 impl Cause {
-    /// A stable name for programs.
+    /// Returns the stable machine-readable name.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -96,7 +95,7 @@ impl Cause {
         self.code().replace('_', " ")
     }
 
-    /// What to do about it. `{}` stands for whom it is about.
+    /// Returns the advice, with `{}` in place of the affected members.
     // tidy: a table, one arm each
     fn advice(self) -> &'static str {
         match self {
@@ -171,16 +170,16 @@ impl Cause {
     }
 }
 
-/// A cause, and how it is known.
+/// A cause with its evidence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnosis {
     /// The cause.
     pub cause: Cause,
-    /// The members that it is about; of a one-way cut the senders and the receivers.
+    /// The affected members. For a one-way cut, the senders and then the receivers.
     pub about: Vec<Name>,
-    /// What speaks for it.
+    /// The supporting evidence.
     pub support: Vec<String>,
-    /// What speaks against it, or against what else it could have been.
+    /// Contrary evidence, and notes on alternative causes.
     pub against: Vec<String>,
 }
 
@@ -190,13 +189,13 @@ pub struct Diagnosis {
 pub struct Finding {
     /// The cause, the members and the evidence.
     pub diagnosis: Diagnosis,
-    /// When it began.
+    /// The start time.
     pub at: Moment,
     /// If the cause is unknown: those that the evidence does not exclude.
     pub candidates: Vec<Cause>,
-    /// What to do.
+    /// The recommended action.
     pub advice: String,
-    /// The members that it is about, one by one.
+    /// The affected members, never grouped as in `Diagnosis::about`.
     pub(super) members: Vec<Name>,
 }
 
@@ -208,7 +207,7 @@ impl Finding {
         Finding { advice: diagnosis.advice(), diagnosis, at, candidates: Vec::new(), members }
     }
 
-    /// An unknown cause: one of `candidates`, and `decides` says how to find out which.
+    /// Lists the `candidates` for an unknown cause. `decides` says how to find out which it is.
     pub(super) fn one_of(mut self, candidates: &[Cause], decides: &str) -> Finding {
         let names: Vec<String> = candidates.iter().map(|cause| cause.label()).collect();
         self.candidates = candidates.to_vec();
@@ -229,13 +228,11 @@ impl Finding {
         self.diagnosis.cause
     }
 
-    /// A start or a planned change that needs no action.
     pub(super) fn is_routine(&self) -> bool {
         matches!(self.cause(), Cause::ColdStart | Cause::Planned)
             && self.advice == self.diagnosis.advice()
     }
 
-    /// Adds the same finding about other members.
     pub(super) fn join(&mut self, other: Finding) {
         fn union<T: PartialEq>(all: &mut Vec<T>, more: Vec<T>) {
             for one in more {
@@ -257,7 +254,7 @@ impl Finding {
         }
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let mut json = self.diagnosis.to_json();
@@ -279,13 +276,12 @@ impl Diagnosis {
         })
     }
 
-    /// The headline and the evidence, in one line.
     pub(in crate::trace) fn summary(&self) -> String {
         let against = self.against.iter().map(|against| format!("; {against}"));
         format!("{}: {}{}", self.headline(), self.support.join("; "), against.collect::<String>())
     }
 
-    /// `SLOW DISK of c`
+    /// Returns a headline such as `SLOW DISK of c`.
     #[must_use]
     pub fn headline(&self) -> String {
         let (who, label) = (list(&self.about), self.cause.label().to_uppercase());
@@ -313,7 +309,7 @@ impl Diagnosis {
         }
     }
 
-    /// What to do.
+    /// Returns the recommended action.
     #[must_use]
     pub fn advice(&self) -> String {
         let who = match (self.cause, &*self.about) {
@@ -325,7 +321,6 @@ impl Diagnosis {
     }
 }
 
-/// `a, b and c`
 pub(super) fn list<T: std::fmt::Display>(names: &[T]) -> String {
     let names: Vec<String> = names.iter().map(T::to_string).collect();
     match names.split_last() {

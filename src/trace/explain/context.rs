@@ -1,4 +1,4 @@
-//! The evidence around one incident.
+//! The events and contact failures around one incident, from which it is diagnosed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,9 +12,9 @@ use super::members::{CLOCK_ERROR, Members, REFUSED};
 use super::moment::Moment;
 use super::{Ballot, Fact, Name};
 
-/// How long after an incident its traces may come in.
+/// Records of an incident may come this long after its end.
 const MARGIN: Duration = Duration::from_millis(100);
-/// The cause of a member's trouble shows within this time.
+/// The cause of a member's incident shows within this time.
 const MEMBER_FAULT_WINDOW: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
@@ -22,20 +22,17 @@ pub(super) struct IncidentContext<'h> {
     pub(super) history: &'h History,
     pub(super) members: &'h Members,
     pub(super) incident: &'h Incident,
-    /// The leaderships before and after, if it is a change of leader.
     pub(super) before: Option<&'h Era>,
     pub(super) after: Option<&'h Era>,
     /// When the fault began: a leader steps down some time after that.
     pub(super) from: Moment,
     pub(super) until: Moment,
     pub(super) events: &'h [Event],
-    /// The smallest election timeout of the members.
     pub(super) timeout: Duration,
-    /// In order. A new leader takes a while to find out whom it lacks, so these go on for longer.
+    /// In time order, and extending past `until`: a new leader takes time to notice lost peers.
     pub(super) misses: Vec<ContactFailure<'h>>,
 }
 
-/// A member did not reach another, or did not hear it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ContactFailure<'h> {
     pub(super) by: &'h Name,
@@ -45,7 +42,6 @@ pub(super) struct ContactFailure<'h> {
 }
 
 impl Fact {
-    /// Calls `each` with every peer that this shows to be out of reach, and why.
     pub(super) fn misses<'f>(&'f self, mut each: impl FnMut(&'f Name, &'f str)) {
         match self {
             Fact::CallFailed { to, error, .. } if *error != "unanswered" => each(to, error),
@@ -70,7 +66,6 @@ impl Fact {
         }
     }
 
-    /// Whether it shows that nothing listens at the address of a member.
     pub(super) fn finds_gone(&self, node: &Name) -> bool {
         let mut is_gone = false;
         self.misses(|peer, cause| is_gone |= peer == node && cause == REFUSED);
@@ -78,7 +73,6 @@ impl Fact {
     }
 }
 
-/// The requests for votes that wait for their answers, and when each was sent.
 pub(super) type PendingRequests<'h> = BTreeMap<(&'h Name, &'h Name, Ballot, Option<u64>), Moment>;
 
 impl Event {
@@ -170,7 +164,6 @@ impl<'h> IncidentContext<'h> {
         self.members.voters(self.from)
     }
 
-    /// The failed attempts to reach a member.
     pub(super) fn failures_to_reach(
         &self,
         peer: &Name,
@@ -178,7 +171,6 @@ impl<'h> IncidentContext<'h> {
         self.misses.iter().filter(move |miss| miss.peer == peer)
     }
 
-    /// Whether this member led, and ended without recording it.
     pub(super) fn is_lost_leader(&self, node: &Name) -> bool {
         self.before.is_some_and(|era| era.leader == *node && era.end.is_none())
     }
@@ -196,7 +188,6 @@ impl<'h> IncidentContext<'h> {
         (took.len() >= 2).then(|| took.into_values().min()).flatten()
     }
 
-    /// The longest write of each member, finished or not, if it is long for an election.
     pub(super) fn slow_writes(&self) -> BTreeMap<&'h Name, Duration> {
         let mut slow: BTreeMap<&Name, Duration> = BTreeMap::new();
         for event in self.events {
@@ -213,7 +204,6 @@ impl<'h> IncidentContext<'h> {
         slow
     }
 
-    /// How elections ended that led to nothing, and how often.
     pub(super) fn failures(&self) -> BTreeMap<&'h str, u64> {
         const HARMLESS: [&str; 4] = ["won", "superseded", "higher_term", "cancelled"];
         let mut failures: BTreeMap<&str, u64> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! From the findings about members and links to the cause of an incident.
+//! Selects an incident's cause from the findings about members and links.
 
 use std::time::Duration;
 
@@ -9,12 +9,9 @@ use super::members::REFUSED;
 use super::moment::{Moment, spoken};
 use super::{Event, Fact, Name};
 
-/// Everything that was found in one incident.
 #[derive(Debug)]
 pub(super) struct Findings {
-    /// The cause of most of its time.
     pub(super) cause: Finding,
-    /// What began it, if that was something else.
     pub(super) trigger: Option<Finding>,
     pub(super) others: Vec<Finding>,
 }
@@ -46,7 +43,6 @@ impl IncidentContext<'_> {
         Findings { cause, trigger, others: found }
     }
 
-    /// One finding for each cause, with every member that it hit.
     fn faults(&self) -> Vec<Finding> {
         let mut found: Vec<Finding> = self.misconfiguration().into_iter().collect();
         let misconfigured =
@@ -59,7 +55,7 @@ impl IncidentContext<'_> {
                 None => found.push(finding),
             }
         }
-        // These make calls fail while their process runs.
+        // These faults make calls fail although the process runs.
         let hinders = |finding: &&Finding| {
             use Cause::{CertificateExpired, FailedDisk, Misconfigured, SlowDisk, StarvedCpu};
             let cause = finding.cause();
@@ -148,7 +144,7 @@ impl IncidentContext<'_> {
         self.finding(Cause::Unknown, &[], text).one_of(&candidates, decides)
     }
 
-    /// Too few voters ran, while at least one did.
+    /// Finds a loss of quorum during which at least one voter ran.
     fn no_quorum(&self, found: &[Finding]) -> Option<Finding> {
         let outage = self.history.outage(self.incident)?;
         let is_first_start = self.before.is_none() && outage.has_beginning;
@@ -166,7 +162,7 @@ impl IncidentContext<'_> {
                 || is_first_start && self.members.process(node, self.from).is_none()
                 || starts_later(node)
         };
-        // The moments at which somebody found a voter gone.
+        // The refused connections, each of which shows a voter down.
         let mut refusals =
             self.misses.iter().filter(|miss| miss.at <= self.until && miss.cause == REFUSED);
         let is_bootstrap = is_first_start && !outage.is_over;
@@ -199,7 +195,7 @@ impl IncidentContext<'_> {
             .then(|| self.finding(Cause::NoQuorum, &gone, text))
     }
 
-    /// What kept the group without a leader, if that took most of the time.
+    /// Returns the fault that prolonged the outage, if it accounts for most of the time.
     fn obstacle(
         &self,
         found: &mut Vec<Finding>,
@@ -242,8 +238,8 @@ impl IncidentContext<'_> {
         let split = count(["split_vote", "lost"]);
         let text =
             format!("in {split} of {failed} failed elections the votes went to several candidates");
-        // One candidate alone also loses, if voters still hear their leader.
-        // Members that start together, or are released together, often split their first vote.
+        // A lone candidate also loses while voters hear their leader, and members that start
+        // together often split their first vote.
         let is_routine = first.is_some_and(Finding::is_routine);
         let is_split = !(is_routine && lost < 2 * self.timeout)
             && (split > 1 || failures.contains_key("split_vote"))
@@ -258,7 +254,7 @@ impl IncidentContext<'_> {
         is_prolonged.then(|| obstacle().or_else(|| self.hidden_obstacle(began, lost))).flatten()
     }
 
-    /// Elections failed, and a voter that took part left no record.
+    /// Reports an unknown cause if elections failed and a participating voter has no records.
     fn hidden_obstacle(&self, began: Moment, lost: Duration) -> Option<Finding> {
         let silent = self.history.silent();
         self.after.and(silent.iter().find(|node| !self.is_refusing(node)))?;
@@ -268,7 +264,6 @@ impl IncidentContext<'_> {
         Some(Finding::new(Cause::Unknown, &[], began, text).one_of(&candidates, &decides))
     }
 
-    /// When the members began to elect, and how long it took until the winning campaign began.
     fn time_lost(&self) -> (Moment, Duration) {
         let events = self.history.during(self.from, self.until);
         let campaigns = |event: &&Event| matches!(event.record.fact, Fact::ElectionStarted { .. });

@@ -1,4 +1,4 @@
-//! Who led in each term, from when to when, and why it ended.
+//! Reconstructs each leadership from the records: its leader, start, end and cause.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,51 +12,43 @@ use super::runs::{End, Run, Runs};
 use super::{Ballot, Fact, Name, Role, SignOfLife, plain};
 use crate::trace::printable;
 
-/// A term with a leader.
+/// One leadership: a term that had a leader.
 #[derive(Debug, Clone)]
 pub struct Era {
     /// The term.
     pub term: u64,
-    /// Who led.
+    /// The leader.
     pub leader: Name,
-    /// Since when: its election, or the first heartbeat that a follower tells of.
+    /// The time of its election, or of the first heartbeat that a follower recorded.
     pub since: Moment,
-    /// When its first log entry was committed.
+    /// The time at which its first log entry was committed.
     pub established: Option<Moment>,
-    /// When every promise to a former leader had run out.
+    /// The time at which all lease grants to former leaders had expired.
     pub exclusive: Option<Moment>,
-    /// When work began under it.
+    /// The time at which work began under it.
     pub work_began: Option<Moment>,
-    /// When work ended under it.
+    /// The time at which work ended under it.
     pub work_ended: Option<Moment>,
-    /// When it stepped down, or else the last evidence that it led. `None` if nothing shows that it
-    /// ended.
+    /// The time of its step-down, or else its last evidence. `None` if nothing shows an end.
     pub until: Option<Moment>,
-    /// Why it ended, by its own word: `lease_lapsed`.
+    /// The cause of its end, as the leader recorded it: `lease_lapsed`.
     pub end: Option<Name>,
     /// The last contact that a follower had with it, for followers that lost it.
     pub last_contact: Option<Moment>,
-    /// Whether the leader itself tells of this term.
+    /// Whether the leader's own records cover this term.
     pub is_told: bool,
     /// The reason for its handover: `drain`. Releases up to b7a8ccd record none.
     pub(super) handover: Option<Name>,
-    /// The runs of its work.
     pub(super) runs: Runs,
-    /// How long its work may have gone on after the last evidence of it.
     pub(super) may_work_until: Moment,
-    /// How long it led, by its own record.
     lasted: Option<Duration>,
-    /// Its election is in the evidence.
     pub(super) has_beginning: bool,
-    /// Why it gave up before the end: `transferring`.
+    /// The time and cause of its guard's revocation: `transferring`.
     pub(super) revoked: Option<(Moment, Name)>,
-    /// When its work was dropped, why, and the drain limit.
+    /// The time and cause of dropping its work, and the drain limit.
     pub(super) dropped: Option<(Moment, Name, Duration)>,
-    /// To whom it handed over, and why.
     pub(super) transfer: Option<(Name, Option<Name>)>,
-    /// Whose acknowledgements were missing.
     pub(super) missing: Box<[Name]>,
-    /// Whether a follower found its process gone.
     pub(super) is_gone: bool,
     led_until: Moment,
 }
@@ -89,7 +81,7 @@ impl Era {
         }
     }
 
-    /// Whether it came to anything: a leader that never committed an entry led nobody.
+    /// Whether the leader committed an entry. Assumed if only its followers recorded the term.
     #[must_use]
     pub fn is_established(&self) -> bool {
         self.established.is_some() || !self.is_told
@@ -101,7 +93,7 @@ impl Era {
         self.led_until
     }
 
-    /// How long it led: `at least 4.00 s` if the evidence begins later.
+    /// Returns its duration as text: `at least 4.00 s` if its start is not in the evidence.
     #[must_use]
     pub fn tenure(&self) -> String {
         let seen = spoken(self.until.unwrap_or(self.led_until).since(self.since));
@@ -112,7 +104,6 @@ impl Era {
         }
     }
 
-    /// How long it led, if its beginning and its end are known.
     pub(super) fn lasted(&self) -> Option<Duration> {
         let until = self.until.filter(|_| self.has_beginning);
         until.map(|until| until.since(self.since)).or(self.lasted)
@@ -122,12 +113,11 @@ impl Era {
         self.runs.all.last().is_some_and(Run::has_failed)
     }
 
-    /// Whether it handed over after a failure whose record is missing.
     pub(super) fn hides_failure(&self) -> bool {
         self.handover.as_deref() == Some("failure") && !self.has_beginning && !self.has_failed()
     }
 
-    /// Whether the leader gave up in order, and for no fault of its own.
+    /// Whether the leader stepped down cleanly, without a storage or lease fault.
     pub(super) fn ended_voluntarily(&self) -> bool {
         const FAULTS: [&str; 2] = ["storage_stalled", "lease_lapsed"];
         let revoked = self.revoked.as_ref().map(|(_, cause)| &**cause);
@@ -169,7 +159,7 @@ impl Era {
             self.runs.all.last().map(|run| run.until).filter(|_| !is_open || self.until.is_some());
     }
 
-    /// Why it ended, in words.
+    /// Describes why the leadership ended.
     #[must_use]
     pub fn ending(&self) -> String {
         match (&self.end, self.until) {
@@ -185,7 +175,7 @@ impl Era {
         }
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let at = |moment: Option<Moment>| moment.map(iso);
@@ -206,7 +196,6 @@ impl Era {
 }
 
 impl Fact {
-    /// The term under which the work began, in a record of its end.
     fn work_term(&self) -> Option<u64> {
         match self {
             Fact::WorkEnded { term }
@@ -218,12 +207,9 @@ impl Fact {
     }
 }
 
-/// An era while its evidence is collected.
 struct EraBuilder<'h> {
     era: Era,
-    /// The newest record of the leader itself.
     own: Moment,
-    /// When each follower last had it as its leader.
     heard: BTreeMap<&'h Name, Moment>,
     /// The followers that lost it and did not find it again: when, and whether it refused them.
     lost: BTreeMap<&'h Name, (Moment, bool)>,
@@ -236,7 +222,6 @@ struct EraBuilders<'h> {
     present: BTreeMap<&'h Name, (u64, Moment)>,
     /// The newest term that each member led. Spans record some events without their term.
     led: BTreeMap<&'h Name, u64>,
-    /// The terms in which a vote is recorded.
     voted: BTreeSet<u64>,
 }
 
@@ -278,7 +263,7 @@ impl<'h> EraBuilders<'h> {
             } if leader != me && self.present.remove(me) == Some((*term, process)) => {
                 return self.apply_leader_loss(event, leader, *term, at.before(*age), trigger);
             }
-            // It has given up on its leader, at some time since its last sign of life.
+            // A voter that grants a vote has lost its leader since its last sign of life.
             Fact::VoteCast { granted: true, .. } => {
                 let present = self.present.remove(me).filter(|(_, since)| *since == process);
                 if let Some(builder) = present.and_then(|(term, _)| self.by_term.get_mut(&term)) {
@@ -304,7 +289,7 @@ impl<'h> EraBuilders<'h> {
             _ => None,
         };
         if let (Some(leader), Some(term)) = (leader, fact.work_term().or(event.record.term)) {
-            // What a process reports as it wakes from a stall held when the stall began.
+            // A report made just after a stall describes the time when the stall began.
             let stalls = self.members.stalls(me, at.before(self.members.timeout(at)), at).iter();
             let stall = stalls
                 .filter(|_| !matches!(fact, Fact::Elected { .. } | Fact::LeaderKnown { .. }))
@@ -362,7 +347,7 @@ impl<'h> EraBuilders<'h> {
         })
     }
 
-    /// A process that wakes from a stall first reads heartbeats that waited in its sockets.
+    /// False just after a stall, when a process reads stale heartbeats from its sockets.
     fn is_fresh(&self, node: &Name, at: Moment) -> bool {
         let timeout = self.members.timeout(at);
         !self.members.stalls(node, at.before(timeout), at).iter().any(|stall| stall.is_exact)
@@ -392,7 +377,6 @@ impl<'h> EraBuilders<'h> {
 }
 
 impl EraBuilder<'_> {
-    /// What a leader records of its own term.
     fn apply_own(&mut self, at: Moment, fact: &Fact) {
         let era = &mut self.era;
         era.runs.apply(era.since, at, fact);
@@ -418,7 +402,7 @@ impl EraBuilder<'_> {
         }
     }
 
-    /// Fills in what a slice of the evidence lacks.
+    /// Infers establishment and exclusivity if the evidence begins after them.
     fn apply_sign_of_life(&mut self, at: Moment, sign: &SignOfLife) {
         if sign.is_exclusive {
             self.era.established = self.era.established.or(Some(self.era.since));

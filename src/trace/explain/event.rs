@@ -7,23 +7,23 @@ use serde_json::{Value, json};
 use super::moment::Moment;
 use super::{Name, Record};
 
-/// A record, at its time by the clock that the members' clocks were corrected to.
+/// A record with its time, corrected for clock offsets.
 #[derive(Debug, Clone)]
 pub struct Event {
-    /// When it happened.
+    /// The corrected time.
     pub at: Moment,
-    /// What is told.
+    /// The record.
     pub record: Record,
 }
 
 impl Event {
-    /// The node that tells it.
+    /// Returns the node that recorded it.
     #[must_use]
     pub fn node(&self) -> &Name {
         &self.record.who.node
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let Record { who, term, source, fact, .. } = &self.record;

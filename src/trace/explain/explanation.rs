@@ -1,4 +1,4 @@
-//! Explains an incident to whoever was woken by it.
+//! The explanation of one incident, as text and JSON.
 
 use std::fmt::{self, Write};
 use std::time::Duration;
@@ -16,47 +16,45 @@ use super::moment::{Moment, iso, spoken};
 use super::phases::{FORMER_LEASE, phases};
 use super::{Fact, Name, plain};
 
-/// How many failed elections are told one by one.
 const LISTED_MAX: usize = 3;
 
-/// Which incident to explain.
+/// Selects the incident to explain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
-    /// The newest that matters.
+    /// An ongoing outage, or else the most significant recent incident.
     Newest,
-    /// The one that led to a term.
+    /// The incident that led to this term.
     Term(u64),
-    /// The one at a moment, or the nearest to it.
+    /// The incident at this time, or the nearest one.
     At(Moment),
-    /// The one that a trace belongs to.
+    /// The incident that this trace id belongs to.
     Trace(u128),
 }
 
-/// What happened, why, and what to do. Its `Display` is the whole account, [`Explanation::brief`]
-/// the short one.
+/// An incident's timeline, cause and advice. `Display` is the full text, `brief` the short one.
 #[derive(Debug, Clone)]
 pub struct Explanation {
     /// The cluster.
     pub cluster: Name,
     /// The group.
     pub group: Name,
-    /// When it began.
+    /// The start time.
     pub from: Moment,
-    /// When it was over; `None` if it was not when the trace ends.
+    /// The end time; `None` if it is ongoing at the end of the trace.
     pub until: Option<Moment>,
     /// The cause of most of the time without a leader.
     pub cause: Diagnosis,
-    /// What began it, if that was something else.
+    /// The initial fault, if it differs from the cause.
     pub trigger: Option<Diagnosis>,
-    /// What happened, in order.
+    /// The timeline of the incident.
     pub story: Vec<(Moment, String)>,
     /// Whether the group had no leader meanwhile.
     pub is_leaderless: bool,
-    /// How the time without a leader splits.
+    /// The time without a leader, by phase.
     pub phases: Vec<(&'static str, Duration)>,
-    /// For how long no work ran, if any ran before.
+    /// The time without work, if any ran before.
     pub workless: Option<Duration>,
-    /// What is missing, or to be taken with care.
+    /// Caveats about the evidence.
     pub notes: Vec<String>,
     /// The trace of its last election, where spans were read.
     pub trace: Option<u128>,
@@ -143,7 +141,6 @@ impl IncidentContext<'_> {
         what.unwrap_or_else(|| format!("the incident on {member} begins"))
     }
 
-    /// How the leadership ended, and who noticed first.
     fn loss(&self, leader: &Era) -> String {
         let (name, led) = (&leader.leader, leader.tenure());
         let is_seen = leader.lasted().is_some() || leader.led_until() > leader.since;
@@ -194,7 +191,6 @@ impl IncidentContext<'_> {
 }
 
 impl History {
-    /// What a reader must know of the evidence itself.
     fn notes(&self, at: Moment, outage: Option<Outage>) -> Vec<String> {
         let (history, mut notes) = (self, Vec::new());
         let outage = outage.filter(|outage| !outage.unobserved.is_zero());
@@ -240,7 +236,7 @@ impl History {
 }
 
 impl Explanation {
-    /// A gap in the work under one leader has no scene.
+    /// `context` is `None` for a gap in the work under a single leader.
     pub(super) fn of(
         history: &History,
         context: Option<&IncidentContext<'_>>,
@@ -264,13 +260,13 @@ impl Explanation {
         }
     }
 
-    /// For how long there was no leader at most, or for how long it lasted.
+    /// Returns the duration, an upper bound for an outage; `None` if it is ongoing.
     #[must_use]
     pub fn lasted(&self) -> Option<Duration> {
         self.until.map(|until| until.since(self.from))
     }
 
-    /// A few lines: what happened, the cause, the time, what to do.
+    /// Returns a short text: the gap in the work, the cause, the advice and the timeline.
     #[must_use]
     pub fn brief(&self) -> String {
         self.text(false)
@@ -284,7 +280,6 @@ impl Explanation {
         format!("{gap}{causes}\n{closing}\n\n{election}")
     }
 
-    /// In full, with a line for each piece of evidence.
     pub(super) fn causes(&self, in_full: bool) -> String {
         let mut lines = Vec::new();
         for (title, found) in
@@ -303,13 +298,12 @@ impl Explanation {
         lines.join("\n")
     }
 
-    /// What the members did, and the time. In full, with every step and a bar for each phase.
+    /// Formats the timeline and duration. With `in_full`, lists every step and a bar per phase.
     pub(super) fn election(&self, in_full: bool, outage: Option<Outage>) -> String {
         let mut text = if in_full { "What happened\n".to_owned() } else { String::new() };
         let last = self.story.len().saturating_sub(2);
         for (at, (when, what)) in self.story.iter().enumerate() {
-            // The first failed election is like the others, which the next line counts. Those of a
-            // first start are usual.
+            // The brief text omits the first of many failed elections, and those of a cold start.
             let is_usual = self.story.len() > 4 && at == 1
                 || self.cause.cause == Cause::ColdStart && (1..last).contains(&at);
             if in_full {
@@ -332,7 +326,6 @@ impl Explanation {
         text + &self.duration(outage)
     }
 
-    /// The advice and the notes.
     pub(super) fn closing(&self, advice: &str) -> String {
         let notes = self.notes.iter().map(|note| format!("\nNote: {note}."));
         format!("Do: {advice}{}", notes.collect::<String>())
@@ -370,10 +363,10 @@ impl Explanation {
                 Some(lasted) => format!("Still ongoing after {}", spoken(lasted)),
             },
         };
-        // The wait for it comes after there is a leader.
+        // The wait for the former lease comes after the outage.
         let (lease, led): (Vec<_>, Vec<_>) =
             self.phases.iter().partition(|(phase, _)| *phase == FORMER_LEASE);
-        // It counts from the leader's last heartbeat, and the fault came some time after that.
+        // Detection counts from the last heartbeat, which precedes the fault.
         let is_bound = outage.is_none_or(|outage| outage.at_least < outage.at_most);
         let part = |(phase, took): &&(&str, Duration)| match *phase {
             "detection" if is_bound => format!("detection up to {}", spoken(*took)),
@@ -389,7 +382,7 @@ impl Explanation {
         text + "."
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let story = self.story.iter().map(|(at, what)| json!({ "at": iso(*at), "what": what }));

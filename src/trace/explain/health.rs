@@ -35,40 +35,39 @@ const OF_WORK: [&str; 3] = ["leads_without_work", "work_failing", "work_stalled"
 pub struct Health {
     /// The end of the evidence.
     pub at: Moment,
-    /// In one word.
+    /// The overall status.
     pub status: Status,
     /// The leader, and its term.
     pub leader: Option<(Name, u64)>,
     /// The voters that are down, silent or out of contact.
     pub missing: Vec<Name>,
-    /// The conditions that members report, and who reports each.
+    /// The active conditions, each with the members that report it.
     pub conditions: BTreeMap<Name, Vec<Name>>,
-    /// For how long signs of life are overdue: see [`Review::observed_until`](super::Review::observed_until).
+    /// The silence so far, if signs of life are [overdue](super::Review::observed_until).
     pub silent_for: Option<Duration>,
     pub(super) interval: Option<Duration>,
     pub(super) work: WorkStatus,
-    /// The voters that are drained.
     drained: Vec<Name>,
 }
 
-/// The state of a group in one word.
+/// The overall status of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Status {
-    /// It has a leader, and every voter is in contact.
+    /// There is a leader, and every voter is in contact.
     Healthy,
-    /// It has a leader, and a voter is missing or faulty, or the work keeps failing or does not run.
+    /// There is a leader, but a voter is missing or faulty, or the work fails or does not run.
     Degraded,
-    /// It has no leader.
+    /// There is no leader.
     Leaderless,
-    /// Every member stopped in order.
+    /// Every member shut down cleanly.
     Stopped,
-    /// The evidence does not say.
+    /// The evidence does not show the status.
     Unknown,
 }
 
 impl Status {
-    /// A stable name for programs.
+    /// Returns the stable machine-readable name.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -140,7 +139,6 @@ impl History {
             .any(|one| one.kind == IntervalKind::Leaderless)
     }
 
-    /// Whether a member had stopped, was found gone, or is silent while others miss it.
     fn is_down(&self, node: &Name, recent: &[Event]) -> bool {
         let process = self.members.processes(node).last();
         let mut is_missed = false;
@@ -154,7 +152,6 @@ impl History {
     }
 }
 
-/// The conditions in the newest signs of life, each with its members, and the members in contact.
 fn reported<'h>(
     recent: &'h [Event],
     era: Option<&'h Era>,
@@ -197,7 +194,6 @@ fn reported<'h>(
 }
 
 impl Health {
-    /// What the state itself calls for, apart from the cause of an incident.
     pub(super) fn advice(&self) -> Option<String> {
         if self.status == Status::Stopped {
             return Some("start the members when the service is needed again.".to_owned());
@@ -216,7 +212,7 @@ impl Health {
         })
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let names = |names: &[Name]| -> Value { names.iter().map(|name| &**name).collect() };
@@ -236,7 +232,6 @@ impl Health {
     }
 }
 
-/// `DEGRADED: work is running on a, since 08:18:37.648 (2 min 4 s); a leads T2; missing: c.`
 impl fmt::Display for Health {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some((silent, interval)) = self.silent_for.zip(self.interval) {

@@ -1,4 +1,4 @@
-//! What all members tell of one group, joined in one order.
+//! Merges the records of all members into one ordered history per group.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -12,15 +12,12 @@ use super::moment::Moment;
 use super::work::{self, Gap, Stretch};
 use super::{Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source};
 
-/// How many records of a group are kept: the newest. A thousand elections of five members have
-/// fewer.
+/// The most records kept per group. A thousand elections of five members have fewer.
 const RECORDS_MAX: usize = 500_000;
-/// Of how many spans it is known that they were read.
 const SPANS_MAX: usize = 4_000_000;
-/// How often the clocks are compared anew.
 const CLOCKS_EVERY: Duration = Duration::from_secs(600);
 
-/// Joins what was read, group by group.
+/// Collects records, and builds one [`History`] per group.
 ///
 /// ```
 /// use hustings::trace::Reader;
@@ -37,7 +34,6 @@ const CLOCKS_EVERY: Duration = Duration::from_secs(600);
 #[derive(Debug, Default)]
 pub struct Histories {
     groups: BTreeMap<(Name, Name), GroupRecords>,
-    /// Spans that were read: what was exported twice counts once.
     spans: HashSet<(u128, u64)>,
     span: Option<Source>,
     skips: Option<fn(&Fact) -> bool>,
@@ -51,16 +47,16 @@ struct GroupRecords {
     traces: BTreeMap<u128, (Name, u64)>,
 }
 
-/// What all members tell of one group.
+/// The merged records of one group, with its leaderships and incidents.
 #[derive(Debug)]
 pub struct History {
     /// The cluster.
     pub cluster: Name,
     /// The group.
     pub group: Name,
-    /// In the order in which they happened, as far as that can be told.
+    /// The events, in order of corrected time.
     pub events: Vec<Event>,
-    /// How many records were left out: older ones, if there were too many, and those without a time.
+    /// The number of records dropped: those without a time, and the oldest if there were too many.
     pub left_out: u64,
     clocks: Clocks,
     traces: BTreeMap<u128, (Name, u64)>,
@@ -75,8 +71,7 @@ pub struct History {
 }
 
 impl Histories {
-    /// Keeps only the records that the timeline, the diagnosis and the statistics use, in less
-    /// memory. [`states`](super::states) needs more.
+    /// Saves memory by omitting the records that only [`states`](super::states) needs.
     #[must_use]
     pub fn lean() -> Histories {
         Histories::without(|fact| match fact {
@@ -90,7 +85,7 @@ impl Histories {
         Histories { skips: Some(skips), ..Histories::default() }
     }
 
-    /// Takes a record.
+    /// Adds a record.
     pub fn add(&mut self, record: Record) {
         if self.is_repeated(&record.source) {
             return;
@@ -116,7 +111,6 @@ impl Histories {
         }
     }
 
-    /// Whether the span that tells it was read before.
     fn is_repeated(&mut self, source: &Source) -> bool {
         let Some(span) = source.span else { return false };
         if self.span.as_ref() == Some(source) {
@@ -134,7 +128,7 @@ impl Histories {
         !is_new
     }
 
-    /// One history for each group of which something was told.
+    /// Returns one history for each group that has events.
     #[must_use]
     pub fn finish(self) -> Vec<History> {
         let groups = self.groups.into_iter().filter(|(_, records)| !records.events.is_empty());
@@ -143,8 +137,7 @@ impl Histories {
 }
 
 impl GroupRecords {
-    /// Thins out the older signs of life of members that have a leader: they only confirm that it
-    /// leads on. If that is not enough, the older half of the records goes.
+    /// Thins out old signs of life under a leader, and drops the older half if still too many.
     fn make_room(&mut self) {
         const THINNED_TO: u64 = 600_000_000_000;
         self.events.sort_unstable_by_key(|event| std::cmp::Reverse(event.at));
@@ -163,14 +156,14 @@ impl GroupRecords {
     }
 }
 
-/// What matters for the clocks and for nothing else here.
+/// Log replication matters here only for estimating clock offsets.
 fn is_replication(fact: &Fact) -> bool {
     use Fact::{Accepted, Adopted, Appended, Committed};
     matches!(fact, Accepted { .. } | Appended { .. } | Committed { .. } | Adopted { .. })
 }
 
 impl History {
-    /// What a test has collected: one history for each group.
+    /// Reads `evidence`, and returns one history per group. Meant for tests.
     ///
     /// # Errors
     /// The first flaw.
@@ -217,7 +210,7 @@ impl History {
         history
     }
 
-    /// Every term in which somebody led, in order.
+    /// Returns every term that had a leader, in order.
     #[must_use]
     pub fn eras(&self) -> &[Era] {
         &self.eras
@@ -235,46 +228,44 @@ impl History {
         &self.incidents
     }
 
-    /// Whether every member that records something had stopped in order by the end.
     pub(super) fn is_stopped(&self) -> bool {
         let is_stopped =
             |node| self.members.processes(node).last().is_none_or(|process| process.is_stopped);
         self.members.voters(self.span().1).iter().all(is_stopped)
     }
 
-    /// Every process of every member.
     pub(in crate::trace) fn processes(&self) -> impl Iterator<Item = &Process> {
         self.members.nodes().flat_map(|node| self.members.processes(node))
     }
 
-    /// The first and the last moment of which something is told.
+    /// Returns the times of the first and the last event.
     #[must_use]
     pub fn span(&self) -> (Moment, Moment) {
         let at = |event: Option<&Event>| event.map_or(Moment(0), |event| event.at);
         (at(self.events.first()), at(self.events.last()))
     }
 
-    /// How far the clocks were apart at a moment.
+    /// Returns the clock offsets at a time.
     #[must_use]
     pub fn offsets(&self, at: Moment) -> Offsets {
         self.clocks.at(at.0)
     }
 
-    /// When a trace began, by its id.
+    /// Returns the start time of the trace with this id.
     #[must_use]
     pub fn trace(&self, id: u128) -> Option<Moment> {
         let (node, wall) = self.traces.get(&id)?;
         Some(Moment(self.clocks.at(*wall).correct(node, *wall)))
     }
 
-    /// The members of which nothing was read, though others speak of them.
+    /// Returns the voters that have no records of their own.
     #[must_use]
     pub fn silent(&self) -> Vec<Name> {
         let voters = self.members.voters(self.span().1).iter();
         voters.filter(|node| self.members.processes(node).is_empty()).cloned().collect()
     }
 
-    /// The members that tell something.
+    /// Returns the members that have records.
     #[must_use]
     pub fn nodes(&self) -> Vec<Name> {
         self.members.nodes().cloned().collect()
@@ -294,8 +285,7 @@ fn order(event: &Event) -> (Moment, &Name, u64, Option<u64>) {
     (event.at, &who.node, who.incarnation, event.record.sequence)
 }
 
-/// Orders the records of one moment that have no sequence: a request precedes its answer, and that
-/// the end of the round.
+/// Orders simultaneous records without a sequence: request, response, end of the round.
 fn tie_break(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
     let stage = match event.record.fact {
         Fact::ElectionStarted { .. } => 0,
@@ -309,7 +299,6 @@ fn tie_break(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
     (stage, event.record.source.span, event.record.source.line)
 }
 
-/// Where a process has a journal, its spans add little.
 fn remove_duplicate_spans(events: &mut Vec<Event>) {
     const NEAR: Duration = Duration::from_secs(1);
     let mut journals: BTreeMap<(Name, u64), (Moment, Moment)> = BTreeMap::new();
@@ -342,7 +331,7 @@ fn correct_times(events: &mut [Event], clocks: &Clocks) {
     }
 }
 
-/// Within a process the sequence is the order, also where its clock was set back.
+/// Makes times follow each process's sequence numbers, even if its clock was set back.
 fn order_by_sequence(events: &mut [Event]) {
     // Older spans do not tell two processes with one incarnation apart, except by their starts.
     let mut processes: BTreeMap<_, (Moment, Vec<(u64, usize)>)> = BTreeMap::new();
@@ -365,7 +354,7 @@ fn order_by_sequence(events: &mut [Event]) {
     }
 }
 
-/// Every term in which somebody led, in order.
+/// Returns every term that had a leader, in order.
 #[must_use]
 pub fn eras(history: &History) -> Vec<Era> {
     history.eras().to_vec()

@@ -1,5 +1,4 @@
-//! Groups of agents that get nowhere, by what each says of itself: those that wait for each other, and
-//! those that are busy without end.
+//! Detects deadlocks and livelocks among agents from the states that they report.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,14 +12,12 @@ use super::moment::{Moment, iso};
 use super::state::states;
 use super::{Fact, Name};
 
-/// A member tells of its status at most once a second, so that what it said may be over. What nobody
-/// has taken back for longer did hold for all at once.
+/// A status may be a second old. Waits that last longer than this did hold at the same time.
 const SETTLED: Duration = Duration::from_secs(2);
-/// So often an agent comes back to where it was before that is called a livelock: a second try is
-/// common sense, and a third one may be.
+/// The repetitions that count as a livelock. Fewer may be ordinary retries.
 const CYCLES_MIN: usize = 3;
 
-/// Why agents get nowhere.
+/// The kind of an [`Impasse`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ImpasseKind {
     /// Each waits for the next, and the last for the first.
@@ -29,23 +26,21 @@ pub enum ImpasseKind {
     Livelock,
 }
 
-/// Agents that get nowhere. Its [`Display`](fmt::Display) tells it with the evidence.
+/// A deadlock or livelock among agents. [`Display`](fmt::Display) includes the evidence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Impasse {
-    /// In which way.
+    /// Deadlock or livelock.
     pub kind: ImpasseKind,
-    /// Since when.
+    /// The start time.
     pub since: Moment,
     /// The members.
     pub members: Vec<Name>,
-    /// What each said: `a waits for b`.
     evidence: Vec<String>,
 }
 
-/// What a member has said of itself since it started, each with its time.
 pub(super) type StateHistory = Vec<(Moment, AgentState)>;
 
-/// The agents that get nowhere at a moment.
+/// Returns the deadlocks and livelocks at a time.
 #[must_use]
 pub fn impasses(history: &History, at: Moment) -> Vec<Impasse> {
     detect(&state_histories(history, at), at)
@@ -57,7 +52,6 @@ pub(super) fn detect(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Ve
     found
 }
 
-/// The states of the members that have one at that moment.
 pub(super) fn state_histories(history: &History, at: Moment) -> BTreeMap<Name, StateHistory> {
     let mut all: BTreeMap<Name, (u64, StateHistory)> = BTreeMap::new();
     for event in history.during(Moment(0), at) {
@@ -77,7 +71,6 @@ pub(super) fn state_histories(history: &History, at: Moment) -> BTreeMap<Name, S
     current.filter_map(|state| Some((state.node.clone(), all.remove(&state.node)?.1))).collect()
 }
 
-/// Follows from each member whom it waits for.
 fn deadlocks(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Vec<Impasse> {
     let waits = histories.iter().filter_map(|(node, history)| {
         let target = history.last()?.1.waits_for.as_ref()?;
@@ -117,7 +110,6 @@ fn deadlocks(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Vec<Impass
     found
 }
 
-/// Looks for members that come back to where they were, since somebody completed a task last.
 fn livelock(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Option<Impasse> {
     let steps = histories.values().flat_map(|histories| histories.windows(2));
     let progress = steps.filter_map(|step| match step {
@@ -143,7 +135,6 @@ fn livelock(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Option<Impa
     })
 }
 
-/// A way that an agent has gone again and again.
 struct Cycle {
     since: Moment,
     times: usize,
@@ -151,8 +142,7 @@ struct Cycle {
 }
 
 impl Cycle {
-    /// `None` for an agent that has no task, has come to rest, or is somewhere else than before: with
-    /// another goal, or with other beliefs.
+    /// Returns `None` if the agent has no task, has stopped cycling, or is in a new state.
     fn of(histories: &[(Moment, AgentState)], at: Moment) -> Option<Cycle> {
         if histories.iter().any(|(_, state)| state.queue == 0) {
             return None;
@@ -179,7 +169,7 @@ impl Cycle {
 }
 
 impl Impasse {
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         json!({
@@ -192,7 +182,7 @@ impl Impasse {
 }
 
 impl ImpasseKind {
-    /// Its name for programs.
+    /// Returns the stable machine-readable name.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -202,7 +192,6 @@ impl ImpasseKind {
     }
 }
 
-/// `deadlock since 2026-12-20 11:13:58.853: a waits for b, b waits for a`
 impl fmt::Display for Impasse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} since {}: {}", self.kind.code(), self.since, self.evidence.join(", "))?;

@@ -1,5 +1,4 @@
-//! Finds what is worth an explanation: changes of the leader, members that lost it, and members that
-//! stood still or started again.
+//! Finds incidents: leader changes, and members that lost contact, stalled or restarted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,41 +9,40 @@ use super::members::CLOCK_ERROR;
 use super::moment::Moment;
 use super::{Fact, Name, Role};
 
-/// What matters more is preferred to what came later by less than this.
+/// Within this time of the newest incident, a more significant one is preferred.
 pub(super) const RECENT: Duration = Duration::from_secs(600);
 
-/// Incidents within this time of each other belong together.
 pub(super) const NEAR: Duration = Duration::from_secs(60);
 
-/// Something that happened to a group.
+/// A leader change or a member fault in a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Incident {
-    /// What.
+    /// The kind of incident.
     pub kind: IncidentKind,
-    /// When it began: of a change of leader, the last evidence that the former one led.
+    /// The start time. For a leader change, the last evidence that the former leader led.
     pub from: Moment,
-    /// When it was over; `None` if it was not when the trace ends.
+    /// The end time; `None` if it is ongoing at the end of the trace.
     pub until: Option<Moment>,
 }
 
-/// What happened.
+/// The kind of an [`Incident`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IncidentKind {
-    /// The leader of a term was lost, or gave up. The terms are positions in the list of eras.
+    /// A leader was lost or stepped down. The fields are indexes into [`History::eras`].
     Change {
         /// The era that ended; `None` for the first leader.
         before: Option<usize>,
         /// The era that followed, if one did.
         after: Option<usize>,
     },
-    /// A member did not hear a leader that others followed on.
+    /// A member lost contact with a leader that the others still followed.
     Apart(Name),
-    /// A member started again, or stood still, and the leader stayed.
+    /// A member was down, stalled or had a disk fault, and the leader stayed.
     Member(Name),
 }
 
 impl Incident {
-    /// How much it matters: an ordinary start least, and what was ordered little.
+    /// Ranks significance, from 0 for a cold start and 1 for a planned change to 4 for an outage.
     pub(super) fn weight(&self, history: &History) -> u8 {
         let era = |at: &usize| &history.eras()[*at];
         match &self.kind {
@@ -68,8 +66,8 @@ impl Incident {
         }
     }
 
-    /// Whether no leader had settled before it. At a first start, a member that is already a
-    /// candidate for a higher term can depose the first leader at once.
+    /// Whether no leader had settled before it. At a cold start, a candidate for a higher term can
+    /// depose the first leader at once.
     pub(super) fn is_start(&self, history: &History) -> bool {
         let IncidentKind::Change { before, .. } = self.kind else { return false };
         let is_contested = |era: &Era| {
@@ -97,8 +95,7 @@ pub fn incidents(history: &History, _eras: &[Era]) -> Vec<Incident> {
     history.incidents().to_vec()
 }
 
-/// Which incident to explain when nobody says which: an outage that is not over, or else the newest
-/// that matters.
+/// Returns the default incident: an ongoing outage, or else the most significant recent one.
 pub(super) fn newest(history: &History) -> Option<usize> {
     let newest = history.incidents().last()?.from;
     let all = history.incidents().iter().enumerate();
@@ -106,14 +103,13 @@ pub(super) fn newest(history: &History) -> Option<usize> {
         |incident: &Incident| matches!(incident.kind, IncidentKind::Change { after: None, .. });
     let recent =
         all.filter(|(_, incident)| newest.since(incident.from) <= RECENT || is_outage(incident));
-    // A change of leader says more than the troubles of members that follow on its heels.
+    // Prefer a leader change to the member faults that closely follow it.
     let rank = |(_, incident): &(usize, &Incident)| {
         (incident.weight(history), incident.from.after(NEAR * u32::from(incident.is_change())))
     };
     recent.max_by_key(rank).map(|(at, _)| at)
 }
 
-/// The incident at a moment, or the nearest to it, and how far away that is.
 pub(super) fn nearest(history: &History, at: Moment) -> Option<(usize, Duration)> {
     let distance = |incident: &Incident| incident.from.since(at).max(at.since(incident.end()));
     let incidents = history.incidents();
@@ -126,7 +122,6 @@ pub(super) fn nearest(history: &History, at: Moment) -> Option<(usize, Duration)
     near.min_by_key(rank).map(|(place, incident)| (place, distance(incident)))
 }
 
-/// The incidents, and the voters that are absent at the end.
 pub(super) fn find(history: &History) -> (Vec<Incident>, Vec<(Name, Moment)>) {
     let mut found = changes(history);
     let incidents = MemberIncidents::of(history);
@@ -137,7 +132,7 @@ pub(super) fn find(history: &History) -> (Vec<Incident>, Vec<(Name, Moment)>) {
         _ => None,
     };
     let absent = incidents.iter().filter_map(member).collect();
-    // What begins with a change of leader is a part of that change.
+    // A member incident that begins with a leader change is part of that change.
     let lead = history.members.interval().unwrap_or_default();
     let is_separate = |incident: &Incident| {
         let timeout = history.members.timeout(incident.from);
@@ -154,7 +149,7 @@ pub(super) fn find(history: &History) -> (Vec<Incident>, Vec<(Name, Moment)>) {
     (found, absent)
 }
 
-/// From each leader to the next. Leaders that were never established count for nothing.
+/// Returns the leader changes. Leaders that were never established are ignored.
 fn changes(history: &History) -> Vec<Incident> {
     let is_leaderless = |fact: &Fact| match fact {
         Fact::Alive(sign) => sign.leader.is_none(),
@@ -220,7 +215,7 @@ impl<'h> MemberIncidents<'h> {
                 let Some(former) = members.former(me, at) else {
                     return;
                 };
-                // Without signs of life, its last record may be long before its end.
+                // Without signs of life, its last record may be long before its exit.
                 self.open((me, false), former.interval.map_or(at, |_| former.last), false);
             }
             Fact::Paused { lag } if !self.is_open((me, false)) => {
@@ -243,7 +238,6 @@ impl<'h> MemberIncidents<'h> {
         }
     }
 
-    /// What a leader records of its followers.
     fn apply_leader_view(&mut self, me: &Name, at: Moment, fact: &'h Fact) {
         let eras = self.history.eras();
         let leads = || {
@@ -259,7 +253,7 @@ impl<'h> MemberIncidents<'h> {
             Fact::PeerRegained { peer } if leads().is_some() => self.close((peer, false), at),
             Fact::Alive(sign) if sign.role == Role::Leader => {
                 let Some(era) = leads() else { return };
-                // What a candidate has reported, it does not report again as leader.
+                // A leader does not repeat the lost peers that it reported as a candidate.
                 let from = if at.since(era.since) <= sign.interval { era.since } else { at };
                 for peer in &sign.peers {
                     // A peer counts as in contact for a moment after its end, and after an election.
@@ -293,7 +287,7 @@ impl<'h> MemberIncidents<'h> {
         if !self.history.members.voters(from).contains(key.0) {
             return;
         }
-        // Both sides record one trouble.
+        // The member and its leader both record the same incident.
         let last = self.newest.get(&key).map(|place| &mut self.found[*place]);
         if let Some(last) =
             last.filter(|last| last.until.is_none() || from < last.end() && is_apart)

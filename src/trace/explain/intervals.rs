@@ -1,4 +1,4 @@
-//! The timeline: when somebody led, when nobody did, and when the evidence does not say.
+//! Divides the timeline into led, leaderless and unobserved intervals.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::incident::{Incident, IncidentKind};
 use super::members::{CLOCK_ERROR, Process};
 use super::moment::{Moment, iso};
 
-/// A stretch of the timeline.
+/// An interval of the timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Interval {
@@ -19,24 +19,24 @@ pub struct Interval {
     pub from: Moment,
     /// Its end.
     pub until: Moment,
-    /// What the evidence shows of it.
+    /// Whether the group had a leader.
     pub kind: IntervalKind,
-    /// Who led: a position in [`History::eras`].
+    /// The leadership, as an index into [`History::eras`].
     pub era: Option<usize>,
 }
 
-/// What the evidence shows of an [`Interval`].
+/// The state of a group during an [`Interval`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IntervalKind {
     /// An established leader led.
     Led,
-    /// Nobody led.
+    /// There was no leader.
     Leaderless,
     /// Too few members recorded anything to say. It never counts as led.
     Unobserved,
 }
 
-/// How long a group had no leader in an incident.
+/// Bounds on the time without a leader in an incident.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Outage {
@@ -44,7 +44,7 @@ pub struct Outage {
     pub at_least: Duration,
     /// From the last evidence of a leader to the next, or to the end of the evidence.
     pub at_most: Duration,
-    /// The part of that which is unobserved.
+    /// The unobserved part of `at_most`.
     pub unobserved: Duration,
     /// Whether its beginning is in the evidence. If not, it may have begun long before.
     pub has_beginning: bool,
@@ -59,7 +59,7 @@ impl Interval {
         self.until.since(self.from)
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let kind = match self.kind {

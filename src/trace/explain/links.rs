@@ -1,4 +1,4 @@
-//! What happened between the members. The network is blamed only where both ends ran.
+//! Diagnoses network faults and misconfiguration. The network is blamed only if both ends ran.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::members::REFUSED;
 use super::moment::{Moment, spoken};
 use super::{Fact, Name, plain};
 
-/// Outcomes of calls that no fault of a process or a network produces.
+/// Call errors that only misconfiguration produces.
 const MISMATCHES: [&str; 7] = [
     "tls",
     "answered_by_another",
@@ -19,7 +19,6 @@ const MISMATCHES: [&str; 7] = [
     "no_such_group",
     "malformed_reply",
 ];
-/// Alarms of the same kind.
 const ALARMS: [&str; 7] = [
     "wrong_cluster",
     "misaddressed",
@@ -30,7 +29,7 @@ const ALARMS: [&str; 7] = [
     "cluster_exists",
 ];
 
-/// Conditions whose text says more of them: addresses, and the names of other clusters.
+/// Conditions whose text adds details: addresses, and the names of other clusters.
 const CONDITIONS: [&str; 4] =
     ["wrong_address", "other_cluster", "other_bootstrap", "cluster_exists"];
 
@@ -76,7 +75,6 @@ impl<'h> IncidentContext<'h> {
         Some(lines.take(3).fold(finding, Finding::and).and(text))
     }
 
-    /// The members that report an expired certificate of their own.
     fn expired(&self) -> Option<Finding> {
         let has_expired = |node: &&Name| {
             self.members.has_expired(node, self.from, self.until.after(2 * self.timeout))
@@ -87,7 +85,7 @@ impl<'h> IncidentContext<'h> {
         (!expired.is_empty()).then(|| self.finding(Cause::CertificateExpired, &expired, text))
     }
 
-    /// Every request took so long that acknowledgements come too late for a lease.
+    /// Detects a network that is too slow for acknowledgements to renew a lease.
     pub(super) fn slow_network(&self) -> Option<Finding> {
         // One member alone also measures that on a link that has just healed.
         let too_far: BTreeSet<&Name> =
@@ -109,7 +107,7 @@ impl<'h> IncidentContext<'h> {
     /// Whether a member provably ran while a call that failed was under way.
     fn ran(&self, node: &Name, at: Moment, since: Moment) -> bool {
         let Some(process) = self.members.process(node, since) else { return false };
-        // Under a leader, a recording without signs of life has nothing of members that are well.
+        // Without signs of life, healthy members record nothing under a leader.
         let is_quiet = process.interval.is_none() && !self.is_change() && !process.is_stopped;
         let is_there = process.last >= at
             || is_quiet && self.members.process(node, at).is_some_and(|l| l.first == process.first);
@@ -122,7 +120,6 @@ impl<'h> IncidentContext<'h> {
             && self.members.stalls(node, since, at.after(2 * self.timeout)).is_empty()
     }
 
-    /// The failures between members that both ran.
     fn broken(&self, faulty: &[&Name]) -> Vec<ContactFailure<'h>> {
         let is_broken = |miss: &&ContactFailure<'h>| {
             // A leader that has stepped down sends no heartbeats.
@@ -159,7 +156,6 @@ impl<'h> IncidentContext<'h> {
         broken
     }
 
-    /// A fault of the network among the members that have no fault of their own.
     pub(super) fn cut(&self, faulty: &[&Name]) -> Option<Finding> {
         let broken = self.broken(faulty);
         let (first, last) = (broken.first()?, broken.last()?);
@@ -220,8 +216,8 @@ impl<'h> IncidentContext<'h> {
         was_quick || self.members.interval().is_some()
     }
 
-    /// The members that are cut off. Of a single link both ends, unless one of them also fails to
-    /// reach a third member that runs, or whose host refuses the connections of others.
+    /// Returns the members that are cut off: for a single link both ends, unless one of them also
+    /// fails to reach a third member that is provably reachable.
     fn isolated(&self, links: &BTreeSet<Link<'h>>) -> Vec<&'h Name> {
         let side = Vec::from_iter(vertex_cover(links, self.before.map(|era| &era.leader)));
         let mut first: BTreeMap<Link<'h>, bool> = BTreeMap::new();
@@ -240,7 +236,6 @@ impl<'h> IncidentContext<'h> {
         if links.len() == 1 && cut_off.len() == 1 { Vec::from_iter(cut_off) } else { side }
     }
 
-    /// Running members refuse each other, and have never been in contact.
     fn refusals(&self, broken: &[ContactFailure<'h>], side: &[&Name]) -> Option<Finding> {
         let has_reached = |one: &Name, other: &Name, at| {
             self.members.process(one, at).is_some_and(|process| process.reached.contains(other))
@@ -313,7 +308,6 @@ impl<'h> IncidentContext<'h> {
         delivered.collect()
     }
 
-    /// The leader, if its heartbeats arrived until its lease lapsed.
     fn leader_heard_until_lapse(&self) -> Option<&'h Name> {
         let era = self.before.filter(|era| !era.missing.is_empty())?;
         let mut contacts = self.events.iter().filter_map(|event| match &event.record.fact {
@@ -329,7 +323,8 @@ impl<'h> IncidentContext<'h> {
     }
 }
 
-/// The fewest members that explain all these links, `suspect` first among equals; of a single link, both ends.
+/// Returns a small set of members that touches every link, chosen greedily, with `suspect` winning
+/// ties. An isolated link contributes both ends.
 fn vertex_cover<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h Name> {
     let all = links;
     let (mut links, mut ends) = (all.clone(), BTreeSet::<&'h Name>::new());

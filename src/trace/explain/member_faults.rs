@@ -1,5 +1,5 @@
-//! What happened to each process and its disk. Each finding needs a record that only its cause
-//! produces; a member that is merely silent gets an unknown cause.
+//! Diagnoses the faults of each process and its disk. Each finding needs a record that only its
+//! cause produces; a member that is merely silent gets an unknown cause.
 
 use std::time::Duration;
 
@@ -10,14 +10,13 @@ use super::moment::spoken;
 use super::work_causes::failed;
 use super::{Fact, Name, plain};
 
-/// So many crashes are a loop, and so many stalls are starvation.
+/// The number of crashes that make a restart loop, and of stalls that make CPU starvation.
 pub(super) const REPEATED: usize = 3;
 /// Orchestrators wait up to five minutes before a restart.
 const RESTARTS_WITHIN: Duration = Duration::from_secs(900);
 const STALLS_WITHIN: Duration = Duration::from_secs(60);
 
 impl<'h> IncidentContext<'h> {
-    /// What happened to a member; nothing if it ran without a fault of its own.
     pub(super) fn member_faults(&self, node: &Name) -> Vec<Finding> {
         let found = [
             self.handover_finding(node),
@@ -41,7 +40,6 @@ impl<'h> IncidentContext<'h> {
         Some((process, processes.get(at + 1)))
     }
 
-    /// Whether nothing listened at its address after its last record.
     pub(super) fn is_refusing(&self, node: &Name) -> bool {
         let refusals = || self.failures_to_reach(node).filter(|miss| miss.cause == REFUSED);
         match self.process(node) {
@@ -95,7 +93,6 @@ impl<'h> IncidentContext<'h> {
         Some(finding)
     }
 
-    /// The process ended: it recorded its stop, another one followed, or its address refuses.
     fn exit_finding(&self, node: &Name) -> Option<Finding> {
         let horizon = self.until.after(self.timeout);
         let is_refusing = self.is_refusing(node);
@@ -148,7 +145,7 @@ impl<'h> IncidentContext<'h> {
         Some(self.restart_loop(node).unwrap_or_else(|| crash.and(refused)))
     }
 
-    /// Whether the followers were released by their leader, which a crash does not do.
+    /// Whether the followers saw a resignation or transfer, which rules out a crash.
     pub(super) fn has_resigned(&self) -> bool {
         // A witness that succeeds it hands over at once.
         let is_later = |term: &u64| self.before.is_some_and(|era| era.term < *term);
@@ -225,14 +222,13 @@ impl<'h> IncidentContext<'h> {
         Some(Finding::new(cause, &[node], stall.from, text))
     }
 
-    /// Others miss it, and it records nothing.
     fn silence_finding(&self, node: &Name) -> Option<Finding> {
         let process = self.process(node).map(|(process, _)| process);
         let mut missed = self.failures_to_reach(node).map(|miss| miss.at);
         let first = missed.next().or(self.is_lost_leader(node).then_some(self.until))?;
         let is_silent = process.is_none_or(|process| match process.interval {
             Some(_) => process.last < first || missed.any(|at| process.is_overdue(at)),
-            // Under a leader, such a recording has nothing of members that are well.
+            // Without signs of life, healthy members record nothing under a leader.
             None => process.last < first && self.is_change(),
         });
         // Members never start at the same moment.
@@ -285,13 +281,12 @@ impl<'h> IncidentContext<'h> {
         is_silent.then(|| finding.one_of(candidates, decides))
     }
 
-    /// Whether another member has been in contact with it.
     fn was_reached(&self, node: &Name) -> bool {
         let processes = self.voters().iter().filter_map(|other| Some(self.process(other)?.0));
         processes.into_iter().any(|process| process.reached.contains(node))
     }
 
-    /// Who raised which alarm or condition, and about whom.
+    /// Returns each alarm and condition as (reporter, code, peer).
     pub(super) fn alarms(&self) -> impl Iterator<Item = (&'h Name, &'h str, Option<&'h Name>)> {
         self.events.iter().flat_map(|event| {
             let raised: Vec<(&Name, Option<&Name>)> = match &event.record.fact {

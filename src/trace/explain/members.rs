@@ -1,4 +1,4 @@
-//! Which processes ran when, who the voters were, and which timing was in force.
+//! Tracks each member's processes and stalls, the set of voters, and the election timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +14,7 @@ pub(super) const REFUSED: &str = "connection_refused";
 const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);
 /// Without signs of life, a member that has no leader still writes a summary once a minute.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(75);
-/// By how much the corrected clocks of two members may still differ.
+/// The error that may remain between two corrected clocks.
 pub(super) const CLOCK_ERROR: Duration = Duration::from_millis(50);
 
 /// One process of a member, from its first record to its last.
@@ -24,35 +24,29 @@ pub(in crate::trace) struct Process {
     pub(in crate::trace) incarnation: u64,
     pub(in crate::trace) first: Moment,
     pub(in crate::trace) last: Moment,
-    /// It recorded an orderly stop.
     pub(in crate::trace) is_stopped: bool,
-    /// Its start is in the evidence.
     pub(super) has_start: bool,
-    /// It runs on an empty disk, or on an older copy of its own.
+    /// Whether it runs on an empty disk, or on an older copy of its own.
     pub(super) has_lost_disk: bool,
     pub(super) is_journal: bool,
     /// Between its signs of life; `None` if it records none.
     pub(super) interval: Option<Duration>,
-    /// The stretches without a hole in its records.
     pub(super) observed: Vec<(Moment, Moment)>,
     /// When a peer first found nothing listening at its address, after its last record.
     pub(super) refused_at: Option<Moment>,
     /// Its records end well before a leader last heard it.
     pub(super) is_incomplete: bool,
-    /// The peers from which it has received anything.
     pub(super) reached: BTreeSet<Name>,
     start: Option<u64>,
 }
 
-/// A process did not run for a while.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Stall {
-    /// It lies between these two moments, and may be shorter.
+    /// The bounds of the stall, which may be shorter.
     pub(super) from: Moment,
     pub(super) until: Moment,
-    /// How late its timers were.
     pub(super) lag: Duration,
-    /// It has a record of its own. A shorter one shows only in the next sign of life.
+    /// Whether it has its own record. A shorter stall shows only in the next sign of life.
     pub(super) is_exact: bool,
 }
 
@@ -63,9 +57,8 @@ pub(super) struct Members {
     voters: Vec<(Moment, BTreeSet<Name>)>,
     /// When a certificate of each member expired, and when it was replaced.
     expired: BTreeMap<Name, Vec<(Moment, bool)>>,
-    /// The newest log entry that has changed the voters.
     entry: Option<LogId>,
-    /// Who records something, or takes part in an election.
+    /// The nodes that have records, or that others name in an election.
     named: BTreeSet<Name>,
     timeouts: Vec<(Moment, Duration)>,
     /// When each member became `drained`, a `witness`, or neither.
@@ -111,8 +104,8 @@ impl Members {
         processes[..begun.max(1)].last_mut().filter(|process| begun > 0 || !process.has_start)
     }
 
-    /// A refused connection shows that a process is gone, unless the same peer was also refused
-    /// while it ran: then the peer's address is wrong, or a firewall rejects it.
+    /// A refused connection shows that a process exited, unless that peer was also refused while it
+    /// ran, which points to a wrong address or a firewall.
     fn apply_refusals(&mut self, events: &[Event]) {
         let mut refused_while_up: BTreeMap<(&Name, &Name), Moment> = BTreeMap::new();
         for event in events {
@@ -221,7 +214,6 @@ impl Members {
         }
     }
 
-    /// The members that record something.
     pub(super) fn nodes(&self) -> impl Iterator<Item = &Name> {
         self.processes.keys()
     }
@@ -246,13 +238,11 @@ impl Members {
         self.process_at(node, at).0
     }
 
-    /// The process of a member before its newest one.
     pub(super) fn former(&self, node: &Name, at: Moment) -> Option<&Process> {
         let processes = self.processes(node);
         processes.get(processes.partition_point(|process| process.first <= at).checked_sub(2)?)
     }
 
-    /// The stalls of a member that touch a stretch of time.
     pub(super) fn stalls(&self, node: &Name, from: Moment, until: Moment) -> &[Stall] {
         let stalls = self.stalls.get(node).map_or(&[][..], Vec::as_slice);
         let stalls = &stalls[stalls.partition_point(|stall| stall.until < from)..];
@@ -263,20 +253,17 @@ impl Members {
         in_force(&self.voters, at).unwrap_or(&self.named)
     }
 
-    /// `drained` or `witness`, if the member had recorded that by then.
     pub(super) fn standby(&self, node: &Name, at: Moment) -> Option<&'static str> {
         let changes = self.standby.get(node)?;
         changes[..changes.partition_point(|(since, _)| *since <= at)].last()?.1
     }
 
-    /// Whether a certificate of the member was expired at some moment of that time.
     pub(super) fn has_expired(&self, node: &Name, from: Moment, until: Moment) -> bool {
         let changes = self.expired.get(node).map_or(&[][..], Vec::as_slice);
         let first = changes.partition_point(|(since, _)| *since <= from).saturating_sub(1);
         changes[first..].iter().any(|(since, has_expired)| *has_expired && *since <= until)
     }
 
-    /// The changes of the voters, and the drains, in that time.
     pub(super) fn maintenance(&self, from: Moment, until: Moment) -> Vec<(Moment, String)> {
         let mut found = Vec::new();
         for ((_, old), (at, new)) in self.voters.iter().zip(self.voters.iter().skip(1)) {
@@ -297,12 +284,11 @@ impl Members {
         found
     }
 
-    /// Whether the other voters are too few for a quorum.
+    /// Whether losing this many voters leaves no quorum.
     pub(super) fn blocks_quorum(&self, members: usize, at: Moment) -> bool {
         members * 2 >= self.voters(at).len()
     }
 
-    /// The smallest election timeout.
     pub(super) fn timeout(&self, at: Moment) -> Duration {
         in_force(&self.timeouts, at).copied().unwrap_or(TIMEOUT_DEFAULT)
     }
@@ -381,7 +367,6 @@ fn change<T: PartialEq>(values: &mut Vec<(Moment, T)>, at: Moment, value: T) {
     }
 }
 
-/// The value at a moment; the first one if the moment is before it.
 fn in_force<T>(values: &[(Moment, T)], at: Moment) -> Option<&T> {
     let later = values.partition_point(|(since, _)| *since <= at);
     values.get(later.saturating_sub(1)).map(|(_, value)| value)

@@ -1,4 +1,4 @@
-//! Moments that can be counted with.
+//! Wall-clock timestamps and their arithmetic.
 
 use std::fmt;
 use std::time::Duration;
@@ -19,35 +19,35 @@ use crate::trace::time::{When, clock, date, length, nanos};
 pub struct Moment(pub u64);
 
 impl Moment {
-    /// How long ago another one was; zero if it was later.
+    /// Returns the time since `earlier`, or zero if that is later.
     #[must_use]
     pub fn since(self, earlier: Moment) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
-    /// So long before.
+    /// Subtracts `duration`, saturating.
     #[must_use]
     pub fn before(self, duration: Duration) -> Moment {
         Moment(self.0.saturating_sub(nanos(duration)))
     }
 
-    /// So long after.
+    /// Adds `duration`, saturating.
     #[must_use]
     pub fn after(self, duration: Duration) -> Moment {
         Moment(self.0.saturating_add(nanos(duration)))
     }
 
-    /// `11:13:58.853`, in UTC.
+    /// Formats the time of day in UTC: `11:13:58.853`.
     #[must_use]
     pub fn clock(self) -> String {
         clock(self.0)
     }
 
-    /// Reads a time in any form of [`When`]. A time of day alone is the one that is nearest to
-    /// `newest`, and `90min` is so long before that. `now` is by this machine's clock.
+    /// Parses any form of [`When`]. A time of day is the one nearest to `newest`, and `90min`
+    /// counts back from `newest`. `now` uses this machine's clock.
     ///
     /// # Errors
-    /// What is wrong with the text, and what would be right.
+    /// A message that lists the accepted forms.
     pub fn parse(text: &str, newest: Moment) -> Result<Moment, String> {
         let named: When =
             text.parse().map_err(|error| format!("{text:?} is not a valid time: {error}"))?;
@@ -62,7 +62,7 @@ impl fmt::Display for Moment {
     }
 }
 
-/// A duration with the precision that a person needs: `2.4 ms`, `27 ms`, `6.10 s`, `3 min 43 s`.
+/// Formats a duration for display: `2.4 ms`, `27 ms`, `6.10 s`, `3 min 43 s`.
 #[must_use]
 pub fn spoken(duration: Duration) -> String {
     length(nanos(duration))

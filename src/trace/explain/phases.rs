@@ -1,4 +1,4 @@
-//! Where the time without a leader went.
+//! Splits the time without a leader into phases.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The answer to "what happened, and what now": the state, an incident, and the faults around it.
+//! Builds the output of `hustings why`: the state, one incident, and the faults around it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,13 +21,12 @@ use super::moment::{Moment, iso, spoken};
 use super::subject::Subject;
 use super::work::Gap;
 
-/// So many incidents on each side of the one that is explained are mentioned beside it.
 const NEAR_MAX: usize = 8;
 
 const RECOVERY: &str = "bring back the lost disks if they still exist. Otherwise run `hustings disk recover` on one \
                         member that kept its disk: see docs/recovery.md.";
 
-/// What `hustings why` prints. Its `Display` is the whole account, [`Review::brief`] the short one.
+/// The output of `hustings why`. `Display` is the full text, [`Review::brief`] the short one.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Review {
@@ -39,17 +38,14 @@ pub struct Review {
     pub state: Health,
     /// The incident; `None` if the evidence has none.
     pub explanation: Option<Explanation>,
-    /// How long there was no leader in it; `None` if the leader stayed.
+    /// The time without a leader; `None` if the leader stayed.
     pub outage: Option<Outage>,
     /// Other faults in it, within a minute of it, or not over at the end.
     pub also: Vec<Finding>,
-    /// Its cause, and what began it if that was something else.
+    /// The cause, followed by the trigger if there is one.
     causes: Vec<Finding>,
-    /// Work that was dropped in it, or within a minute of it.
     dropped: Vec<DroppedWork>,
-    /// The time without work in it.
     gap: Option<Gap>,
-    /// Drains and changes of the voters in it, or within a minute of it.
     maintenance: Vec<(Moment, String)>,
     is_newest: bool,
 }
@@ -111,7 +107,7 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
     Ok(review)
 }
 
-/// The incidents near a time, and those whose victims are still absent.
+/// Returns the incidents near a time, and those whose members are still absent.
 fn neighbours(history: &History, from: Moment, until: Moment, with_open: bool) -> BTreeSet<usize> {
     let all = history.incidents();
     let is_near = |at: &usize| {
@@ -176,8 +172,7 @@ impl Review {
         self.explanation = Some(explanation);
     }
 
-    /// The cause of the gap precedes that of its election, unless an obstacle to the election
-    /// followed a single failure.
+    /// Puts a gap's cause first, unless an obstacle to the election followed a single failure.
     fn put_first(&mut self, finding: Finding) {
         let is_single = self.gap.as_ref().is_some_and(|gap| gap.failures.len() == 1);
         if is_single && self.causes.get(1).is_some_and(|first| first.cause() == finding.cause()) {
@@ -188,7 +183,7 @@ impl Review {
                 || other.cause() == finding.cause()
         };
         self.causes.retain(|other| !is_covered(other));
-        // A later fault did not begin it.
+        // A later fault cannot be the trigger.
         if self.causes.iter().all(|other| other.at.since(finding.at).as_secs() > 0) {
             self.also.append(&mut self.causes);
         }
@@ -196,7 +191,6 @@ impl Review {
         self.also.extend(self.causes.drain(self.causes.len().min(2)..));
     }
 
-    /// Replaces advice that the rest of the evidence has outdated.
     fn settle_advice(&mut self, history: &History, context: Option<&IncidentContext<'_>>) {
         let voters = history.members.voters(history.span().1);
         let is_open = self.gap.as_ref().is_some_and(|gap| gap.after.is_none());
@@ -225,7 +219,7 @@ impl Review {
         }
     }
 
-    /// Joins repeated cuts into one flapping link, and drops what is said twice.
+    /// Merges repeated cuts into one flapping link, and drops duplicate findings.
     fn consolidate(&mut self) {
         let is_cut = |finding: &Finding| {
             matches!(finding.cause(), Cause::Cut | Cause::OneWayCut | Cause::FlappingLink)
@@ -270,13 +264,12 @@ impl Review {
         self.also = known;
     }
 
-    /// Says until when evidence was looked for: now, as a rule. Signs of life that are overdue by
-    /// then show in the state and in the advice.
+    /// Sets the end of the observation, usually now, so that overdue signs of life are reported.
     pub fn observed_until(&mut self, until: Moment) {
         let (silent, state) = (until.since(self.state.at), &mut self.state);
         let is_overdue = state.interval.is_some_and(|interval| silent > 2 * interval);
         state.silent_for = (is_overdue && state.status != Status::Stopped).then_some(silent);
-        // That the group once started is no answer to why it is silent now.
+        // A cold start does not explain the present silence.
         let is_uneventful =
             self.causes.iter().chain(&self.also).all(|finding| finding.cause() == Cause::ColdStart);
         if self.state.silent_for.is_some() && self.is_newest && is_uneventful {
@@ -309,13 +302,13 @@ impl Review {
         (self.causes, self.outage, self.gap) = (vec![Finding { advice, ..finding }], None, None);
     }
 
-    /// Whether the group is whole and healthy, and nothing that happened needs attention.
+    /// Whether the group is healthy and no finding needs action.
     #[must_use]
     pub fn is_nothing_to_do(&self) -> bool {
         self.actions().is_empty()
     }
 
-    /// What to do, about the incident and about the state.
+    /// Returns the recommended actions for the incident and the current state.
     #[must_use]
     pub fn advice(&self) -> String {
         match &*self.actions() {
@@ -350,7 +343,7 @@ impl Review {
         actions
     }
 
-    /// How long the incident lasted, as a sentence; a range where time is unobserved.
+    /// Describes the incident's duration, as a range if part of it is unobserved.
     #[must_use]
     pub fn duration(&self) -> Option<String> {
         let explanation = self.explanation.as_ref()?;
@@ -358,13 +351,12 @@ impl Review {
         Some(Vec::from_iter(self.gap_line().into_iter().chain(election)).join(" "))
     }
 
-    /// A first start has no gap.
     fn gap_line(&self) -> Option<String> {
         let is_start = self.causes.first().is_some_and(|first| first.cause() == Cause::ColdStart);
         self.gap.as_ref().filter(|_| !is_start).map(|gap| format!("Gap: {}.", gap.length()))
     }
 
-    /// A few lines: the state, the time without work, its cause, what to do, and then the election.
+    /// Returns a short text: state, gap in the work, cause, advice and election.
     #[must_use]
     pub fn brief(&self) -> String {
         self.text(false)
@@ -400,7 +392,7 @@ impl Review {
         lines.join("\n")
     }
 
-    /// For programs: the fields of [`Explanation::to_json`], and more.
+    /// Returns the fields of [`Explanation::to_json`], plus the state and the other findings.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let none = || json!({ "cluster": &*self.cluster, "group": &*self.group, "cause": null });

@@ -12,38 +12,33 @@ const SAME_END: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub(super) struct Run {
     pub(super) from: Moment,
-    /// Its end, or the last evidence of it.
     pub(super) until: Moment,
-    /// If not, it began before `from`.
+    /// False if the run began before `from`.
     pub(super) has_start: bool,
     pub(super) end: End,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum End {
-    /// No end is recorded.
     Open,
-    /// It was asked to stop, or was killed.
+    /// Asked to stop, or killed.
     Stopped,
     Finished,
-    /// With its error, exit status or signal.
     Failed(Box<str>),
     /// The run ends with its last progress.
     Stalled,
-    /// It ended by itself. Releases up to b7a8ccd do not record how.
+    /// Ended by itself. Releases up to b7a8ccd do not record how.
     Returned,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Runs {
     pub(super) all: Vec<Run>,
-    /// The times for which the leader's records are missing.
     pub(super) unrecorded: Vec<(Moment, Moment)>,
     /// When the leader reported that no work runs or waits, and whether it had finished.
     pub(super) idle: Vec<(Moment, bool)>,
-    /// When the state of the work was last recorded.
     known: Option<Moment>,
-    /// Signs of life say that work runs, although it has stalled or finished.
+    /// Set while signs of life still report work that has stalled or finished.
     is_masked: bool,
 }
 
@@ -97,8 +92,7 @@ impl Runs {
         self.known = Some(at);
     }
 
-    /// Reads the status text in which `hustings run` of b7a8ccd reported how its command ended.
-    /// Returns the term of a failure, and the failure.
+    /// Parses the term and failure from the status text of `hustings run` in release b7a8ccd.
     pub(super) fn failure_in_status(status: &str) -> Option<(u64, String)> {
         let rest = status.strip_prefix("the command failed (")?;
         let (how, fence) = rest.rsplit_once(") at fence ")?;

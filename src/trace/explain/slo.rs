@@ -1,4 +1,4 @@
-//! Service level objectives: read from a TOML file, and judged by the figures of a trace.
+//! Parses service level objectives from TOML, and evaluates them against statistics.
 
 use std::time::Duration;
 
@@ -11,29 +11,23 @@ use super::stats::Stats;
 use crate::trace::agents::TaskStats;
 use crate::trace::printable;
 
-/// An objective.
+/// A service level objective.
 #[derive(Debug, Clone)]
 pub struct Objective {
     /// Its name.
     pub name: String,
     measure: Measure,
-    /// The share of the events, or of the time, that must be good.
     share: f64,
 }
 
 #[derive(Debug, Clone)]
 enum Measure {
-    /// Each of these takes so long at most.
+    /// A limit on each duration of a distribution.
     Each(fn(&Stats) -> &Spread, Duration),
-    /// So much of the time.
     Time(Available),
-    /// Tasks that end so.
     Outcome(String),
-    /// Nobody works on a task for this share of its time at most.
     Overhead(f64),
-    /// A task takes so many tokens at most.
     Tokens(u64),
-    /// A task costs so much at most, in this currency.
     Cost(f64, String),
 }
 
@@ -44,30 +38,30 @@ enum Available {
     Work,
 }
 
-/// Whether an objective was met.
+/// The result of evaluating an [`Objective`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Judged {
     /// The name of the objective.
     pub name: String,
     /// Whether the evidence shows that it was met. [`Judged::verdict`] says why not.
     pub is_met: bool,
-    /// What was seen, and what was asked.
+    /// The measured value and the target, as text.
     pub told: String,
     /// The share of the error budget that is used; more than 1 if it was missed.
     pub budget_used: f64,
 }
 
-/// What the evidence shows of an objective.
+/// The verdict on an objective.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ObjectiveVerdict {
-    /// It was met.
+    /// The objective was met.
     Pass,
-    /// It was missed.
+    /// The objective was missed.
     Fail,
     /// There was nothing to measure, such as no failover.
     NoData,
-    /// It depends on unobserved time, or on an outage that is not over.
+    /// The result depends on unobserved time, or on an ongoing outage.
     Undecided,
 }
 
@@ -150,7 +144,7 @@ impl Objective {
         }
     }
 
-    /// Whether the figures meet it. Without data it is not met, and not missed.
+    /// Evaluates the objective. Without data it is neither met nor missed.
     #[must_use]
     pub fn judge(&self, stats: &Stats) -> Judged {
         let (name, asked) =
@@ -173,11 +167,9 @@ impl Objective {
     }
 }
 
-/// The share of good events or good time, as far as the evidence bounds it.
 struct Share {
     least: f64,
     most: f64,
-    /// No outage is going on.
     is_final: bool,
     told: String,
 }
@@ -219,7 +211,6 @@ impl Measure {
         })
     }
 
-    /// Fails with the reason if there is no data.
     fn evaluate(&self, stats: &Stats) -> Result<Share, String> {
         let tasks = &stats.tasks;
         match self {
@@ -290,7 +281,6 @@ fn available(stats: &Stats, of: Available) -> Result<Share, String> {
     Ok(Share { least, most, is_final: ongoing.is_none(), told })
 }
 
-/// `37 of 40 tasks done, 2 cancelled, 1 stuck; 3 more with no recorded end`
 fn ended(tasks: &TaskStats, wanted: &str) -> Result<Share, String> {
     let all = tasks.outcomes.values().sum::<u64>() + tasks.stuck;
     let rest = match tasks.untold {
@@ -310,18 +300,15 @@ fn ended(tasks: &TaskStats, wanted: &str) -> Result<Share, String> {
     Ok(Share::exact(good as f64 / all as f64, told + &rest))
 }
 
-/// `0.99` or `99%`.
 fn fraction(text: &str) -> Option<f64> {
     percent(text).or(text.parse().ok().filter(|share| (0.0..=1.0).contains(share)))
 }
 
-/// `80%`, as a share.
 fn percent(text: &str) -> Option<f64> {
     let percent: f64 = text.strip_suffix('%')?.trim().parse().ok()?;
     (0.0..=100.0).contains(&percent).then_some(percent / 100.0)
 }
 
-/// `0.01 EUR`
 fn price(text: &str) -> Option<(f64, &str)> {
     let (amount, currency) = text.split_once(' ')?;
     let amount = amount.parse().ok().filter(|amount: &f64| amount.is_finite() && *amount >= 0.0)?;
@@ -340,7 +327,7 @@ impl Judged {
         }
     }
 
-    /// `PASS failover: 3 of 3 within 2.50 s; the target is 99 %; error budget used: 0 %`
+    /// Returns a line such as `PASS failover: 3 of 3 within 2.50 s; the target is 99 %; ...`.
     #[must_use]
     pub fn told(&self) -> String {
         let verdict = match self.verdict() {
@@ -355,7 +342,7 @@ impl Judged {
         format!("{verdict} {}: {}; error budget used: {used}", self.name, self.told)
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         json!({

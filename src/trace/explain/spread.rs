@@ -1,34 +1,29 @@
-//! What was measured, in order.
+//! Sorted samples with percentiles.
 
 use std::cmp::Ordering;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-/// Durations that were measured, or shares, or prices.
+/// A distribution of samples: durations, fractions, token counts or prices.
 #[derive(Debug, Clone)]
 pub struct Spread<T = Duration>(pub(super) Vec<T>, pub(super) Option<Box<Uncertainty>>);
 
-/// What the evidence leaves open about the times without a leader.
+/// The uncertainty that unobserved time adds to the outage statistics.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Uncertainty {
-    /// The least that each of them lasted, also one that is not over.
+    /// The lower bound of each outage, including an ongoing one.
     pub(super) at_least: Vec<Duration>,
-    /// For how long the last one has lasted, if it is not over.
     pub(super) ongoing: Option<Duration>,
     pub(super) unobserved: Duration,
-    /// The part of the unobserved time in which somebody may have led.
     pub(super) perhaps_led: Duration,
     /// The time in which it is unknown whether work ran, and the part of that in which it may have.
     pub(super) work_unobserved: Duration,
     pub(super) perhaps_worked: Duration,
-    /// The time under leaders whose own records are missing.
     pub(super) unrecorded: Duration,
     /// The time at the beginning before the first sign of life of the leader.
     pub(super) opening: Duration,
-    /// For how long no work had run at the end.
     pub(super) workless: Option<Duration>,
-    /// The evidence ends right after the first election.
     pub(super) is_start_only: bool,
 }
 
@@ -47,32 +42,32 @@ impl<T: Copy + PartialOrd> FromIterator<T> for Spread<T> {
 }
 
 impl<T: Copy + PartialOrd> Spread<T> {
-    /// How many were measured.
+    /// Returns the number of samples.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether none was measured.
+    /// Whether there are no samples.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The one that so many percent do not exceed.
+    /// Returns a percentile by the nearest-rank method; `None` without samples.
     #[must_use]
     pub fn percentile(&self, percent: usize) -> Option<T> {
         let rank = (self.0.len() * percent).div_ceil(100).max(1);
         self.0.get(rank - 1).copied()
     }
 
-    /// How many do not exceed a limit.
+    /// Returns the number of samples at or below `limit`.
     #[must_use]
     pub fn within(&self, limit: T) -> usize {
         self.0.partition_point(|measured| *measured <= limit)
     }
 
-    /// Adds one. What is asked afterwards is right only once they are [sorted](Spread::sort).
+    /// Adds a sample. Call [`sort`](Spread::sort) before the next query.
     pub(in crate::trace) fn add(&mut self, measured: T) {
         self.0.push(measured);
     }

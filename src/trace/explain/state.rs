@@ -1,4 +1,4 @@
-//! The collective state: what each member was at a moment.
+//! Reconstructs each member's state at a given time.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,12 @@ use super::moment::{Moment, iso};
 use super::runs::End;
 use super::{Ballot, Fact, Name, Role};
 
-/// What a member was at a moment, as far as it is told.
+/// A member's state at a given time, as far as its records show.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberState {
     /// The member.
     pub node: Name,
-    /// Counts its starts.
+    /// The number of times that it has started on its disk.
     pub incarnation: u64,
     /// Its role; `None` if the evidence does not show it at that moment.
     pub role: Option<Role>,
@@ -28,17 +28,17 @@ pub struct MemberState {
     pub voted_for: Option<Name>,
     /// Whether work ran under its leadership.
     pub is_working: bool,
-    /// What the application said of itself.
+    /// The application's status text.
     pub status: Option<Name>,
-    /// The same, where it is the state of an agent.
+    /// The parsed status, if it is an agent's state.
     pub agent: Option<AgentState>,
-    /// Whether others found its process gone after its last word.
+    /// Whether peers were refused connections after its last record.
     pub is_gone: bool,
-    /// When it told something last.
+    /// The time of its last record.
     pub last: Moment,
 }
 
-/// The state of every member that had told something by then.
+/// Returns the state of every member that has records up to `at`.
 #[must_use]
 pub fn states(history: &History, at: Moment) -> Vec<MemberState> {
     let mut members: BTreeMap<&Name, MemberState> = BTreeMap::new();
@@ -69,7 +69,6 @@ impl MemberState {
         }
     }
 
-    /// Forgets a role that the timeline no longer confirms.
     fn expire(&mut self, history: &History, at: Moment) {
         let (Some(process), next) = history.members.process_at(&self.node, at) else { return };
         let is_absent =
@@ -139,7 +138,7 @@ impl MemberState {
                 self.agent = AgentState::parse(status);
                 self.status = Some(status.clone());
             }
-            // It has taken back what it said.
+            // The agent has withdrawn its state.
             Fact::CollectiveState { status: None, .. } if self.agent.is_some() => {
                 (self.agent, self.status) = (None, None);
             }
@@ -173,11 +172,11 @@ impl MemberState {
         ]
     }
 
-    /// What the cells are.
+    /// The column headers for [`cells`](Self::cells).
     pub const COLUMNS: [&'static str; 8] =
         ["member", "role", "term", "leader", "vote", "work", "status", "last record"];
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         json!({

@@ -1,5 +1,4 @@
-//! Figures of a whole trace: how fast failovers are, who is slow, and how much of the time somebody
-//! led.
+//! Statistics of a whole trace: failover times, latencies and availability.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,54 +17,54 @@ use super::work::{Stretch, Work};
 use super::{Ballot, Fact, Name};
 use crate::trace::agents::TaskStats;
 
-/// The figures of a group.
+/// The statistics of one group.
 #[derive(Debug, Clone)]
 pub struct Stats {
     /// The cluster.
     pub cluster: Name,
     /// The group.
     pub group: Name,
-    /// The first moment of which something is told.
+    /// The time of the first event.
     pub from: Moment,
-    /// The last one.
+    /// The time of the last event.
     pub until: Moment,
-    /// How often a leader followed another one.
+    /// The number of leader changes.
     pub changes: u64,
-    /// How often the leader before lived, and had not given up.
+    /// The number of changes in which the former leader still ran and had not resigned.
     pub false_elections: u64,
-    /// From the first candidacy to the quorum.
+    /// The time from the first candidacy to the quorum.
     pub time_to_election: Spread,
-    /// From the first request for a vote to the first acknowledgement.
+    /// The time from the first vote request to the first acknowledgement.
     pub time_to_leadership: Spread,
-    /// From the last evidence of a leader to the next one that was established.
+    /// The time from the last evidence of a leader until the next was established.
     pub leaderless: Spread,
-    /// How long leaders led.
+    /// The durations of leaderships.
     pub tenure: Spread,
-    /// Silences between a leader and a follower.
+    /// The gaps in heartbeats between a leader and a follower.
     pub gaps: Spread,
-    /// How many rounds elections took, and how many elections took so many.
+    /// The number of elections, by their number of rounds.
     pub rounds: BTreeMap<u64, u64>,
-    /// How elections ended.
+    /// The number of elections, by outcome.
     pub outcomes: BTreeMap<Name, u64>,
-    /// What voters answered when they were asked for their vote.
+    /// The number of vote responses, by reason code.
     pub votes: BTreeMap<Name, u64>,
-    /// How long requests took from one member to another and back, without the work there.
+    /// The round-trip times by sender and receiver, without processing time.
     pub latency: BTreeMap<(Name, Name), Spread>,
-    /// How long writes took.
+    /// The durations of disk writes, by member.
     pub writes: BTreeMap<Name, Spread>,
-    /// For how long somebody led.
+    /// The total time with a leader.
     pub led: Duration,
-    /// For how long somebody led alone.
+    /// The total time with an exclusive leader.
     pub exclusive: Duration,
-    /// For how long work ran.
+    /// The total time in which work ran.
     pub worked: Duration,
-    /// The smallest election timeout that was waited for.
+    /// The smallest election timeout in the records.
     pub timeout: Option<Duration>,
-    /// What agents did under its leaders: empty until somebody sets it.
+    /// The statistics of agent tasks. Empty unless the caller sets it.
     pub tasks: TaskStats,
 }
 
-/// Measures a group.
+/// Computes the statistics of a group.
 #[must_use]
 pub fn stats(history: &History) -> Stats {
     let (eras, (from, until)) = (history.eras(), history.span());
@@ -213,8 +212,7 @@ impl Stats {
         bounds.workless = open.map(|gap| gap.at_most);
     }
 
-    /// For how long the evidence does not show whether work ran. A leader whose own records are
-    /// missing counts here.
+    /// Returns the time in which it is unknown whether work ran, as under a leader without records.
     #[must_use]
     pub fn work_unobserved(&self) -> Duration {
         self.leaderless.1.as_ref().map_or(Duration::ZERO, |bounds| bounds.work_unobserved)
@@ -232,26 +230,26 @@ impl Stats {
         single.into_iter().chain(many).for_each(Spread::sort);
     }
 
-    /// For how long the evidence does not show whether somebody led.
+    /// Returns the time in which it is unknown whether there was a leader.
     #[must_use]
     pub fn unobserved(&self) -> Duration {
         self.leaderless.1.as_ref().map_or(Duration::ZERO, |bounds| bounds.unobserved)
     }
 
-    /// For how long there had been no leader at the end of the evidence, if there was none.
+    /// Returns the duration so far of an outage that is ongoing at the end of the evidence.
     #[must_use]
     pub fn ongoing_outage(&self) -> Option<Duration> {
         self.leaderless.1.as_ref()?.ongoing
     }
 
-    /// The share of the time that a duration is.
+    /// Returns `of` as a fraction of the whole time, at most 1.
     #[must_use]
     pub fn share(&self, of: Duration) -> f64 {
         let total = self.until.since(self.from).as_secs_f64();
         if total > 0.0 { (of.as_secs_f64() / total).min(1.0) } else { 0.0 }
     }
 
-    /// The member whose requests and writes take longest, in the middle, and how long.
+    /// Returns the member with the largest sum of median round trip and median write, and that sum.
     #[must_use]
     pub fn slowest(&self) -> Option<(&Name, Duration)> {
         let mut nodes: BTreeMap<&Name, Vec<Duration>> = BTreeMap::new();
@@ -267,7 +265,7 @@ impl Stats {
         nodes.into_iter().map(middle).max_by_key(|(_, took)| *took)
     }
 
-    /// What the measured times say about the timeouts.
+    /// Assesses the election timeout against the measured round trips.
     #[must_use]
     pub fn advice(&self) -> Vec<String> {
         const ENOUGH: usize = 20;
@@ -302,7 +300,7 @@ impl Stats {
         advice
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let counts = |counts: &BTreeMap<Name, u64>| -> BTreeMap<String, u64> {

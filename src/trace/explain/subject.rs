@@ -11,12 +11,9 @@ use super::work::Gap;
 
 #[derive(Debug, Default)]
 pub(super) struct Subject<'h> {
-    /// A position in [`History::incidents`].
     pub(super) incident: Option<usize>,
     pub(super) gap: Option<&'h Gap>,
-    /// The cause of the gap, if it lies with the work.
     pub(super) finding: Option<Finding>,
-    /// How far it is from the moment that was asked for.
     pub(super) distance: Duration,
 }
 
@@ -50,7 +47,6 @@ impl<'h> Subject<'h> {
         if prevails { of_work } else { other }
     }
 
-    /// The incident or gap at a moment, or the nearest to it.
     pub(super) fn at(history: &'h History, moment: Moment) -> Subject<'h> {
         let (chosen, distance) = incident::nearest(history, moment).unzip();
         let distance = distance.unwrap_or(Duration::MAX);
@@ -76,7 +72,6 @@ impl<'h> Subject<'h> {
         Subject { incident: at, gap, finding, distance }
     }
 
-    /// With the change of leader that the gap began with, if there is one.
     fn of_gap(history: &'h History, gap: &'h Gap, distance: Duration) -> Option<Subject<'h>> {
         let finding = Some(history.work_finding(gap)?);
         let all = history.incidents();

@@ -19,7 +19,7 @@ const STREAK_WITHIN: Duration = Duration::from_secs(600);
 /// Work that takes longer to stop needs a look.
 const SLOW_STOP: Duration = Duration::from_secs(5);
 
-/// What the evidence shows of the work. Where several apply, the first one counts.
+/// The state of the work. If several apply, the first variant wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::trace) enum Work {
     Running,
@@ -45,7 +45,6 @@ pub(super) struct Gap {
     /// The stretches before and after it; `None` at an end of the evidence.
     pub(super) before: Option<Work>,
     pub(super) after: Option<Work>,
-    /// The time without work, at least and at most.
     pub(super) at_least: Duration,
     pub(super) at_most: Duration,
     /// The runs that failed, each with the position of its era.
@@ -145,23 +144,19 @@ impl Stretch {
     }
 }
 
-/// The state of the work at the end of the evidence. Its `Display` is a clause.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct WorkStatus {
     /// `running`, `failing`, `none` or `unknown`.
     pub(super) state: &'static str,
-    /// Where it runs.
     node: Option<Name>,
     since: Option<Moment>,
-    /// If not, the state began before `since`.
+    /// False if the state began before `since`.
     has_beginning: bool,
     lasted: Duration,
     failures: usize,
-    /// `failed`, or `ended` if the records do not say how.
     verb: &'static str,
     /// When the running work was asked to stop, and how long ago.
     stopping: Option<(Moment, Duration)>,
-    /// How often the work has finished under the present leader.
     finished: usize,
 }
 
@@ -197,7 +192,7 @@ impl WorkStatus {
         }
     }
 
-    /// What to do if the work is not well at the end, whether or not its cause is known.
+    /// Returns advice if the work is absent or slow to stop, whatever the cause.
     pub(super) fn advice(&self) -> Option<String> {
         match (self.state, self.stopping) {
             (_, Some((_, lasted))) if lasted > SLOW_STOP => Some(
@@ -245,18 +240,16 @@ impl fmt::Display for WorkStatus {
 }
 
 impl History {
-    /// When work ran, when none did, and when that is unobserved, for programs.
+    /// Returns the timeline of the work as JSON: running, none or unobserved.
     #[must_use]
     pub fn work_to_json(&self) -> Value {
         self.work.iter().map(|stretch| stretch.to_json()).collect()
     }
 
-    /// When the work failed or stalled.
     pub(in crate::trace) fn failures(&self) -> impl Iterator<Item = Moment> {
         self.gaps.iter().flat_map(|gap| &gap.failures).map(|(_, run)| run.until)
     }
 
-    /// The gaps that touch a time.
     pub(super) fn gaps_during(&self, from: Moment, until: Moment) -> &[Gap] {
         let gaps = &self.gaps[self.gaps.partition_point(|gap| gap.until < from)..];
         &gaps[..gaps.partition_point(|gap| gap.from <= until)]
@@ -277,7 +270,6 @@ impl Gap {
         (self.before.is_some() && self.after != Some(Work::Unrecorded)).then_some(self.at_most)
     }
 
-    /// `no work for up to 2.65 s`, with what the evidence lacks on either side.
     pub(super) fn length(&self) -> String {
         let (least, most) = (spoken(self.at_least), spoken(self.at_most));
         let mut text = match self.after {

@@ -1,4 +1,4 @@
-//! Why no work ran although somebody led: it failed, stalled or finished, or nobody would run it.
+//! Diagnoses gaps in the work under a leader: the work failed, stalled, finished or had no member.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,15 +12,12 @@ use super::runs::{End, Run};
 use super::work::Gap;
 use crate::trace::printable;
 
-/// A leader on standby that hands over within this time was only passed through.
+/// A drained or witness leader that hands over within this time is not the cause of a gap.
 const PASSING: Duration = Duration::from_secs(2);
-/// The longest wait before failed work starts again.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// How many different failures are quoted.
 const QUOTED_MAX: usize = 3;
 
 impl History {
-    /// The cause of a gap, if it lies with the work.
     pub(super) fn work_finding(&self, gap: &Gap) -> Option<Finding> {
         let since = gap.failures.last().map_or(gap.from, |(_, run)| run.until);
         self.idleness(gap, since).or_else(|| self.failure_finding(gap))
@@ -31,7 +28,6 @@ impl History {
         failed(&failures.collect::<Vec<_>>())
     }
 
-    /// The cause that the last idle leader of the gap shows.
     fn idleness(&self, gap: &Gap, since: Moment) -> Option<Finding> {
         let eras = &self.eras()[..self.eras().partition_point(|era| era.since < gap.until)];
         let mut within = eras.iter().rev().take_while(|era| era.led_until() >= since);
@@ -87,8 +83,7 @@ impl History {
         Some(Finding::new(Cause::Drained, &drained, gap.from, text))
     }
 
-    /// Whether the failures of a gap go on: the next start is due, or the newest run is not much
-    /// longer than those that failed.
+    /// Whether failures continue: a restart is due, or the newest run is still short.
     pub(super) fn is_failing(&self, gap: &Gap) -> bool {
         let between = gap.failures.iter().skip(1).map(|(_, run)| run.until.since(run.from)).max();
         let lasted = self.span().1.since(gap.until);
@@ -101,7 +96,6 @@ impl History {
     }
 }
 
-/// One finding for these runs, each of which has failed or stalled.
 pub(super) fn failed(failures: &[(&Name, &Run)]) -> Option<Finding> {
     let ((_, first), (_, last)) = (failures.first()?, failures.last()?);
     let nodes = Vec::from_iter(failures.iter().map(|(node, _)| *node).collect::<BTreeSet<_>>());

@@ -17,7 +17,6 @@ type Records = BTreeMap<Moment, (Option<Name>, Duration)>;
 /// The states that workers have published with `Agent::publish`.
 #[derive(Debug, Clone, Default)]
 pub struct WorkerStates {
-    /// By agent and instance.
     records: BTreeMap<(Name, Name), Records>,
     len: usize,
 }

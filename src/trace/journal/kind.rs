@@ -1,4 +1,4 @@
-//! What an event of a journal says, as a fact.
+//! Converts the `kind` object of a journal event to a fact.
 
 use std::time::Duration;
 
@@ -8,7 +8,6 @@ use super::super::processes::{PendingVote, Process};
 use super::super::value::{Fields, Value};
 use super::{Event, PENDING_VOTES_MAX};
 
-/// The part of an event that says what happened.
 pub(super) struct KindReader<'k> {
     pub(super) event: &'k Event<'k>,
     pub(super) fields: &'k Fields<'k>,
@@ -149,7 +148,6 @@ impl KindReader<'_> {
         })
     }
 
-    /// What nodes say to each other: votes, and the answers to log entries.
     fn message(&mut self, name: &str) -> Option<Fact> {
         let (fields, method) = (self.fields, self.fields.text("kind")?);
         let ballot = match method {
@@ -187,7 +185,7 @@ impl KindReader<'_> {
         }
     }
 
-    /// The answer comes in an event of its own, which does not repeat what the candidate said.
+    /// Keeps the request's fields, which the event of the response does not repeat.
     fn remember_candidate(&mut self) {
         let fields = self.fields;
         let Some(call) = fields.number("call") else { return };
@@ -250,7 +248,7 @@ impl KindReader<'_> {
         Some(self.names.get(self.fields.text(field)?))
     }
 
-    /// A list of texts, or what each object of the list has in `inner`.
+    /// Reads a list of strings, or the field `inner` of each object in a list.
     fn names_of(&mut self, field: &str, inner: Option<&str>) -> Box<[Name]> {
         let text = |item: &Value<'_>| match inner {
             Some(inner) => Some(self.names.get(item.fields()?.text(inner)?)),
@@ -259,7 +257,7 @@ impl KindReader<'_> {
         self.fields.list(field).iter().filter_map(text).collect()
     }
 
-    /// How long ago a point in time was, which the field has by the node's clock.
+    /// Returns the time from the timestamp in `field` to this event.
     fn since(&self, field: &str) -> Option<Duration> {
         Some(Duration::from_nanos(self.event.at.saturating_sub(self.fields.number(field)?)))
     }
@@ -270,7 +268,6 @@ impl KindReader<'_> {
         if is_pre_vote { Ballot::PreVote } else { Ballot::Vote }
     }
 
-    /// `"Granted"`, or `{"Refused":"already_voted"}`.
     fn verdict(&mut self) -> Option<(bool, Name)> {
         match self.fields.get("verdict")? {
             Value::Object(refused) => Some((false, self.names.get(refused.text("Refused")?))),
@@ -278,7 +275,7 @@ impl KindReader<'_> {
         }
     }
 
-    /// The error as traces name it.
+    /// Returns the error under the code that spans use.
     fn call_error(&mut self) -> Option<Name> {
         let error = self.fields.get("error")?;
         let detailed = || error.fields()?.0.first().map(|(name, _)| &**name);

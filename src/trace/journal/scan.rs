@@ -1,6 +1,5 @@
-//! Reads the lines that a journal writes as they stand: their fields in this order, and nothing that
-//! takes JSON's finer points. Whatever is written otherwise is left to serde, which takes three times
-//! as long.
+//! A fast parser for journal lines exactly as written: fixed field order, no escapes or spaces. Any
+//! other line falls back to serde, which takes three times as long.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -9,9 +8,7 @@ use super::super::fact::LogId;
 use super::super::value::{Fields, Value};
 use super::Event;
 
-/// Deeper than any event is.
 const DEPTH_MAX: u8 = 8;
-/// Most events have no more fields.
 const FIELDS: usize = 12;
 
 /// The bytes at which a text ends, or needs serde: a quote, a backslash, control characters.
@@ -26,11 +23,10 @@ const ENDS: [bool; 256] = {
     ends
 };
 
-/// What is left of a line. `None` means that serde has to read it.
+/// The unread rest of a line. Its methods return `None` if serde must parse the line.
 struct Scanner<'a>(&'a str);
 
-/// Reads the line of an event: who says it, as written, the event, and its kind. `speaker` is who
-/// spoke last.
+/// Parses an event line into the raw `who` object, the common fields and the `kind` object.
 pub(super) fn event<'a>(
     line: &'a str,
     previous_who: Option<&str>,
@@ -53,7 +49,6 @@ pub(super) fn event<'a>(
     (scanner.0 == "}").then_some((who, event, kind))
 }
 
-/// Reads any object.
 pub(super) fn fields(text: &str) -> serde_json::Result<Fields<'_>> {
     let mut scanner = Scanner(text);
     match scanner.value(DEPTH_MAX) {
@@ -74,7 +69,7 @@ impl<'a> Scanner<'a> {
         self.number()
     }
 
-    /// Nearly always the same as before.
+    /// Returns the raw `who` object, without parsing it if it equals the previous one.
     fn who(&mut self, previous_who: Option<&str>) -> Option<&'a str> {
         let line = self.0;
         match previous_who.and_then(|previous_who| line.strip_prefix(previous_who)) {
@@ -105,7 +100,6 @@ impl<'a> Scanner<'a> {
         (len == 1 || (len > 1 && !digits.starts_with('0'))).then_some(number)
     }
 
-    /// A text without escapes, after its first quote.
     fn text(&mut self) -> Option<&'a str> {
         let end = self.0.bytes().position(|byte| ENDS[usize::from(byte)])?;
         let (text, rest) = self.0.split_at_checked(end)?;
@@ -153,7 +147,6 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// An object of these two numbers.
     fn pair(&mut self, first: &str, second: &str) -> Option<(u64, u64)> {
         let mut ahead = Scanner(self.0);
         let pair = (ahead.field(first)?, ahead.field(second)?);

@@ -1,4 +1,4 @@
-//! Elections and events in words.
+//! Describes elections and events in plain text.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -19,7 +19,6 @@ fn role(role: Role) -> String {
     plain(role.code())
 }
 
-/// The class of an answer in the style sheet, and what it is called.
 pub(super) fn answer(answer: &Answer) -> (&'static str, String) {
     match answer {
         Answer::Granted => ("yes", "granted".to_owned()),
@@ -32,13 +31,11 @@ pub(super) fn answer(answer: &Answer) -> (&'static str, String) {
     }
 }
 
-/// `b: pre-vote T2 ×3`
 pub(super) fn round(round: &Round, times: usize) -> String {
     let times = if times > 1 { format!(" ×{times}") } else { String::new() };
     format!("{}: {} T{}{times}", round.candidate, ballot(round.ballot), round.term)
 }
 
-/// What came of an election, for somebody who knows no Raft.
 pub(super) fn headline(election: &Election) -> String {
     let Some(name) = election.won.as_ref().map(|era| &era.leader) else {
         let open = if election.is_open() { ", ongoing" } else { "" };
@@ -61,14 +58,12 @@ pub(super) fn headline(election: &Election) -> String {
     }
 }
 
-/// `Term 2: a takes over from c, 68 ms without a leader`
 pub(super) fn title(election: &Election) -> String {
     let term = election.term().map(|term| format!("Term {term}: ")).unwrap_or_default();
     let outage = election.outage.as_ref().map(|(_, took)| format!(", {took} without a leader"));
     format!("{term}{}{}", headline(election), outage.unwrap_or_default())
 }
 
-/// Why somebody campaigned.
 fn trigger(code: &str) -> String {
     match code {
         "startup" => "no leader since the start".to_owned(),
@@ -78,7 +73,6 @@ fn trigger(code: &str) -> String {
     }
 }
 
-/// How a campaign ended, as a sentence whose subject is the candidate.
 fn outcome(code: &str) -> String {
     match code {
         "not_established" => "won, but did not establish its leadership".to_owned(),
@@ -93,7 +87,6 @@ fn outcome(code: &str) -> String {
     }
 }
 
-/// Why it came to it, and how each candidate fared.
 pub(super) fn summary(election: &Election) -> String {
     let mut all: Vec<&Campaign> = election.campaigns.iter().collect();
     all.sort_by_key(|campaign| &campaign.candidate);
@@ -121,8 +114,7 @@ pub(super) fn summary(election: &Election) -> String {
 }
 
 impl Fact {
-    /// In words, as a sentence whose subject is the node that tells it. `term` is that of the node
-    /// after it.
+    /// Describes the fact from the recording node's view. `term` is its term after the event.
     #[must_use]
     pub fn told(&self, term: Option<u64>) -> String {
         event(self, &clause(" T", term))
@@ -295,7 +287,6 @@ fn after_colon(text: Option<&Name>) -> String {
     clause(": ", text.map(|text| plain(text)))
 }
 
-/// Nothing, if there is no value.
 fn clause(before: &str, value: Option<impl Display>) -> String {
     value.map(|value| format!("{before}{value}")).unwrap_or_default()
 }

@@ -1,28 +1,23 @@
-//! Elections as they are listed: each incident with its campaigns, rivals and repeats included.
+//! Groups campaigns into elections for display, one per incident.
 
 use crate::trace::Ballot;
 use crate::trace::explain::{Campaign, Era, History, Incident, IncidentKind, Round, Status};
 use crate::trace::time::{Band, length};
 
-/// A campaign outside of any incident belongs to an election of its term that is nearer than this,
-/// in nanoseconds.
+/// Nanoseconds within which a campaign outside any incident joins an election of its term.
 const PAUSE: u64 = 1_000_000_000;
 
 /// An incident with the campaigns that started in it, or campaigns outside of any incident.
 #[derive(Debug)]
 pub(super) struct Election {
     pub(super) incident: Option<Incident>,
-    /// From the first campaign until a leader is established, or until the last one ends.
     pub(super) time: Band,
     pub(super) campaigns: Vec<Campaign>,
-    /// The leadership that ended, and the one that followed.
     pub(super) previous: Option<Era>,
     pub(super) won: Option<Era>,
-    /// The time without a leader, and its length in words.
     pub(super) outage: Option<(Band, String)>,
 }
 
-/// All elections, in the order of time.
 pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<Election> {
     let incidents = history.incidents();
     let mut all: Vec<Election> = incidents.iter().map(|one| Election::of(history, one)).collect();
@@ -81,23 +76,20 @@ impl Election {
         Election { incident, time, campaigns, previous, won, outage }
     }
 
-    /// The term that was won, or else the last that was asked for; `None` if nobody campaigned.
     pub(super) fn term(&self) -> Option<u64> {
         self.won.as_ref().map(|era| era.term).or_else(|| self.campaigns.last()?.term())
     }
 
-    /// Whether it is the election of a term, or that term was voted on in vain on the way.
+    /// Whether this election is for `term`, or includes a failed vote in `term`.
     pub(super) fn is_of(&self, term: u64) -> bool {
         let is_vote = |round: &Round| (round.ballot, round.term) == (Ballot::Vote, term);
         self.term() == Some(term) || self.rounds().any(is_vote)
     }
 
-    /// Whether it goes on at the end of the evidence.
     pub(super) fn is_open(&self) -> bool {
         self.incident.as_ref().is_some_and(|incident| incident.until.is_none())
     }
 
-    /// With the time before its first campaign.
     pub(super) fn whole(&self) -> Band {
         self.outage.as_ref().map_or(self.time, |(outage, _)| outage.with(self.time))
     }
@@ -106,7 +98,7 @@ impl Election {
         self.campaigns.iter().flat_map(|campaign| &campaign.rounds)
     }
 
-    /// All rounds in the order of time, each with how often it went alike.
+    /// Returns the rounds in time order, with identical consecutive ones merged and counted.
     pub(super) fn rows(&self) -> Vec<(&Round, usize)> {
         let mut rounds: Vec<&Round> = self.rounds().collect();
         rounds.sort_by_key(|round| round.at);

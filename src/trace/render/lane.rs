@@ -1,4 +1,4 @@
-//! What each node was and did, as bands over time.
+//! Converts each node's roles and activities to bands on a time axis.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,9 @@ use crate::trace::explain::{Event, History};
 use crate::trace::time::{Band, nanos};
 use crate::trace::{Fact, Name, Role};
 
-/// The bands of a node by the class of their mark, each in the order of time.
 pub(super) type Lane = BTreeMap<&'static str, Vec<Band>>;
 
-/// How a band is drawn: its class in the style sheet, its name in the legend, its top from the
-/// middle of a lane, and its height. A role can be told by its height, without its colour.
+/// A band's CSS class, legend text, offset from the lane's middle, and height (unique per role).
 #[derive(Clone, Copy, Serialize)]
 pub(super) struct Mark(
     pub(super) &'static str,
@@ -21,7 +19,6 @@ pub(super) struct Mark(
     pub(super) f64,
 );
 
-/// At each moment a lane has one of these.
 pub(super) const ROLES: [Mark; 6] = [
     Mark("gone", "no record", 0.0, 0.0),
     Mark("stopped", "stopped", -1.0, 2.0),
@@ -31,7 +28,7 @@ pub(super) const ROLES: [Mark; 6] = [
     Mark("leader", "leader", -9.0, 18.0),
 ];
 
-/// Work, leases and promises are above the role, and the disk is below it.
+/// Work, leases and lease grants are drawn above the role, and disk writes below it.
 pub(super) const DETAILS: [Mark; 6] = [
     Mark("work", "work runs", -22.0, 3.0),
     Mark("lease", "exclusive lease", -16.0, 3.0),
@@ -41,7 +38,6 @@ pub(super) const DETAILS: [Mark; 6] = [
     Mark("pause", "paused", -23.0, 46.0),
 ];
 
-/// The lane of the group's work.
 pub(super) const WORK: [Mark; 4] = [
     Mark("work", "work runs", -5.0, 10.0),
     Mark("workless", "no work", -1.5, 3.0),
@@ -49,7 +45,6 @@ pub(super) const WORK: [Mark; 4] = [
     Mark("failure", "work failed", -7.0, 14.0),
 ];
 
-/// These lie across all lanes.
 pub(super) const OUTAGES: [Mark; 2] =
     [Mark("leaderless", "no leader", 0.0, 14.0), Mark("unobserved", "unobserved", 0.0, 14.0)];
 
@@ -77,7 +72,7 @@ pub(super) fn lane(history: &History, node: &Name) -> Lane {
     let gone = starts.zip(ends).filter(|(from, to)| from < to);
     lane.insert("gone", gone.map(|(from, to)| Band::new(from, to)).collect());
     let mut lane: Lane = lane.into_iter().map(|(class, bands)| (class, joined(bands))).collect();
-    // A guard looks at the clock: it says no during a pause, but can record that only afterwards.
+    // A lease expires during a pause, but that is recorded only afterwards.
     let pauses = lane.get("pause").cloned().unwrap_or_default();
     for lease in lane.entry("lease").or_default() {
         let pause = pauses.get(pauses.partition_point(|pause| pause.to < lease.to));
@@ -87,7 +82,6 @@ pub(super) fn lane(history: &History, node: &Name) -> Lane {
     lane
 }
 
-/// In order, and those that overlap as one.
 pub(super) fn joined(mut bands: Vec<Band>) -> Vec<Band> {
     bands.sort_by_key(|band| band.from);
     bands.dedup_by(|next, last| {
@@ -98,13 +92,10 @@ pub(super) fn joined(mut bands: Vec<Band>) -> Vec<Band> {
     bands
 }
 
-/// The life of a process that is being drawn.
 struct LaneBuilder<'l> {
     lane: &'l mut Lane,
-    /// Its role, once a record shows it, and since when.
     role: Option<Role>,
     from: u64,
-    /// The other bands that have begun.
     open: Vec<(&'static str, u64)>,
 }
 

@@ -1,4 +1,4 @@
-//! A sequence diagram in the language of Mermaid.
+//! Renders elections as a Mermaid sequence diagram.
 
 use std::fmt::Write;
 
@@ -17,7 +17,7 @@ pub(super) fn diagram(groups: &[GroupChart]) -> String {
 }
 
 struct Diagram<'d> {
-    /// Which group it is: members of two may have the same name.
+    /// The group's index, since members of two groups may share a name.
     number: usize,
     group: &'d GroupChart,
     text: &'d mut String,
@@ -41,12 +41,11 @@ impl Diagram<'_> {
         let _ = writeln!(self.text, "    {line}");
     }
 
-    /// Members without a lane share one more.
+    /// Members without a lane share one extra id.
     fn id(&self, node: &Name) -> String {
         format!("g{}n{}", self.number, self.group.node(node).unwrap_or(self.group.nodes.len()))
     }
 
-    /// Across all lanes.
     fn note(&mut self, text: &str) {
         let (group, last) = (self.number, self.group.nodes.len().saturating_sub(1));
         self.line(&format!("Note over g{group}n0,g{group}n{last}: {}", plain(text)));
@@ -69,7 +68,6 @@ impl Diagram<'_> {
         self.line(&format!("Note over {}: {text}", self.id(&led.leader)));
     }
 
-    /// Questions first, then the answers in the order of their arrival.
     fn round(&mut self, round: &Round) {
         let (candidate, ballot) = (self.id(&round.candidate), describe::ballot(round.ballot));
         for vote in &round.votes {
@@ -89,7 +87,7 @@ impl Diagram<'_> {
     }
 }
 
-/// Text that is nothing but text: whatever may mean something to Mermaid or to HTML is a number.
+/// Escapes everything that is special in Mermaid or HTML as a numeric entity.
 fn plain(text: &str) -> String {
     let is_word = text.trim().eq_ignore_ascii_case("end");
     let escape = |c: char| match !is_word && (c.is_alphanumeric() || " .,-_/()".contains(c)) {

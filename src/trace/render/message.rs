@@ -1,4 +1,4 @@
-//! What nodes say to each other during an election, as arrows.
+//! Converts the messages of an election to arrows between lanes.
 
 use std::collections::HashMap;
 
@@ -7,21 +7,17 @@ use super::{GroupChart, describe};
 use crate::trace::Fact;
 use crate::trace::explain::{Answer, Moment};
 
-/// An arrow from one lane to another.
 #[derive(Debug)]
 pub(super) struct Message {
     pub(super) from: usize,
     pub(super) to: usize,
     pub(super) sent: u64,
-    /// `None` if no record shows that it arrived.
     pub(super) arrived: Option<u64>,
-    /// In the style sheet: `ask` for a vote, `yes` or `no` to that, and `say` for the rest.
+    /// The CSS class: `ask` for a vote request, `yes` or `no` for its response, otherwise `say`.
     pub(super) class: &'static str,
-    /// Why a vote was refused, or a call failed.
     pub(super) note: String,
 }
 
-/// The messages of an election, in the order in which they were sent.
 pub(super) fn messages(group: &GroupChart, election: &Election) -> Vec<Message> {
     let mut found = Vec::new();
     let mut add = |from, to, sent: Moment, arrived: Option<Moment>, class, note: &str| {

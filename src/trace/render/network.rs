@@ -1,4 +1,4 @@
-//! Who talks to whom, as a picture. Whoever asks stands to the left of who is asked.
+//! Renders the call graph of agents as SVG, with callers to the left of their callees.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,19 +12,18 @@ mod layout;
 
 use layout::{Arrow, Layout, Place};
 
-/// More than anybody can follow. Those with the fewest requests are left out.
+/// Beyond this, the nodes with the fewest requests are left out.
 const NODES_MAX: usize = 40;
 const STYLE: &str = include_str!("network/style.css");
 
 impl Graph {
-    /// A picture, readable on light and on dark pages.
+    /// Renders an SVG image, readable on light and dark backgrounds.
     #[must_use]
     pub fn svg(&self) -> String {
         network(self)
     }
 }
 
-/// Draws a graph.
 fn network(graph: &Graph) -> String {
     let mut order: Vec<&Name> = graph.nodes.keys().collect();
     order.sort_by_key(|name| Reverse((graph.nodes[*name].led, graph.nodes[*name].requests)));
@@ -60,7 +59,6 @@ fn network(graph: &Graph) -> String {
     picture.svg.svg(&format!("Call graph of {} requests", graph.requests), wide, y, STYLE)
 }
 
-/// The second line of a box.
 fn below(graph: &Graph, name: &Name) -> String {
     let Some(node) = graph.nodes.get(name) else { return String::new() };
     match (node.led, node.requests, graph.leader.as_ref() == Some(name)) {
@@ -75,9 +73,7 @@ fn below(graph: &Graph, name: &Name) -> String {
 struct Picture<'g> {
     graph: &'g Graph,
     svg: Svg,
-    /// Without whom nothing is done.
     single: BTreeSet<&'g Name>,
-    /// The most time that one pair has taken, in seconds.
     longest: f64,
 }
 
@@ -89,7 +85,6 @@ impl Picture<'_> {
             () if edge.cost.failed > 0 => "way wrong",
             () => "way",
         };
-        // The wider, the more time went that way.
         let share = edge.cost.took.as_secs_f64() / self.longest.max(f64::MIN_POSITIVE);
         let wide = 1.0 + 4.0 * share.sqrt();
         let (x, y) = arrow.end;

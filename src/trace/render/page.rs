@@ -1,4 +1,4 @@
-//! The page: its data as compact JSON, in a template that needs nothing else.
+//! Renders the HTML page: compact JSON data in a self-contained template.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -23,10 +23,9 @@ mod tasks;
 
 const TEMPLATE: &str = include_str!("page.html");
 const TASKS: &str = include_str!("page/tasks.js");
-/// So many events are listed one by one. Of a longer trace, only those of the elections that matter
-/// most: a page must open at once.
+/// The most events listed, so that the page opens quickly. Major elections take priority.
 const EVENTS_MAX: usize = 40_000;
-/// So many incidents have their cause in the page: the newest, and those that lasted longest.
+/// The most incidents that are diagnosed: the newest, and then the longest.
 const REVIEWS_MAX: usize = 50;
 
 pub(super) fn page(chart: &Chart) -> String {
@@ -36,9 +35,9 @@ pub(super) fn page(chart: &Chart) -> String {
     let title = chart.groups.first().map_or(String::new(), |group| {
         format!("{}: elections of {}", group.name, date(group.shown.from))
     });
-    // Nothing in the data can end the element that it stands in.
+    // Keep the data from closing its script element.
     let data = data.replace('<', "\\u003c");
-    // Where scripts may not run, as in many previews of mail.
+    // A static image for viewers without scripts, such as mail previews.
     let still = picture(&chart.groups);
     let parts = [
         ("{{title}}", escape(&title)),
@@ -64,7 +63,7 @@ struct Data<'c> {
     marks: [&'c [Mark]; 4],
 }
 
-/// Times are microseconds since `start`; nodes, files and texts are numbers.
+/// Times are microseconds since `start`; nodes, files and texts are indexes.
 #[derive(Serialize)]
 struct GroupData {
     name: String,
@@ -72,12 +71,10 @@ struct GroupData {
     /// In microseconds since 1970.
     start: u64,
     length: u64,
-    /// At the end of the evidence.
     state: String,
     lanes: Vec<BTreeMap<&'static str, Vec<(u64, u64)>>>,
     /// Node, term, from, to.
     leaders: Vec<(Option<usize>, u64, u64, u64)>,
-    /// Without a leader, and unobserved.
     outages: [Vec<(u64, u64)>; 2],
     /// When work ran, when none did, when that is unobserved, and when it failed.
     work: [Vec<(u64, u64)>; 4],
@@ -93,7 +90,7 @@ struct GroupData {
 /// From, to, sent, arrived, class, note.
 type MessageData = (usize, usize, u64, Option<u64>, &'static str, usize);
 
-/// Counts from the beginning of what is shown.
+/// The visible time range. Converts times to microseconds from its start.
 #[derive(Clone, Copy)]
 struct Viewport(Band);
 
@@ -108,7 +105,6 @@ impl Viewport {
     }
 }
 
-/// Texts that come again and again, each once.
 #[derive(Default)]
 struct Texts {
     numbers: HashMap<String, usize>,
@@ -199,7 +195,6 @@ fn work(history: &History) -> [Vec<Band>; 4] {
     [of(&[Work::Running]), of(&[Work::Idle]), of(&[Work::Unrecorded, Work::Unobserved]), failures]
 }
 
-/// Paths without what all of them begin with: nobody else has those folders.
 fn without_folder(files: &[String]) -> Vec<String> {
     let folder = |path: &str| path.rfind(['/', '\\']).map_or(0, |at| at + 1);
     let Some(first) = files.first() else { return Vec::new() };
@@ -212,7 +207,7 @@ fn without_folder(files: &[String]) -> Vec<String> {
     files.iter().map(|file| file[common.len()..].to_owned()).collect()
 }
 
-/// What is listed also outside of elections, however long the trace is.
+/// Whether a fact is listed even outside elections in a long trace.
 fn is_rare(fact: &Fact) -> bool {
     matches!(
         fact,
@@ -232,7 +227,7 @@ fn is_rare(fact: &Fact) -> bool {
     )
 }
 
-/// A sign of life, or an answer that the span of its request has too, with more.
+/// Whether an event is a sign of life, or a vote response that its request span repeats.
 fn is_noise(event: &Event) -> bool {
     let record = &event.record;
     match &record.fact {
@@ -242,8 +237,7 @@ fn is_noise(event: &Event) -> bool {
     }
 }
 
-/// Of each election: whether all its events are in the page, and whether its cause is. The newest
-/// comes first, and then those that left the group without a leader for longest.
+/// Selects the elections that get (events, a diagnosis): the newest, then the longest outages.
 fn detailed(group: &GroupChart) -> Vec<(bool, bool)> {
     let mut order: Vec<(usize, &Election)> = group.elections.iter().enumerate().collect();
     let (mut detailed, mut listed) = (vec![(false, false); order.len()], 0);
@@ -259,7 +253,6 @@ fn detailed(group: &GroupChart) -> Vec<(bool, bool)> {
     detailed
 }
 
-/// What the page has of every election.
 fn listed(group: &GroupChart, election: &Election, since: Viewport) -> Value {
     let incident = election.incident.as_ref();
     let phases = incident.map(|incident| phases(&group.history, incident)).unwrap_or_default();
@@ -281,7 +274,6 @@ fn listed(group: &GroupChart, election: &Election, since: Viewport) -> Value {
     })
 }
 
-/// Cause and advice as `hustings why` states them: a label and a text for each line.
 fn reviewed(group: &GroupChart, election: &Election) -> Option<Value> {
     let review = review(&group.history, Wanted::At(election.incident.as_ref()?.from)).ok()?;
     let explanation = review.explanation.as_ref()?;
@@ -294,7 +286,7 @@ fn reviewed(group: &GroupChart, election: &Election) -> Option<Value> {
     Some(lines.iter().map(|(label, text)| json!([label, printable(text)])).collect())
 }
 
-/// Its title, its candidate, its result, and of each vote: voter, class, answer and duration.
+/// Returns a round's title, candidate, result and votes (voter, class, answer, duration).
 fn round(group: &GroupChart, round: &Round, times: usize) -> Value {
     let vote = |vote: &Vote| {
         let (class, text) = describe::answer(&vote.answer);

@@ -1,4 +1,4 @@
-//! The picture: all of the time on one axis, and below it each election under a magnifying glass.
+//! Renders the SVG image: an overview of the whole time, and each election in detail.
 
 use super::election::Election;
 use super::lane::{DETAILS, Mark, OUTAGES, ROLES};
@@ -10,14 +10,11 @@ use crate::trace::time::Band;
 const WIDTH: f64 = 900.0;
 const LEFT: f64 = 84.0;
 const RIGHT: f64 = 16.0;
-/// The height of a lane with all details.
 const LANE: f64 = 56.0;
 const ROWS_MAX: usize = 12;
-/// Of so many times without a leader the length may be written.
 const NAMED_MAX: usize = 30;
-/// How much is drawn of the way of a message that never arrives.
+/// The fraction of its arrow that is drawn for a lost message.
 const STUB: f64 = 0.35;
-/// More arrows than anybody can tell apart.
 const ARROWS_MAX: usize = 600;
 
 pub(super) fn picture(groups: &[GroupChart]) -> String {
@@ -32,7 +29,6 @@ pub(super) fn picture(groups: &[GroupChart]) -> String {
 
 struct Picture {
     svg: Svg,
-    /// How far it is drawn.
     y: f64,
 }
 
@@ -64,7 +60,6 @@ impl Picture {
         self.y += 18.0;
     }
 
-    /// The whole time on a linear axis, with the terms above it.
     fn overview(&mut self, group: &GroupChart) {
         let axis = Axis { time: group.shown, left: LEFT, width: WIDTH - LEFT - RIGHT };
         let top = self.y + 14.0;
@@ -82,8 +77,8 @@ impl Picture {
         self.axis(&axis, bottom, None);
     }
 
-    /// The lanes from `first` on, each so high, before the time without a leader from `top` on.
-    /// Gives back where they end. Low lanes have no room for details but pauses.
+    /// Draws lanes of `height` from `first` down, over outages shaded from `top`, and returns the
+    /// bottom. Lanes lower than `LANE` show only roles and pauses.
     fn lanes(&mut self, group: &GroupChart, axis: &Axis, top: f64, first: f64, height: f64) -> f64 {
         let bottom = first + height * group.lanes.len() as f64;
         for (Mark(class, ..), bands) in OUTAGES.iter().zip(&group.outages) {
@@ -109,7 +104,6 @@ impl Picture {
         bottom
     }
 
-    /// The longest are named first.
     fn name_outages(&mut self, group: &GroupChart, axis: &Axis, y: f64) {
         let outages = group.elections.iter().filter_map(|election| election.outage.as_ref());
         let mut outages: Vec<&(Band, String)> =
@@ -135,7 +129,6 @@ impl Picture {
         self.y = y + 28.0;
     }
 
-    /// An election, magnified.
     fn card(&mut self, group: &GroupChart, election: &Election) {
         let axis = Axis { time: election.time.widened(), left: LEFT, width: WIDTH - LEFT - RIGHT };
         let top = self.y + 14.0;
@@ -169,7 +162,6 @@ impl Picture {
         self.axis(&axis, bottom, Some(election.time.from));
     }
 
-    /// Each round with the answer of each voter.
     fn votes(&mut self, group: &GroupChart, election: &Election) {
         const ROUND: f64 = 170.0;
         let rows = election.rows();
@@ -200,7 +192,6 @@ impl Picture {
         self.y += 18.0;
     }
 
-    /// The marks that are drawn.
     fn legend(&mut self) {
         let mut x = RIGHT;
         for Mark(class, name, _, height) in [&ROLES[..], &OUTAGES, &DETAILS].concat() {

@@ -1,16 +1,14 @@
-//! Marks on a time axis, as SVG.
+//! SVG drawing primitives and the time axis.
 
 use std::fmt::Write;
 
 use crate::trace::time::{Band, clock, date, length};
 use crate::trace::{Name, printable};
 
-/// How each mark looks, in pictures and on the page.
 pub(super) const MARKS: &str = include_str!("marks.css");
-/// Of a character, on average, in parts of the font's size.
+/// The average character width, as a fraction of the font size.
 const CHARACTER: f64 = 0.56;
 
-/// From time to place.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Axis {
     pub(super) time: Band,
@@ -24,7 +22,6 @@ impl Axis {
         self.left + self.width * since as f64 / self.time.len().max(1) as f64
     }
 
-    /// Where bands of one kind lie. Those that touch on paper become one.
     pub(super) fn strips(&self, bands: &[Band]) -> Vec<(f64, f64)> {
         let mut strips: Vec<(f64, f64)> = Vec::new();
         for band in bands.iter().filter(|band| band.meets(self.time)) {
@@ -37,8 +34,7 @@ impl Axis {
         strips
     }
 
-    /// With more bands than there is room for: what took most of each place. Else a state of a moment
-    /// would fill everything.
+    /// Keeps only mostly covered buckets if bands are dense, so brief states do not fill a lane.
     pub(super) fn downsample(&self, bands: &[Band]) -> Vec<Band> {
         const PLACES: u64 = 800;
         let wide = self.time.len() / PLACES;
@@ -60,7 +56,7 @@ impl Axis {
         (0..PLACES).filter(|at| taken[*at as usize] > wide / 2).map(place).collect()
     }
 
-    /// Up to seven round moments, each with its name: since `origin`, or of the day.
+    /// Returns up to seven ticks, labelled relative to `origin` or with the time of day.
     pub(super) fn ticks(&self, origin: Option<u64>) -> Vec<(f64, String)> {
         let steps = (0..19).flat_map(|power| [1, 2, 5].map(|step| step * 10_u64.pow(power)));
         let minutes = [60, 300, 900, 3600, 10_800, 21_600, 43_200, 86_400, 604_800]
@@ -91,12 +87,12 @@ impl Axis {
     }
 }
 
-/// Where labels are, so that none covers another: from, to and baseline.
+/// The space that labels occupy: left, right and baseline.
 #[derive(Default)]
 pub(super) struct LabelSpace(Vec<(f64, f64, f64)>);
 
 impl LabelSpace {
-    /// Takes the place for a text that starts there, if it is free.
+    /// Reserves the space for a label, and returns whether it was free.
     pub(super) fn claim(&mut self, x: f64, y: f64, text: &str) -> bool {
         let end = x + width(text) + 6.0;
         let is_free =
@@ -106,7 +102,7 @@ impl LabelSpace {
     }
 }
 
-/// A picture in the making. Texts are escaped here, and nowhere else.
+/// An SVG body under construction. Text is escaped here, and nowhere else.
 #[derive(Debug, Default)]
 pub(super) struct Svg(pub(super) String);
 
@@ -127,7 +123,6 @@ impl Svg {
         let _ = writeln!(self.0, r#"<path class="{class}" d="M{x1:.1} {y1:.1}L{x2:.1} {y2:.1}"/>"#);
     }
 
-    /// A line with a head.
     pub(super) fn arrow(&mut self, class: &str, from: (f64, f64), to: (f64, f64)) {
         let (dx, dy) = (to.0 - from.0, to.1 - from.1);
         let len = dx.hypot(dy).max(0.1);
@@ -141,7 +136,6 @@ impl Svg {
         );
     }
 
-    /// A check for yes, a cross for no, a bar for silence: not told by colour alone.
     pub(super) fn verdict(&mut self, class: &str, x: f64, y: f64) {
         let mark = match class {
             "yes" => "m-4 0l3 3l5-6",
@@ -151,14 +145,14 @@ impl Svg {
         let _ = writeln!(self.0, r#"<path class="{class} mark" d="M{x:.1} {y:.1}{mark}"/>"#);
     }
 
-    /// A text that is cut to a width. `class` may end in `end` or `middle`, for its anchor.
+    /// Draws text, truncated to `width`. A `class` ending in `end` or `middle` sets the anchor.
     pub(super) fn text(&mut self, class: &str, x: f64, y: f64, width: f64, text: &str) {
         let size = if class.contains("title") { 15.0 } else { 11.0 };
         let text = escape(&cut(&printable(text), width / (size * CHARACTER)));
         let _ = writeln!(self.0, r#"<text class="{class}" x="{x:.1}" y="{y:.1}">{text}</text>"#);
     }
 
-    /// The whole document. `style` is what it needs beyond [`MARKS`].
+    /// Returns the complete document. `style` is appended to [`MARKS`].
     pub(super) fn svg(&self, name: &str, width: f64, height: f64, style: &str) -> String {
         let (name, drawn) = (escape(name), &self.0);
         format!(
@@ -170,8 +164,7 @@ impl Svg {
     }
 }
 
-/// Names for the lanes. Long ones that begin alike would be cut alike: then what they have in common
-/// goes.
+/// Returns lane labels. Long names lose their common prefix, so that they differ when cut.
 pub(super) fn labels(names: &[Name]) -> Vec<String> {
     const MOST: usize = 11;
     let is_short = |name: &Name| name.chars().count() <= MOST;
@@ -186,7 +179,6 @@ pub(super) fn labels(names: &[Name]) -> Vec<String> {
     names.iter().map(|name| format!("{mark}{}", rest(name))).collect()
 }
 
-/// How wide a small text is, about.
 pub(super) fn width(text: &str) -> f64 {
     text.chars().count() as f64 * 11.0 * CHARACTER
 }
@@ -200,7 +192,7 @@ fn cut(text: &str, characters: f64) -> String {
     text.chars().take(most.saturating_sub(1)).chain(['…']).collect()
 }
 
-/// For HTML and for XML, also within quotes. What XML forbids is replaced.
+/// Escapes for HTML and XML, including attributes. Replaces characters that XML forbids.
 pub(super) fn escape(text: &str) -> String {
     let text = printable(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     text.replace('"', "&quot;").replace('\'', "&#39;").replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")

@@ -1,4 +1,4 @@
-//! What agents did, beside the elections of those who had it done.
+//! Selects the agent tasks to draw beside a group's elections.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -8,27 +8,20 @@ use crate::trace::agents::{Act, Kind, Request, requests};
 use crate::trace::explain::{History, Moment};
 use crate::trace::time::{Band, nanos};
 
-/// So many tasks are shown one by one: more than anybody looks at.
 const LISTED_MAX: usize = 300;
-/// More agents get no lane.
 const AGENTS_MAX: usize = 12;
 
-/// What agents did under the leaders of one group.
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
-    /// Those who worked most, by name, and when.
     pub(super) agents: Vec<(Name, Vec<Band>)>,
-    /// Each task, from its beginning to its end.
     pub(super) open: Vec<Band>,
-    /// When one stalled.
     pub(super) waits: Vec<Band>,
     /// Those that failed, that were resumed, and that took longest, in this order.
     pub(super) listed: Vec<Request>,
-    /// How many there are.
     pub(super) all: usize,
 }
 
-/// The requests in what was read, on the clocks that the elections are drawn by.
+/// Corrects the clocks of the acts as for the elections, and groups them into requests.
 pub(super) fn corrected(mut acts: Vec<Act>, histories: &[History]) -> Vec<Request> {
     const HOUR: u64 = 3_600_000_000_000;
     let mut hours = HashMap::new();
@@ -45,7 +38,7 @@ pub(super) fn corrected(mut acts: Vec<Act>, histories: &[History]) -> Vec<Reques
 }
 
 impl Tasks {
-    /// Of one group. `is_alone` says that it also has what no leader took on.
+    /// Removes a group's tasks from `requests`. The only group also gets those without a leader.
     pub(super) fn take(requests: &mut Vec<Request>, group: &str, is_only_group: bool) -> Tasks {
         let is_of =
             |request: &mut Request| request.group().map_or(is_only_group, |name| name == group);
@@ -77,14 +70,12 @@ impl Tasks {
         Tasks { agents, open, waits, listed, all }
     }
 
-    /// Leaves out what happened at another time.
     pub(super) fn keep(&mut self, shown: Band) {
         self.listed.retain(|request| time(request).meets(shown));
         self.open.retain(|band| band.meets(shown));
         self.all = self.open.len();
     }
 
-    /// From the first to the last of them.
     pub(super) fn time(&self) -> Option<Band> {
         self.open.iter().copied().reduce(Band::with)
     }

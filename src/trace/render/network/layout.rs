@@ -1,17 +1,16 @@
-//! Where boxes and arrows go: in columns, so that nearly all arrows lead to the right (Sugiyama and
-//! others, *Methods for visual understanding of hierarchical system structures*).
+//! Lays out a graph in columns, so that nearly all arrows point right (Sugiyama and others,
+//! *Methods for visual understanding of hierarchical system structures*).
 
 use std::fmt::Write as _;
 
 const MARGIN: f64 = 20.0;
-/// Between the boxes of a column.
 const GAP: f64 = 22.0;
-/// What an arrow needs to bend.
+/// The width reserved for an arrow's curve.
 const BEND: f64 = 90.0;
-/// What an arrow needs with its label, where it arrives.
+/// The height of an incoming arrow with its label.
 const PORT: f64 = 21.0;
 const BOX: f64 = 42.0;
-/// What an arrow needs on its way past a column.
+/// The height of an arrow that passes through a column.
 const PASSAGE: f64 = 12.0;
 
 pub(super) struct Layout {
@@ -29,7 +28,6 @@ pub(super) struct Place {
     pub(super) width: f64,
     pub(super) height: f64,
     column: usize,
-    /// The places that arrows come from.
     before: Vec<usize>,
 }
 
@@ -37,11 +35,8 @@ pub(super) struct Place {
 pub(super) struct Arrow {
     from: usize,
     to: usize,
-    /// What its label needs.
     room: f64,
-    /// Whether it leads back to the left.
     is_back: bool,
-    /// The passages on its way.
     over: Vec<usize>,
     pub(super) path: String,
     pub(super) end: (f64, f64),
@@ -49,14 +44,12 @@ pub(super) struct Arrow {
 }
 
 impl Arrow {
-    /// An arrow between two boxes, by their numbers.
     pub(super) fn new(from: usize, to: usize, room: f64) -> Arrow {
         Arrow { from, to, room, ..Arrow::default() }
     }
 }
 
 impl Layout {
-    /// Of boxes with these widths.
     pub(super) fn of(boxes: &[f64], mut arrows: Vec<Arrow>) -> Layout {
         let place = |width: &f64| Place { width: *width, height: BOX, ..Place::default() };
         let mut places: Vec<Place> = boxes.iter().map(place).collect();
@@ -83,7 +76,7 @@ impl Layout {
         layout
     }
 
-    /// Puts each place near to those that it is asked by, and gives it its coordinates.
+    /// Orders each column by the mean height of its predecessors, and assigns coordinates.
     fn arrange(&mut self) {
         let last = self.places.iter().map(|place| place.column).max().unwrap_or_default();
         let mut x = MARGIN;
@@ -139,7 +132,6 @@ impl Layout {
                 arrow.label = (place.x - arrow.room + 2.0, y - 5.0);
             }
         }
-        // Those that lead back go below everything.
         self.height += if self.arrows.iter().any(|arrow| arrow.is_back) { PORT } else { 0.0 };
     }
 
@@ -168,7 +160,7 @@ impl Layout {
     }
 }
 
-/// An arrow leads back if it ends at a box from which its own beginning was reached.
+/// Marks the back edges of a depth-first search.
 fn mark_back(count: usize, arrows: &mut [Arrow]) {
     fn visit(at: usize, arrows: &mut [Arrow], state: &mut [Option<bool>]) {
         state[at] = Some(true);
@@ -191,7 +183,7 @@ fn mark_back(count: usize, arrows: &mut [Arrow]) {
     }
 }
 
-/// Each box stands to the right of all that ask it.
+/// Places each box to the right of all its callers.
 fn set_columns(places: &mut [Place], arrows: &[Arrow]) {
     for _ in 0..places.len() {
         for arrow in arrows.iter().filter(|arrow| !arrow.is_back) {

@@ -1,4 +1,4 @@
-//! What agents did, as data of the page.
+//! Converts the tasks of agents to data for the HTML page.
 
 use std::collections::HashMap;
 
@@ -11,9 +11,8 @@ use crate::trace::Name;
 use crate::trace::agents::{Act, Ancestors, Kind, Request};
 use crate::trace::time::Band;
 
-/// Of a task with more acts the first ones are told.
 const ACTS_MAX: usize = 200;
-/// With more bands in a lane than these: how many there are on average, in so many places.
+/// Above this many bands, a lane shows the average concurrency in `PLACES` buckets.
 const BANDS_MAX: usize = 20_000;
 const PLACES: usize = 4000;
 
@@ -21,12 +20,10 @@ const PLACES: usize = 4000;
 #[derive(Serialize)]
 pub(super) struct TasksData {
     agents: Vec<String>,
-    /// When each agent worked.
     works: Vec<Load>,
     open: Load,
     waits: Load,
     list: Vec<TaskData>,
-    /// How many there are, listed or not.
     all: usize,
 }
 
@@ -37,19 +34,17 @@ type Load = Vec<(u64, u64, f64)>;
 struct TaskData {
     name: String,
     trace: String,
-    /// Whether it is one, and not only something that agents did.
+    /// Whether it is a named task.
     task: bool,
-    /// When the first of what it came about by began; `from` where that is told by nobody.
+    /// The time of its earliest linked cause, or else `from`.
     since: u64,
     from: u64,
     to: u64,
     summary: usize,
-    /// How often another leader went on with it, and how many acts failed.
     resumed: usize,
     failures: usize,
     outcome: Option<String>,
     acts: Vec<ActData>,
-    /// Acts that are not listed.
     more: usize,
     links: Vec<LinkData>,
 }
@@ -129,7 +124,6 @@ impl Lanes<'_> {
         (from, to, kind, self.lane(act, above), text, note, act.error.is_some())
     }
 
-    /// Where an act is drawn: with whoever did it, or else with the tasks.
     fn lane(&self, act: &Act, above: &Ancestors<'_>) -> usize {
         let by = match act.kind {
             Kind::Worked => act.about.clone(),
@@ -153,7 +147,7 @@ impl Lanes<'_> {
             let (lane, at) = (self.lane(act, above), self.since.at(act.start));
             match act.kind {
                 Kind::Awarded => {
-                    // The first work of that worker which may have come of it.
+                    // The worker's first work that may result from this assignment.
                     let is_next = |work: &&Act| work.about == act.about && work.end >= act.start;
                     let Some(next) = works.iter().position(is_next) else { continue };
                     let work = works.remove(next);
@@ -169,8 +163,7 @@ impl Lanes<'_> {
         links
     }
 
-    /// From the last sign of the leader that had the task before: what it did for it, or else the
-    /// beginning of the stall.
+    /// Links a resumption to the former leader's last act, or else to the start of the stall.
     fn resumption(&self, task: &Request, act: &Act, above: &Ancestors<'_>) -> Option<LinkData> {
         let former = Name::from(act.detail.as_ref()?.split('/').next()?);
         let before = || task.acts.iter().take_while(|other| other.start < act.start);
@@ -181,7 +174,7 @@ impl Lanes<'_> {
         Some((from, self.since.at(ended), to, self.since.at(act.start), "resumed from", None))
     }
 
-    /// From the election of a leader to the first thing that it did for the task.
+    /// Links a leader's election to its first act for the task.
     fn election_link(
         &self,
         act: &Act,
@@ -198,7 +191,6 @@ impl Lanes<'_> {
         (!is_known).then_some((lane, from, lane, at, "authorized by", None))
     }
 
-    /// What the span itself says of tasks that are listed.
     fn span_links(&self, act: &Act, lane: usize, at: u64) -> Vec<LinkData> {
         let link = |link: &crate::trace::agents::Link| {
             let place = *self.places.get(&(link.trace, link.id))?;
@@ -225,7 +217,7 @@ fn load(bands: &[Band], since: Viewport) -> Load {
     if bands().count() <= BANDS_MAX {
         return bands().map(|band| (since.at(band.from), since.at(band.to), 1.0)).collect();
     }
-    // How the average changes from place to place: an edge counts in part where it lies.
+    // The change of the average per bucket. An edge counts fractionally in its own bucket.
     let wide = shown.len().div_ceil(PLACES as u64).max(1);
     let mut changes = vec![0.0; PLACES + 2];
     for (edge, step) in bands().flat_map(|band| [(band.from, 1.0), (band.to, -1.0)]) {
