@@ -1,21 +1,21 @@
-//! How far apart the wall clocks of nodes are. A request arrives after it was sent, and an answer
-//! after it was given: each exchange that both sides tell of bounds the difference from both sides.
+//! Estimates the offsets between the wall clocks of nodes. A message arrives after it was sent, so
+//! a request and its response bound the offset from both sides.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use super::render::nanos;
+use super::time::nanos;
 use super::{Ballot, Fact, LogId, Name, Record};
 
-/// How many exchanges of two nodes are kept: those of the newest terms.
+/// Exchanges kept per pair of nodes. The oldest terms are evicted first.
 const EXCHANGES_MAX: usize = 1024;
-/// How many exchanges of two nodes are asked about one moment.
+/// The number of exchanges that contribute to one estimate.
 const NEAREST: usize = 15;
-/// By how much clocks may drift apart between an exchange and the moment that is asked for.
+/// The drift allowed between an exchange and the time of the estimate.
 const DRIFT_PPM: u64 = 100;
 
-/// Collects what records tell of the clocks of one cluster.
+/// Estimates the clock offsets of one cluster from its records.
 ///
 /// ```
 /// use hustings::trace::{Clocks, Reader};
@@ -32,32 +32,28 @@ const DRIFT_PPM: u64 = 100;
 /// ```
 #[derive(Debug, Default)]
 pub struct Clocks {
-    /// By who asks and who is asked.
-    pairs: BTreeMap<(Name, Name), BTreeMap<Question, Exchange>>,
-    /// When each leader of a term sent its first entry.
-    led: BTreeMap<(u64, Name), (u64, LogId)>,
-    /// What the exchanges show of each pair, in the order of time. The first question works it out.
+    pairs: BTreeMap<(Name, Name), BTreeMap<RequestKey, Exchange>>,
+    first_append: BTreeMap<(u64, Name), (u64, LogId)>,
+    /// Each pair's bounds, sorted by time. Computed on first use.
     bounds: OnceLock<BTreeMap<(Name, Name), Vec<Bounds>>>,
 }
 
-/// What was asked, and in which term. The first question and the first answer of a kind and term
-/// belong together.
-type Question = (u64, Option<Ballot>);
+/// Term and ballot (`None` for AppendEntries). A key's first request and response are paired.
+type RequestKey = (u64, Option<Ballot>);
 
-/// A question and its answer: two moments on each of two clocks.
 #[derive(Debug, Clone, Copy, Default)]
 struct Exchange {
     sent: Option<u64>,
-    /// When it was received and when it was answered.
-    asked: Option<(u64, u64)>,
+    /// When the receiver got the request, and when it responded.
+    handled: Option<(u64, u64)>,
     returned: Option<u64>,
-    /// When the newest answer was given, and when the newest one arrived.
+    /// The times of the last response at the receiver and at the sender.
     last: (u64, u64),
-    /// The oldest entry that was acknowledged. In a slice of the records it may not be the first.
+    /// The oldest acknowledged entry, which in a partial trace may not be the term's first.
     entry: Option<LogId>,
 }
 
-/// Between which values the difference of two clocks lies, and when that was seen.
+/// Bounds on the offset between two clocks, measured at `at`.
 #[derive(Debug, Clone, Copy)]
 struct Bounds {
     at: u64,
@@ -65,27 +61,27 @@ struct Bounds {
     most: i128,
 }
 
-/// How far the clock of a node is ahead of the others.
+/// The estimated offset of a node's clock from the median clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Offset {
-    /// In nanoseconds; negative if it is behind.
+    /// The offset in nanoseconds; negative if the clock is behind.
     pub ahead: i64,
-    /// How much more or less it may be.
+    /// The maximum error of the estimate.
     pub error: Duration,
 }
 
-/// The offsets of all clocks at one moment. That of the node in the middle is 0.
+/// The offsets of all clocks at one time, relative to the median clock.
 #[derive(Debug, Clone, Default)]
 pub struct Offsets(BTreeMap<Name, Offset>);
 
 impl Clocks {
-    /// Knows nothing.
+    /// Returns an empty estimator.
     #[must_use]
     pub fn new() -> Clocks {
         Clocks::default()
     }
 
-    /// Takes what a record tells. They may come in any order, and more than once.
+    /// Adds a record. Records may come in any order, and more than once.
     pub fn add(&mut self, record: &Record) {
         let (me, Some(wall)) = (&record.who.node, record.wall) else { return };
         self.bounds.take();
@@ -104,10 +100,10 @@ impl Clocks {
                 self.exchange(candidate, me, (*term, Some(*ballot))).answered(received, wall);
             }
             Fact::Appended { entry, cause, .. } if *cause == "no_op" => {
-                while self.led.len() >= EXCHANGES_MAX {
-                    self.led.pop_first();
+                while self.first_append.len() >= EXCHANGES_MAX {
+                    self.first_append.pop_first();
                 }
-                self.led.entry((entry.term, me.clone())).or_insert((wall, *entry));
+                self.first_append.entry((entry.term, me.clone())).or_insert((wall, *entry));
             }
             Fact::AcknowledgementReceived { follower, .. } => {
                 let Some(term) = record.term else { return };
@@ -123,34 +119,34 @@ impl Clocks {
         }
     }
 
-    fn exchange(&mut self, asker: &Name, asked: &Name, question: Question) -> &mut Exchange {
-        let exchanges = self.pairs.entry((asker.clone(), asked.clone())).or_default();
-        if exchanges.len() >= EXCHANGES_MAX && !exchanges.contains_key(&question) {
+    fn exchange(&mut self, sender: &Name, receiver: &Name, request: RequestKey) -> &mut Exchange {
+        let exchanges = self.pairs.entry((sender.clone(), receiver.clone())).or_default();
+        if exchanges.len() >= EXCHANGES_MAX && !exchanges.contains_key(&request) {
             exchanges.pop_first();
         }
-        exchanges.entry(question).or_default()
+        exchanges.entry(request).or_default()
     }
 
-    /// The offsets at a moment, in nanoseconds since 1970.
+    /// Returns the offsets at `wall`, in nanoseconds since 1970.
     #[must_use]
     pub fn at(&self, wall: u64) -> Offsets {
         let bounds = self.bounds.get_or_init(|| self.sorted()).iter();
-        centred(&bounds.map(|((one, other), seen)| ((one, other), agreed(seen, wall))).collect())
+        centred(&bounds.map(|((one, other), seen)| ((one, other), marzullo(seen, wall))).collect())
     }
 
     fn sorted(&self) -> BTreeMap<(Name, Name), Vec<Bounds>> {
         let mut bounds: BTreeMap<(Name, Name), Vec<Bounds>> = BTreeMap::new();
-        for ((asker, asked), exchanges) in &self.pairs {
+        for ((sender, receiver), exchanges) in &self.pairs {
             for ((term, ballot), exchange) in exchanges {
-                let led = self.led.get(&(*term, asker.clone())).copied();
-                let led =
-                    led.filter(|(_, first)| ballot.is_none() && exchange.entry <= Some(*first));
-                let sent = exchange.sent.or(led.map(|(sent, _)| sent));
+                let first_append = self.first_append.get(&(*term, sender.clone())).copied();
+                let first_append = first_append
+                    .filter(|(_, first)| ballot.is_none() && exchange.entry <= Some(*first));
+                let sent = exchange.sent.or(first_append.map(|(sent, _)| sent));
                 let is_paired = *ballot != Some(Ballot::PreVote) || exchange.is_paired();
                 if let Some(seen) = exchange.bounds(sent).filter(|_| is_paired) {
-                    bounds.entry((asker.clone(), asked.clone())).or_default().push(seen);
-                    let turned = Bounds { least: -seen.most, most: -seen.least, ..seen };
-                    bounds.entry((asked.clone(), asker.clone())).or_default().push(turned);
+                    bounds.entry((sender.clone(), receiver.clone())).or_default().push(seen);
+                    let reversed = Bounds { least: -seen.most, most: -seen.least, ..seen };
+                    bounds.entry((receiver.clone(), sender.clone())).or_default().push(reversed);
                 }
             }
         }
@@ -160,43 +156,43 @@ impl Clocks {
 }
 
 impl Exchange {
-    /// A pre-vote is asked again in the same term. If one side has lost its earlier records, as with
-    /// its disk, the first ones do not belong together, and the answers cover different times.
+    /// Whether the first request and response match. Pre-votes repeat within a term, so if one side
+    /// lost its early records, the two sides' responses cover different lengths of time.
     fn is_paired(&self) -> bool {
-        let given = self.asked.map_or(0, |(_, first)| self.last.0.saturating_sub(first));
+        let given = self.handled.map_or(0, |(_, first)| self.last.0.saturating_sub(first));
         let arrived = self.returned.map_or(0, |first| self.last.1.saturating_sub(first));
         given.abs_diff(arrived) < nanos(Duration::from_secs(1))
     }
 
     fn answered(&mut self, received: u64, answered: u64) {
         self.last.0 = self.last.0.max(answered);
-        if self.asked.is_none_or(|(_, known)| answered < known) {
-            self.asked = Some((received, answered));
+        if self.handled.is_none_or(|(_, known)| answered < known) {
+            self.handled = Some((received, answered));
         }
     }
 
-    /// By how much the clock of whoever is asked is ahead of the asker's.
+    /// Bounds the receiver's clock minus the sender's.
     fn bounds(&self, sent: Option<u64>) -> Option<Bounds> {
-        let (received, answered) = self.asked?;
+        let (received, answered) = self.handled?;
         let (sent, returned) = (sent?, self.returned?);
         let between = |later: u64, earlier: u64| i128::from(later) - i128::from(earlier);
         let (least, most) = (between(answered, returned), between(received, sent));
-        // Otherwise these four do not belong together.
+        // An empty range means that the timestamps are of different requests.
         (least <= most).then_some(Bounds { at: sent, least, most })
     }
 }
 
-/// What most of the nearest exchanges agree on (Marzullo's algorithm, as NTP uses it): a clock that
-/// was set, or a question that was paired with a wrong answer, is outvoted.
-fn agreed(all: &[Bounds], wall: u64) -> (i128, i128) {
+/// Returns the range on which most nearby exchanges agree (Marzullo's algorithm, as in NTP). This
+/// outvotes a clock step or a mismatched response.
+fn marzullo(all: &[Bounds], wall: u64) -> (i128, i128) {
     let next = all.partition_point(|bounds| bounds.at < wall);
     let mut seen = all[next.saturating_sub(NEAREST)..all.len().min(next + NEAREST)].to_vec();
     seen.sort_by_key(|bounds| bounds.at.abs_diff(wall));
     seen.truncate(NEAREST);
     let mut edges = Vec::with_capacity(2 * seen.len());
     for bounds in &seen {
-        let doubt = i128::from(bounds.at.abs_diff(wall) / 1_000_000 * DRIFT_PPM);
-        edges.extend([(bounds.least - doubt, -1_i32), (bounds.most + doubt, 1)]);
+        let drift = i128::from(bounds.at.abs_diff(wall) / 1_000_000 * DRIFT_PPM);
+        edges.extend([(bounds.least - drift, -1_i32), (bounds.most + drift, 1)]);
     }
     edges.sort_unstable();
     let (mut count, mut best, mut found) = (0, 0, (0, 0));
@@ -210,10 +206,10 @@ fn agreed(all: &[Bounds], wall: u64) -> (i128, i128) {
     found
 }
 
-/// Adds up differences along the chains that doubt least, from the clock in the middle.
+/// Returns offsets from the median clock, summed along the paths with the least error.
 fn centred(links: &BTreeMap<(&Name, &Name), (i128, i128)>) -> Offsets {
     let nodes: std::collections::BTreeSet<&Name> = links.keys().map(|(from, _)| *from).collect();
-    let reached = nodes.iter().map(|root| reached_from(root, links));
+    let reached = nodes.iter().map(|root| offsets_from(root, links));
     let Some(widest) = reached.max_by_key(BTreeMap::len) else { return Offsets::default() };
     let mut order: Vec<(i128, &Name)> =
         widest.iter().map(|(node, (ahead, _))| (*ahead, *node)).collect();
@@ -223,12 +219,12 @@ fn centred(links: &BTreeMap<(&Name, &Name), (i128, i128)>) -> Offsets {
         ahead: i64::try_from(ahead).unwrap_or(i64::MAX),
         error: Duration::from_nanos(u64::try_from(error).unwrap_or(u64::MAX)),
     };
-    let all = reached_from(middle, links).into_iter();
+    let all = offsets_from(middle, links).into_iter();
     Offsets(all.map(|(node, found)| (node.clone(), offset(found))).collect())
 }
 
-/// How far each clock is ahead of that of `root`, and how much that may be wrong (Dijkstra).
-fn reached_from<'n>(
+/// Returns each clock's offset from `root`, and its error (Dijkstra's algorithm).
+fn offsets_from<'n>(
     root: &'n Name,
     links: &BTreeMap<(&'n Name, &'n Name), (i128, i128)>,
 ) -> BTreeMap<&'n Name, (i128, i128)> {
@@ -251,14 +247,13 @@ fn reached_from<'n>(
 }
 
 impl Offsets {
-    /// The offset of a node; `None` if nothing tells it.
+    /// Returns a node's offset, if it is known.
     #[must_use]
     pub fn of(&self, node: &str) -> Option<Offset> {
         self.0.get(node).copied()
     }
 
-    /// A moment on the clock of a node as the clock in the middle would show it. Unchanged where
-    /// nothing tells the offset, or where it is smaller than its error.
+    /// Converts a node's wall time to the median clock, if its offset is known and certain.
     #[must_use]
     pub fn correct(&self, node: &str, wall: u64) -> u64 {
         match self.of(node) {
@@ -267,7 +262,7 @@ impl Offsets {
         }
     }
 
-    /// The clock that is furthest off, if any is certainly off.
+    /// Returns the largest offset that exceeds its error, with its node.
     #[must_use]
     pub fn largest(&self) -> Option<(&Name, Offset)> {
         let certain = self.0.iter().filter(|(_, offset)| offset.is_certain());
@@ -277,7 +272,7 @@ impl Offsets {
 }
 
 impl Offset {
-    /// Whether the clock is off by more than may be an error.
+    /// Whether the offset exceeds its error.
     #[must_use]
     pub fn is_certain(&self) -> bool {
         u128::from(self.ahead.unsigned_abs()) > self.error.as_nanos()

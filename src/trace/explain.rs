@@ -1,4 +1,4 @@
-//! Explains incidents: joins what all members tell, finds what broke, and says why and what to do.
+//! Explains incidents: merges the records of all members, finds the cause, and gives advice.
 //!
 //! ```
 //! use hustings::trace::Reader;
@@ -22,26 +22,27 @@
 //! [intervals](History::intervals) and [incidents](History::incidents). A cause is named only where
 //! the evidence excludes its rivals; otherwise it is [unknown](Cause::Unknown), with the candidates.
 
-mod account;
 mod agent_state;
 mod campaign;
 mod cause;
+mod context;
 mod diagnose;
 mod dropped;
 mod eras;
-mod fate;
+mod event;
+mod explanation;
 mod health;
 mod history;
 mod impasse;
 mod incident;
 mod intervals;
 mod links;
+mod member_faults;
+mod members;
 mod moment;
 mod phases;
 mod review;
-mod roster;
 mod runs;
-mod scene;
 mod slo;
 mod spread;
 mod state;
@@ -51,22 +52,24 @@ mod work;
 mod work_causes;
 mod workers;
 
+use super::name::plain;
 use super::{
     Ballot, Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, SignOfLife, Source,
 };
-pub use account::{Explanation, Wanted, explain};
 pub use agent_state::AgentState;
 pub(super) use campaign::{Answer, Campaign, Round, Vote, campaigns};
 pub use cause::{Cause, Diagnosis, Finding};
-pub use eras::{Era, eras};
+pub use eras::Era;
+pub use event::Event;
+pub use explanation::{Explanation, Wanted};
 pub use health::{Health, Status};
-pub use history::{Event, Histories, History};
+pub use history::{Histories, History, eras};
 pub use impasse::{Impasse, ImpasseKind, impasses};
 pub use incident::{Incident, IncidentKind, incidents};
 pub use intervals::{Interval, IntervalKind, Outage};
 pub use moment::{Moment, spoken};
 pub(super) use phases::phases;
-pub use review::{Review, review};
+pub use review::{Review, explain, review};
 pub use slo::{Judged, Objective, ObjectiveVerdict};
 pub use spread::Spread;
 pub use state::{MemberState, states};

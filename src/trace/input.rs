@@ -1,4 +1,4 @@
-//! Files, lines and documents: finds the records in them, whatever their format.
+//! Detects the format of the input, and passes its lines and documents to the right parser.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -12,28 +12,23 @@ use serde_json::Deserializer;
 
 use super::agents::{Act, Collector, Notes};
 use super::journal::Journal;
-use super::lives::Lives;
-use super::name::{Name, Names, printable};
+use super::name::Names;
+use super::place::Place;
+use super::processes::Processes;
 use super::span::{Found, Spans, Within};
-use super::telling::Teller;
-use super::{Flaw, Record, Source};
+use super::span_reader::SpanReader;
+use super::{Each, Flaw};
 
-/// How many bytes are read at once.
 const BLOCK: usize = 64 * 1024;
-/// A longer line is not kept in memory as a whole.
+/// Longer lines are streamed instead of buffered.
 const LINE_KEPT_MAX: usize = 8 * 1024 * 1024;
-/// The most that may stand between two spans of a longer line, or in one of them.
+/// The most bytes in one span of a streamed document, or between two.
 const SPAN_MAX: u64 = 16 * 1024 * 1024;
-/// How the flaw begins that sums up the foreign lines of a file.
 const FOREIGN: &str = "skipped a line that is neither a journal line nor spans";
 
-/// Whoever takes what is read.
-pub type Each<'e> = &'e mut dyn FnMut(Result<Record, Flaw>);
-
-/// What traces can be read from: the path of a file, `-` for the standard input, and with the feature
-/// `otel-sdk` the spans that an exporter in memory has collected.
+/// A source of records: a path, `-` for standard input, or in-memory spans (feature `otel-sdk`).
 pub trait Evidence {
-    /// Gives each record and each flaw to `each`.
+    /// Calls `each` with every record and flaw.
     fn read(&self, reader: &mut Reader, each: Each<'_>);
 }
 
@@ -55,41 +50,40 @@ impl<E: Evidence + ?Sized> Evidence for &E {
     }
 }
 
-/// Reads traces.
+/// Reads journals and exported spans into [`Record`]s.
 ///
 /// One reader for all files of a cluster: it remembers names, and how the clock of each node relates
 /// to the wall clock, so that the older part of a journal helps to read the newer one.
 #[derive(Debug, Default)]
 pub struct Reader {
     names: Names,
-    lives: Lives,
+    processes: Processes,
     journal: Journal,
-    teller: Teller,
+    span_reader: SpanReader,
     recognised: u64,
-    /// Of the foreign lines in this file: the first, the last, and how many.
+    /// The first line, last line and count of this file's unrecognised lines.
     foreign: Option<(u64, u64, u64)>,
-    /// The beginning of a line that a container runtime has split: on stdout, and on stderr.
+    /// The buffered parts of a line that a container runtime split, for stdout and stderr.
     split: [Vec<u8>; 2],
-    /// Whether the line was taken out of a container's log. That is done once.
+    /// Set while reading a line from a container's log, so that it is unwrapped only once.
     is_unwrapped: bool,
 }
 
 impl Reader {
-    /// A reader that has read nothing.
+    /// Returns a new reader.
     #[must_use]
     pub fn new() -> Reader {
         Reader::default()
     }
 
-    /// Remembers what agents did, too: see [`agents`](super::agents).
+    /// Also collects the acts of [`agents`](super::agents).
     #[must_use]
     pub fn with_acts(mut self) -> Reader {
-        self.teller.acts = Some(Collector::default());
+        self.span_reader.acts = Some(Collector::default());
         self
     }
 
-    /// What agents did, by all that was read since this was asked last: each act once, however often it
-    /// was told.
+    /// Removes and returns the acts read so far, without duplicates.
     pub fn take_acts(&mut self) -> Vec<Act> {
         self.take_acts_and_notes().0
     }
@@ -97,23 +91,22 @@ impl Reader {
     /// Like [`with_acts`](Reader::with_acts), and also remembers the [`Notes`] of agents.
     #[must_use]
     pub fn with_notes(mut self) -> Reader {
-        self.teller.acts.get_or_insert_default().notes = Some(Notes::default());
+        self.span_reader.acts.get_or_insert_default().notes = Some(Notes::default());
         self
     }
 
     /// Like [`take_acts`](Reader::take_acts), with the notes that belong to the acts.
     pub fn take_acts_and_notes(&mut self) -> (Vec<Act>, Notes) {
-        self.teller.acts.as_mut().map(Collector::take).unwrap_or_default()
+        self.span_reader.acts.as_mut().map(Collector::take).unwrap_or_default()
     }
 
-    /// How many spans and lines of journals were read, whether they gave records or not.
+    /// Returns the number of spans and journal lines read, including those that gave no record.
     #[must_use]
     pub fn recognised(&self) -> u64 {
         self.recognised
     }
 
-    /// Reads a file; `-` is the standard input. Gives each record and each flaw to `each`, in the
-    /// order of the file.
+    /// Reads a file, or standard input for `-`, and calls `each` with its records and flaws.
     pub fn read_file(&mut self, path: impl AsRef<Path>, each: Each<'_>) {
         let path = path.as_ref();
         if path.as_os_str() == "-" {
@@ -129,7 +122,7 @@ impl Reader {
         }
     }
 
-    /// Reads from anything. `name` stands for the file in the source of each record.
+    /// Reads a stream. `name` is used as the file name in records and flaws.
     pub fn read(&mut self, name: &str, from: impl Read, each: Each<'_>) {
         const GZIP: &[u8] = &[0x1f, 0x8b];
         let mut place = Place { file: self.names.get(name), line: 0 };
@@ -142,8 +135,8 @@ impl Reader {
             Ok(_) => self.read_lines(&mut place, from, each),
             Err(error) => Err(error),
         };
-        (0..2).for_each(|stream| self.join(&place, stream, b"", true, each));
-        self.lives.end(each);
+        (0..2).for_each(|stream| self.append_log_part(&place, stream, b"", true, each));
+        self.processes.end(each);
         if let Err(error) = read {
             each(Err(place.flaw(format!("cannot be read further: {error}"))));
         }
@@ -163,8 +156,10 @@ impl Reader {
         loop {
             place.line += 1;
             let ahead = from.fill_buf()?;
-            // Nearly every line stands there as a whole, and need not be copied.
-            if let Some(end) = memchr(b'\n', ahead).filter(|at| opening(&ahead[..*at]).is_none()) {
+            // Fast path: the whole line is in the buffer, and need not be copied.
+            if let Some(end) =
+                memchr(b'\n', ahead).filter(|at| document_start(&ahead[..*at]).is_none())
+            {
                 self.read_line(place, &ahead[..end], each);
                 from.consume(end + 1);
                 continue;
@@ -175,12 +170,12 @@ impl Reader {
                 return Ok(());
             }
             let is_long = read == LINE_KEPT_MAX && !bytes.ends_with(b"\n");
-            match opening(&bytes) {
+            match document_start(&bytes) {
                 _ if is_long => {
                     let line = json_in(&bytes).unwrap_or(&bytes);
                     self.stream(place, line.chain(&mut from), false, each)?;
                 }
-                // If the next line begins alike, this one is torn.
+                // If the next line has the same prefix, this one is torn rather than multi-line.
                 Some(first) if !from.fill_buf()?.starts_with(&first[..first.len().min(6)]) => {
                     self.stream(place, first.chain(&mut from), true, each)?;
                 }
@@ -190,50 +185,50 @@ impl Reader {
     }
 
     fn read_line(&mut self, place: &Place, line: &[u8], each: Each<'_>) {
-        if let Some((stream, is_last, part)) = cri(line).filter(|_| !self.is_unwrapped) {
-            return self.join(place, stream, part, is_last, each);
+        if let Some((stream, is_last, part)) = parse_cri(line).filter(|_| !self.is_unwrapped) {
+            return self.append_log_part(place, stream, part, is_last, each);
         }
         let line = line.trim_ascii();
         let line = line.strip_suffix(b"\x1b[0m").unwrap_or(line);
         let json = match json_in(line) {
             Some(json) => json,
             None if line.is_empty() => return,
-            None => return self.skip(place),
+            None => return self.skip_foreign(place),
         };
         let is_journal = json.starts_with(b"{\"v\":");
         if is_journal && self.read_journal(place, json, each).is_ok() {
             return;
         }
-        // Once for the whole line: a good part of the time would go into looking at each text.
+        // Validating UTF-8 once per line is much faster than once per string.
         let text = std::str::from_utf8(json).map_err(|_| place.flaw("is not UTF-8 text"));
         let read = text.map(Deserializer::from_str).and_then(|json| {
-            self.documents(place, json, &Bounds::default(), each).map_err(|it| place.no_json(&it))
+            self.read_documents(place, json, &ReadLimits::default(), each)
+                .map_err(|error| place.no_json(&error))
         });
         let Err(flaw) = read else { return };
-        // Brackets in the message of a log are no damaged evidence, which names an incarnation.
+        // Brackets in a log message are not a damaged record, which would name an incarnation.
         if is_journal || json == line || memmem::find(line, b"incarnation\"").is_some() {
             return each(Err(flaw));
         }
-        self.skip(place);
+        self.skip_foreign(place);
     }
 
     fn read_journal(&mut self, place: &Place, line: &[u8], each: Each<'_>) -> Result<(), Flaw> {
-        let known = (&mut self.names, &mut self.lives);
-        self.journal.read_line(known, place, line, each).map(|()| self.recognised += 1)
+        let (names, processes) = (&mut self.names, &mut self.processes);
+        self.journal.read_line(names, processes, place, line, each).map(|()| self.recognised += 1)
     }
 
-    /// Reads one document, and those that follow it in its last line.
-    fn documents<'de>(
+    fn read_documents<'de>(
         &mut self,
         place: &Place,
         mut json: Deserializer<impl serde_json::de::Read<'de>>,
-        bounds: &Bounds,
+        bounds: &ReadLimits,
         each: Each<'_>,
     ) -> serde_json::Result<()> {
         loop {
             let mut take = |found: Found<'_>| {
                 bounds.since_span.set(0);
-                self.take(place, found, each);
+                self.read_found(place, found, each);
             };
             Spans { each: &mut take, within: Within::Nothing }.deserialize(&mut json)?;
             let has_more_lines = bounds.has_more_lines.replace(false);
@@ -244,13 +239,16 @@ impl Reader {
         }
     }
 
-    fn take(&mut self, place: &Place, found: Found<'_>, each: Each<'_>) {
+    fn read_found(&mut self, place: &Place, found: Found<'_>, each: Each<'_>) {
         let fields = match found {
             Found::Other(fields) => fields,
-            Found::Resource(resource) => return self.teller.enter(&mut self.names, resource),
+            Found::Resource(resource) => {
+                return self.span_reader.set_resource(&mut self.names, resource);
+            }
             Found::Span(span) => {
                 self.recognised += 1;
-                return self.teller.tell((&mut self.names, &mut self.lives), place, span, each);
+                let (names, processes) = (&mut self.names, &mut self.processes);
+                return self.span_reader.read(names, processes, place, span, each);
             }
         };
         let text = |name: &str| serde_json::from_str::<String>(fields.get(name)?.get()).ok();
@@ -258,21 +256,31 @@ impl Reader {
         let logged = || text("log").or_else(|| text("MESSAGE"));
         // Bunyan's logs have version 0.
         if fields.get("v").is_some_and(|version| version.get() != "0") {
-            self.read_journal(place, line().as_bytes(), each).unwrap_or_else(|it| each(Err(it)));
+            self.read_journal(place, line().as_bytes(), each)
+                .unwrap_or_else(|error| each(Err(error)));
         } else if fields.contains_key("endTimeUnixNano") || fields.contains_key("operationName") {
-            self.take(place, Found::Span(&serde_json::from_str(&line()).unwrap_or_default()), each);
+            let line = line();
+            let span = serde_json::from_str(&line).unwrap_or_default();
+            self.read_found(place, Found::Span(&span), each);
         } else if let Some(part) = logged().filter(|_| !self.is_unwrapped) {
             // Docker splits lines at 16 KiB. Log shippers and journald drop the line feed.
             let is_whole = text("stream").is_none() || (part.ends_with('}') && part.len() < 16_000);
             let stream = usize::from(text("stream").is_some_and(|stream| stream == "stderr"));
-            self.join(place, stream, part.as_bytes(), is_whole || part.ends_with('\n'), each);
+            let is_last = is_whole || part.ends_with('\n');
+            self.append_log_part(place, stream, part.as_bytes(), is_last, each);
         } else {
-            self.skip(place);
+            self.skip_foreign(place);
         }
     }
 
-    /// Takes a part of a line from a container's log.
-    fn join(&mut self, place: &Place, stream: usize, part: &[u8], is_last: bool, each: Each<'_>) {
+    fn append_log_part(
+        &mut self,
+        place: &Place,
+        stream: usize,
+        part: &[u8],
+        is_last: bool,
+        each: Each<'_>,
+    ) {
         self.split[stream].extend(part);
         if is_last || self.split[stream].len() > LINE_KEPT_MAX {
             let line = std::mem::take(&mut self.split[stream]);
@@ -282,12 +290,12 @@ impl Reader {
         }
     }
 
-    fn skip(&mut self, place: &Place) {
+    fn skip_foreign(&mut self, place: &Place) {
         let (_, last, count) = self.foreign.get_or_insert((place.line, 0, 0));
         *count += u64::from(std::mem::replace(last, place.line) != place.line);
     }
 
-    /// Reads an indented document, or a line that is too long to be kept.
+    /// Reads a multi-line document, or a line that is too long to buffer.
     fn stream(
         &mut self,
         place: &mut Place,
@@ -295,10 +303,10 @@ impl Reader {
         has_more_lines: bool,
         each: Each<'_>,
     ) -> io::Result<()> {
-        let bounds = Bounds { has_more_lines: has_more_lines.into(), ..Bounds::default() };
-        let mut part = Part { from, bounds: &bounds, is_line_over: false, lines: 0 };
+        let bounds = ReadLimits { has_more_lines: has_more_lines.into(), ..ReadLimits::default() };
+        let mut part = LineReader { from, bounds: &bounds, is_line_over: false, lines: 0 };
         let json = Deserializer::from_reader(BufReader::new(&mut part));
-        match self.documents(place, json, &bounds, each) {
+        match self.read_documents(place, json, &bounds, each) {
             Err(_) if bounds.since_span.get() > SPAN_MAX => {
                 let reason = format!("has {SPAN_MAX} bytes without a complete span: skipped");
                 each(Err(place.flaw(reason)));
@@ -312,7 +320,7 @@ impl Reader {
     }
 }
 
-/// The line from where JSON begins: after a byte order mark, or the prefix that a log has added.
+/// Skips a byte order mark or a log prefix, and returns the line from where JSON begins.
 fn json_in(line: &[u8]) -> Option<&[u8]> {
     let begins = |json: &&[u8]| {
         let next = json[1..].trim_ascii_start().first();
@@ -322,16 +330,14 @@ fn json_in(line: &[u8]) -> Option<&[u8]> {
     starts.map(|at| &line[at..]).find(begins)
 }
 
-/// The line, if it is the first of a document with several.
-fn opening(line: &[u8]) -> Option<&[u8]> {
+fn document_start(line: &[u8]) -> Option<&[u8]> {
     line.trim_ascii_end().last().filter(|last| b"{[,".contains(last))?;
     let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii_start();
     json_in(line).filter(|json| json.len() == line.len() && !json.starts_with(b"{\"v\":"))
 }
 
-/// `2026-11-20T08:18:37Z stdout F text`, as Kubernetes stores logs: which stream, whether the part
-/// is the last of its line, and the part.
-fn cri(line: &[u8]) -> Option<(usize, bool, &[u8])> {
+/// Parses a CRI log line, `2026-11-20T08:18:37Z stdout F text`, into (stream, is last part, text).
+fn parse_cri(line: &[u8]) -> Option<(usize, bool, &[u8])> {
     line.first().filter(|first| first.is_ascii_digit())?;
     let mut words = line.strip_suffix(b"\r").unwrap_or(line).splitn(4, |byte| *byte == b' ');
     let stream = words.nth(1)?;
@@ -341,63 +347,31 @@ fn cri(line: &[u8]) -> Option<(usize, bool, &[u8])> {
 }
 
 impl Flaw {
-    /// Whether it sums up the lines of a file that are no evidence: a banner, another program's log.
+    /// Whether this flaw summarizes unrecognised lines, such as a banner or another program's log.
     #[must_use]
     pub fn is_foreign(&self) -> bool {
         self.reason.starts_with(FOREIGN)
     }
 }
 
-/// Where the reader is.
-#[derive(Debug)]
-pub(super) struct Place {
-    file: Name,
-    line: u64,
-}
-
-impl Place {
-    pub(super) fn source(&self, span: Option<(u128, u64)>) -> Source {
-        Source { file: self.file.clone(), line: self.line, span }
-    }
-
-    pub(super) fn flaw(&self, reason: impl AsRef<str>) -> Flaw {
-        let reason = printable(reason.as_ref()).into_owned();
-        Flaw { file: self.file.clone(), line: self.line, reason, torn: false }
-    }
-
-    pub(super) fn no_json(&self, error: &serde_json::Error) -> Flaw {
-        if error.is_eof() {
-            let reason = "is truncated: its writer died while writing it, or the file was cut";
-            return Flaw { torn: true, ..self.flaw(reason) };
-        }
-        self.flaw(format!("is not usable JSON: {error}"))
-    }
-
-    pub(super) fn unknown(&self) -> Flaw {
-        self.flaw("is not a journal line, OTLP, or a Jaeger or Tempo response")
-    }
-}
-
-/// How far a [`Part`] goes. Its reader changes that while serde holds the part.
+/// The limits of a [`LineReader`], in cells because they change while serde holds the reader.
 #[derive(Default)]
-struct Bounds {
+struct ReadLimits {
     has_more_lines: Cell<bool>,
-    /// Bytes.
     since_span: Cell<u64>,
 }
 
-/// The input line by line, so that no buffer takes what follows a document.
-struct Part<'b, R> {
+/// Reads one line at a time, so that no buffer consumes input beyond the document.
+struct LineReader<'b, R> {
     from: R,
-    bounds: &'b Bounds,
+    bounds: &'b ReadLimits,
     is_line_over: bool,
-    /// How many were begun after the first.
     lines: u64,
 }
 
-impl<R: BufRead> Read for Part<'_, R> {
+impl<R: BufRead> Read for LineReader<'_, R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let Bounds { has_more_lines, since_span } = self.bounds;
+        let ReadLimits { has_more_lines, since_span } = self.bounds;
         if self.is_line_over && !has_more_lines.get() {
             return Ok(0);
         }

@@ -1,4 +1,4 @@
-//! Names, each kept once however often it is read.
+//! Interned strings, and escaping for terminals.
 
 use std::borrow::{Borrow, Cow};
 use std::collections::HashSet;
@@ -6,9 +6,9 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// A text that comes again and again: a node, a reason, an outcome. Clones share it.
+/// A shared string that is cheap to clone: a node name, a reason or an outcome.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-// One pointer wide, not two: records and acts are kept in hundreds of thousands, and are mostly names.
+// One pointer wide, because hundreds of thousands of records consist mostly of names.
 pub struct Name(Arc<Box<str>>);
 
 impl From<&str> for Name {
@@ -78,31 +78,29 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(text.chars().map(escape).collect())
 }
 
-/// More different names than any cluster has. Those beyond are not kept: hostile input must not fill
-/// the memory.
+/// The limit on interned names, which bounds memory on hostile input.
 const KEPT_MAX: usize = 64 * 1024;
-/// How many names are found without a search.
-const NEAR: usize = 256;
+const CACHE_SLOTS: usize = 256;
 
-/// The names that were read.
+/// A string interner.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     kept: HashSet<Name>,
-    /// The newest of those that are alike in length and ends.
-    near: Vec<Option<Name>>,
+    /// A direct-mapped cache, indexed by length and first and last byte.
+    cache: Vec<Option<Name>>,
 }
 
 impl Names {
     pub(super) fn get(&mut self, text: &str) -> Name {
-        let near = near(text);
-        if let Some(Some(name)) = self.near.get(near)
+        let slot = cache_slot(text);
+        if let Some(Some(name)) = self.cache.get(slot)
             && **name == *text
         {
             return name.clone();
         }
         let name = self.search(text);
-        self.near.resize(NEAR, None);
-        if let Some(place) = self.near.get_mut(near) {
+        self.cache.resize(CACHE_SLOTS, None);
+        if let Some(place) = self.cache.get_mut(slot) {
             *place = Some(name.clone());
         }
         name
@@ -120,8 +118,13 @@ impl Names {
     }
 }
 
-fn near(text: &str) -> usize {
+fn cache_slot(text: &str) -> usize {
     let bytes = text.as_bytes();
     let end = |byte: Option<&u8>| byte.copied().map_or(0, usize::from);
-    (bytes.len() * 37 + end(bytes.first()) * 5 + end(bytes.last()) * 11) % NEAR
+    (bytes.len() * 37 + end(bytes.first()) * 5 + end(bytes.last()) * 11) % CACHE_SLOTS
+}
+
+/// Formats a code for display: `already_voted` becomes `already voted`.
+pub(super) fn plain(code: &str) -> String {
+    printable(code).replace("pre_", "pre-").replace('_', " ")
 }

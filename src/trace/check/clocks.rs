@@ -1,43 +1,40 @@
-//! Compares moments on the clocks of different nodes. Nobody's wall clock is trusted: a request
-//! arrives after it was sent, and an answer after it was given, which bounds how far apart two clocks
-//! are.
+//! Orders events on different nodes by message causality, without trusting their wall clocks.
 
 use std::iter::repeat;
 
 use super::group::{Answer, Cast, Group};
-use super::life::When;
+use super::process::When;
 
-/// How much one clock may run faster than another: ten times what the machine permits itself.
+/// The allowed difference in clock rates: ten times what the protocol assumes.
 const DRIFT: f64 = 0.1;
-/// What is left of a doubt in nanoseconds. Wall clocks are slewed, and each trace reads them anew.
-const DOUBT: f64 = 10_000_000.0;
+/// Wall clocks are slewed, and each trace reads them anew.
+const TOLERANCE_NS: f64 = 10_000_000.0;
 
-/// A request and its answer, each seen by both.
+/// A request and its response, each recorded by both nodes.
 #[derive(Debug, Clone, Copy)]
 struct Exchange {
     term: u64,
     asker: usize,
     asked: usize,
-    /// When the request was sent and received, and when the answer was.
+    /// Request sent, request received, response sent, response received.
     times: [u64; 4],
 }
 
-/// What the elections of two terms tell about clocks.
+/// The vote exchanges of two terms.
 #[derive(Debug)]
 pub(super) struct Clocks(Vec<Exchange>);
 
-/// Something that a start of a node did in a term.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Moment {
     pub(super) term: u64,
-    pub(super) life: usize,
+    pub(super) process: usize,
     pub(super) at: When,
 }
 
-/// A moment as the clock of some node would show it, between two readings.
+/// The range of readings that one process's clock may have shown at some moment.
 #[derive(Debug, Clone, Copy)]
-struct Image {
-    life: usize,
+struct Projection {
+    process: usize,
     earliest: f64,
     latest: f64,
 }
@@ -47,72 +44,73 @@ impl Clocks {
         let mut exchanges = Vec::new();
         for (number, term) in terms.iter().filter_map(|term| group.terms.get_key_value(term)) {
             for cast in &term.casts {
-                let voter = &group.lives[cast.voter].who.node;
+                let voter = &group.who(cast.voter).node;
                 let mut asked_by =
-                    term.candidacies_of(&cast.candidate, &group.lives).filter(|it| {
-                        let incarnation = group.lives[it.life].who.incarnation;
+                    term.candidacies_of(&cast.candidate, &group.processes).filter(|it| {
+                        let incarnation = group.who(it.process).incarnation;
                         cast.candidate_incarnation.is_none_or(|named| named == incarnation)
                     });
-                // Two starts of a candidate in one term would be confused, and two of a voter: one may
-                // answer, and the next get the same request once more.
+                // If either node restarted in this term, requests and responses are ambiguous.
                 let (Some(candidacy), None) = (asked_by.next(), asked_by.next()) else { continue };
                 let is_other_start = |other: &Cast| {
-                    other.voter != cast.voter && group.lives[other.voter].who.node == *voter
+                    other.voter != cast.voter && group.who(other.voter).node == *voter
                 };
-                if term.casts.iter().any(is_other_start) || !group.has_all_of(voter, *number) {
+                if term.casts.iter().any(is_other_start) || !group.has_all_events(voter, *number) {
                     continue;
                 }
                 let sent = candidacy.asked.iter().find(|(asked, _)| asked == voter);
-                // A request that comes late once more may be answered otherwise, and nobody hears it.
+                // A late duplicate request may get a different response, which is never received.
                 let same =
                     |answer: &&Answer| answer.voter == *voter && answer.granted == cast.granted;
                 let answer = candidacy.answers.iter().find(same);
                 let times =
                     || Some([sent?.1.time?, cast.asked_at?, cast.at.time?, answer?.at.time?]);
-                let (term, asker, asked) = (*number, candidacy.life, cast.voter);
+                let (term, asker, asked) = (*number, candidacy.process, cast.voter);
                 exchanges.extend(times().map(|times| Exchange { term, asker, asked, times }));
             }
         }
         Clocks(exchanges)
     }
 
-    /// Whether the first moment was certainly later than the second. Where a wall clock was set in
-    /// between, others contradict it, and nothing is certain. What contradicts may be missing, so that
-    /// two have to agree that have not moved against each other; a journal's own clock is never set.
+    /// Whether `first` was certainly later than `second`. A wall clock may have been stepped, so
+    /// two clocks that kept their offset must agree, and none may contradict them. With journals,
+    /// whose clocks are monotonic, one is enough.
     pub(super) fn is_later(&self, first: Moment, second: Moment) -> bool {
         let is_wall = !first.at.is_of_journal() || !second.at.is_of_journal();
-        let images = |moment| self.images(moment, is_wall);
-        let (Some(firsts), Some(seconds)) = (images(first), images(second)) else { return false };
+        let projections = |moment| self.projections(moment, is_wall);
+        let (Some(firsts), Some(seconds)) = (projections(first), projections(second)) else {
+            return false;
+        };
         let pairs = || {
-            let beside =
-                |first: Image| seconds.iter().filter(move |second| second.life == first.life);
+            let beside = |first: Projection| {
+                seconds.iter().filter(move |second| second.process == first.process)
+            };
             firsts.iter().flat_map(move |first| beside(*first).map(move |second| (first, second)))
         };
-        let agree = pairs().filter(|(first, second)| first.earliest > second.latest + DOUBT);
-        let agree: Vec<(&Image, &Image)> = agree.collect();
+        let agree = pairs().filter(|(first, second)| first.earliest > second.latest + TOLERANCE_NS);
+        let agree: Vec<(&Projection, &Projection)> = agree.collect();
         let apart = (0..agree.len()).flat_map(|at| repeat(&agree[at]).zip(&agree[..at]));
-        let mut apart = apart.filter(|(one, other)| one.0.life != other.0.life).peekable();
-        let is_told = match is_wall {
+        let mut apart = apart.filter(|(one, other)| one.0.process != other.0.process).peekable();
+        let is_proven = match is_wall {
             true => apart.peek().is_some() && apart.all(|(one, other)| is_steady(one, other)),
             false => !agree.is_empty(),
         };
-        is_told && !pairs().any(|(first, second)| first.latest < second.earliest)
+        is_proven && !pairs().any(|(first, second)| first.latest < second.earliest)
     }
 
-    /// The moment on its own clock, and on those with which there was an exchange: for a wall clock in
-    /// the same term.
+    /// Projects a moment onto its own and its peers' clocks; for wall clocks, within one term.
     #[expect(clippy::cast_precision_loss, reason = "differences are what counts, and are small")]
-    fn images(&self, moment: Moment, is_wall: bool) -> Option<Vec<Image>> {
-        let (life, at) = (moment.life, moment.at.time?);
+    fn projections(&self, moment: Moment, is_wall: bool) -> Option<Vec<Projection>> {
+        let (process, at) = (moment.process, moment.at.time?);
         let exact = at as f64;
-        let mut images = vec![Image { life, earliest: exact, latest: exact }];
+        let mut projections = vec![Projection { process, earliest: exact, latest: exact }];
         for exchange in self.0.iter().filter(|seen| !is_wall || seen.term == moment.term) {
             let Exchange { asker, asked, times: [sent, received, answered, returned], .. } =
                 *exchange;
-            // At `early` here it was at least `least` there, and at `late` at most `most`.
-            let (there, early, least, late, most) = if asker == life {
+            // At `early` here, the peer's clock was >= `least`; at `late`, it was <= `most`.
+            let (there, early, least, late, most) = if asker == process {
                 (asked, returned, answered, sent, received)
-            } else if asked == life {
+            } else if asked == process {
                 (asker, received, sent, answered, returned)
             } else {
                 continue;
@@ -121,20 +119,20 @@ impl Clocks {
                 let passed = (i128::from(at) - i128::from(moment)) as f64;
                 passed + sign * passed.abs() * DRIFT
             };
-            images.push(Image {
-                life: there,
+            projections.push(Projection {
+                process: there,
                 earliest: least as f64 + drifted(early, -1.0),
                 latest: most as f64 + drifted(late, 1.0),
             });
         }
-        Some(images)
+        Some(projections)
     }
 }
 
-/// Whether two clocks, each at the same two moments, may have been as far apart at both.
-fn is_steady(one: &(&Image, &Image), other: &(&Image, &Image)) -> bool {
-    let apart = |one: &Image, other: &Image| {
-        (one.earliest - other.latest - DOUBT, one.latest - other.earliest + DOUBT)
+/// Whether two clocks may have had the same offset at both moments.
+fn is_steady(one: &(&Projection, &Projection), other: &(&Projection, &Projection)) -> bool {
+    let apart = |one: &Projection, other: &Projection| {
+        (one.earliest - other.latest - TOLERANCE_NS, one.latest - other.earliest + TOLERANCE_NS)
     };
     let (then, later) = (apart(one.0, other.0), apart(one.1, other.1));
     then.0 <= later.1 && later.0 <= then.1

@@ -1,14 +1,13 @@
-//! Who leads a term, by the votes: S1 and S7.
+//! Checks the leader of each term against the votes: S1 and S7.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::findings::Findings;
 use super::group::{Candidacy, Group, Term};
-use super::life::Life;
+use super::process::Process;
 use crate::trace::{Name, Source, printable};
 
-/// The smallest number that is more than half of the voters.
 pub(super) fn majority(voters: u64) -> u64 {
     voters / 2 + 1
 }
@@ -24,24 +23,24 @@ pub struct Ballots {
     pub term: u64,
     /// Every vote that is known.
     pub votes: Vec<BallotCast>,
-    /// How many members vote, if that is told.
+    /// The number of voters, if recorded.
     pub voters: Option<u64>,
-    /// Who has a quorum of these votes. Two of them are two leaders.
+    /// The candidates with a quorum of these votes. More than one is a violation.
     pub elected: Vec<Name>,
-    /// Who says that it was elected.
+    /// The nodes that led this term, by their own or their followers' records.
     pub claimed: Vec<Name>,
 }
 
-/// A vote that was given.
+/// A granted vote.
 #[derive(Debug, Clone)]
 pub struct BallotCast {
-    /// Who voted.
+    /// The voter.
     pub voter: Name,
-    /// For whom.
+    /// The candidate.
     pub candidate: Name,
-    /// Whether the voter itself says so, and not only the candidate.
+    /// Whether the voter recorded it, and not only the candidate.
     pub confirmed: bool,
-    /// Where it was read.
+    /// The position in the input.
     pub source: Option<Source>,
 }
 
@@ -55,11 +54,8 @@ impl fmt::Display for Ballots {
         match (&elected[..], &claimed[..]) {
             ([], []) => writeln!(f, "no candidate has a quorum of the votes")?,
             ([], [leader, ..]) => {
-                writeln!(
-                    f,
-                    "{leader} led, but the evidence lacks some of its votes: {}{of}",
-                    count(leader)
-                )?;
+                let count = count(leader);
+                writeln!(f, "{leader} led, but the evidence lacks some of its votes: {count}{of}")?;
             }
             ([leader], _) => writeln!(f, "{leader} leads by {}{of} votes", count(leader))?,
             (several, _) => {
@@ -82,35 +78,39 @@ impl fmt::Display for Ballots {
 }
 
 impl Term {
-    /// Whoever led the term, as those say who led or followed.
-    pub(super) fn leaders<'t>(&'t self, lives: &'t [Life]) -> BTreeMap<&'t Name, &'t Source> {
+    /// Returns the term's leaders, as recorded by themselves or their followers.
+    pub(super) fn leaders<'t>(
+        &'t self,
+        processes: &'t [Process],
+    ) -> BTreeMap<&'t Name, &'t Source> {
         let led = |candidacy: &'t Candidacy| {
             let elected = candidacy.elected.first().map(|elected| &elected.source);
             let exclusive = || candidacy.exclusive.as_ref().map(|exclusive| &exclusive.source);
             let source = elected.or(candidacy.established.as_ref()).or_else(exclusive);
-            Some((&lives[candidacy.life].who.node, source?))
+            Some((&processes[candidacy.process].who.node, source?))
         };
         let followed = self.followed.iter().map(|(leader, source)| (leader, source));
         followed.chain(self.candidacies.iter().filter_map(led)).collect()
     }
 
-    /// What the starts of one node did as candidates.
     pub(super) fn candidacies_of(
         &self,
         node: &Name,
-        lives: &[Life],
+        processes: &[Process],
     ) -> impl Iterator<Item = &Candidacy> {
-        self.candidacies.iter().filter(move |candidacy| lives[candidacy.life].who.node == *node)
+        self.candidacies
+            .iter()
+            .filter(move |candidacy| processes[candidacy.process].who.node == *node)
     }
 
-    /// The votes for a candidate: those that voters tell themselves, and those that it tells.
+    /// Returns the votes for a candidate, each with whether the voter itself recorded it.
     fn votes_for(&self, group: &Group, candidate: &Name) -> BTreeMap<Name, (bool, Option<Source>)> {
         let mut votes = BTreeMap::new();
-        for answer in self.candidacies_of(candidate, &group.lives).flat_map(Candidacy::grants) {
+        for answer in self.candidacies_of(candidate, &group.processes).flat_map(Candidacy::grants) {
             votes.insert(answer.voter.clone(), (false, Some(answer.source.clone())));
         }
-        for given in self.given(group).iter().filter(|given| given.candidate == candidate) {
-            let voter = group.lives[given.voter].who.node.clone();
+        for given in self.granted_votes(group).iter().filter(|given| given.candidate == candidate) {
+            let voter = group.who(given.voter).node.clone();
             votes.insert(voter, (true, given.source.cloned()));
         }
         votes
@@ -122,12 +122,12 @@ impl Group {
         let mut voters = None;
         for (number, term) in &self.terms {
             voters = term.candidacies.iter().find_map(|candidacy| candidacy.voters).or(voters);
-            let leaders = term.leaders(&self.lives);
+            let leaders = term.leaders(&self.processes);
             if leaders.is_empty() {
                 continue;
             }
             for candidacy in term.candidacies.iter().filter(|c| !c.elected.is_empty()) {
-                self.counted_quorum(*number, candidacy, findings);
+                self.check_counted_quorum(*number, candidacy, findings);
             }
             if let [(one, first), (other, second), ..] = leaders.iter().collect::<Vec<_>>()[..] {
                 let says = format!("{one} and {other} both led T{number}");
@@ -139,13 +139,13 @@ impl Group {
                 findings.lack("S1", "the number of voters".to_owned(), *number);
                 continue;
             };
-            self.has_quorum(*number, term, leader, needed, findings);
+            self.check_quorum(*number, term, leader, needed, findings);
         }
     }
 
-    /// S7 by the candidate's own account, if that is complete: it cannot have counted more.
-    fn counted_quorum(&self, term: u64, candidacy: &Candidacy, findings: &mut Findings) {
-        let who = &self.lives[candidacy.life].who;
+    /// Checks S7 against the candidate's own count, if its records are complete.
+    fn check_counted_quorum(&self, term: u64, candidacy: &Candidacy, findings: &mut Findings) {
+        let who = self.who(candidacy.process);
         let (Some(voters), Some(quorum), Some(elected)) =
             (candidacy.voters, candidacy.quorum, candidacy.elected.first())
         else {
@@ -155,7 +155,7 @@ impl Group {
             let says = format!("{who} treated {quorum} of {voters} votes as a quorum in T{term}");
             return findings.violate("S7", says, candidacy.source());
         }
-        let is_complete = candidacy.is_complete(&self.lives, elected.at);
+        let is_complete = candidacy.is_complete(&self.processes, elected.at);
         let granted = candidacy.grants().filter(|answer| answer.at.time <= elected.at.time);
         let granted = granted.count() as u64 + 1;
         if (is_complete || elected.with_votes) && granted < quorum {
@@ -165,8 +165,8 @@ impl Group {
         }
     }
 
-    /// S7 by the votes, and S1: whoever else wants a quorum needs one of these voters twice.
-    fn has_quorum(
+    /// Checks S7 against the votes, and S1: a second quorum would need one of these voters.
+    fn check_quorum(
         &self,
         number: u64,
         term: &Term,
@@ -183,7 +183,7 @@ impl Group {
         findings.prove("S7");
         let (certain, doubtful): (Vec<_>, Vec<_>) = votes
             .iter()
-            .partition(|(voter, (confirmed, _))| *confirmed && self.has_all_of(voter, number));
+            .partition(|(voter, (confirmed, _))| *confirmed && self.has_all_events(voter, number));
         if certain.len() as u64 >= needed {
             return findings.prove("S1");
         }
@@ -196,10 +196,10 @@ impl Group {
         let term = self.terms.get(&number)?;
         let before = self.terms.range(..=number).rev().flat_map(|(_, term)| &term.candidacies);
         let voters = before.into_iter().find_map(|candidacy| candidacy.voters);
-        let claimed: Vec<Name> = term.leaders(&self.lives).into_keys().cloned().collect();
-        let stood = term.given(self).into_iter().map(|given| given.candidate.clone());
+        let claimed: Vec<Name> = term.leaders(&self.processes).into_keys().cloned().collect();
+        let candidates = term.granted_votes(self).into_iter().map(|given| given.candidate.clone());
         let (mut votes, mut elected) = (Vec::new(), Vec::new());
-        for candidate in stood.chain(claimed.iter().cloned()).collect::<BTreeSet<_>>() {
+        for candidate in candidates.chain(claimed.iter().cloned()).collect::<BTreeSet<_>>() {
             let given = term.votes_for(self, &candidate);
             if voters.is_some_and(|voters| given.len() as u64 >= majority(voters)) {
                 elected.push(candidate.clone());

@@ -1,47 +1,41 @@
-//! The evidence of one group, by term.
+//! Collects the evidence of one group by term, and checks S8, L4 and D1.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::findings::Findings;
-use super::life::{Life, When};
+use super::process::{Process, When};
 use super::{Alarm, Report};
-use crate::trace::render::nanos;
+use crate::trace::time::nanos;
 use crate::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
 
-/// More alarms than are worth reading.
 const ALARMS_MAX: usize = 20;
-/// The first log entry of a cluster, which no leader creates.
 const FIRST: LogId = LogId { term: 0, index: 0 };
 
-/// The evidence of one group.
 #[derive(Debug, Default)]
 pub(super) struct Group {
-    pub(super) lives: Vec<Life>,
-    /// By the start, and whether spans tell it.
+    pub(super) processes: Vec<Process>,
+    /// Indexes into `processes`, by identity and by whether the source is spans.
     known: BTreeMap<(Arc<Who>, bool), usize>,
-    /// The life of the newest record: nearly always the next one is of the same.
+    /// The process of the previous record, which the next one nearly always shares.
     newest: usize,
     pub(super) terms: BTreeMap<u64, Term>,
-    /// For each node the terms in which events of it are missing: known when all is read.
+    /// Each node's ranges of terms with missing events. Filled in by `judge`.
     gaps: BTreeMap<Name, Vec<(u64, u64)>>,
     findings: Findings,
     alarms: Vec<Alarm>,
 }
 
-/// What happened in one term.
 #[derive(Debug, Default)]
 pub(super) struct Term {
     pub(super) casts: Vec<Cast>,
     pub(super) candidacies: Vec<Candidacy>,
-    /// Whom members followed, by the first one that said so.
     pub(super) followed: Vec<(Name, Source)>,
-    /// The newest entry of this term that was committed.
     pub(super) committed: Option<(LogId, Source)>,
 }
 
-/// A voter's answer to a candidate, by the voter's own word.
+/// A vote response, as the voter recorded it.
 #[derive(Debug)]
 pub(super) struct Cast {
     pub(super) voter: usize,
@@ -49,45 +43,38 @@ pub(super) struct Cast {
     pub(super) candidate_incarnation: Option<u64>,
     pub(super) granted: bool,
     pub(super) at: When,
-    /// When the request came.
     pub(super) asked_at: Option<u64>,
     pub(super) candidate_last: Option<LogId>,
     pub(super) last: Option<LogId>,
     pub(super) source: Source,
 }
 
-/// A round of an election, and the span that tells it: older spans do not tell a start on a new disk
-/// from the first one on the old.
+/// A round number and its span. Older spans have no disk id, so the number alone is ambiguous.
 type Round = (u64, Option<(u128, u64)>);
 
-/// What a candidate did in a term, and the leader that it became.
+/// One process's candidacy in a term, and the leadership that followed.
 #[derive(Debug, Default)]
 pub(super) struct Candidacy {
-    pub(super) life: usize,
-    /// When it began to ask for votes.
+    pub(super) process: usize,
     pub(super) began: Option<(When, Source)>,
     pub(super) voters: Option<u64>,
     pub(super) quorum: Option<u64>,
-    /// The newest log entry with which it asked, by round.
     logs: Vec<(Round, LogId)>,
-    /// The round that it won.
     won: Option<Round>,
-    /// Requests are numbered upward: answers to earlier ones are of an earlier round.
+    /// Responses to lower request numbers belong to an earlier round.
     pub(super) first_request: Option<u64>,
     pub(super) asked: Vec<(Name, When)>,
     pub(super) answers: Vec<Answer>,
-    /// Each time that it says it was elected.
     pub(super) elected: Vec<Elected>,
     pub(super) established: Option<Source>,
     pub(super) exclusive: Option<Exclusive>,
-    /// The last sign that its lease still held, but for the next.
+    /// The last evidence that its lease held, apart from `ended`.
     held: Option<(When, Source)>,
     /// When a higher term ended it: its lease held until then, if its guard had not been revoked.
     ended: Option<(When, Source)>,
     revoked: bool,
 }
 
-/// A voter's answer, as the candidate received it.
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) voter: Name,
@@ -102,7 +89,7 @@ pub(super) struct Answer {
 pub(super) struct Elected {
     pub(super) at: When,
     pub(super) barrier: Duration,
-    /// Whether the span that tells it tells every vote before it, too.
+    /// Whether the same span also records every vote before it.
     pub(super) with_votes: bool,
     pub(super) source: Source,
 }
@@ -110,36 +97,31 @@ pub(super) struct Elected {
 #[derive(Debug)]
 pub(super) struct Exclusive {
     pub(super) at: When,
-    /// Since the election.
     pub(super) after: Duration,
     pub(super) source: Source,
 }
 
 impl Candidacy {
-    /// The newest log entry with which it asked. Who is refused by a newer log adopts it, and asks
-    /// again.
+    /// Returns the newest entry in its requests. A candidate adopts newer logs and asks again.
     pub(super) fn last(&self) -> Option<LogId> {
         self.logs.iter().map(|(_, last)| *last).max()
     }
 
-    /// The newest log entry with which it won.
     pub(super) fn elected_with(&self) -> Option<LogId> {
         let won = self.won?;
         self.logs.iter().find(|(round, _)| *round == won).map(|(_, last)| *last)
     }
 
-    /// The last sign that its lease still held.
     pub(super) fn held(&self) -> Option<&(When, Source)> {
         let ended = self.ended.as_ref().filter(|_| !self.revoked);
         self.held.iter().chain(ended).max_by_key(|(at, _)| at.time)
     }
 
-    /// Whether its journal has every event from its request for votes to that moment.
-    pub(super) fn is_complete(&self, lives: &[Life], until: When) -> bool {
-        matches!(self.began, Some((began, _)) if lives[self.life].has_all_between(began, until))
+    pub(super) fn is_complete(&self, processes: &[Process], until: When) -> bool {
+        matches!(self.began, Some((began, _)) if processes[self.process].has_all_between(began, until))
     }
 
-    /// Those that granted it their votes, as it says.
+    /// Returns the granted votes that it received, except those of earlier rounds.
     pub(super) fn grants(&self) -> impl Iterator<Item = &Answer> {
         let is_late =
             |answer: &Answer| answer.request.is_some() && answer.request < self.first_request;
@@ -149,23 +131,23 @@ impl Candidacy {
 
 impl Group {
     pub(super) fn add(&mut self, record: &Record) {
-        let life = self.life(record);
-        self.lives[life].add(record, &mut self.findings);
+        let process = self.process_index(record);
+        self.processes[process].add(record, &mut self.findings);
         match &record.fact {
-            Fact::VoteCast { .. } => self.add_cast(record, life),
+            Fact::VoteCast { .. } => self.add_cast(record, process),
             Fact::RoundEnded { ballot: Ballot::Vote, won: Some(true), round, .. } => {
                 let Some(term) = record.term else { return };
-                self.candidacy(term, life).won = Some((*round, record.source.span));
+                self.candidacy(term, process).won = Some((*round, record.source.span));
             }
             Fact::RoundStarted { ballot: Ballot::Vote, .. }
             | Fact::VoteRequested { ballot: Ballot::Vote, .. }
-            | Fact::VoteCounted { ballot: Ballot::Vote, .. } => self.add_candidate(record, life),
+            | Fact::VoteCounted { ballot: Ballot::Vote, .. } => self.add_candidate(record, process),
             Fact::Elected { .. }
             | Fact::Established { .. }
             | Fact::Exclusive { .. }
             | Fact::WorkStarted
             | Fact::GuardRevoked { .. }
-            | Fact::LeadershipEnded { .. } => self.add_leader(record, life),
+            | Fact::LeadershipEnded { .. } => self.add_leader(record, process),
             Fact::LeaderKnown { leader } => {
                 let Some(term) = record.term else { return };
                 let followed = &mut self.terms.entry(term).or_default().followed;
@@ -185,24 +167,30 @@ impl Group {
         }
     }
 
-    fn candidacy(&mut self, term: u64, life: usize) -> &mut Candidacy {
+    pub(super) fn who(&self, process: usize) -> &Who {
+        &self.processes[process].who
+    }
+
+    fn candidacy(&mut self, term: u64, process: usize) -> &mut Candidacy {
         let candidacies = &mut self.terms.entry(term).or_default().candidacies;
-        let at = candidacies.iter().position(|known| known.life == life).unwrap_or_else(|| {
-            // Most terms have one, and a candidacy is large.
-            candidacies.reserve_exact(1);
-            candidacies.push(Candidacy { life, ..Candidacy::default() });
-            candidacies.len() - 1
-        });
+        let at =
+            candidacies.iter().position(|known| known.process == process).unwrap_or_else(|| {
+                // Most terms have one, and a candidacy is large.
+                candidacies.reserve_exact(1);
+                candidacies.push(Candidacy { process, ..Candidacy::default() });
+                candidacies.len() - 1
+            });
         &mut candidacies[at]
     }
 
-    fn life(&mut self, record: &Record) -> usize {
+    fn process_index(&mut self, record: &Record) -> usize {
         let (who, is_span) = (&record.who, record.source.span.is_some());
-        let is_same = |it: &Life| Arc::ptr_eq(&it.who, who) && it.source.span.is_some() == is_span;
-        if !self.lives.get(self.newest).is_some_and(is_same) {
+        let is_same =
+            |it: &Process| Arc::ptr_eq(&it.who, who) && it.source.span.is_some() == is_span;
+        if !self.processes.get(self.newest).is_some_and(is_same) {
             self.newest = *self.known.entry((Arc::clone(who), is_span)).or_insert_with(|| {
-                self.lives.push(Life::new(record));
-                self.lives.len() - 1
+                self.processes.push(Process::new(record));
+                self.processes.len() - 1
             });
         }
         self.newest
@@ -248,12 +236,12 @@ impl Group {
         }
     }
 
-    fn add_candidate(&mut self, record: &Record, life: usize) {
+    fn add_candidate(&mut self, record: &Record, process: usize) {
         let at = When::of(record);
         match &record.fact {
             Fact::RoundStarted { term, round, quorum, voters, last, .. } => {
-                let candidacy = self.candidacy(*term, life);
-                // The last round counts, in whatever order they are told.
+                let candidacy = self.candidacy(*term, process);
+                // The last round counts, in whatever order the records come.
                 let is_newer = |(known, _): &(When, Source)| known.time <= at.time;
                 if candidacy.began.as_ref().is_none_or(is_newer) {
                     candidacy.began = Some((at, record.source.clone()));
@@ -266,7 +254,7 @@ impl Group {
                 }
             }
             Fact::VoteRequested { voter, term, request, .. } => {
-                let candidacy = self.candidacy(*term, life);
+                let candidacy = self.candidacy(*term, process);
                 candidacy.first_request = candidacy.first_request.into_iter().chain(*request).min();
                 match candidacy.asked.iter_mut().find(|(known, _)| known == voter) {
                     Some((_, known)) if at.time < known.time => *known = at,
@@ -276,7 +264,7 @@ impl Group {
             }
             Fact::VoteCounted { counted: Some(false), .. } => {}
             Fact::VoteCounted { voter, term: Some(term), granted, remaining, request, .. } => {
-                let answers = &mut self.candidacy(*term, life).answers;
+                let answers = &mut self.candidacy(*term, process).answers;
                 let (granted, remaining, request) = (*granted, *remaining, *request);
                 let source = record.source.clone();
                 let answer =
@@ -284,7 +272,7 @@ impl Group {
                 let worth = |answer: &Answer| (answer.granted, answer.remaining.is_some());
                 match answers.iter_mut().find(|known| known.voter == *voter) {
                     None => answers.push(answer),
-                    // Spans tell an answer twice, once with all that it said.
+                    // Spans record a response twice, once with all its fields.
                     Some(known) if worth(&answer) > worth(known) => *known = answer,
                     Some(_) => {}
                 }
@@ -293,15 +281,15 @@ impl Group {
         }
     }
 
-    fn add_leader(&mut self, record: &Record, life: usize) {
+    fn add_leader(&mut self, record: &Record, process: usize) {
         let term = match &record.fact {
             Fact::LeadershipEnded { term, .. } => Some(*term),
             _ => record.term,
         };
         let Some(term) = term else { return };
         let (at, source) = (When::of(record), record.source.clone());
-        let with_votes = source.span.is_some() && self.lives[life].election == source.span;
-        let candidacy = self.candidacy(term, life);
+        let with_votes = source.span.is_some() && self.processes[process].election == source.span;
+        let candidacy = self.candidacy(term, process);
         match &record.fact {
             Fact::Elected { barrier } => {
                 let known = candidacy.elected.iter().any(|known| known.at.sequence == at.sequence);
@@ -319,7 +307,7 @@ impl Group {
                 candidacy.exclusive.get_or_insert(Exclusive { at, after: *after, source });
             }
             Fact::GuardRevoked { .. } => candidacy.revoked = true,
-            // Another end shows only that it was noticed then: the lease may have lapsed before.
+            // Other causes show only when the end was noticed; the lease may have lapsed earlier.
             Fact::LeadershipEnded { cause, .. } => {
                 if *cause == "higher_term" {
                     candidacy.ended.get_or_insert((at, source));
@@ -333,7 +321,7 @@ impl Group {
         }
     }
 
-    /// S8.
+    /// Checks S8.
     fn add_entry(&mut self, record: &Record, entry: LogId) {
         let Some(term) = record.term.filter(|_| record.state.is_some()) else { return };
         if entry.term <= term {
@@ -343,7 +331,7 @@ impl Group {
         self.findings.violate("S8", says, [&record.source]);
     }
 
-    /// L4, where a leader says it.
+    /// Checks L4 for a leader's commit, and notes the term's newest committed entry.
     fn add_commit(&mut self, record: &Record, entry: LogId) {
         let leads = record.state.as_ref().is_some_and(|state| state.role == Role::Leader);
         if let Some(term) = record.term.filter(|_| leads && entry != FIRST) {
@@ -363,18 +351,19 @@ impl Group {
 
     pub(super) fn judge(mut self, cluster: Name, group: Name) -> Report {
         let mut findings = std::mem::take(&mut self.findings);
-        for life in &mut self.lives {
-            self.gaps.entry(life.who.node.clone()).or_default().extend(life.find_gaps());
+        for process in &mut self.processes {
+            self.gaps.entry(process.who.node.clone()).or_default().extend(process.find_gaps());
         }
         self.judge_votes(&mut findings);
         self.judge_elections(&mut findings);
         self.judge_leases(&mut findings);
         self.judge_log(&mut findings);
         self.judge_starts(&mut findings);
-        self.miss_events(&mut findings);
+        self.report_gaps(&mut findings);
         let ends = [self.terms.keys().next(), self.terms.keys().next_back()];
         let [first, last] = ends.map(|term| term.copied().unwrap_or_default());
-        let led = self.terms.values().filter(|term| !term.leaders(&self.lives).is_empty()).count();
+        let led =
+            self.terms.values().filter(|term| !term.leaders(&self.processes).is_empty()).count();
         Report {
             cluster,
             group,
@@ -386,8 +375,8 @@ impl Group {
         }
     }
 
-    /// What is missing may have been the very event that breaks a rule.
-    fn miss_events(&self, findings: &mut Findings) {
+    /// A missing event may be the one that breaks a rule.
+    fn report_gaps(&self, findings: &mut Findings) {
         // S1 and S2 know which events they need.
         const RULES: [&str; 11] =
             ["S3", "S4", "S5", "S6", "S7", "S8", "L3", "L4", "E1", "E8", "F1"];
@@ -398,37 +387,36 @@ impl Group {
         }
     }
 
-    /// Whether nothing that the node did in that term is missing, as far as a trace can show it.
-    pub(super) fn has_all_of(&self, node: &Name, term: u64) -> bool {
+    pub(super) fn has_all_events(&self, node: &Name, term: u64) -> bool {
         let mut gaps = self.gaps.get(node).into_iter().flatten();
         !gaps.any(|(first, last)| (*first..=*last).contains(&term))
     }
 
-    /// D1, and what S4 and S5 say of each start.
+    /// Checks D1, and counts the processes for which S4 and S5 held.
     fn judge_starts(&self, findings: &mut Findings) {
-        let mut starts: BTreeMap<(&Name, u128, u64), &Life> = BTreeMap::new();
-        for life in &self.lives {
-            let Who { node, disk, incarnation, start, .. } = &*life.who;
-            if life.first_term().is_some() {
+        let mut starts: BTreeMap<(&Name, u128, u64), &Process> = BTreeMap::new();
+        for process in &self.processes {
+            let Who { node, disk, incarnation, start, .. } = &*process.who;
+            if process.first_term().is_some() {
                 findings.prove("S4");
             }
-            if life.tells_votes() {
+            if process.has_recorded_vote() {
                 findings.prove("S5");
             }
-            // Storage that is empty after each start counts none.
+            // Volatile storage (disk 0) does not count incarnations.
             let (Some(disk), Some(start)) = (disk.filter(|disk| *disk != 0), start) else {
                 continue;
             };
-            match starts.insert((node, disk, *incarnation), life) {
+            match starts.insert((node, disk, *incarnation), process) {
                 None => findings.prove("D1"),
                 // One process, in its journal and in its spans. `jq` rounds the number in a journal.
                 Some(same) if same.who.start.map(|it| it as f64) == Some(*start as f64) => {}
                 Some(twin) => {
                     let says = format!(
                         "two processes ran as {}: the disk was copied, or an older image of it was restored",
-                        life.who
+                        process.who
                     );
-                    findings.violate("D1", says, [&twin.source, &life.source]);
+                    findings.violate("D1", says, [&twin.source, &process.source]);
                 }
             }
         }

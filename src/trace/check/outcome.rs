@@ -1,4 +1,4 @@
-//! What some files come to, and how it is told: to people, to programs, to those who run tests.
+//! The result of checking a set of files, and its output formats.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -9,9 +9,8 @@ use serde_json::{Value, json};
 use super::{Checker, Judgement, Missing, Proof, Report, Verdict};
 use crate::trace::{Each, Flaw, Reader, Source, printable};
 
-/// Panics if a rule of the protocol was violated, and shows the evidence: for tests of services. Takes
-/// any [`Evidence`](crate::trace::Evidence): the journals of their members, files of exported traces, or
-/// the spans that an exporter in memory has collected.
+/// Checks recorded elections in a test, and panics with the evidence unless the rules hold. Takes
+/// any [`Evidence`](crate::trace::Evidence): journals, exported traces, or in-memory spans.
 ///
 /// ```no_run
 /// hustings::assert_trace_holds!("data/a/journal", "data/b/journal", "data/c/journal");
@@ -28,54 +27,52 @@ macro_rules! assert_trace_holds {
     }};
 }
 
-/// Flaws that are told. Thousands of them only say that it is the wrong file.
 const FLAWS_MAX: usize = 20;
-/// Terms that are named where evidence is missing.
 const TERMS_MAX: usize = 8;
 
-/// What the evidence of some files comes to. Its text is for people.
+/// The result of checking a set of files. `Display` gives the text report.
 #[derive(Debug, Default, Clone)]
 pub struct Outcome {
-    /// One for each group.
+    /// One report per group.
     pub reports: Vec<Report>,
-    /// What could not be read: the first ones.
+    /// The first read errors.
     pub flaws: Vec<Flaw>,
-    /// How many more there are.
+    /// The number of further read errors.
     pub more_flaws: u64,
 }
 
-/// The verdict on everything.
+/// The verdict over all groups and rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Overall {
-    /// Every rule held, as far as this kind of trace tells.
+    /// Every rule that this kind of trace can verify held.
     Holds,
-    /// Nothing speaks against it, and evidence is missing.
+    /// No violation was found, but evidence is missing.
     Unprovable,
     /// A rule was violated.
     Violated,
 }
 
-/// How an outcome is written.
+/// The output format of an [`Outcome`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// For people.
+    /// Plain text.
     Text,
-    /// One object.
+    /// One JSON object.
     Json,
     /// JUnit's XML: a suite for each group, a case for each rule.
     Junit,
-    /// Commands that GitHub shows beside the files.
+    /// GitHub Actions annotations.
     Github,
 }
 
 impl Outcome {
-    /// Reads files and judges them; `-` is the standard input.
+    /// Reads and checks files; `-` is standard input.
     pub fn of_files<P: AsRef<Path>>(files: impl IntoIterator<Item = P>) -> Outcome {
         let mut reader = Reader::new();
         Outcome::of(|each| files.into_iter().for_each(|file| reader.read_file(file, each)))
     }
 
-    /// Judges what `read` gives away.
+    /// Checks the records that `read` passes to its callback.
     pub fn of(read: impl FnOnce(Each<'_>)) -> Outcome {
         let (mut checker, mut outcome) = (Checker::new(), Outcome::default());
         read(&mut |read| match read {
@@ -86,8 +83,7 @@ impl Outcome {
         Outcome { reports: checker.finish(), ..outcome }
     }
 
-    /// The verdict. A `strict` one wants every rule proven, also those that this kind of trace does
-    /// not tell.
+    /// Returns the verdict. `strict` also requires evidence for every rule, and no torn line.
     #[must_use]
     pub fn overall(&self, strict: bool) -> Overall {
         let worst = |judgement: &Judgement| match judgement.verdict {
@@ -96,7 +92,7 @@ impl Outcome {
             Verdict::Untold if strict => Overall::Unprovable,
             Verdict::Untold | Verdict::Holds => Overall::Holds,
         };
-        // What a process was writing when it died is missing from every journal of a crash.
+        // A torn last line is normal after a crash.
         let unread = self.more_flaws > 0 || self.flaws.iter().any(|flaw| !flaw.torn || strict);
         let proven =
             |report: &Report| report.judgements.iter().any(|judgement| judgement.proven > 0);
@@ -106,10 +102,10 @@ impl Outcome {
         judgements.map(worst).fold(read, Overall::max)
     }
 
-    /// Writes it.
+    /// Writes the report in `format`.
     ///
     /// # Errors
-    /// What `out` says.
+    /// Any error from `out`.
     pub fn write(&self, format: Format, strict: bool, out: &mut dyn Write) -> io::Result<()> {
         match format {
             Format::Text => write!(out, "{self}\n{}\n", self.overall(strict)),
@@ -154,7 +150,7 @@ impl Outcome {
                 let Judgement { rule, says, verdict, .. } = judgement;
                 let says = escaped(says, XML);
                 write!(out, "    <testcase classname=\"{name}\" name=\"{rule} {says}\"")?;
-                let told = escaped(&judgement.details().join("\n"), XML);
+                let message = escaped(&judgement.details().join("\n"), XML);
                 let kind = match verdict {
                     Verdict::Holds => {
                         writeln!(out, "/>")?;
@@ -165,7 +161,7 @@ impl Outcome {
                     _ => "skipped",
                 };
                 let code = verdict.code();
-                writeln!(out, "><{kind} message=\"{code}\">{told}</{kind}></testcase>")?;
+                writeln!(out, "><{kind} message=\"{code}\">{message}</{kind}></testcase>")?;
             }
             writeln!(out, "  </testsuite>")?;
         }
@@ -175,8 +171,8 @@ impl Outcome {
     fn write_github(&self, strict: bool, out: &mut dyn Write) -> io::Result<()> {
         for flaw in &self.flaws {
             let (file, line) = (escaped(&flaw.file, GITHUB), flaw.line.max(1));
-            let told = escaped(&flaw.reason, GITHUB);
-            writeln!(out, "::warning file={file},line={line},title=unreadable::{told}")?;
+            let message = escaped(&flaw.reason, GITHUB);
+            writeln!(out, "::warning file={file},line={line},title=unreadable::{message}")?;
         }
         for report in &self.reports {
             for judgement in &report.judgements {
@@ -186,15 +182,15 @@ impl Outcome {
                     Verdict::Violated { proofs, .. } => {
                         for Proof { says, sources } in proofs {
                             let place = sources.last().map(place).unwrap_or_default();
-                            let told = escaped(says, GITHUB);
-                            writeln!(out, "::error {place}title={title}::{told}")?;
+                            let message = escaped(says, GITHUB);
+                            writeln!(out, "::error {place}title={title}::{message}")?;
                         }
                     }
                     Verdict::Holds => {}
                     Verdict::Untold if !strict => {}
                     _ => {
-                        let told = escaped(&judgement.details().join("\n"), GITHUB);
-                        writeln!(out, "::warning title={title}::{told}")?;
+                        let message = escaped(&judgement.details().join("\n"), GITHUB);
+                        writeln!(out, "::warning title={title}::{message}")?;
                     }
                 }
             }
@@ -204,7 +200,7 @@ impl Outcome {
 }
 
 impl Overall {
-    /// A stable name for programs.
+    /// Returns the stable machine-readable name.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -226,7 +222,7 @@ impl fmt::Display for Overall {
 }
 
 impl Verdict {
-    /// A stable name for programs.
+    /// Returns the stable machine-readable name.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {
@@ -239,7 +235,6 @@ impl Verdict {
 }
 
 impl Judgement {
-    /// What there is to say beside the verdict, line by line.
     fn details(&self) -> Vec<String> {
         match &self.verdict {
             Verdict::Holds => Vec::new(),
@@ -252,7 +247,7 @@ impl Judgement {
                 lines.extend((*more > 0).then(|| format!("and {more} more")));
                 lines
             }
-            Verdict::Unprovable { missing } => missing.iter().map(lacking).collect(),
+            Verdict::Unprovable { missing } => missing.iter().map(describe_missing).collect(),
             Verdict::Untold => vec!["this trace has no evidence for this rule".to_owned()],
         }
     }
@@ -268,11 +263,8 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Report { nodes, terms: (first, last), leaderships, .. } = self;
         let (name, nodes) = (self.name(), nodes.join(" "));
-        writeln!(
-            f,
-            "{name}: {}, T{first} to T{last}, {leaderships} with a leader",
-            printable(&nodes)
-        )?;
+        let nodes = printable(&nodes);
+        writeln!(f, "{name}: {nodes}, T{first} to T{last}, {leaderships} with a leader")?;
         for judgement in &self.judgements {
             let Judgement { rule, says, verdict, proven, cases } = judgement;
             let verdict = match verdict {
@@ -340,7 +332,7 @@ fn rule(judgement: &Judgement) -> Value {
     object
 }
 
-fn lacking(Missing { what, terms }: &Missing) -> String {
+fn describe_missing(Missing { what, terms }: &Missing) -> String {
     let named: Vec<String> = terms.iter().take(TERMS_MAX).map(|term| format!("T{term}")).collect();
     let more = terms.len().saturating_sub(TERMS_MAX);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
@@ -361,7 +353,7 @@ fn escaped(text: &str, table: &[(char, &str)]) -> String {
     for c in text.chars() {
         match table.iter().find(|(special, _)| *special == c) {
             Some((_, code)) => escaped.push_str(code),
-            // Neither format has a way to write the others.
+            // Neither format can represent other control characters.
             None if c.is_control() => escaped.push(' '),
             None => escaped.push(c),
         }

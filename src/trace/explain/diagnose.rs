@@ -1,24 +1,22 @@
-//! From the findings about members and links to the cause of an incident.
+//! Selects an incident's cause from the findings about members and links.
 
 use std::time::Duration;
 
 use super::cause::{Cause, Finding, HANDOVER_CAUSES, list};
+use super::context::IncidentContext;
 use super::incident::IncidentKind;
+use super::members::REFUSED;
 use super::moment::{Moment, spoken};
-use super::scene::{REFUSED, Scene};
 use super::{Event, Fact, Name};
 
-/// Everything that was found in one incident.
 #[derive(Debug)]
 pub(super) struct Findings {
-    /// The cause of most of its time.
     pub(super) cause: Finding,
-    /// What began it, if that was something else.
     pub(super) trigger: Option<Finding>,
     pub(super) others: Vec<Finding>,
 }
 
-impl Scene<'_> {
+impl IncidentContext<'_> {
     pub(super) fn diagnose(&self) -> Findings {
         let mut found = self.faults();
         let no_quorum = self.no_quorum(&found);
@@ -30,7 +28,7 @@ impl Scene<'_> {
             subject.and_then(|node| take(&mut found, |finding| finding.members.contains(node)));
         // A leader that had no fault of its own lost its followers.
         let first = own
-            .or_else(|| self.ordered())
+            .or_else(|| self.requested_election())
             .or_else(|| subject.and_then(|_| take(&mut found, |_| true)));
         let first = first.or_else(|| self.cold_start());
         let (cause, trigger) = match (self.obstacle(&mut found, first.as_ref(), no_quorum), first) {
@@ -45,12 +43,11 @@ impl Scene<'_> {
         Findings { cause, trigger, others: found }
     }
 
-    /// One finding for each cause, with every member that it hit.
     fn faults(&self) -> Vec<Finding> {
         let mut found: Vec<Finding> = self.misconfiguration().into_iter().collect();
         let misconfigured =
             found.first().map(|finding| finding.members.clone()).unwrap_or_default();
-        for finding in self.voters().iter().flat_map(|node| self.fate(node)) {
+        for finding in self.voters().iter().flat_map(|node| self.member_faults(node)) {
             match found.iter_mut().find(|known| known.cause() == finding.cause()) {
                 _ if finding.cause() == Cause::Unknown
                     && misconfigured.contains(&finding.members[0]) => {}
@@ -58,16 +55,11 @@ impl Scene<'_> {
                 None => found.push(finding),
             }
         }
-        // These make calls fail while their process runs.
+        // These faults make calls fail although the process runs.
         let hinders = |finding: &&Finding| {
-            matches!(
-                finding.cause(),
-                Cause::Misconfigured
-                    | Cause::CertificateExpired
-                    | Cause::SlowDisk
-                    | Cause::FailedDisk
-                    | Cause::StarvedCpu
-            )
+            use Cause::{CertificateExpired, FailedDisk, Misconfigured, SlowDisk, StarvedCpu};
+            let cause = finding.cause();
+            matches!(cause, Misconfigured | CertificateExpired | SlowDisk | FailedDisk | StarvedCpu)
         };
         let slow = self.slow_writes();
         let faulty: Vec<&Name> =
@@ -80,7 +72,7 @@ impl Scene<'_> {
         found
     }
 
-    fn ordered(&self) -> Option<Finding> {
+    fn requested_election(&self) -> Option<Finding> {
         let candidate = self.events.iter().find_map(|event| match &event.record.fact {
             Fact::ElectionStarted { trigger, .. }
                 if *trigger == "transfer" || *trigger == "manual" =>
@@ -91,34 +83,34 @@ impl Scene<'_> {
         })?;
         let (before, text) = (self.before?, format!("{candidate} campaigned on request"));
         // Failed work is handed over in the same way. Releases without signs of life resigned instead.
-        if before.end.is_none() && self.roster.interval().is_some() && self.has_resigned() {
+        if before.end.is_none() && self.members.interval().is_some() && self.has_resigned() {
             let leader = &before.leader;
             let text =
                 format!("{leader} handed leadership to {candidate}, and its records are missing");
-            let finding = Finding::new(Cause::Unknown, &[leader], self.from, text);
-            return Some(
-                finding.one_of(&HANDOVER_CAUSES, "to find out, add its journal or read its log"),
-            );
+            let finding = self.finding(Cause::Unknown, &[leader], text);
+            let decides = "to find out, add its journal or read its log";
+            return Some(finding.one_of(&HANDOVER_CAUSES, decides));
         }
-        Some(Finding::new(Cause::Planned, &[&before.leader], self.from, text))
+        Some(self.finding(Cause::Planned, &[&before.leader], text))
     }
 
     fn cold_start(&self) -> Option<Finding> {
         let has_started = |node: &&Name| {
-            let first = self.roster.lives(node).first();
-            first.is_some_and(|life| life.has_start && life.first <= self.until)
+            let first = self.members.processes(node).first();
+            first.is_some_and(|process| process.has_start && process.first <= self.until)
         };
         let started: Vec<&Name> = self.voters().iter().filter(has_started).collect();
         // A member that ran before the evidence begins has seen an earlier leader go.
-        let ran_before =
-            self.history.lives().any(|life| !life.has_start && life.first <= self.until);
+        let ran_before = self
+            .history
+            .processes()
+            .any(|process| !process.has_start && process.first <= self.until);
         let is_first = self.incident.is_start(self.history)
             && self.after.is_some_and(|era| {
-                era.term == 1 || !ran_before && self.roster.blocks_quorum(started.len(), self.from)
+                era.term == 1 || !ran_before && self.members.blocks_quorum(started.len(), self.from)
             });
         let text = format!("{} started, and there was no leader yet", list(&started));
-        (is_first && !started.is_empty())
-            .then(|| Finding::new(Cause::ColdStart, &[], self.from, text))
+        (is_first && !started.is_empty()).then(|| self.finding(Cause::ColdStart, &[], text))
     }
 
     fn unexplained(&self) -> Finding {
@@ -128,17 +120,17 @@ impl Scene<'_> {
                 [Cause::Cut, Cause::FlappingLink, Cause::Paused, Cause::Crash, Cause::Planned];
             let decides = "to find out, add the journals of all members, or check packet loss and CPU \
                            pressure at that time";
-            return Finding::new(Cause::Unknown, &[node], self.from, text)
-                .one_of(&candidates, decides);
+            return self.finding(Cause::Unknown, &[node], text).one_of(&candidates, decides);
         }
         if let Some(era) = self.before.filter(|_| self.has_resigned()) {
             if era.revoked.as_ref().is_some_and(|(_, cause)| *cause == "storage_stalled") {
                 let text = format!("{} resigned because a disk write did not complete", era.leader);
-                return Finding::new(Cause::Unknown, &[&era.leader], self.from, text)
+                return self
+                    .finding(Cause::Unknown, &[&era.leader], text)
                     .one_of(&[Cause::SlowDisk, Cause::FailedDisk], "to find out, read its log");
             }
             let text = format!("{} resigned, and its record of the reason is missing", era.leader);
-            let finding = Finding::new(Cause::Unknown, &[&era.leader], self.from, text);
+            let finding = self.finding(Cause::Unknown, &[&era.leader], text);
             let advice = format!("read the log of {} at that time.", era.leader);
             return Finding {
                 advice,
@@ -149,15 +141,15 @@ impl Scene<'_> {
         let candidates =
             [Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::ColdStart];
         let decides = "to find out, add the journals of all members, from a few seconds earlier";
-        Finding::new(Cause::Unknown, &[], self.from, text).one_of(&candidates, decides)
+        self.finding(Cause::Unknown, &[], text).one_of(&candidates, decides)
     }
 
-    /// Too few voters ran, while at least one did.
+    /// Finds a loss of quorum during which at least one voter ran.
     fn no_quorum(&self, found: &[Finding]) -> Option<Finding> {
         let outage = self.history.outage(self.incident)?;
         let is_first_start = self.before.is_none() && outage.has_beginning;
         // It was down when the evidence begins.
-        let starts_later = |node: &Name| match self.roster.life(node, self.from) {
+        let starts_later = |node: &Name| match self.members.process_at(node, self.from) {
             (None, Some(next)) => next.has_start && next.incarnation > 1 && !is_first_start,
             _ => false,
         };
@@ -167,20 +159,20 @@ impl Scene<'_> {
                 found.iter().any(|f| ends.contains(&f.cause()) && f.members.contains(node));
             // A member that left no record refuses connections also if its address is wrong.
             has_finding
-                || is_first_start && self.roster.life(node, self.from).0.is_none()
+                || is_first_start && self.members.process(node, self.from).is_none()
                 || starts_later(node)
         };
-        // The moments at which somebody found a voter gone.
+        // The refused connections, each of which shows a voter down.
         let mut refusals =
             self.misses.iter().filter(|miss| miss.at <= self.until && miss.cause == REFUSED);
         let is_bootstrap = is_first_start && !outage.is_over;
         let gone: Vec<&Name> = refusals.find_map(|miss| {
             let is_down = |node: &&Name| {
-                let life = self.roster.life(node, miss.at).0;
-                life.is_none_or(|life| life.last <= miss.at)
+                let process = self.members.process(node, miss.at);
+                process.is_none_or(|process| process.last <= miss.at)
                     && has_ended(node)
                     && *node != miss.by
-                    && (self.is_refusing(node) || life.is_some() || starts_later(node))
+                    && (self.is_refusing(node) || process.is_some() || starts_later(node))
             };
             let gone: Vec<&Name> = self.voters().iter().filter(is_down).collect();
             let is_survivor = self.incident.until.is_none() || !has_ended(miss.by);
@@ -188,7 +180,7 @@ impl Scene<'_> {
                 is_bootstrap && self.alarms().any(|(_, alarm, _)| alarm == "waits_for_members");
             (is_survivor
                 && !gone.is_empty()
-                && (waits || self.roster.blocks_quorum(gone.len(), self.from)))
+                && (waits || self.members.blocks_quorum(gone.len(), self.from)))
             .then_some(gone)
         })?;
         let voters = self.voters().len();
@@ -200,10 +192,10 @@ impl Scene<'_> {
         let text = format!("{} of {voters} voters ran, and {needed}", voters - gone.len());
         let is_brief = outage.is_over && outage.at_most < self.timeout;
         (!is_brief && !self.history.is_stopped())
-            .then(|| Finding::new(Cause::NoQuorum, &gone, self.from, text))
+            .then(|| self.finding(Cause::NoQuorum, &gone, text))
     }
 
-    /// What kept the group without a leader, if that took most of the time.
+    /// Returns the fault that prolonged the outage, if it accounts for most of the time.
     fn obstacle(
         &self,
         found: &mut Vec<Finding>,
@@ -231,31 +223,23 @@ impl Scene<'_> {
         }
         let count =
             |outcomes: [&str; 2]| -> u64 { outcomes.iter().filter_map(|o| failures.get(o)).sum() };
-        let slow = self
-            .slow_writes()
-            .into_iter()
-            .filter(|(node, _)| self.roster.stalls(node, self.from, self.until).is_empty());
-        if let Some((node, took)) = slow.max_by_key(|(_, took)| *took)
+        let mut slow = self.slow_writes();
+        slow.retain(|node, _| self.members.stalls(node, self.from, self.until).is_empty());
+        if let Some((node, took)) = slow.into_iter().max_by_key(|(_, took)| *took)
             && first.is_none_or(|first| first.cause() != Cause::SlowDisk)
             && (failed == 0 && took * 2 >= whole
                 || is_prolonged && count(["votes_late", "not_established"]) > 0)
         {
-            let text = format!(
-                "the election waited for a disk write on {node} that took {}",
-                spoken(took)
-            );
-            return take(found, |f| f.cause() == Cause::SlowDisk).or(Some(Finding::new(
-                Cause::SlowDisk,
-                &[node],
-                began,
-                text,
-            )));
+            let took = spoken(took);
+            let text = format!("the election waited for a disk write on {node} that took {took}");
+            let finding = Finding::new(Cause::SlowDisk, &[node], began, text);
+            return take(found, |f| f.cause() == Cause::SlowDisk).or(Some(finding));
         }
         let split = count(["split_vote", "lost"]);
         let text =
             format!("in {split} of {failed} failed elections the votes went to several candidates");
-        // One candidate alone also loses, if voters still hear their leader.
-        // Members that start together, or are released together, often split their first vote.
+        // A lone candidate also loses while voters hear their leader, and members that start
+        // together often split their first vote.
         let is_routine = first.is_some_and(Finding::is_routine);
         let is_split = !(is_routine && lost < 2 * self.timeout)
             && (split > 1 || failures.contains_key("split_vote"))
@@ -270,7 +254,7 @@ impl Scene<'_> {
         is_prolonged.then(|| obstacle().or_else(|| self.hidden_obstacle(began, lost))).flatten()
     }
 
-    /// Elections failed, and a voter that took part left no record.
+    /// Reports an unknown cause if elections failed and a participating voter has no records.
     fn hidden_obstacle(&self, began: Moment, lost: Duration) -> Option<Finding> {
         let silent = self.history.silent();
         self.after.and(silent.iter().find(|node| !self.is_refusing(node)))?;
@@ -280,7 +264,6 @@ impl Scene<'_> {
         Some(Finding::new(Cause::Unknown, &[], began, text).one_of(&candidates, &decides))
     }
 
-    /// When the members began to elect, and how long it took until the winning campaign began.
     fn time_lost(&self) -> (Moment, Duration) {
         let events = self.history.during(self.from, self.until);
         let campaigns = |event: &&Event| matches!(event.record.fact, Fact::ElectionStarted { .. });

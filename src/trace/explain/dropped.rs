@@ -6,11 +6,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::Name;
-use super::eras::iso;
 use super::history::History;
 use super::incident::{Incident, IncidentKind};
-use super::moment::{Moment, spoken};
-use super::roster::CLOCK_ERROR;
+use super::members::CLOCK_ERROR;
+use super::moment::{Moment, iso, spoken};
 use super::work::{Gap, Work};
 
 #[derive(Debug, Clone)]

@@ -7,13 +7,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::cause::list;
-use super::eras::{Era, iso, words};
+use super::eras::Era;
 use super::history::History;
 use super::intervals::IntervalKind;
-use super::moment::{Moment, spoken};
-use super::roster::SILENCE_MAX;
-use super::work::WorkNow;
-use super::{Event, Fact, Name};
+use super::members::SILENCE_MAX;
+use super::moment::{Moment, iso, spoken};
+use super::work::WorkStatus;
+use super::{Event, Fact, Name, plain};
 
 /// Conditions under which a group with a leader tolerates fewer failures than it should.
 const FAULTS: [&str; 6] = [
@@ -35,40 +35,39 @@ const OF_WORK: [&str; 3] = ["leads_without_work", "work_failing", "work_stalled"
 pub struct Health {
     /// The end of the evidence.
     pub at: Moment,
-    /// In one word.
+    /// The overall status.
     pub status: Status,
     /// The leader, and its term.
     pub leader: Option<(Name, u64)>,
     /// The voters that are down, silent or out of contact.
     pub missing: Vec<Name>,
-    /// The conditions that members report, and who reports each.
+    /// The active conditions, each with the members that report it.
     pub conditions: BTreeMap<Name, Vec<Name>>,
-    /// For how long signs of life are overdue: see [`Review::observed_until`](super::Review::observed_until).
+    /// The silence so far, if signs of life are [overdue](super::Review::observed_until).
     pub silent_for: Option<Duration>,
     pub(super) interval: Option<Duration>,
-    pub(super) work: WorkNow,
-    /// The voters that are drained.
+    pub(super) work: WorkStatus,
     drained: Vec<Name>,
 }
 
-/// The state of a group in one word.
+/// The overall status of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Status {
-    /// It has a leader, and every voter is in contact.
+    /// There is a leader, and every voter is in contact.
     Healthy,
-    /// It has a leader, and a voter is missing or faulty, or the work keeps failing or does not run.
+    /// There is a leader, but a voter is missing or faulty, or the work fails or does not run.
     Degraded,
-    /// It has no leader.
+    /// There is no leader.
     Leaderless,
-    /// Every member stopped in order.
+    /// Every member shut down cleanly.
     Stopped,
-    /// The evidence does not say.
+    /// The evidence does not show the status.
     Unknown,
 }
 
 impl Status {
-    /// A stable name for programs.
+    /// Returns the stable machine-readable name.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -85,26 +84,22 @@ impl History {
     /// The state at the end of the evidence.
     #[must_use]
     pub fn health(&self) -> Health {
-        let (at, interval) = (self.span().1, self.roster.interval());
+        let (at, interval) = (self.span().1, self.members.interval());
         let era = self.eras().last().filter(|era| era.until.is_none() && era.is_established());
         let recent = self.during(at.before(interval.map_or(SILENCE_MAX, |i| 2 * i)), at);
-        let voters = self.roster.voters(at);
+        let voters = self.members.voters(at);
+        let absent = self.absent.iter().map(|(node, _)| node);
         let missing: BTreeSet<&Name> = match era {
-            Some(era) => self
-                .absent
-                .iter()
-                .map(|(node, _)| node)
-                .filter(|node| **node != era.leader)
-                .collect(),
+            Some(era) => absent.filter(|node| **node != era.leader).collect(),
             None => voters.iter().filter(|node| self.is_down(node, recent)).collect(),
         };
         let has_left = |node: &&Name| {
             !voters.contains(*node)
-                && self.roster.lives(node).last().is_some_and(|it| it.is_stopped)
+                && self.members.processes(node).last().is_some_and(|it| it.is_stopped)
         };
-        let gone = self.roster.nodes().filter(has_left).chain(missing.iter().copied()).collect();
+        let gone = self.members.nodes().filter(has_left).chain(missing.iter().copied()).collect();
         let (conditions, in_contact) = reported(recent, era, &gone);
-        let work = WorkNow::of(self);
+        let work = WorkStatus::of(self);
         let status = match era {
             _ if self.is_stopped() && self.silent().is_empty() => Status::Stopped,
             Some(_)
@@ -121,7 +116,7 @@ impl History {
         };
         let leader = era.map(|era| (era.leader.clone(), era.term));
         let missing = missing.into_iter().cloned().collect();
-        let is_drained = |node: &&Name| self.roster.standby(node, at) == Some("drained");
+        let is_drained = |node: &&Name| self.members.standby(node, at) == Some("drained");
         let drained = voters.iter().filter(is_drained).cloned().collect();
         Health {
             at,
@@ -137,26 +132,26 @@ impl History {
     }
 
     fn ends_leaderless(&self) -> bool {
-        let (at, recent) = (self.span().1, self.roster.interval().unwrap_or(SILENCE_MAX));
+        let (at, recent) = (self.span().1, self.members.interval().unwrap_or(SILENCE_MAX));
         let outage = self.intervals().iter().rev().take_while(|one| one.kind != IntervalKind::Led);
         outage
             .take_while(|one| at.since(one.until) <= recent)
             .any(|one| one.kind == IntervalKind::Leaderless)
     }
 
-    /// Whether a member had stopped, was found gone, or is silent while others miss it.
     fn is_down(&self, node: &Name, recent: &[Event]) -> bool {
-        let life = self.roster.lives(node).last();
+        let process = self.members.processes(node).last();
         let mut is_missed = false;
-        for event in recent.iter().filter(|event| life.is_none_or(|life| life.is_overdue(event.at)))
+        for event in
+            recent.iter().filter(|event| process.is_none_or(|process| process.is_overdue(event.at)))
         {
             event.record.fact.misses(|peer, _| is_missed |= peer == node);
         }
-        is_missed || life.is_some_and(|life| life.is_stopped || life.refused_at.is_some())
+        is_missed
+            || process.is_some_and(|process| process.is_stopped || process.refused_at.is_some())
     }
 }
 
-/// The conditions in the newest signs of life, each with its members, and the members in contact.
 fn reported<'h>(
     recent: &'h [Event],
     era: Option<&'h Era>,
@@ -199,7 +194,6 @@ fn reported<'h>(
 }
 
 impl Health {
-    /// What the state itself calls for, apart from the cause of an incident.
     pub(super) fn advice(&self) -> Option<String> {
         if self.status == Status::Stopped {
             return Some("start the members when the service is needed again.".to_owned());
@@ -218,7 +212,7 @@ impl Health {
         })
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let names = |names: &[Name]| -> Value { names.iter().map(|name| &**name).collect() };
@@ -238,7 +232,6 @@ impl Health {
     }
 }
 
-/// `DEGRADED: work is running on a, since 08:18:37.648 (2 min 4 s); a leads T2; missing: c.`
 impl fmt::Display for Health {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some((silent, interval)) = self.silent_for.zip(self.interval) {
@@ -271,10 +264,10 @@ impl fmt::Display for Health {
         if !self.drained.is_empty() {
             write!(f, "; drained: {}", list(&self.drained))?;
         }
-        let is_said = |code: &Name| **code == *"no_leader" || OF_WORK.contains(&&**code);
-        for (code, nodes) in self.conditions.iter().filter(|(code, _)| !is_said(code)) {
+        let is_covered = |code: &Name| **code == *"no_leader" || OF_WORK.contains(&&**code);
+        for (code, nodes) in self.conditions.iter().filter(|(code, _)| !is_covered(code)) {
             let or_worse = if *code == EXPIRING { " or expired" } else { "" };
-            write!(f, "; {}{or_worse} on {}", words(code), list(nodes))?;
+            write!(f, "; {}{or_worse} on {}", plain(code), list(nodes))?;
         }
 
         f.write_str(".")

@@ -1,28 +1,23 @@
-//! What all members tell of one group, joined in one order.
+//! Merges the records of all members into one ordered history per group.
 
 use std::collections::{BTreeMap, HashSet};
-use std::fmt;
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
 use super::eras::{self, Era};
+use super::event::Event;
 use super::incident::{self, Incident};
 use super::intervals::{self, Interval};
+use super::members::{Members, Process};
 use super::moment::Moment;
-use super::roster::{Life, Roster};
 use super::work::{self, Gap, Stretch};
 use super::{Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source};
 
-/// How many records of a group are kept: the newest. A thousand elections of five members have
-/// fewer.
+/// The most records kept per group. A thousand elections of five members have fewer.
 const RECORDS_MAX: usize = 500_000;
-/// Of how many spans it is known that they were read.
 const SPANS_MAX: usize = 4_000_000;
-/// How often the clocks are compared anew.
 const CLOCKS_EVERY: Duration = Duration::from_secs(600);
 
-/// Joins what was read, group by group.
+/// Collects records, and builds one [`History`] per group.
 ///
 /// ```
 /// use hustings::trace::Reader;
@@ -38,35 +33,34 @@ const CLOCKS_EVERY: Duration = Duration::from_secs(600);
 /// ```
 #[derive(Debug, Default)]
 pub struct Histories {
-    groups: BTreeMap<(Name, Name), Gathered>,
-    /// Spans that were read: what was exported twice counts once.
+    groups: BTreeMap<(Name, Name), GroupRecords>,
     spans: HashSet<(u128, u64)>,
     span: Option<Source>,
     skips: Option<fn(&Fact) -> bool>,
 }
 
 #[derive(Debug, Default)]
-struct Gathered {
+struct GroupRecords {
     events: Vec<Event>,
     clocks: Clocks,
     left_out: u64,
     traces: BTreeMap<u128, (Name, u64)>,
 }
 
-/// What all members tell of one group.
+/// The merged records of one group, with its leaderships and incidents.
 #[derive(Debug)]
 pub struct History {
     /// The cluster.
     pub cluster: Name,
     /// The group.
     pub group: Name,
-    /// In the order in which they happened, as far as that can be told.
+    /// The events, in order of corrected time.
     pub events: Vec<Event>,
-    /// How many records were left out: older ones, if there were too many, and those without a time.
+    /// The number of records dropped: those without a time, and the oldest if there were too many.
     pub left_out: u64,
     clocks: Clocks,
     traces: BTreeMap<u128, (Name, u64)>,
-    pub(super) roster: Roster,
+    pub(super) members: Members,
     eras: Vec<Era>,
     intervals: Vec<Interval>,
     incidents: Vec<Incident>,
@@ -76,51 +70,8 @@ pub struct History {
     pub(super) absent: Vec<(Name, Moment)>,
 }
 
-/// A record, at its time by the clock that the members' clocks were corrected to.
-#[derive(Debug, Clone)]
-pub struct Event {
-    /// When it happened.
-    pub at: Moment,
-    /// What is told.
-    pub record: Record,
-}
-
-impl Event {
-    /// The node that tells it.
-    #[must_use]
-    pub fn node(&self) -> &Name {
-        &self.record.who.node
-    }
-
-    /// For programs.
-    #[must_use]
-    pub fn to_json(&self) -> Value {
-        let Record { who, term, source, fact, .. } = &self.record;
-        json!({
-            "at": self.at.to_string(),
-            "at_unix_ns": self.at.0,
-            "cluster": &*who.cluster,
-            "group": &*who.group,
-            "node": &*who.node,
-            "incarnation": who.incarnation,
-            "term": term,
-            "says": fact.told(*term),
-            "source": source.to_string(),
-        })
-    }
-}
-
-/// `11:13:59.593  a#1  campaigns: connection to the leader lost`
-impl fmt::Display for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Record { who, term, fact, .. } = &self.record;
-        write!(f, "{}  {who}  {}", self.at.clock(), fact.told(*term))
-    }
-}
-
 impl Histories {
-    /// Keeps only the records that the timeline, the diagnosis and the statistics use, in less
-    /// memory. [`states`](super::states) needs more.
+    /// Saves memory by omitting the records that only [`states`](super::states) needs.
     #[must_use]
     pub fn lean() -> Histories {
         Histories::without(|fact| match fact {
@@ -134,7 +85,7 @@ impl Histories {
         Histories { skips: Some(skips), ..Histories::default() }
     }
 
-    /// Takes a record.
+    /// Adds a record.
     pub fn add(&mut self, record: Record) {
         if self.is_repeated(&record.source) {
             return;
@@ -151,8 +102,8 @@ impl Histories {
         match record.wall {
             None => group.left_out += 1,
             Some(_)
-                if is_bulk(&record.fact) || self.skips.is_some_and(|skips| skips(&record.fact)) => {
-            }
+                if is_replication(&record.fact)
+                    || self.skips.is_some_and(|skips| skips(&record.fact)) => {}
             Some(wall) => group.events.push(Event { at: Moment(wall), record }),
         }
         if group.events.len() >= RECORDS_MAX {
@@ -160,7 +111,6 @@ impl Histories {
         }
     }
 
-    /// Whether the span that tells it was read before.
     fn is_repeated(&mut self, source: &Source) -> bool {
         let Some(span) = source.span else { return false };
         if self.span.as_ref() == Some(source) {
@@ -178,17 +128,16 @@ impl Histories {
         !is_new
     }
 
-    /// One history for each group of which something was told.
+    /// Returns one history for each group that has events.
     #[must_use]
     pub fn finish(self) -> Vec<History> {
-        let told = self.groups.into_iter().filter(|(_, gathered)| !gathered.events.is_empty());
-        told.map(|((cluster, group), gathered)| History::of(cluster, group, gathered)).collect()
+        let groups = self.groups.into_iter().filter(|(_, records)| !records.events.is_empty());
+        groups.map(|((cluster, group), records)| History::of(cluster, group, records)).collect()
     }
 }
 
-impl Gathered {
-    /// Thins out the older signs of life of members that have a leader: they only confirm that it
-    /// leads on. If that is not enough, the older half of the records goes.
+impl GroupRecords {
+    /// Thins out old signs of life under a leader, and drops the older half if still too many.
     fn make_room(&mut self) {
         const THINNED_TO: u64 = 600_000_000_000;
         self.events.sort_unstable_by_key(|event| std::cmp::Reverse(event.at));
@@ -207,19 +156,14 @@ impl Gathered {
     }
 }
 
-/// What matters for the clocks and for nothing else here.
-fn is_bulk(fact: &Fact) -> bool {
-    matches!(
-        fact,
-        Fact::Accepted { .. }
-            | Fact::Appended { .. }
-            | Fact::Committed { .. }
-            | Fact::Adopted { .. }
-    )
+/// Log replication matters here only for estimating clock offsets.
+fn is_replication(fact: &Fact) -> bool {
+    use Fact::{Accepted, Adopted, Appended, Committed};
+    matches!(fact, Accepted { .. } | Appended { .. } | Committed { .. } | Adopted { .. })
 }
 
 impl History {
-    /// What a test has collected: one history for each group.
+    /// Reads `evidence`, and returns one history per group. Meant for tests.
     ///
     /// # Errors
     /// The first flaw.
@@ -232,15 +176,17 @@ impl History {
         wrong.map_or_else(|| Ok(histories.finish()), Err)
     }
 
-    fn of(cluster: Name, group: Name, gathered: Gathered) -> History {
-        let Gathered { mut events, clocks, left_out, traces } = gathered;
-        remove_doubles(&mut events);
-        correct(&mut events, &clocks);
-        keep_sequences(&mut events);
-        events.sort_unstable_by(|a, b| order(a).cmp(&order(b)).then_with(|| read(a).cmp(&read(b))));
+    fn of(cluster: Name, group: Name, records: GroupRecords) -> History {
+        let GroupRecords { mut events, clocks, left_out, traces } = records;
+        remove_duplicate_spans(&mut events);
+        correct_times(&mut events, &clocks);
+        order_by_sequence(&mut events);
+        events.sort_unstable_by(|a, b| {
+            order(a).cmp(&order(b)).then_with(|| tie_break(a).cmp(&tie_break(b)))
+        });
         events.dedup_by(|a, b| order(a) == order(b) && a.record.fact == b.record.fact);
-        let roster = Roster::of(&events);
-        let eras = eras::reconstruct(&events, &roster);
+        let members = Members::of(&events);
+        let eras = eras::reconstruct(&events, &members);
         let (intervals, incidents, absent, work, gaps) = Default::default();
         let mut history = History {
             cluster,
@@ -249,7 +195,7 @@ impl History {
             left_out,
             clocks,
             traces,
-            roster,
+            members,
             eras,
             intervals,
             incidents,
@@ -264,7 +210,7 @@ impl History {
         history
     }
 
-    /// Every term in which somebody led, in order.
+    /// Returns every term that had a leader, in order.
     #[must_use]
     pub fn eras(&self) -> &[Era] {
         &self.eras
@@ -282,48 +228,47 @@ impl History {
         &self.incidents
     }
 
-    /// Whether every member that records something had stopped in order by the end.
     pub(super) fn is_stopped(&self) -> bool {
-        let is_stopped = |node| self.roster.lives(node).last().is_none_or(|life| life.is_stopped);
-        self.roster.voters(self.span().1).iter().all(is_stopped)
+        let is_stopped =
+            |node| self.members.processes(node).last().is_none_or(|process| process.is_stopped);
+        self.members.voters(self.span().1).iter().all(is_stopped)
     }
 
-    /// Every process of every member.
-    pub(in crate::trace) fn lives(&self) -> impl Iterator<Item = &Life> {
-        self.roster.nodes().flat_map(|node| self.roster.lives(node))
+    pub(in crate::trace) fn processes(&self) -> impl Iterator<Item = &Process> {
+        self.members.nodes().flat_map(|node| self.members.processes(node))
     }
 
-    /// The first and the last moment of which something is told.
+    /// Returns the times of the first and the last event.
     #[must_use]
     pub fn span(&self) -> (Moment, Moment) {
         let at = |event: Option<&Event>| event.map_or(Moment(0), |event| event.at);
         (at(self.events.first()), at(self.events.last()))
     }
 
-    /// How far the clocks were apart at a moment.
+    /// Returns the clock offsets at a time.
     #[must_use]
     pub fn offsets(&self, at: Moment) -> Offsets {
         self.clocks.at(at.0)
     }
 
-    /// When a trace began, by its id.
+    /// Returns the start time of the trace with this id.
     #[must_use]
     pub fn trace(&self, id: u128) -> Option<Moment> {
         let (node, wall) = self.traces.get(&id)?;
         Some(Moment(self.clocks.at(*wall).correct(node, *wall)))
     }
 
-    /// The members of which nothing was read, though others speak of them.
+    /// Returns the voters that have no records of their own.
     #[must_use]
     pub fn silent(&self) -> Vec<Name> {
-        let voters = self.roster.voters(self.span().1).iter();
-        voters.filter(|node| self.roster.lives(node).is_empty()).cloned().collect()
+        let voters = self.members.voters(self.span().1).iter();
+        voters.filter(|node| self.members.processes(node).is_empty()).cloned().collect()
     }
 
-    /// The members that tell something.
+    /// Returns the members that have records.
     #[must_use]
     pub fn nodes(&self) -> Vec<Name> {
-        self.roster.nodes().cloned().collect()
+        self.members.nodes().cloned().collect()
     }
 
     /// The events from one moment to another, both included.
@@ -340,9 +285,8 @@ fn order(event: &Event) -> (Moment, &Name, u64, Option<u64>) {
     (event.at, &who.node, who.incarnation, event.record.sequence)
 }
 
-/// Orders the records of one moment that have no sequence: a request precedes its answer, and that
-/// the end of the round.
-fn read(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
+/// Orders simultaneous records without a sequence: request, response, end of the round.
+fn tie_break(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
     let stage = match event.record.fact {
         Fact::ElectionStarted { .. } => 0,
         Fact::RoundStarted { .. } => 1,
@@ -355,8 +299,7 @@ fn read(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
     (stage, event.record.source.span, event.record.source.line)
 }
 
-/// Where a process has a journal, its spans add little.
-fn remove_doubles(events: &mut Vec<Event>) {
+fn remove_duplicate_spans(events: &mut Vec<Event>) {
     const NEAR: Duration = Duration::from_secs(1);
     let mut journals: BTreeMap<(Name, u64), (Moment, Moment)> = BTreeMap::new();
     let key = |event: &Event| (event.node().clone(), event.record.who.incarnation);
@@ -377,7 +320,7 @@ fn remove_doubles(events: &mut Vec<Event>) {
     });
 }
 
-fn correct(events: &mut [Event], clocks: &Clocks) {
+fn correct_times(events: &mut [Event], clocks: &Clocks) {
     events.sort_unstable_by_key(|event| event.at);
     let mut offsets: Option<(Moment, Offsets)> = None;
     for event in events {
@@ -388,10 +331,10 @@ fn correct(events: &mut [Event], clocks: &Clocks) {
     }
 }
 
-/// Within a process the sequence is the order, also where its clock was set back.
-fn keep_sequences(events: &mut [Event]) {
+/// Makes times follow each process's sequence numbers, even if its clock was set back.
+fn order_by_sequence(events: &mut [Event]) {
     // Older spans do not tell two processes with one incarnation apart, except by their starts.
-    let mut lives: BTreeMap<_, (Moment, Vec<(u64, usize)>)> = BTreeMap::new();
+    let mut processes: BTreeMap<_, (Moment, Vec<(u64, usize)>)> = BTreeMap::new();
     let mut starts = BTreeMap::new();
     for (place, event) in events.iter().enumerate() {
         let (who, Some(sequence)) = (&event.record.who, event.record.sequence) else { continue };
@@ -399,14 +342,20 @@ fn keep_sequences(events: &mut [Event]) {
         if who.start.is_none() && matches!(event.record.fact, Fact::Started { .. }) {
             starts.insert(key, event.at);
         }
-        lives.entry((key, starts.get(&key).copied())).or_default().1.push((sequence, place));
+        processes.entry((key, starts.get(&key).copied())).or_default().1.push((sequence, place));
     }
-    let lives: Vec<_> = lives.into_values().collect();
-    for (mut latest, mut places) in lives {
+    let processes: Vec<_> = processes.into_values().collect();
+    for (mut latest, mut places) in processes {
         places.sort_unstable();
         for (_, place) in places {
             latest = latest.max(events[place].at);
             events[place].at = latest;
         }
     }
+}
+
+/// Returns every term that had a leader, in order.
+#[must_use]
+pub fn eras(history: &History) -> Vec<Era> {
+    history.eras().to_vec()
 }

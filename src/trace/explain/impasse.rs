@@ -1,5 +1,4 @@
-//! Groups of agents that get nowhere, by what each says of itself: those that wait for each other, and
-//! those that are busy without end.
+//! Detects deadlocks and livelocks among agents from the states that they report.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -8,20 +7,17 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::agent_state::AgentState;
-use super::eras::iso;
 use super::history::History;
-use super::moment::Moment;
+use super::moment::{Moment, iso};
 use super::state::states;
 use super::{Fact, Name};
 
-/// A member tells of its status at most once a second, so that what it said may be over. What nobody
-/// has taken back for longer did hold for all at once.
+/// A status may be a second old. Waits that last longer than this did hold at the same time.
 const SETTLED: Duration = Duration::from_secs(2);
-/// So often an agent comes back to where it was before that is called a livelock: a second try is
-/// common sense, and a third one may be.
-const ROUNDS: usize = 3;
+/// The repetitions that count as a livelock. Fewer may be ordinary retries.
+const CYCLES_MIN: usize = 3;
 
-/// Why agents get nowhere.
+/// The kind of an [`Impasse`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ImpasseKind {
     /// Each waits for the next, and the last for the first.
@@ -30,65 +26,58 @@ pub enum ImpasseKind {
     Livelock,
 }
 
-/// Agents that get nowhere. Its [`Display`](fmt::Display) tells it with the evidence.
+/// A deadlock or livelock among agents. [`Display`](fmt::Display) includes the evidence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Impasse {
-    /// In which way.
+    /// Deadlock or livelock.
     pub kind: ImpasseKind,
-    /// Since when.
+    /// The start time.
     pub since: Moment,
     /// The members.
     pub members: Vec<Name>,
-    /// What each said: `a waits for b`.
     evidence: Vec<String>,
 }
 
-/// What a member has said of itself since it started, each with its time.
-pub(super) type Words = Vec<(Moment, AgentState)>;
+pub(super) type StateHistory = Vec<(Moment, AgentState)>;
 
-/// The agents that get nowhere at a moment.
+/// Returns the deadlocks and livelocks at a time.
 #[must_use]
 pub fn impasses(history: &History, at: Moment) -> Vec<Impasse> {
-    among(&words(history, at), at)
+    detect(&state_histories(history, at), at)
 }
 
-pub(super) fn among(words: &BTreeMap<Name, Words>, at: Moment) -> Vec<Impasse> {
-    let mut found = deadlocks(words, at);
-    found.extend(livelock(words, at));
+pub(super) fn detect(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Vec<Impasse> {
+    let mut found = deadlocks(histories, at);
+    found.extend(livelock(histories, at));
     found
 }
 
-/// The states of the members that have one at that moment.
-pub(super) fn words(history: &History, at: Moment) -> BTreeMap<Name, Words> {
-    let mut all: BTreeMap<Name, (u64, Words)> = BTreeMap::new();
+pub(super) fn state_histories(history: &History, at: Moment) -> BTreeMap<Name, StateHistory> {
+    let mut all: BTreeMap<Name, (u64, StateHistory)> = BTreeMap::new();
     for event in history.during(Moment(0), at) {
         let Fact::CollectiveState { status, .. } = &event.record.fact else { continue };
         let incarnation = event.record.who.incarnation;
-        let (start, words) = all.entry(event.node().clone()).or_default();
+        let (start, histories) = all.entry(event.node().clone()).or_default();
         if *start != incarnation {
-            (*start, *words) = (incarnation, Words::new());
+            (*start, *histories) = (incarnation, StateHistory::new());
         }
         match status.as_ref().and_then(|status| AgentState::parse(status)) {
-            Some(state) if words.last().is_some_and(|(_, last)| *last == state) => {}
-            Some(state) => words.push((event.at, state)),
-            None => words.clear(),
+            Some(state) if histories.last().is_some_and(|(_, last)| *last == state) => {}
+            Some(state) => histories.push((event.at, state)),
+            None => histories.clear(),
         }
     }
     let current = states(history, at).into_iter().filter(|state| state.agent.is_some());
     current.filter_map(|state| Some((state.node.clone(), all.remove(&state.node)?.1))).collect()
 }
 
-/// Follows from each member whom it waits for.
-fn deadlocks(words: &BTreeMap<Name, Words>, at: Moment) -> Vec<Impasse> {
-    let waits: BTreeMap<&Name, (&Name, Moment)> = words
-        .iter()
-        .filter_map(|(node, words)| {
-            let target = words.last()?.1.waits_for.as_ref()?;
-            let same =
-                words.iter().rev().take_while(|(_, word)| word.waits_for.as_ref() == Some(target));
-            Some((node, (target, same.last()?.0)))
-        })
-        .collect();
+fn deadlocks(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Vec<Impasse> {
+    let waits = histories.iter().filter_map(|(node, history)| {
+        let target = history.last()?.1.waits_for.as_ref()?;
+        let same = history.iter().rev().take_while(|(_, it)| it.waits_for.as_ref() == Some(target));
+        Some((node, (target, same.last()?.0)))
+    });
+    let waits: BTreeMap<&Name, (&Name, Moment)> = waits.collect();
     let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
     for first in waits.keys() {
         let mut path: Vec<&Name> = Vec::new();
@@ -107,7 +96,7 @@ fn deadlocks(words: &BTreeMap<Name, Words>, at: Moment) -> Vec<Impasse> {
             continue;
         }
         let wait = |node: &&Name| {
-            let goal = words.get(*node)?.last()?.1.goal.as_ref();
+            let goal = histories.get(*node)?.last()?.1.goal.as_ref();
             let goal = goal.map_or(String::new(), |goal| format!(" ({goal})"));
             Some(format!("{node} waits for {}{goal}", waits.get(node)?.0))
         };
@@ -121,23 +110,22 @@ fn deadlocks(words: &BTreeMap<Name, Words>, at: Moment) -> Vec<Impasse> {
     found
 }
 
-/// Looks for members that come back to where they were, since somebody completed a task last.
-fn livelock(words: &BTreeMap<Name, Words>, at: Moment) -> Option<Impasse> {
-    let steps = words.values().flat_map(|words| words.windows(2));
+fn livelock(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Option<Impasse> {
+    let steps = histories.values().flat_map(|histories| histories.windows(2));
     let progress = steps.filter_map(|step| match step {
         [(_, before), (when, after)] if after.done > before.done => Some(*when),
         _ => None,
     });
     let progress = progress.max().unwrap_or_default();
     let mut found = Vec::new();
-    for (node, words) in words {
-        let since = words.partition_point(|(when, _)| *when <= progress);
-        let Some(round) = Round::of(&words[since..], at) else { continue };
-        found.push((node, round));
+    for (node, histories) in histories {
+        let since = histories.partition_point(|(when, _)| *when <= progress);
+        let Some(cycle) = Cycle::of(&histories[since..], at) else { continue };
+        found.push((node, cycle));
     }
-    let since = found.iter().map(|(_, round)| round.since).min()?;
-    let evidence = |(node, round): &(&Name, Round)| {
-        format!("{node} repeated a cycle {} times ({})", round.times, round.path.join(" > "))
+    let since = found.iter().map(|(_, cycle)| cycle.since).min()?;
+    let evidence = |(node, cycle): &(&Name, Cycle)| {
+        format!("{node} repeated a cycle {} times ({})", cycle.times, cycle.path.join(" > "))
     };
     Some(Impasse {
         kind: ImpasseKind::Livelock,
@@ -147,43 +135,41 @@ fn livelock(words: &BTreeMap<Name, Words>, at: Moment) -> Option<Impasse> {
     })
 }
 
-/// A way that an agent has gone again and again.
-struct Round {
+struct Cycle {
     since: Moment,
     times: usize,
     path: Vec<String>,
 }
 
-impl Round {
-    /// `None` for an agent that has no task, has come to rest, or is somewhere else than before: with
-    /// another goal, or with other beliefs.
-    fn of(words: &[(Moment, AgentState)], at: Moment) -> Option<Round> {
-        if words.iter().any(|(_, word)| word.queue == 0) {
+impl Cycle {
+    /// Returns `None` if the agent has no task, has stopped cycling, or is in a new state.
+    fn of(histories: &[(Moment, AgentState)], at: Moment) -> Option<Cycle> {
+        if histories.iter().any(|(_, state)| state.queue == 0) {
             return None;
         }
-        let place = |word: &AgentState| {
-            (word.activity, word.goal.clone(), word.waits_for.clone(), word.beliefs.clone())
+        let place = |state: &AgentState| {
+            (state.activity, state.goal.clone(), state.waits_for.clone(), state.beliefs.clone())
         };
         let mut places: Vec<(Moment, _)> =
-            words.iter().map(|(when, word)| (*when, place(word))).collect();
+            histories.iter().map(|(when, state)| (*when, place(state))).collect();
         places.dedup_by(|next, before| next.1 == before.1);
         let (_, last) = places.last()?;
         let visits: Vec<usize> = (0..places.len()).filter(|at| places[*at].1 == *last).collect();
         let [first, .., before, now] = visits[..] else { return None };
         let (times, lasted) = (visits.len() - 1, places[now].0.since(places[before].0));
-        if times < ROUNDS || at.since(places[now].0) > 2 * lasted {
+        if times < CYCLES_MIN || at.since(places[now].0) > 2 * lasted {
             return None;
         }
-        let told = |(_, (activity, goal, ..)): &(Moment, (&str, Option<Name>, _, _))| {
+        let describe = |(_, (activity, goal, ..)): &(Moment, (&str, Option<Name>, _, _))| {
             goal.as_ref().map_or((*activity).to_owned(), |goal| format!("{activity}: {goal}"))
         };
-        let path = places[before..now].iter().map(told).collect();
-        Some(Round { since: places[first].0, times, path })
+        let path = places[before..now].iter().map(describe).collect();
+        Some(Cycle { since: places[first].0, times, path })
     }
 }
 
 impl Impasse {
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         json!({
@@ -196,7 +182,7 @@ impl Impasse {
 }
 
 impl ImpasseKind {
-    /// Its name for programs.
+    /// Returns the stable machine-readable name.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -206,7 +192,6 @@ impl ImpasseKind {
     }
 }
 
-/// `deadlock since 2026-12-20 11:13:58.853: a waits for b, b waits for a`
 impl fmt::Display for Impasse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} since {}: {}", self.kind.code(), self.since, self.evidence.join(", "))?;

@@ -1,66 +1,64 @@
-//! Finds what is worth an explanation: changes of the leader, members that lost it, and members that
-//! stood still or started again.
+//! Finds incidents: leader changes, and members that lost contact, stalled or restarted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::eras::Era;
 use super::history::History;
+use super::members::CLOCK_ERROR;
 use super::moment::Moment;
-use super::roster::CLOCK_ERROR;
 use super::{Fact, Name, Role};
 
-/// What matters more is preferred to what came later by less than this.
+/// Within this time of the newest incident, a more significant one is preferred.
 pub(super) const RECENT: Duration = Duration::from_secs(600);
 
-/// Incidents within this time of each other belong together.
 pub(super) const NEAR: Duration = Duration::from_secs(60);
 
-/// Something that happened to a group.
+/// A leader change or a member fault in a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Incident {
-    /// What.
+    /// The kind of incident.
     pub kind: IncidentKind,
-    /// When it began: of a change of leader, the last evidence that the former one led.
+    /// The start time. For a leader change, the last evidence that the former leader led.
     pub from: Moment,
-    /// When it was over; `None` if it was not when the trace ends.
+    /// The end time; `None` if it is ongoing at the end of the trace.
     pub until: Option<Moment>,
 }
 
-/// What happened.
+/// The kind of an [`Incident`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IncidentKind {
-    /// The leader of a term was lost, or gave up. The terms are positions in the list of eras.
+    /// A leader was lost or stepped down. The fields are indexes into [`History::eras`].
     Change {
         /// The era that ended; `None` for the first leader.
         before: Option<usize>,
         /// The era that followed, if one did.
         after: Option<usize>,
     },
-    /// A member did not hear a leader that others followed on.
+    /// A member lost contact with a leader that the others still followed.
     Apart(Name),
-    /// A member started again, or stood still, and the leader stayed.
+    /// A member was down, stalled or had a disk fault, and the leader stayed.
     Member(Name),
 }
 
 impl Incident {
-    /// How much it matters: an ordinary start least, and what was ordered little.
+    /// Ranks significance, from 0 for a cold start and 1 for a planned change to 4 for an outage.
     pub(super) fn weight(&self, history: &History) -> u8 {
         let era = |at: &usize| &history.eras()[*at];
         match &self.kind {
             IncidentKind::Change { after: None, .. } if !history.is_stopped() => 4,
             IncidentKind::Change { .. } if self.is_start(history) => 0,
             IncidentKind::Change { before: Some(before), .. }
-                if era(before).is_given_up()
+                if era(before).ended_voluntarily()
                     && era(before).dropped.is_none()
                     && !era(before).has_failed() =>
             {
                 1
             }
             IncidentKind::Change { .. } | IncidentKind::Apart(_) => 3,
-            IncidentKind::Member(node) => match history.roster.life(node, self.from) {
+            IncidentKind::Member(node) => match history.members.process_at(node, self.from) {
                 _ if self.until.is_none() && !history.is_stopped() => 3,
-                (Some(life), next) if life.is_stopped && life.last <= self.end() => {
+                (Some(process), next) if process.is_stopped && process.last <= self.end() => {
                     1 + u8::from(next.is_some_and(|next| next.has_lost_disk))
                 }
                 _ => 2,
@@ -68,18 +66,22 @@ impl Incident {
         }
     }
 
-    /// Whether no leader had settled before it. At a first start, a member that is already a
-    /// candidate for a higher term can depose the first leader at once.
+    /// Whether no leader had settled before it. At a cold start, a candidate for a higher term can
+    /// depose the first leader at once.
     pub(super) fn is_start(&self, history: &History) -> bool {
         let IncidentKind::Change { before, .. } = self.kind else { return false };
         let is_contested = |era: &Era| {
-            let life = history.roster.life(&era.leader, era.since).0;
+            let process = history.members.process(&era.leader, era.since);
             era.end.as_deref() == Some("higher_term")
-                && era.led_until().since(era.since) < history.roster.timeout(era.since) / 2
-                && life.is_some_and(|life| life.has_start)
+                && era.led_until().since(era.since) < history.members.timeout(era.since) / 2
+                && process.is_some_and(|process| process.has_start)
         };
         let earlier = &history.eras()[..before.map_or(0, |at| at + 1)];
         earlier.iter().all(|era| !era.is_established() || is_contested(era))
+    }
+
+    pub(super) fn is_change(&self) -> bool {
+        matches!(self.kind, IncidentKind::Change { .. })
     }
 
     pub(super) fn end(&self) -> Moment {
@@ -93,8 +95,7 @@ pub fn incidents(history: &History, _eras: &[Era]) -> Vec<Incident> {
     history.incidents().to_vec()
 }
 
-/// Which incident to explain when nobody says which: an outage that is not over, or else the newest
-/// that matters.
+/// Returns the default incident: an ongoing outage, or else the most significant recent one.
 pub(super) fn newest(history: &History) -> Option<usize> {
     let newest = history.incidents().last()?.from;
     let all = history.incidents().iter().enumerate();
@@ -102,15 +103,13 @@ pub(super) fn newest(history: &History) -> Option<usize> {
         |incident: &Incident| matches!(incident.kind, IncidentKind::Change { after: None, .. });
     let recent =
         all.filter(|(_, incident)| newest.since(incident.from) <= RECENT || is_outage(incident));
-    // A change of leader says more than the troubles of members that follow on its heels.
+    // Prefer a leader change to the member faults that closely follow it.
     let rank = |(_, incident): &(usize, &Incident)| {
-        let is_change = matches!(incident.kind, IncidentKind::Change { .. });
-        (incident.weight(history), incident.from.after(NEAR * u32::from(is_change)))
+        (incident.weight(history), incident.from.after(NEAR * u32::from(incident.is_change())))
     };
     recent.max_by_key(rank).map(|(at, _)| at)
 }
 
-/// The incident at a moment, or the nearest to it, and how far away that is.
 pub(super) fn nearest(history: &History, at: Moment) -> Option<(usize, Duration)> {
     let distance = |incident: &Incident| incident.from.since(at).max(at.since(incident.end()));
     let incidents = history.incidents();
@@ -118,40 +117,39 @@ pub(super) fn nearest(history: &History, at: Moment) -> Option<(usize, Duration)
     let near = incidents.iter().enumerate().take(next + 1).skip(next.saturating_sub(64));
     // A member that is down for good does not hide what happens meanwhile.
     let rank = |(place, incident): &(usize, &Incident)| {
-        let is_change = matches!(incident.kind, IncidentKind::Change { .. });
-        (distance(incident), !is_change, std::cmp::Reverse(*place))
+        (distance(incident), !incident.is_change(), std::cmp::Reverse(*place))
     };
     near.min_by_key(rank).map(|(place, incident)| (place, distance(incident)))
 }
 
-/// The incidents, and the voters that are absent at the end.
 pub(super) fn find(history: &History) -> (Vec<Incident>, Vec<(Name, Moment)>) {
     let mut found = changes(history);
-    let troubles = Troubles::of(history);
-    let member = |trouble: &Incident| match (&trouble.kind, trouble.until) {
+    let incidents = MemberIncidents::of(history);
+    let member = |incident: &Incident| match (&incident.kind, incident.until) {
         (IncidentKind::Apart(node) | IncidentKind::Member(node), None) => {
-            Some((node.clone(), trouble.from))
+            Some((node.clone(), incident.from))
         }
         _ => None,
     };
-    let absent = troubles.iter().filter_map(member).collect();
-    // What begins with a change of leader is a part of that change.
-    let lead = history.roster.interval().unwrap_or_default();
-    let is_separate = |trouble: &Incident| {
-        let timeout = history.roster.timeout(trouble.from);
-        let change = found.partition_point(|change| change.end().after(CLOCK_ERROR) < trouble.from);
+    let absent = incidents.iter().filter_map(member).collect();
+    // A member incident that begins with a leader change is part of that change.
+    let lead = history.members.interval().unwrap_or_default();
+    let is_separate = |incident: &Incident| {
+        let timeout = history.members.timeout(incident.from);
+        let change =
+            found.partition_point(|change| change.end().after(CLOCK_ERROR) < incident.from);
         found.get(change).is_none_or(|change| {
-            trouble.from.after(lead + 2 * timeout) < change.from
-                || trouble.end().after(timeout) < change.from
+            incident.from.after(lead + 2 * timeout) < change.from
+                || incident.end().after(timeout) < change.from
         })
     };
-    let separate: Vec<Incident> = troubles.into_iter().filter(is_separate).collect();
+    let separate: Vec<Incident> = incidents.into_iter().filter(is_separate).collect();
     found.extend(separate);
     found.sort_by_key(|incident| incident.from);
     (found, absent)
 }
 
-/// From each leader to the next. Leaders that were never established count for nothing.
+/// Returns the leader changes. Leaders that were never established are ignored.
 fn changes(history: &History) -> Vec<Incident> {
     let is_leaderless = |fact: &Fact| match fact {
         Fact::Alive(sign) => sign.leader.is_none(),
@@ -176,30 +174,30 @@ fn changes(history: &History) -> Vec<Incident> {
 }
 
 /// The times in which single members were down, stalled, out of contact, or had a faulty disk.
-struct Troubles<'h> {
+struct MemberIncidents<'h> {
     history: &'h History,
     found: Vec<Incident>,
     /// The place of the newest one of each member, and of each member's disk.
     newest: BTreeMap<(&'h Name, bool), usize>,
 }
 
-impl<'h> Troubles<'h> {
+impl<'h> MemberIncidents<'h> {
     fn of(history: &'h History) -> Vec<Incident> {
-        let mut troubles = Troubles { history, found: Vec::new(), newest: BTreeMap::new() };
+        let mut incidents = MemberIncidents { history, found: Vec::new(), newest: BTreeMap::new() };
         for event in &history.events {
-            troubles.take_own(event.node(), event.at, &event.record.fact);
-            troubles.take_leaders(event.node(), event.at, &event.record.fact);
+            incidents.apply_own(event.node(), event.at, &event.record.fact);
+            incidents.apply_leader_view(event.node(), event.at, &event.record.fact);
         }
-        let voters = history.roster.voters(history.span().1);
-        for ((node, _), place) in troubles.newest {
-            let trouble = &mut troubles.found[place];
-            trouble.until = trouble.until.or((!voters.contains(node)).then_some(trouble.from));
+        let voters = history.members.voters(history.span().1);
+        for ((node, _), place) in incidents.newest {
+            let incident = &mut incidents.found[place];
+            incident.until = incident.until.or((!voters.contains(node)).then_some(incident.from));
         }
-        troubles.found
+        incidents.found
     }
 
-    fn take_own(&mut self, me: &'h Name, at: Moment, fact: &'h Fact) {
-        let roster = &self.history.roster;
+    fn apply_own(&mut self, me: &'h Name, at: Moment, fact: &'h Fact) {
+        let members = &self.history.members;
         match fact {
             Fact::LeaderLost { leader, contact_age, cause, term }
                 if leader != me && (*cause == "timeout" || *cause == "connection_lost") =>
@@ -214,10 +212,10 @@ impl<'h> Troubles<'h> {
             Fact::LeaderKnown { .. } | Fact::Elected { .. } => self.close((me, false), at),
             Fact::Stopped { .. } => self.open((me, false), at, false),
             Fact::Started { .. } => {
-                let Some(former) = roster.former(me, at) else {
+                let Some(former) = members.former(me, at) else {
                     return;
                 };
-                // Without signs of life, its last record may be long before its end.
+                // Without signs of life, its last record may be long before its exit.
                 self.open((me, false), former.interval.map_or(at, |_| former.last), false);
             }
             Fact::Paused { lag } if !self.is_open((me, false)) => {
@@ -240,8 +238,7 @@ impl<'h> Troubles<'h> {
         }
     }
 
-    /// What a leader records of its followers.
-    fn take_leaders(&mut self, me: &Name, at: Moment, fact: &'h Fact) {
+    fn apply_leader_view(&mut self, me: &Name, at: Moment, fact: &'h Fact) {
         let eras = self.history.eras();
         let leads = || {
             let era = eras[..eras.partition_point(|era| era.since <= at)].last();
@@ -256,13 +253,13 @@ impl<'h> Troubles<'h> {
             Fact::PeerRegained { peer } if leads().is_some() => self.close((peer, false), at),
             Fact::Alive(sign) if sign.role == Role::Leader => {
                 let Some(era) = leads() else { return };
-                // What a candidate has reported, it does not report again as leader.
+                // A leader does not repeat the lost peers that it reported as a candidate.
                 let from = if at.since(era.since) <= sign.interval { era.since } else { at };
                 for peer in &sign.peers {
                     // A peer counts as in contact for a moment after its end, and after an election.
-                    let life = self.history.roster.life(&peer.node, at).0;
-                    let has_answered =
-                        peer.round_trip.is_some() && life.is_none_or(|life| at <= life.last);
+                    let process = self.history.members.process(&peer.node, at);
+                    let has_answered = peer.round_trip.is_some()
+                        && process.is_none_or(|process| at <= process.last);
                     match peer.in_contact {
                         Some(false) => {
                             // A member follows its leader before the leader has its answer.
@@ -287,10 +284,10 @@ impl<'h> Troubles<'h> {
     }
 
     fn open(&mut self, key: (&'h Name, bool), from: Moment, is_apart: bool) {
-        if !self.history.roster.voters(from).contains(key.0) {
+        if !self.history.members.voters(from).contains(key.0) {
             return;
         }
-        // Both sides record one trouble.
+        // The member and its leader both record the same incident.
         let last = self.newest.get(&key).map(|place| &mut self.found[*place]);
         if let Some(last) =
             last.filter(|last| last.until.is_none() || from < last.end() && is_apart)

@@ -1,15 +1,15 @@
-//! What happened between the members. The network is blamed only where both ends ran.
+//! Diagnoses network faults and misconfiguration. The network is blamed only if both ends ran.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::cause::{Cause, Finding, list};
-use super::eras::words;
+use super::context::{ContactFailure, IncidentContext};
+use super::members::REFUSED;
 use super::moment::{Moment, spoken};
-use super::scene::{Miss, REFUSED, Scene};
-use super::{Fact, Name};
+use super::{Fact, Name, plain};
 
-/// Outcomes of calls that no fault of a process or a network produces.
+/// Call errors that only misconfiguration produces.
 const MISMATCHES: [&str; 7] = [
     "tls",
     "answered_by_another",
@@ -19,7 +19,6 @@ const MISMATCHES: [&str; 7] = [
     "no_such_group",
     "malformed_reply",
 ];
-/// Alarms of the same kind.
 const ALARMS: [&str; 7] = [
     "wrong_cluster",
     "misaddressed",
@@ -30,13 +29,13 @@ const ALARMS: [&str; 7] = [
     "cluster_exists",
 ];
 
-/// Conditions whose text says more of them: addresses, and the names of other clusters.
+/// Conditions whose text adds details: addresses, and the names of other clusters.
 const CONDITIONS: [&str; 4] =
     ["wrong_address", "other_cluster", "other_bootstrap", "cluster_exists"];
 
 type Link<'h> = (&'h Name, &'h Name);
 
-impl<'h> Scene<'h> {
+impl<'h> IncidentContext<'h> {
     pub(super) fn misconfiguration(&self) -> Option<Finding> {
         let mut evidence: BTreeMap<(&str, &Name), BTreeSet<&Name>> = BTreeMap::new();
         let misses = self.misses.iter().filter(|miss| MISMATCHES.contains(&miss.cause));
@@ -60,11 +59,11 @@ impl<'h> Scene<'h> {
         }
         let mut lines =
             evidence.iter().map(|((what, by), peers)| match list(&Vec::from_iter(peers)) {
-                peers if peers.is_empty() => format!("{by} reports: {}", words(what)),
-                peers => format!("{by} reports about {peers}: {}", words(what)),
+                peers if peers.is_empty() => format!("{by} reports: {}", plain(what)),
+                peers => format!("{by} reports about {peers}: {}", plain(what)),
             });
-        let about: Vec<&Name> = certain.union(&ends(&links, None)).copied().collect();
-        let finding = Finding::new(Cause::Misconfigured, &about, self.from, lines.next()?);
+        let about: Vec<&Name> = certain.union(&vertex_cover(&links, None)).copied().collect();
+        let finding = self.finding(Cause::Misconfigured, &about, lines.next()?);
         let text = self.events.iter().find_map(|event| match &event.record.fact {
             Fact::Condition { condition, holds: true, text, .. }
                 if CONDITIONS.contains(&&**condition) =>
@@ -76,26 +75,24 @@ impl<'h> Scene<'h> {
         Some(lines.take(3).fold(finding, Finding::and).and(text))
     }
 
-    /// The members that report an expired certificate of their own.
     fn expired(&self) -> Option<Finding> {
         let has_expired = |node: &&Name| {
-            self.roster.has_expired(node, self.from, self.until.after(2 * self.timeout))
+            self.members.has_expired(node, self.from, self.until.after(2 * self.timeout))
         };
-        let expired: Vec<&Name> = self.roster.nodes().filter(has_expired).collect();
+        let expired: Vec<&Name> = self.members.nodes().filter(has_expired).collect();
         let text =
             format!("a certificate of {} has expired, and TLS connections fail", list(&expired));
-        (!expired.is_empty())
-            .then(|| Finding::new(Cause::CertificateExpired, &expired, self.from, text))
+        (!expired.is_empty()).then(|| self.finding(Cause::CertificateExpired, &expired, text))
     }
 
-    /// Every request took so long that acknowledgements come too late for a lease.
+    /// Detects a network that is too slow for acknowledgements to renew a lease.
     pub(super) fn slow_network(&self) -> Option<Finding> {
         // One member alone also measures that on a link that has just healed.
         let too_far: BTreeSet<&Name> =
             self.alarms().filter(|(_, alarm, _)| *alarm == "too_far").map(|(by, ..)| by).collect();
-        let text = match self.quickest().filter(|quickest| *quickest >= self.timeout / 4) {
-            Some(quickest) => {
-                format!("even the fastest request took {} one way", spoken(quickest))
+        let text = match self.min_latency().filter(|min_latency| *min_latency >= self.timeout / 4) {
+            Some(min_latency) => {
+                format!("even the fastest request took {} one way", spoken(min_latency))
             }
             None if too_far.len() < 2 => return None,
             None => format!(
@@ -104,28 +101,27 @@ impl<'h> Scene<'h> {
             ),
         };
         let timeout = format!("the election timeout is {}", spoken(self.timeout));
-        Some(Finding::new(Cause::ShortTimeouts, &[], self.from, text).and(timeout))
+        Some(self.finding(Cause::ShortTimeouts, &[], text).and(timeout))
     }
 
     /// Whether a member provably ran while a call that failed was under way.
     fn ran(&self, node: &Name, at: Moment, since: Moment) -> bool {
-        let Some(life) = self.roster.life(node, since).0 else { return false };
-        // Under a leader, a recording without signs of life has nothing of members that are well.
-        let is_quiet = life.interval.is_none() && !self.is_change() && !life.is_stopped;
-        let is_there = life.last >= at
-            || is_quiet && self.roster.life(node, at).0.is_some_and(|l| l.first == life.first);
+        let Some(process) = self.members.process(node, since) else { return false };
+        // Without signs of life, healthy members record nothing under a leader.
+        let is_quiet = process.interval.is_none() && !self.is_change() && !process.is_stopped;
+        let is_there = process.last >= at
+            || is_quiet && self.members.process(node, at).is_some_and(|l| l.first == process.first);
         // Connections take a while after a start within the incident.
-        let is_settled = !life.has_start
-            || life.first.after(2 * self.timeout) < self.from
-            || at.since(life.first) > (5 * self.timeout).max(Duration::from_secs(1));
+        let is_settled = !process.has_start
+            || process.first.after(2 * self.timeout) < self.from
+            || at.since(process.first) > (5 * self.timeout).max(Duration::from_secs(1));
         is_there
             && is_settled
-            && self.roster.stalls(node, since, at.after(2 * self.timeout)).is_empty()
+            && self.members.stalls(node, since, at.after(2 * self.timeout)).is_empty()
     }
 
-    /// The failures between members that both ran.
-    fn broken(&self, faulty: &[&Name]) -> Vec<Miss<'h>> {
-        let is_broken = |miss: &&Miss<'h>| {
+    fn broken(&self, faulty: &[&Name]) -> Vec<ContactFailure<'h>> {
+        let is_broken = |miss: &&ContactFailure<'h>| {
             // A leader that has stepped down sends no heartbeats.
             let had_ended = self.before.is_some_and(|era| {
                 era.leader == *miss.peer && era.missing.is_empty() && era.end.is_some()
@@ -139,11 +135,12 @@ impl<'h> Scene<'h> {
                 && self.ran(miss.by, miss.at, miss.at)
                 && self.ran(miss.peer, miss.at, miss.at.before(2 * self.timeout))
         };
-        let mut broken: Vec<Miss<'h>> = self.misses.iter().filter(is_broken).copied().collect();
+        let mut broken: Vec<ContactFailure<'h>> =
+            self.misses.iter().filter(is_broken).copied().collect();
         // A few calls may fail on a busy host. A lost leader or a lapsed lease is more than that.
         let is_quick = self.after.is_some() && self.until.since(self.from) < 2 * self.timeout;
         let mut lasting = BTreeSet::new();
-        let mut first: BTreeMap<Link<'h>, Miss<'h>> = BTreeMap::new();
+        let mut first: BTreeMap<Link<'h>, ContactFailure<'h>> = BTreeMap::new();
         for miss in &broken {
             let first = first.entry(miss.link()).or_insert(*miss);
             let mut leaders = self.before.iter().chain(&self.after).map(|era| &era.leader);
@@ -159,20 +156,16 @@ impl<'h> Scene<'h> {
         broken
     }
 
-    /// A fault of the network among the members that have no fault of their own.
     pub(super) fn cut(&self, faulty: &[&Name]) -> Option<Finding> {
         let broken = self.broken(faulty);
         let (first, last) = (broken.first()?, broken.last()?);
-        let links: BTreeSet<Link<'h>> = broken.iter().map(Miss::link).collect();
+        let links: BTreeSet<Link<'h>> = broken.iter().map(ContactFailure::link).collect();
         let side = self.isolated(&links);
         let all: BTreeSet<&Name> = links.iter().flat_map(|(one, other)| [*one, *other]).collect();
         let others: Vec<&Name> = all.into_iter().filter(|node| !side.contains(node)).collect();
         let (one, other) = if others.is_empty() { side.split_at(1) } else { (&*side, &*others) };
-        let text = format!(
-            "{} lost contact with {}, while all of them were running",
-            list(one),
-            list(other)
-        );
+        let (near, far) = (list(one), list(other));
+        let text = format!("{near} lost contact with {far}, while all of them were running");
         if last.at == first.at && self.before.is_some_and(|era| era.leader == *first.by) {
             let text = format!(
                 "{} received no acknowledgements in time, and no other fault is recorded",
@@ -180,26 +173,20 @@ impl<'h> Scene<'h> {
             );
             let decides =
                 "to find out, check packet loss and CPU pressure on the hosts at that time";
-            let finding = Finding::new(Cause::Unknown, &side, self.from, text);
-            return Some(
-                finding.one_of(&[Cause::Cut, Cause::FlappingLink, Cause::Paused], decides),
-            );
+            let finding = self.finding(Cause::Unknown, &side, text);
+            let candidates = [Cause::Cut, Cause::FlappingLink, Cause::Paused];
+            return Some(finding.one_of(&candidates, decides));
         }
-        let finding = |cause| Finding::new(cause, &side, self.from, text.clone());
+        let finding = |cause| self.finding(cause, &side, text.clone());
         let (from, to) = match self.directions(&links, one, first.at, last.at) {
-            (true, true) if !self.had_quick_round_trip(&links) => {
-                let finding = finding(Cause::Unknown)
-                    .and("some messages arrived in each direction".to_owned());
-                let candidates = [Cause::FlappingLink, Cause::ShortTimeouts];
-                return Some(
-                    finding.one_of(&candidates, "to find out, measure the round trip between them"),
-                );
-            }
             (true, true) => {
-                return Some(
-                    finding(Cause::FlappingLink)
-                        .and("some messages arrived in each direction".to_owned()),
-                );
+                let support = "some messages arrived in each direction".to_owned();
+                if self.had_quick_round_trip(&links) {
+                    return Some(finding(Cause::FlappingLink).and(support));
+                }
+                let candidates = [Cause::FlappingLink, Cause::ShortTimeouts];
+                let decides = "to find out, measure the round trip between them";
+                return Some(finding(Cause::Unknown).and(support).one_of(&candidates, decides));
             }
             (true, false) => (other, one),
             (false, true) => (one, other),
@@ -226,13 +213,13 @@ impl<'h> Scene<'h> {
                     took < self.timeout / 4 && links.contains(&(me.min(peer), me.max(peer)));
             });
         }
-        was_quick || self.roster.interval().is_some()
+        was_quick || self.members.interval().is_some()
     }
 
-    /// The members that are cut off. Of a single link both ends, unless one of them also fails to
-    /// reach a third member that runs, or whose host refuses the connections of others.
+    /// Returns the members that are cut off: for a single link both ends, unless one of them also
+    /// fails to reach a third member that is provably reachable.
     fn isolated(&self, links: &BTreeSet<Link<'h>>) -> Vec<&'h Name> {
-        let side = Vec::from_iter(ends(links, self.before.map(|era| &era.leader)));
+        let side = Vec::from_iter(vertex_cover(links, self.before.map(|era| &era.leader)));
         let mut first: BTreeMap<Link<'h>, bool> = BTreeMap::new();
         for event in self.history.during(self.from, self.until.after(6 * self.timeout)) {
             event.record.fact.misses(|third, cause| {
@@ -249,12 +236,11 @@ impl<'h> Scene<'h> {
         if links.len() == 1 && cut_off.len() == 1 { Vec::from_iter(cut_off) } else { side }
     }
 
-    /// Running members refuse each other, and have never been in contact.
-    fn refusals(&self, broken: &[Miss<'h>], side: &[&Name]) -> Option<Finding> {
+    fn refusals(&self, broken: &[ContactFailure<'h>], side: &[&Name]) -> Option<Finding> {
         let has_reached = |one: &Name, other: &Name, at| {
-            self.roster.life(one, at).0.is_some_and(|life| life.reached.contains(other))
+            self.members.process(one, at).is_some_and(|process| process.reached.contains(other))
         };
-        let is_refused = |miss: &Miss<'h>| {
+        let is_refused = |miss: &ContactFailure<'h>| {
             miss.cause == REFUSED
                 && !has_reached(miss.by, miss.peer, miss.at)
                 && !has_reached(miss.peer, miss.by, miss.at)
@@ -264,15 +250,13 @@ impl<'h> Scene<'h> {
             "{} and {} were both running but could not reach each other: connections were refused",
             miss.by, miss.peer
         );
-        let mut finding = Finding::new(Cause::Unknown, side, self.from, text);
+        let mut finding = self.finding(Cause::Unknown, side, text);
         finding.advice = format!(
             "check the peer addresses and ports of {}, and any firewall that rejects connections.",
             list(side)
         );
-        Some(finding.one_of(
-            &[Cause::Misconfigured, Cause::Cut],
-            "to find out, check the peer addresses in their configuration",
-        ))
+        let decides = "to find out, check the peer addresses in their configuration";
+        Some(finding.one_of(&[Cause::Misconfigured, Cause::Cut], decides))
     }
 
     /// Whether messages crossed these links from one side, and from the other, while they failed.
@@ -283,33 +267,32 @@ impl<'h> Scene<'h> {
         first: Moment,
         last: Moment,
     ) -> (bool, bool) {
-        let passed = self.passed(links, first);
-        let answered = passed.iter().find(|(.., is_answer)| *is_answer).map(|(at, ..)| *at);
+        let delivered = self.delivered(links, first);
+        let answered = delivered.iter().find(|(.., is_answer)| *is_answer).map(|(at, ..)| *at);
         if answered.is_some_and(|answered| last > answered.after(2 * self.timeout)) {
             return (true, true);
         }
         // A link that heals lets the stale messages of one direction through first.
-        let healed = answered.or(self
-            .incident
-            .until
-            .filter(|until| !self.is_change() || until.since(first) > 4 * self.timeout));
+        let is_long = |until: &Moment| !self.is_change() || until.since(first) > 4 * self.timeout;
+        let healed = answered.or(self.incident.until.filter(is_long));
         let limit =
             healed.map(|at| first.after(at.since(first) / 2).min(at.before(self.timeout * 2 / 3)));
-        let early = passed
-            .iter()
-            .filter(|(at, ..)| *at <= limit.unwrap_or(self.until.after(self.timeout / 2)));
+        let limit = limit.unwrap_or(self.until.after(self.timeout / 2));
+        let early = delivered.iter().filter(|(at, ..)| *at <= limit);
         let senders: Vec<&Name> =
-            early.map(|(_, from, _)| *from).chain(self.heard_to_the_end()).collect();
-        (
-            senders.iter().any(|from| one.contains(from)),
-            senders.iter().any(|from| !one.contains(from)),
-        )
+            early.map(|(_, from, _)| *from).chain(self.leader_heard_until_lapse()).collect();
+        let has_sent = |side: bool| senders.iter().any(|from| one.contains(from) == side);
+        (has_sent(true), has_sent(false))
     }
 
     /// The messages that crossed these links: when, from whom, and whether it answered a request.
-    fn passed(&self, links: &BTreeSet<Link<'h>>, since: Moment) -> Vec<(Moment, &'h Name, bool)> {
+    fn delivered(
+        &self,
+        links: &BTreeSet<Link<'h>>,
+        since: Moment,
+    ) -> Vec<(Moment, &'h Name, bool)> {
         let events = self.history.during(since, self.until.after(2 * self.timeout)).iter();
-        let passed = events.filter_map(|event| {
+        let delivered = events.filter_map(|event| {
             let (from, is_answer) = match &event.record.fact {
                 Fact::VoteCast { candidate: from, .. } | Fact::LeaderKnown { leader: from } => {
                     (from, false)
@@ -322,11 +305,10 @@ impl<'h> Scene<'h> {
             let to = event.node();
             links.contains(&(from.min(to), from.max(to))).then_some((event.at, from, is_answer))
         });
-        passed.collect()
+        delivered.collect()
     }
 
-    /// The leader, if its heartbeats arrived until its lease lapsed.
-    fn heard_to_the_end(&self) -> Option<&'h Name> {
+    fn leader_heard_until_lapse(&self) -> Option<&'h Name> {
         let era = self.before.filter(|era| !era.missing.is_empty())?;
         let mut contacts = self.events.iter().filter_map(|event| match &event.record.fact {
             Fact::LeaderLost { leader, contact_age, .. }
@@ -336,22 +318,20 @@ impl<'h> Scene<'h> {
             }
             _ => None,
         });
-        contacts
-            .any(|contact| self.incident.from.since(contact) < self.timeout / 2)
-            .then_some(&era.leader)
+        let is_recent = |contact| self.incident.from.since(contact) < self.timeout / 2;
+        contacts.any(is_recent).then_some(&era.leader)
     }
 }
 
-/// The fewest members that explain all these links, `suspect` first among equals; of a single link, both ends.
-fn ends<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h Name> {
+/// Returns a small set of members that touches every link, chosen greedily, with `suspect` winning
+/// ties. An isolated link contributes both ends.
+fn vertex_cover<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h Name> {
     let all = links;
     let (mut links, mut ends) = (all.clone(), BTreeSet::<&'h Name>::new());
     loop {
         let mut degrees: BTreeMap<&Name, usize> = BTreeMap::new();
-        links
-            .iter()
-            .flat_map(|(one, other)| [one, other])
-            .for_each(|node| *degrees.entry(node).or_default() += 1);
+        let nodes = links.iter().flat_map(|(one, other)| [one, other]);
+        nodes.for_each(|node| *degrees.entry(node).or_default() += 1);
         match degrees.iter().max_by_key(|(node, degree)| (**degree, Some(**node) == suspect)) {
             Some((node, 2..)) => {
                 links.retain(|(one, other)| one != node && other != node);
@@ -363,22 +343,17 @@ fn ends<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h 
                     ends.iter().any(|end| all.contains(&(node.min(*end), node.max(*end))))
                 };
                 let near = |&(one, other): &Link<'h>| {
-                    [(one, other), (other, one)]
-                        .into_iter()
-                        .filter(|(node, far)| !is_across(node) || is_across(far))
+                    let pairs = [(one, other), (other, one)].into_iter();
+                    pairs.filter(|(node, far)| !is_across(node) || is_across(far))
                 };
-                return links
-                    .iter()
-                    .flat_map(near)
-                    .map(|(node, _)| node)
-                    .chain(ends.iter().copied())
-                    .collect();
+                let rest = links.iter().flat_map(near).map(|(node, _)| node);
+                return rest.chain(ends.iter().copied()).collect();
             }
         }
     }
 }
 
-impl<'h> Miss<'h> {
+impl<'h> ContactFailure<'h> {
     fn link(&self) -> Link<'h> {
         (self.by.min(self.peer), self.by.max(self.peer))
     }

@@ -1,4 +1,4 @@
-//! The answer to "what happened, and what now": the state, an incident, and the faults around it.
+//! Builds the output of `hustings why`: the state, one incident, and the faults around it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,28 +7,26 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::Name;
-use super::account::{Explanation, Wanted};
 use super::cause::{Cause, Finding, list};
+use super::context::IncidentContext;
 use super::diagnose::Findings;
 use super::dropped::DroppedWork;
-use super::eras::iso;
-use super::fate::REPEATED;
+use super::explanation::{Explanation, Wanted};
 use super::health::{Health, Status};
 use super::history::History;
 use super::incident::{self, NEAR};
 use super::intervals::Outage;
-use super::moment::{Moment, spoken};
-use super::scene::Scene;
+use super::member_faults::REPEATED;
+use super::moment::{Moment, iso, spoken};
 use super::subject::Subject;
 use super::work::Gap;
 
-/// So many incidents on each side of the one that is explained are mentioned beside it.
 const NEAR_MAX: usize = 8;
 
 const RECOVERY: &str = "bring back the lost disks if they still exist. Otherwise run `hustings disk recover` on one \
                         member that kept its disk: see docs/recovery.md.";
 
-/// What `hustings why` prints. Its `Display` is the whole account, [`Review::brief`] the short one.
+/// The output of `hustings why`. `Display` is the full text, [`Review::brief`] the short one.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Review {
@@ -40,19 +38,28 @@ pub struct Review {
     pub state: Health,
     /// The incident; `None` if the evidence has none.
     pub explanation: Option<Explanation>,
-    /// How long there was no leader in it; `None` if the leader stayed.
+    /// The time without a leader; `None` if the leader stayed.
     pub outage: Option<Outage>,
     /// Other faults in it, within a minute of it, or not over at the end.
     pub also: Vec<Finding>,
-    /// Its cause, and what began it if that was something else.
+    /// The cause, followed by the trigger if there is one.
     causes: Vec<Finding>,
-    /// Work that was dropped in it, or within a minute of it.
     dropped: Vec<DroppedWork>,
-    /// The time without work in it.
     gap: Option<Gap>,
-    /// Drains and changes of the voters in it, or within a minute of it.
     maintenance: Vec<(Moment, String)>,
     is_newest: bool,
+}
+
+/// Explains an incident of a group. [`review`] adds the state at the end of the evidence, further
+/// faults, and the range of a duration that is partly unobserved.
+///
+/// # Errors
+/// Nothing of that kind is in the trace.
+pub fn explain(history: &History, wanted: Wanted) -> Result<Explanation, String> {
+    review(history, wanted)?.explanation.ok_or_else(|| {
+        let History { cluster, group, .. } = history;
+        format!("{cluster}/{group}: no election and no member fault in the evidence")
+    })
 }
 
 /// Reviews an incident of a group.
@@ -92,16 +99,15 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
     review.explain(history, subject);
     let Some(explanation) = &mut review.explanation else { return Ok(review) };
     if let Some(moment) = moment.filter(|_| distance > NEAR && matches!(wanted, Wanted::At(_))) {
-        let note = format!(
-            "there is no incident at {moment} UTC; this is the nearest, {} away",
-            spoken(distance)
-        );
+        let away = spoken(distance);
+        let note =
+            format!("there is no incident at {moment} UTC; this is the nearest, {away} away");
         explanation.notes.insert(0, note);
     }
     Ok(review)
 }
 
-/// The incidents near a time, and those whose victims are still absent.
+/// Returns the incidents near a time, and those whose members are still absent.
 fn neighbours(history: &History, from: Moment, until: Moment, with_open: bool) -> BTreeSet<usize> {
     let all = history.incidents();
     let is_near = |at: &usize| {
@@ -119,33 +125,31 @@ fn neighbours(history: &History, from: Moment, until: Moment, with_open: bool) -
 
 impl Review {
     fn explain(&mut self, history: &History, Subject { incident, gap, finding, .. }: Subject<'_>) {
-        let scene = incident.map(|at| Scene::new(history, &history.incidents()[at]));
+        let context = incident.map(|at| IncidentContext::new(history, &history.incidents()[at]));
         let of_work = gap.filter(|_| finding.is_some());
-        let (from, until) = match (of_work, &scene) {
+        let (from, until) = match (of_work, &context) {
             (Some(gap), _) => (gap.from, gap.until),
-            (None, Some(Scene { incident, .. })) => {
+            (None, Some(IncidentContext { incident, .. })) => {
                 (incident.from, incident.until.unwrap_or(incident.from))
             }
             (None, None) => return,
         };
-        if let Some(scene) = &scene {
-            let Findings { cause, trigger, others } = scene.diagnose();
+        if let Some(context) = &context {
+            let Findings { cause, trigger, others } = context.diagnose();
             (self.causes, self.also) = ([cause].into_iter().chain(trigger).collect(), others);
-            self.dropped.extend(DroppedWork::of(history, scene.incident));
-            self.outage = history.outage(scene.incident);
+            self.dropped.extend(DroppedWork::of(history, context.incident));
+            self.outage = history.outage(context.incident);
         }
         // Failures may have preceded the idleness that is the gap's cause.
         let failures = gap.and_then(|gap| history.failure_finding(gap));
-        failures
-            .filter(|it| Some(it) != finding.as_ref())
-            .into_iter()
-            .chain(finding)
-            .for_each(|it| self.put_first(it));
+        let failures = failures.filter(|it| Some(it) != finding.as_ref());
+        failures.into_iter().chain(finding).for_each(|it| self.put_first(it));
         for other in neighbours(history, from, until, self.is_newest) {
             if Some(other) != incident {
                 let other = &history.incidents()[other];
                 self.dropped.extend(DroppedWork::of(history, other));
-                let Findings { cause, trigger, others } = Scene::new(history, other).diagnose();
+                let Findings { cause, trigger, others } =
+                    IncidentContext::new(history, other).diagnose();
                 self.also.extend([cause].into_iter().chain(trigger).chain(others));
             }
         }
@@ -155,11 +159,11 @@ impl Review {
             .splice(..0, others.filter_map(|other| history.work_finding(other)).take(NEAR_MAX));
         self.consolidate();
         let end = if self.is_newest { history.span().1 } else { until.after(NEAR) };
-        self.maintenance = history.roster.maintenance(from.before(NEAR), end);
+        self.maintenance = history.members.maintenance(from.before(NEAR), end);
         self.maintenance.drain(..self.maintenance.len().saturating_sub(NEAR_MAX));
-        self.settle_advice(history, scene.as_ref());
+        self.settle_advice(history, context.as_ref());
         let (cause, trigger) = (self.causes[0].diagnosis.clone(), self.causes.get(1));
-        let mut explanation = Explanation::of(history, scene.as_ref(), cause);
+        let mut explanation = Explanation::of(history, context.as_ref(), cause);
         explanation.trigger = trigger.map(|finding| finding.diagnosis.clone());
         explanation.workless = gap.and_then(Gap::workless);
         if let Some(gap) = of_work {
@@ -168,19 +172,18 @@ impl Review {
         self.explanation = Some(explanation);
     }
 
-    /// The cause of the gap precedes that of its election, unless an obstacle to the election
-    /// followed a single failure.
+    /// Puts a gap's cause first, unless an obstacle to the election followed a single failure.
     fn put_first(&mut self, finding: Finding) {
         let is_single = self.gap.as_ref().is_some_and(|gap| gap.failures.len() == 1);
         if is_single && self.causes.get(1).is_some_and(|first| first.cause() == finding.cause()) {
             return;
         }
-        let is_said = |other: &Finding| {
+        let is_covered = |other: &Finding| {
             matches!(other.cause(), Cause::ColdStart | Cause::Planned)
                 || other.cause() == finding.cause()
         };
-        self.causes.retain(|other| !is_said(other));
-        // A later fault did not begin it.
+        self.causes.retain(|other| !is_covered(other));
+        // A later fault cannot be the trigger.
         if self.causes.iter().all(|other| other.at.since(finding.at).as_secs() > 0) {
             self.also.append(&mut self.causes);
         }
@@ -188,9 +191,8 @@ impl Review {
         self.also.extend(self.causes.drain(self.causes.len().min(2)..));
     }
 
-    /// Replaces advice that the rest of the evidence has outdated.
-    fn settle_advice(&mut self, history: &History, scene: Option<&Scene<'_>>) {
-        let voters = history.roster.voters(history.span().1);
+    fn settle_advice(&mut self, history: &History, context: Option<&IncidentContext<'_>>) {
+        let voters = history.members.voters(history.span().1);
         let is_open = self.gap.as_ref().is_some_and(|gap| gap.after.is_none());
         for (at, finding) in self.causes.iter_mut().chain(&mut self.also).enumerate() {
             let is_removed = !finding.members.is_empty()
@@ -208,16 +210,16 @@ impl Review {
                 finding.advice.insert_str(0, "next time (the work has resumed), ");
             }
         }
-        let is_lost = |scene: &Scene<'_>| {
-            scene.after.is_none()
-                && scene.alarms().any(|(_, alarm, _)| alarm == "disk_admission_impossible")
+        let is_lost = |context: &IncidentContext<'_>| {
+            context.after.is_none()
+                && context.alarms().any(|(_, alarm, _)| alarm == "disk_admission_impossible")
         };
-        if scene.is_some_and(is_lost) {
+        if context.is_some_and(is_lost) {
             RECOVERY.clone_into(&mut self.causes[0].advice);
         }
     }
 
-    /// Joins repeated cuts into one flapping link, and drops what is said twice.
+    /// Merges repeated cuts into one flapping link, and drops duplicate findings.
     fn consolidate(&mut self) {
         let is_cut = |finding: &Finding| {
             matches!(finding.cause(), Cause::Cut | Cause::OneWayCut | Cause::FlappingLink)
@@ -262,13 +264,12 @@ impl Review {
         self.also = known;
     }
 
-    /// Says until when evidence was looked for: now, as a rule. Signs of life that are overdue by
-    /// then show in the state and in the advice.
+    /// Sets the end of the observation, usually now, so that overdue signs of life are reported.
     pub fn observed_until(&mut self, until: Moment) {
         let (silent, state) = (until.since(self.state.at), &mut self.state);
         let is_overdue = state.interval.is_some_and(|interval| silent > 2 * interval);
         state.silent_for = (is_overdue && state.status != Status::Stopped).then_some(silent);
-        // That the group once started is no answer to why it is silent now.
+        // A cold start does not explain the present silence.
         let is_uneventful =
             self.causes.iter().chain(&self.also).all(|finding| finding.cause() == Cause::ColdStart);
         if self.state.silent_for.is_some() && self.is_newest && is_uneventful {
@@ -301,13 +302,13 @@ impl Review {
         (self.causes, self.outage, self.gap) = (vec![Finding { advice, ..finding }], None, None);
     }
 
-    /// Whether the group is whole and healthy, and nothing that happened needs attention.
+    /// Whether the group is healthy and no finding needs action.
     #[must_use]
     pub fn is_nothing_to_do(&self) -> bool {
         self.actions().is_empty()
     }
 
-    /// What to do, about the incident and about the state.
+    /// Returns the recommended actions for the incident and the current state.
     #[must_use]
     pub fn advice(&self) -> String {
         match &*self.actions() {
@@ -323,14 +324,8 @@ impl Review {
             Cause::NoQuorum => !is_over,
             _ => !finding.is_routine(),
         };
-        let mut actions: Vec<String> = self
-            .causes
-            .iter()
-            .chain(&self.also)
-            .filter(is_due)
-            .map(|finding| finding.advice.clone())
-            .take(2)
-            .collect();
+        let due = self.causes.iter().chain(&self.also).filter(is_due);
+        let mut actions: Vec<String> = due.map(|finding| finding.advice.clone()).take(2).collect();
         let is_vague = self.state.status == Status::Unknown && self.state.silent_for.is_none();
         actions.extend(self.state.advice().filter(|_| actions.is_empty() || !is_vague));
         actions.dedup();
@@ -348,7 +343,7 @@ impl Review {
         actions
     }
 
-    /// How long the incident lasted, as a sentence; a range where time is unobserved.
+    /// Describes the incident's duration, as a range if part of it is unobserved.
     #[must_use]
     pub fn duration(&self) -> Option<String> {
         let explanation = self.explanation.as_ref()?;
@@ -356,28 +351,24 @@ impl Review {
         Some(Vec::from_iter(self.gap_line().into_iter().chain(election)).join(" "))
     }
 
-    /// A first start has no gap.
     fn gap_line(&self) -> Option<String> {
         let is_start = self.causes.first().is_some_and(|first| first.cause() == Cause::ColdStart);
         self.gap.as_ref().filter(|_| !is_start).map(|gap| format!("Gap: {}.", gap.length()))
     }
 
-    /// A few lines: the state, the time without work, its cause, what to do, and then the election.
+    /// Returns a short text: state, gap in the work, cause, advice and election.
     #[must_use]
     pub fn brief(&self) -> String {
         self.text(false)
     }
 
     fn text(&self, in_full: bool) -> String {
-        let head = format!(
-            "{}/{} at the end of the evidence, {} UTC\n{}\n",
-            self.cluster, self.group, self.state.at, self.state
-        );
+        let Review { cluster, group, state, .. } = self;
+        let head =
+            format!("{cluster}/{group} at the end of the evidence, {} UTC\n{state}\n", state.at);
         let Some(explanation) = &self.explanation else {
-            return format!(
-                "{head}No election and no member fault in the evidence.\nDo: {}",
-                self.advice()
-            );
+            let advice = self.advice();
+            return format!("{head}No election and no member fault in the evidence.\nDo: {advice}");
         };
         let is_routine = self.causes.iter().chain(&self.also).all(Finding::is_routine)
             && self.dropped.is_empty();
@@ -401,7 +392,7 @@ impl Review {
         lines.join("\n")
     }
 
-    /// For programs: the fields of [`Explanation::to_json`], and more.
+    /// Returns the fields of [`Explanation::to_json`], plus the state and the other findings.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let none = || json!({ "cluster": &*self.cluster, "group": &*self.group, "cause": null });

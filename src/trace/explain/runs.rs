@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use super::members::CLOCK_ERROR;
 use super::moment::Moment;
-use super::roster::CLOCK_ERROR;
 use super::{Fact, Role, SignOfLife};
 
 /// Records of one end of a run lie within this time of each other.
@@ -12,38 +12,33 @@ const SAME_END: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub(super) struct Run {
     pub(super) from: Moment,
-    /// Its end, or the last evidence of it.
     pub(super) until: Moment,
-    /// If not, it began before `from`.
+    /// False if the run began before `from`.
     pub(super) has_start: bool,
     pub(super) end: End,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum End {
-    /// No end is recorded.
     Open,
-    /// It was asked to stop, or was killed.
+    /// Asked to stop, or killed.
     Stopped,
     Finished,
-    /// With its error, exit status or signal.
     Failed(Box<str>),
     /// The run ends with its last progress.
     Stalled,
-    /// It ended by itself. Releases up to b7a8ccd do not record how.
+    /// Ended by itself. Releases up to b7a8ccd do not record how.
     Returned,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Runs {
     pub(super) all: Vec<Run>,
-    /// The times for which the leader's records are missing.
     pub(super) unrecorded: Vec<(Moment, Moment)>,
     /// When the leader reported that no work runs or waits, and whether it had finished.
     pub(super) idle: Vec<(Moment, bool)>,
-    /// When the state of the work was last recorded.
     known: Option<Moment>,
-    /// Signs of life say that work runs, although it has stalled or finished.
+    /// Set while signs of life still report work that has stalled or finished.
     is_masked: bool,
 }
 
@@ -61,7 +56,7 @@ impl Run {
 
 impl Runs {
     /// `since`: the first evidence of the leadership.
-    pub(super) fn take(&mut self, since: Moment, at: Moment, fact: &Fact) {
+    pub(super) fn apply(&mut self, since: Moment, at: Moment, fact: &Fact) {
         let known = self.known.unwrap_or(since);
         match fact {
             Fact::Elected { .. } => {}
@@ -76,9 +71,9 @@ impl Runs {
                 self.close(known, End::Stopped);
                 self.open(at, true);
             }
-            Fact::WorkEnded { .. } => self.take_end(known, at),
+            Fact::WorkEnded { .. } => self.apply_end(known, at),
             Fact::WorkOutcome { ran, failure, .. } => {
-                self.take_outcome(at, *ran, failure.clone().map_or(End::Finished, End::Failed));
+                self.apply_outcome(at, *ran, failure.clone().map_or(End::Finished, End::Failed));
             }
             Fact::WorkStalled { silent_for, holds: true, .. } => self.stall(at.before(*silent_for)),
             Fact::WorkStalled { silent_for, .. } if self.is_masked => {
@@ -89,21 +84,22 @@ impl Runs {
             {
                 return self.idle.push((at, false));
             }
-            Fact::Alive(sign) if sign.role == Role::Leader => self.take_sign(known, at, sign),
+            Fact::Alive(sign) if sign.role == Role::Leader => {
+                self.apply_sign_of_life(known, at, sign);
+            }
             _ => return,
         }
         self.known = Some(at);
     }
 
-    /// Reads the status text in which `hustings run` of b7a8ccd reported how its command ended.
-    /// Returns the term of a failure, and the failure.
+    /// Parses the term and failure from the status text of `hustings run` in release b7a8ccd.
     pub(super) fn failure_in_status(status: &str) -> Option<(u64, String)> {
         let rest = status.strip_prefix("the command failed (")?;
         let (how, fence) = rest.rsplit_once(") at fence ")?;
         Some((fence.parse().ok()?, how.replace(':', "")))
     }
 
-    pub(super) fn take_status(&mut self, at: Moment, status: &str) {
+    pub(super) fn apply_status(&mut self, at: Moment, status: &str) {
         if status == "the command exited with 0 and is not running" {
             self.close(at, End::Finished);
             self.is_masked = true;
@@ -111,7 +107,7 @@ impl Runs {
         }
     }
 
-    pub(super) fn take_outcome(&mut self, at: Moment, ran: Duration, end: End) {
+    pub(super) fn apply_outcome(&mut self, at: Moment, ran: Duration, end: End) {
         let began = at.before(ran);
         match self.all.last_mut().filter(|run| run.end == End::Open || began <= run.until) {
             Some(run) if run.end == End::Open => (run.until, run.end) = (at, end),
@@ -122,7 +118,7 @@ impl Runs {
         }
     }
 
-    fn take_end(&mut self, known: Moment, at: Moment) {
+    fn apply_end(&mut self, known: Moment, at: Moment) {
         let has_ended = self.all.last().is_some_and(|run| at.since(run.until) <= SAME_END);
         if !(self.is_open() || has_ended || self.is_masked) {
             self.unrecorded.push((known, at));
@@ -132,11 +128,10 @@ impl Runs {
         self.is_masked = false;
     }
 
-    fn take_sign(&mut self, known: Moment, at: Moment, sign: &SignOfLife) {
+    fn apply_sign_of_life(&mut self, known: Moment, at: Moment, sign: &SignOfLife) {
         let holds = |code: &str| sign.conditions.iter().any(|condition| **condition == *code);
-        self.idle.extend(
-            holds("leads_without_work").then(|| (at, sign.idle.as_deref() == Some("finished"))),
-        );
+        let has_finished = sign.idle.as_deref() == Some("finished");
+        self.idle.extend(holds("leads_without_work").then_some((at, has_finished)));
         let is_stalled = self.all.last().is_some_and(|run| run.end == End::Stalled);
         self.is_masked &= !is_stalled || holds("work_stalled") || at.since(known) <= SAME_END;
         let is_working = sign.is_working && !self.is_masked;

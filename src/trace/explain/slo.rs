@@ -1,4 +1,4 @@
-//! Service level objectives: read from a TOML file, and judged by the figures of a trace.
+//! Parses service level objectives from TOML, and evaluates them against statistics.
 
 use std::time::Duration;
 
@@ -6,34 +6,28 @@ use serde_json::{Value, json};
 use toml::de::{DeTable, DeValue};
 
 use super::moment::{duration, spoken};
-use super::spread::{Doubt, Spread};
+use super::spread::{Spread, Uncertainty};
 use super::stats::Stats;
 use crate::trace::agents::TaskStats;
 use crate::trace::printable;
 
-/// An objective.
+/// A service level objective.
 #[derive(Debug, Clone)]
 pub struct Objective {
     /// Its name.
     pub name: String,
     measure: Measure,
-    /// The share of the events, or of the time, that must be good.
     share: f64,
 }
 
 #[derive(Debug, Clone)]
 enum Measure {
-    /// Each of these takes so long at most.
+    /// A limit on each duration of a distribution.
     Each(fn(&Stats) -> &Spread, Duration),
-    /// So much of the time.
     Time(Available),
-    /// Tasks that end so.
     Outcome(String),
-    /// Nobody works on a task for this share of its time at most.
     Overhead(f64),
-    /// A task takes so many tokens at most.
     Tokens(u64),
-    /// A task costs so much at most, in this currency.
     Cost(f64, String),
 }
 
@@ -44,30 +38,30 @@ enum Available {
     Work,
 }
 
-/// Whether an objective was met.
+/// The result of evaluating an [`Objective`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Judged {
     /// The name of the objective.
     pub name: String,
     /// Whether the evidence shows that it was met. [`Judged::verdict`] says why not.
     pub is_met: bool,
-    /// What was seen, and what was asked.
+    /// The measured value and the target, as text.
     pub told: String,
     /// The share of the error budget that is used; more than 1 if it was missed.
     pub budget_used: f64,
 }
 
-/// What the evidence shows of an objective.
+/// The verdict on an objective.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ObjectiveVerdict {
-    /// It was met.
+    /// The objective was met.
     Pass,
-    /// It was missed.
+    /// The objective was missed.
     Fail,
     /// There was nothing to measure, such as no failover.
     NoData,
-    /// It depends on unobserved time, or on an outage that is not over.
+    /// The result depends on unobserved time, or on an ongoing outage.
     Undecided,
 }
 
@@ -150,30 +144,22 @@ impl Objective {
         }
     }
 
-    /// Whether the figures meet it. Without data it is not met, and not missed.
+    /// Evaluates the objective. Without data it is neither met nor missed.
     #[must_use]
     pub fn judge(&self, stats: &Stats) -> Judged {
         let (name, asked) =
             (self.name.clone(), format!("the target is {} %", (self.share * 1e6).round() / 1e4));
-        let Share { least, most, is_final, told } = match self.measure.take(stats) {
+        let Share { least, most, is_final, told } = match self.measure.evaluate(stats) {
             Ok(share) => share,
             Err(told) => {
-                return Judged {
-                    name,
-                    is_met: false,
-                    told: format!("{told}; {asked}"),
-                    budget_used: 0.0,
-                };
+                let told = format!("{told}; {asked}");
+                return Judged { name, is_met: false, told, budget_used: 0.0 };
             }
         };
         let is_met = least >= self.share && is_final;
         if !is_met && most >= self.share {
-            return Judged {
-                name,
-                is_met,
-                told: format!("{UNDECIDED}{told}; {asked}"),
-                budget_used: 0.0,
-            };
+            let told = format!("{UNDECIDED}{told}; {asked}");
+            return Judged { name, is_met, told, budget_used: 0.0 };
         }
         let budget_used =
             if least < 1.0 { ((1.0 - least) / (1.0 - self.share)).min(f64::MAX) } else { 0.0 };
@@ -181,11 +167,9 @@ impl Objective {
     }
 }
 
-/// The share of good events or good time, as far as the evidence bounds it.
 struct Share {
     least: f64,
     most: f64,
-    /// No outage is going on.
     is_final: bool,
     told: String,
 }
@@ -227,8 +211,7 @@ impl Measure {
         })
     }
 
-    /// Fails with the reason if there is no data.
-    fn take(&self, stats: &Stats) -> Result<Share, String> {
+    fn evaluate(&self, stats: &Stats) -> Result<Share, String> {
         let tasks = &stats.tasks;
         match self {
             Measure::Each(of, limit) if of(stats).1.is_some() => outages(of(stats), *limit),
@@ -257,25 +240,21 @@ fn within<T: Copy + PartialOrd>(spread: &Spread<T>, limit: T, told: &str) -> Res
 }
 
 fn outages(spread: &Spread, limit: Duration) -> Result<Share, String> {
-    let doubt = spread
-        .1
-        .as_deref()
-        .filter(|doubt| !doubt.at_least.is_empty())
-        .ok_or("no failover was measured")?;
-    let (good, all) = (spread.within(limit), doubt.at_least.len());
-    let perhaps = doubt.at_least.iter().filter(|least| **least <= limit).count();
+    let bounds = spread.1.as_deref().filter(|bounds| !bounds.at_least.is_empty());
+    let bounds = bounds.ok_or("no failover was measured")?;
+    let (good, all) = (spread.within(limit), bounds.at_least.len());
+    let perhaps = bounds.at_least.iter().filter(|least| **least <= limit).count();
     let mut told = format!("{good} of {all} within {}", spoken(limit));
-    told.extend(
-        doubt.ongoing.map(|lasted| format!(", the last still ongoing after {}", spoken(lasted))),
-    );
+    let ongoing = bounds.ongoing.map(spoken);
+    told.extend(ongoing.map(|lasted| format!(", the last still ongoing after {lasted}")));
     let (least, most) = (good as f64 / all as f64, perhaps as f64 / all as f64);
-    Ok(Share { least, most, is_final: doubt.ongoing.is_none(), told })
+    Ok(Share { least, most, is_final: bounds.ongoing.is_none(), told })
 }
 
 fn available(stats: &Stats, of: Available) -> Result<Share, String> {
-    let doubt = stats.leaderless.1.as_deref().filter(|doubt| !doubt.is_start_only);
-    let doubt = doubt.ok_or("the evidence ends right after the first election")?;
-    let Doubt { unobserved, perhaps_led, unrecorded, opening, ongoing, .. } = *doubt;
+    let bounds = stats.leaderless.1.as_deref().filter(|bounds| !bounds.is_start_only);
+    let bounds = bounds.ok_or("the evidence ends right after the first election")?;
+    let Uncertainty { unobserved, perhaps_led, unrecorded, opening, ongoing, .. } = *bounds;
     let (good, unobserved, perhaps, opening, ongoing) = match of {
         Available::Leader => (stats.led, unobserved, perhaps_led, Duration::ZERO, ongoing),
         Available::Exclusive => {
@@ -283,10 +262,10 @@ fn available(stats: &Stats, of: Available) -> Result<Share, String> {
         }
         Available::Work => (
             stats.worked,
-            doubt.work_unobserved,
-            doubt.perhaps_worked,
+            bounds.work_unobserved,
+            bounds.perhaps_worked,
             opening,
-            ongoing.or(doubt.workless),
+            ongoing.or(bounds.workless),
         ),
     };
     // The objective is judged from the leader's first sign of life on.
@@ -294,16 +273,14 @@ fn available(stats: &Stats, of: Available) -> Result<Share, String> {
     let share = |part: Duration| part.div_duration_f64(total).min(1.0);
     let (least, unobserved) = (share(good), share(unobserved.saturating_sub(opening)));
     let mut told = format!("{:.3} % of the time", least * 100.0);
-    told.extend(
-        (unobserved >= 0.000_005)
-            .then(|| format!(", and {:.3} % is unobserved", unobserved * 100.0)),
-    );
+    if unobserved >= 0.000_005 {
+        told += &format!(", and {:.3} % is unobserved", unobserved * 100.0);
+    }
     told.extend(ongoing.map(|_| ", and an outage is ongoing"));
     let most = share(good + perhaps.saturating_sub(opening));
     Ok(Share { least, most, is_final: ongoing.is_none(), told })
 }
 
-/// `37 of 40 tasks done, 2 cancelled, 1 stuck; 3 more with no recorded end`
 fn ended(tasks: &TaskStats, wanted: &str) -> Result<Share, String> {
     let all = tasks.outcomes.values().sum::<u64>() + tasks.stuck;
     let rest = match tasks.untold {
@@ -323,18 +300,15 @@ fn ended(tasks: &TaskStats, wanted: &str) -> Result<Share, String> {
     Ok(Share::exact(good as f64 / all as f64, told + &rest))
 }
 
-/// `0.99` or `99%`.
 fn fraction(text: &str) -> Option<f64> {
     percent(text).or(text.parse().ok().filter(|share| (0.0..=1.0).contains(share)))
 }
 
-/// `80%`, as a share.
 fn percent(text: &str) -> Option<f64> {
     let percent: f64 = text.strip_suffix('%')?.trim().parse().ok()?;
     (0.0..=100.0).contains(&percent).then_some(percent / 100.0)
 }
 
-/// `0.01 EUR`
 fn price(text: &str) -> Option<(f64, &str)> {
     let (amount, currency) = text.split_once(' ')?;
     let amount = amount.parse().ok().filter(|amount: &f64| amount.is_finite() && *amount >= 0.0)?;
@@ -353,7 +327,7 @@ impl Judged {
         }
     }
 
-    /// `PASS failover: 3 of 3 within 2.50 s; the target is 99 %; error budget used: 0 %`
+    /// Returns a line such as `PASS failover: 3 of 3 within 2.50 s; the target is 99 %; ...`.
     #[must_use]
     pub fn told(&self) -> String {
         let verdict = match self.verdict() {
@@ -368,7 +342,7 @@ impl Judged {
         format!("{verdict} {}: {}; error budget used: {used}", self.name, self.told)
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         json!({

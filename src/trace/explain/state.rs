@@ -1,23 +1,22 @@
-//! The collective state: what each member was at a moment.
+//! Reconstructs each member's state at a given time.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
 use super::agent_state::AgentState;
-use super::eras::iso;
-use super::history::{Event, History};
-use super::moment::Moment;
-
+use super::event::Event;
+use super::history::History;
+use super::moment::{Moment, iso};
 use super::runs::End;
 use super::{Ballot, Fact, Name, Role};
 
-/// What a member was at a moment, as far as it is told.
+/// A member's state at a given time, as far as its records show.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberState {
     /// The member.
     pub node: Name,
-    /// Counts its starts.
+    /// The number of times that it has started on its disk.
     pub incarnation: u64,
     /// Its role; `None` if the evidence does not show it at that moment.
     pub role: Option<Role>,
@@ -29,24 +28,24 @@ pub struct MemberState {
     pub voted_for: Option<Name>,
     /// Whether work ran under its leadership.
     pub is_working: bool,
-    /// What the application said of itself.
+    /// The application's status text.
     pub status: Option<Name>,
-    /// The same, where it is the state of an agent.
+    /// The parsed status, if it is an agent's state.
     pub agent: Option<AgentState>,
-    /// Whether others found its process gone after its last word.
+    /// Whether peers were refused connections after its last record.
     pub is_gone: bool,
-    /// When it told something last.
+    /// The time of its last record.
     pub last: Moment,
 }
 
-/// The state of every member that had told something by then.
+/// Returns the state of every member that has records up to `at`.
 #[must_use]
 pub fn states(history: &History, at: Moment) -> Vec<MemberState> {
     let mut members: BTreeMap<&Name, MemberState> = BTreeMap::new();
     for event in history.during(Moment(0), at) {
-        let Some(life) = history.roster.life(event.node(), at).0 else { continue };
-        if event.at >= life.first {
-            members.entry(event.node()).or_insert_with(|| MemberState::new(event)).take(event);
+        let Some(process) = history.members.process_at(event.node(), at).0 else { continue };
+        if event.at >= process.first {
+            members.entry(event.node()).or_insert_with(|| MemberState::new(event)).apply(event);
         }
     }
     members.values_mut().for_each(|state| state.expire(history, at));
@@ -70,21 +69,18 @@ impl MemberState {
         }
     }
 
-    /// Forgets a role that the timeline no longer confirms.
     fn expire(&mut self, history: &History, at: Moment) {
-        let (Some(life), next) = history.roster.life(&self.node, at) else { return };
+        let (Some(process), next) = history.members.process_at(&self.node, at) else { return };
         let is_absent =
             history.absent.iter().any(|(node, since)| *node == self.node && *since <= at);
 
         // Without signs of life, silence shows nothing.
-        let is_overdue = life.interval.is_some() && life.is_overdue(at.min(history.span().1));
-        let has_left = at > life.last && (next.is_some() || is_absent || is_overdue);
+        let is_overdue = process.interval.is_some() && process.is_overdue(at.min(history.span().1));
+        let has_left = at > process.last && (next.is_some() || is_absent || is_overdue);
         let is_unobserved =
-            has_left || at > life.last && (life.is_overdue(at) || at > history.span().1);
-        let era = history
-            .eras()
-            .iter()
-            .rfind(|era| Some(era.term) == self.term && era.leader == self.node);
+            has_left || at > process.last && (process.is_overdue(at) || at > history.span().1);
+        let mut eras = history.eras().iter();
+        let era = eras.rfind(|era| Some(era.term) == self.term && era.leader == self.node);
         let leads = era.is_some_and(|era| at <= era.led_until());
         let is_deposed = self.role == Some(Role::Leader)
             && era.and_then(|era| era.until).is_some_and(|until| until < at);
@@ -93,7 +89,7 @@ impl MemberState {
             era.runs.all.last().is_none_or(|run| run.end != End::Finished || at < run.until)
         });
         let is_stopped = self.role == Some(Role::Stopped);
-        if !is_stopped && life.refused_at.is_some_and(|refused| refused <= at) {
+        if !is_stopped && process.refused_at.is_some_and(|refused| refused <= at) {
             (self.is_gone, self.is_working) = (true, false);
         } else if !is_stopped && (is_unobserved && !leads || is_deposed) {
             (self.role, self.leader, self.is_working) = (None, None, false);
@@ -104,13 +100,13 @@ impl MemberState {
         }
     }
 
-    fn take(&mut self, event: &Event) {
+    fn apply(&mut self, event: &Event) {
         let record = &event.record;
         self.last = event.at;
         if let Some(term) = record.term.filter(|term| self.term.is_none_or(|known| known < *term)) {
             (self.term, self.voted_for) = (Some(term), None);
         }
-        self.take_fact(&record.fact);
+        self.apply_fact(&record.fact);
         if let Some(state) = &record.state {
             self.role = Some(state.role);
             self.leader.clone_from(&state.leader);
@@ -118,7 +114,7 @@ impl MemberState {
         }
     }
 
-    fn take_fact(&mut self, fact: &Fact) {
+    fn apply_fact(&mut self, fact: &Fact) {
         match fact {
             Fact::RoleChanged { to, .. } => self.role = Some(*to),
             Fact::Started { .. } => self.role = Some(Role::Follower),
@@ -142,7 +138,7 @@ impl MemberState {
                 self.agent = AgentState::parse(status);
                 self.status = Some(status.clone());
             }
-            // It has taken back what it said.
+            // The agent has withdrawn its state.
             Fact::CollectiveState { status: None, .. } if self.agent.is_some() => {
                 (self.agent, self.status) = (None, None);
             }
@@ -176,11 +172,11 @@ impl MemberState {
         ]
     }
 
-    /// What the cells are.
+    /// The column headers for [`cells`](Self::cells).
     pub const COLUMNS: [&'static str; 8] =
         ["member", "role", "term", "leader", "vote", "work", "status", "last record"];
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         json!({

@@ -1,70 +1,70 @@
-//! Figures of a whole trace: how fast failovers are, who is slow, and how much of the time somebody
-//! led.
+//! Statistics of a whole trace: failover times, latencies and availability.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::eras::{Era, iso};
-use super::history::{Event, History};
+use super::context::PendingRequests;
+use super::eras::Era;
+use super::event::Event;
+use super::history::History;
 use super::incident::IncidentKind;
 use super::intervals::{Interval, IntervalKind};
-use super::moment::{Moment, spoken};
-use super::scene::Sent;
-use super::spread::{Doubt, Spread};
+use super::moment::{Moment, iso, spoken};
+use super::spread::{Spread, Uncertainty};
 use super::work::{Stretch, Work};
 use super::{Ballot, Fact, Name};
 use crate::trace::agents::TaskStats;
 
-/// The figures of a group.
+/// The statistics of one group.
 #[derive(Debug, Clone)]
 pub struct Stats {
     /// The cluster.
     pub cluster: Name,
     /// The group.
     pub group: Name,
-    /// The first moment of which something is told.
+    /// The time of the first event.
     pub from: Moment,
-    /// The last one.
+    /// The time of the last event.
     pub until: Moment,
-    /// How often a leader followed another one.
+    /// The number of leader changes.
     pub changes: u64,
-    /// How often the leader before lived, and had not given up.
+    /// The number of changes in which the former leader still ran and had not resigned.
     pub false_elections: u64,
-    /// From the first candidacy to the quorum.
+    /// The time from the first candidacy to the quorum.
     pub time_to_election: Spread,
-    /// From the first request for a vote to the first acknowledgement.
+    /// The time from the first vote request to the first acknowledgement.
     pub time_to_leadership: Spread,
-    /// From the last evidence of a leader to the next one that was established.
+    /// The time from the last evidence of a leader until the next was established.
     pub leaderless: Spread,
-    /// How long leaders led.
+    /// The durations of leaderships.
     pub tenure: Spread,
-    /// Silences between a leader and a follower.
+    /// The gaps in heartbeats between a leader and a follower.
     pub gaps: Spread,
-    /// How many rounds elections took, and how many elections took so many.
+    /// The number of elections, by their number of rounds.
     pub rounds: BTreeMap<u64, u64>,
-    /// How elections ended.
+    /// The number of elections, by outcome.
     pub outcomes: BTreeMap<Name, u64>,
-    /// What voters answered when they were asked for their vote.
+    /// The number of vote responses, by reason code.
     pub votes: BTreeMap<Name, u64>,
-    /// How long requests took from one member to another and back, without the work there.
+    /// The round-trip times by sender and receiver, without processing time.
     pub latency: BTreeMap<(Name, Name), Spread>,
-    /// How long writes took.
+    /// The durations of disk writes, by member.
     pub writes: BTreeMap<Name, Spread>,
-    /// For how long somebody led.
+    /// The total time with a leader.
     pub led: Duration,
-    /// For how long somebody led alone.
+    /// The total time with an exclusive leader.
     pub exclusive: Duration,
-    /// For how long work ran.
+    /// The total time in which work ran.
     pub worked: Duration,
-    /// The smallest election timeout that was waited for.
+    /// The smallest election timeout in the records.
     pub timeout: Option<Duration>,
-    /// What agents did under its leaders: empty until somebody sets it.
+    /// The statistics of agent tasks. Empty unless the caller sets it.
     pub tasks: TaskStats,
 }
 
-/// Measures a group.
+/// Computes the statistics of a group.
 #[must_use]
 pub fn stats(history: &History) -> Stats {
     let (eras, (from, until)) = (history.eras(), history.span());
@@ -92,16 +92,16 @@ pub fn stats(history: &History) -> Stats {
         tasks: TaskStats::default(),
     };
     let mut sent = BTreeMap::new();
-    history.events.iter().for_each(|event| stats.take(event, &mut sent));
-    eras.iter().filter(|era| era.is_established()).for_each(|era| stats.take_era(era));
-    stats.take_changes(history);
-    stats.take_intervals(history);
+    history.events.iter().for_each(|event| stats.apply(event, &mut sent));
+    eras.iter().filter(|era| era.is_established()).for_each(|era| stats.add_era(era));
+    stats.add_changes(history);
+    stats.add_intervals(history);
     stats.sort();
     stats
 }
 
 impl Stats {
-    fn take<'h>(&mut self, event: &'h Event, sent: &mut Sent<'h>) {
+    fn apply<'h>(&mut self, event: &'h Event, sent: &mut PendingRequests<'h>) {
         let me = event.node();
         event.round_trips(sent, |peer, took| {
             self.latency.entry((me.clone(), peer.clone())).or_default().add(took);
@@ -143,12 +143,12 @@ impl Stats {
         }
     }
 
-    fn take_era(&mut self, era: &Era) {
+    fn add_era(&mut self, era: &Era) {
         self.exclusive += era.exclusive.map_or(Duration::ZERO, |at| era.led_until().since(at));
         era.lasted().into_iter().for_each(|lasted| self.tenure.add(lasted));
     }
 
-    fn take_changes(&mut self, history: &History) {
+    fn add_changes(&mut self, history: &History) {
         for incident in history.incidents() {
             let (IncidentKind::Change { before: Some(before), .. }, Some(until)) =
                 (&incident.kind, incident.until)
@@ -158,24 +158,24 @@ impl Stats {
             self.changes += 1;
             self.leaderless.add(until.since(incident.from));
             let era = &history.eras()[*before];
-            let gave_up = era.is_given_up() || era.end.as_deref() == Some("storage_stalled");
-            let life = history.roster.life(&era.leader, era.since).0;
+            let gave_up = era.ended_voluntarily() || era.end.as_deref() == Some("storage_stalled");
+            let process = history.members.process(&era.leader, era.since);
             self.false_elections +=
-                u64::from(!gave_up && life.is_some_and(|life| life.last > until));
+                u64::from(!gave_up && process.is_some_and(|process| process.last > until));
         }
     }
 
-    fn take_intervals(&mut self, history: &History) {
+    fn add_intervals(&mut self, history: &History) {
         const START: Duration = Duration::from_secs(4);
         let of =
             |kind| history.intervals().iter().filter(move |i| i.kind == kind).map(Interval::lasted);
         // If the records of all members are there, one that ran would have left a sign of life.
-        let interval = history.roster.interval().filter(|_| history.silent().is_empty());
+        let interval = history.members.interval().filter(|_| history.silent().is_empty());
         let perhaps_led = |unobserved: Duration| interval.map_or(unobserved, |i| unobserved.min(i));
-        let mut doubt = Doubt {
+        let mut bounds = Uncertainty {
             unobserved: of(IntervalKind::Unobserved).sum(),
             perhaps_led: of(IntervalKind::Unobserved).map(perhaps_led).sum(),
-            ..Doubt::default()
+            ..Uncertainty::default()
         };
         for incident in history.incidents() {
             let Some(outage) = history.outage(incident) else { continue };
@@ -183,43 +183,39 @@ impl Stats {
                 IncidentKind::Change { before: None, after: Some(_) } => continue,
                 _ if outage.is_over => {}
                 _ if history.is_stopped() => continue,
-                _ => doubt.ongoing = Some(outage.at_most),
+                _ => bounds.ongoing = Some(outage.at_most),
             }
-            doubt.at_least.push(outage.at_most.saturating_sub(perhaps_led(outage.unobserved)));
+            bounds.at_least.push(outage.at_most.saturating_sub(perhaps_led(outage.unobserved)));
         }
         self.led = of(IntervalKind::Led).sum();
-        doubt.is_start_only =
-            doubt.at_least.is_empty() && self.led < START && !history.is_stopped();
-        self.take_work(history, &mut doubt);
-        self.leaderless.1 = Some(Box::new(doubt));
+        bounds.is_start_only =
+            bounds.at_least.is_empty() && self.led < START && !history.is_stopped();
+        self.add_work(history, &mut bounds);
+        self.leaderless.1 = Some(Box::new(bounds));
     }
 
-    fn take_work(&mut self, history: &History, doubt: &mut Doubt) {
+    fn add_work(&mut self, history: &History, bounds: &mut Uncertainty) {
         let of =
             |work| history.work.iter().filter(|one| one.work == work).map(Stretch::lasted).sum();
-        (self.worked, doubt.unrecorded) = (of(Work::Running), of(Work::Unrecorded));
-        doubt.work_unobserved = doubt.unrecorded + of(Work::Unobserved);
+        (self.worked, bounds.unrecorded) = (of(Work::Running), of(Work::Unrecorded));
+        bounds.work_unobserved = bounds.unrecorded + of(Work::Unobserved);
         let tails = history.eras().iter().map(|era| era.may_work_until.since(era.led_until()));
-        doubt.perhaps_worked = doubt
-            .work_unobserved
-            .min(doubt.unrecorded + doubt.perhaps_led + tails.sum::<Duration>());
-        let opening = history
-            .work
-            .iter()
-            .take_while(|one| matches!(one.work, Work::Unrecorded | Work::Unobserved));
+        let possible = bounds.unrecorded + bounds.perhaps_led + tails.sum::<Duration>();
+        bounds.perhaps_worked = bounds.work_unobserved.min(possible);
+        let is_unknown = |one: &&Stretch| matches!(one.work, Work::Unrecorded | Work::Unobserved);
+        let opening = history.work.iter().take_while(is_unknown);
         let opening: Duration = opening.map(Stretch::lasted).sum();
-        if history.roster.interval().is_some_and(|interval| opening <= interval) {
-            doubt.opening = opening;
+        if history.members.interval().is_some_and(|interval| opening <= interval) {
+            bounds.opening = opening;
         }
         let open = history.gaps.last().filter(|gap| gap.after.is_none() && !history.is_stopped());
-        doubt.workless = open.map(|gap| gap.at_most);
+        bounds.workless = open.map(|gap| gap.at_most);
     }
 
-    /// For how long the evidence does not show whether work ran. A leader whose own records are
-    /// missing counts here.
+    /// Returns the time in which it is unknown whether work ran, as under a leader without records.
     #[must_use]
     pub fn work_unobserved(&self) -> Duration {
-        self.leaderless.1.as_ref().map_or(Duration::ZERO, |doubt| doubt.work_unobserved)
+        self.leaderless.1.as_ref().map_or(Duration::ZERO, |bounds| bounds.work_unobserved)
     }
 
     fn sort(&mut self) {
@@ -234,26 +230,26 @@ impl Stats {
         single.into_iter().chain(many).for_each(Spread::sort);
     }
 
-    /// For how long the evidence does not show whether somebody led.
+    /// Returns the time in which it is unknown whether there was a leader.
     #[must_use]
     pub fn unobserved(&self) -> Duration {
-        self.leaderless.1.as_ref().map_or(Duration::ZERO, |doubt| doubt.unobserved)
+        self.leaderless.1.as_ref().map_or(Duration::ZERO, |bounds| bounds.unobserved)
     }
 
-    /// For how long there had been no leader at the end of the evidence, if there was none.
+    /// Returns the duration so far of an outage that is ongoing at the end of the evidence.
     #[must_use]
     pub fn ongoing_outage(&self) -> Option<Duration> {
         self.leaderless.1.as_ref()?.ongoing
     }
 
-    /// The share of the time that a duration is.
+    /// Returns `of` as a fraction of the whole time, at most 1.
     #[must_use]
     pub fn share(&self, of: Duration) -> f64 {
         let total = self.until.since(self.from).as_secs_f64();
         if total > 0.0 { (of.as_secs_f64() / total).min(1.0) } else { 0.0 }
     }
 
-    /// The member whose requests and writes take longest, in the middle, and how long.
+    /// Returns the member with the largest sum of median round trip and median write, and that sum.
     #[must_use]
     pub fn slowest(&self) -> Option<(&Name, Duration)> {
         let mut nodes: BTreeMap<&Name, Vec<Duration>> = BTreeMap::new();
@@ -263,16 +259,13 @@ impl Stats {
         let middle = |(node, mut latency): (_, Vec<Duration>)| {
             latency.sort_unstable();
             let write = self.writes.get(node).and_then(|writes| writes.percentile(50));
-            (
-                node,
-                latency.get(latency.len() / 2).copied().unwrap_or_default()
-                    + write.unwrap_or_default(),
-            )
+            let median = latency.get(latency.len() / 2).copied().unwrap_or_default();
+            (node, median + write.unwrap_or_default())
         };
         nodes.into_iter().map(middle).max_by_key(|(_, took)| *took)
     }
 
-    /// What the measured times say about the timeouts.
+    /// Assesses the election timeout against the measured round trips.
     #[must_use]
     pub fn advice(&self) -> Vec<String> {
         const ENOUGH: usize = 20;
@@ -307,7 +300,7 @@ impl Stats {
         advice
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let counts = |counts: &BTreeMap<Name, u64>| -> BTreeMap<String, u64> {

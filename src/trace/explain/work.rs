@@ -7,10 +7,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::Name;
-use super::eras::iso;
 use super::history::History;
 use super::intervals::IntervalKind;
-use super::moment::{Moment, spoken};
+use super::moment::{Moment, iso, spoken};
 use super::runs::{End, Run};
 
 /// Two failures belong together if the work ran no longer than this between them.
@@ -20,7 +19,7 @@ const STREAK_WITHIN: Duration = Duration::from_secs(600);
 /// Work that takes longer to stop needs a look.
 const SLOW_STOP: Duration = Duration::from_secs(5);
 
-/// What the evidence shows of the work. Where several apply, the first one counts.
+/// The state of the work. If several apply, the first variant wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::trace) enum Work {
     Running,
@@ -46,7 +45,6 @@ pub(super) struct Gap {
     /// The stretches before and after it; `None` at an end of the evidence.
     pub(super) before: Option<Work>,
     pub(super) after: Option<Work>,
-    /// The time without work, at least and at most.
     pub(super) at_least: Duration,
     pub(super) at_most: Duration,
     /// The runs that failed, each with the position of its era.
@@ -59,12 +57,9 @@ pub(super) fn timeline(history: &History) -> Vec<Stretch> {
     let mut edges = vec![(last, 0, 0)];
     let mut add = |work: Work, from: Moment, until: Moment| {
         let (from, until) = (from.max(first), until.min(last));
-        edges.extend(
-            (from < until)
-                .then_some([(from, work as usize, 1), (until, work as usize, -1)])
-                .into_iter()
-                .flatten(),
-        );
+        if from < until {
+            edges.extend([(from, work as usize, 1), (until, work as usize, -1)]);
+        }
     };
     for era in history.eras().iter().filter(|era| era.is_established()) {
         let runs = era.runs.all.iter().filter(|run| run.is_work());
@@ -149,28 +144,24 @@ impl Stretch {
     }
 }
 
-/// The state of the work at the end of the evidence. Its `Display` is a clause.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct WorkNow {
+pub(super) struct WorkStatus {
     /// `running`, `failing`, `none` or `unknown`.
     pub(super) state: &'static str,
-    /// Where it runs.
     node: Option<Name>,
     since: Option<Moment>,
-    /// If not, the state began before `since`.
+    /// False if the state began before `since`.
     has_beginning: bool,
     lasted: Duration,
     failures: usize,
-    /// `failed`, or `ended` if the records do not say how.
     verb: &'static str,
     /// When the running work was asked to stop, and how long ago.
     stopping: Option<(Moment, Duration)>,
-    /// How often the work has finished under the present leader.
     finished: usize,
 }
 
-impl WorkNow {
-    pub(super) fn of(history: &History) -> WorkNow {
+impl WorkStatus {
+    pub(super) fn of(history: &History) -> WorkStatus {
         let (end, gap) = (history.span().1, history.gaps.last());
         let era = history.eras().last().filter(|era| era.until.is_none() && era.runs.is_open());
         let run =
@@ -187,7 +178,8 @@ impl WorkNow {
         let leading = history.eras().last().filter(|era| era.until.is_none());
         let runs = leading.iter().flat_map(|era| &era.runs.all);
         let asked = era.and_then(|era| era.revoked.as_ref()).filter(|_| state == "running");
-        WorkNow {
+        let has_returned = |gap: &Gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned);
+        WorkStatus {
             stopping: asked.map(|(at, _)| (*at, end.since(*at))),
             finished: runs.filter(|run| run.end == End::Finished).count(),
             state,
@@ -196,17 +188,11 @@ impl WorkNow {
             has_beginning: began.is_some_and(|(_, has_beginning)| has_beginning),
             lasted: began.map_or(Duration::ZERO, |(since, _)| end.since(since)),
             failures: gap.filter(|_| state == "failing").map_or(0, |gap| gap.failures.len()),
-            verb: if gap
-                .is_some_and(|gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned))
-            {
-                "ended"
-            } else {
-                "failed"
-            },
+            verb: if gap.is_some_and(has_returned) { "ended" } else { "failed" },
         }
     }
 
-    /// What to do if the work is not well at the end, whether or not its cause is known.
+    /// Returns advice if the work is absent or slow to stop, whatever the cause.
     pub(super) fn advice(&self) -> Option<String> {
         match (self.state, self.stopping) {
             (_, Some((_, lasted))) if lasted > SLOW_STOP => Some(
@@ -233,7 +219,7 @@ impl WorkNow {
     }
 }
 
-impl fmt::Display for WorkNow {
+impl fmt::Display for WorkStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(since) = self.since else { return f.write_str("whether work runs is unknown") };
         match (self.state, &self.node) {
@@ -254,18 +240,16 @@ impl fmt::Display for WorkNow {
 }
 
 impl History {
-    /// When work ran, when none did, and when that is unobserved, for programs.
+    /// Returns the timeline of the work as JSON: running, none or unobserved.
     #[must_use]
     pub fn work_to_json(&self) -> Value {
         self.work.iter().map(|stretch| stretch.to_json()).collect()
     }
 
-    /// When the work failed or stalled.
     pub(in crate::trace) fn failures(&self) -> impl Iterator<Item = Moment> {
         self.gaps.iter().flat_map(|gap| &gap.failures).map(|(_, run)| run.until)
     }
 
-    /// The gaps that touch a time.
     pub(super) fn gaps_during(&self, from: Moment, until: Moment) -> &[Gap] {
         let gaps = &self.gaps[self.gaps.partition_point(|gap| gap.until < from)..];
         &gaps[..gaps.partition_point(|gap| gap.from <= until)]
@@ -286,7 +270,6 @@ impl Gap {
         (self.before.is_some() && self.after != Some(Work::Unrecorded)).then_some(self.at_most)
     }
 
-    /// `no work for up to 2.65 s`, with what the evidence lacks on either side.
     pub(super) fn length(&self) -> String {
         let (least, most) = (spoken(self.at_least), spoken(self.at_most));
         let mut text = match self.after {

@@ -1,4 +1,4 @@
-//! Why no work ran although somebody led: it failed, stalled or finished, or nobody would run it.
+//! Diagnoses gaps in the work under a leader: the work failed, stalled, finished or had no member.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,15 +12,12 @@ use super::runs::{End, Run};
 use super::work::Gap;
 use crate::trace::printable;
 
-/// A leader on standby that hands over within this time was only passed through.
+/// A drained or witness leader that hands over within this time is not the cause of a gap.
 const PASSING: Duration = Duration::from_secs(2);
-/// The longest wait before failed work starts again.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// How many different failures are quoted.
 const QUOTED_MAX: usize = 3;
 
 impl History {
-    /// The cause of a gap, if it lies with the work.
     pub(super) fn work_finding(&self, gap: &Gap) -> Option<Finding> {
         let since = gap.failures.last().map_or(gap.from, |(_, run)| run.until);
         self.idleness(gap, since).or_else(|| self.failure_finding(gap))
@@ -31,7 +28,6 @@ impl History {
         failed(&failures.collect::<Vec<_>>())
     }
 
-    /// The cause that the last idle leader of the gap shows.
     fn idleness(&self, gap: &Gap, since: Moment) -> Option<Finding> {
         let eras = &self.eras()[..self.eras().partition_point(|era| era.since < gap.until)];
         let mut within = eras.iter().rev().take_while(|era| era.led_until() >= since);
@@ -42,19 +38,18 @@ impl History {
             reports.any(|(_, has_finished)| *has_finished || !needs_finished)
         };
         let era = within.find(|era| {
-            let is_standby = self.roster.standby(&era.leader, idle_until(era)).is_some();
+            let is_standby = self.members.standby(&era.leader, idle_until(era)).is_some();
             let lasts = idle_until(era).since(era.since.max(since)) >= PASSING;
             reports(era, false) || is_standby && (lasts || era.until.is_none())
         })?;
         let (leader, at) = (&era.leader, idle_until(era));
         // The drain that lets the work resume is recorded a moment before that.
         let at = if gap.after.is_some() { at.before(PASSING / 2).max(era.since) } else { at };
-        let ran = eras
-            .iter()
-            .rev()
-            .find_map(|era| Some((era, era.runs.all.iter().rfind(|run| run.until <= at)?)));
+        let mut newest = eras.iter().rev();
+        let ran =
+            newest.find_map(|era| Some((era, era.runs.all.iter().rfind(|run| run.until <= at)?)));
         let finished = ran.filter(|(_, run)| run.end == End::Finished);
-        let standby = self.roster.standby(leader, at);
+        let standby = self.members.standby(leader, at);
         if standby.is_none() && (reports(era, true) || finished.is_some()) {
             let (by, when) = finished.map_or((leader, String::new()), |(era, run)| {
                 (&era.leader, format!(" at {}", run.until.clock()))
@@ -68,8 +63,8 @@ impl History {
         if standby.is_none() && !gap.failures.is_empty() {
             return None;
         }
-        let is_drained = |node: &&Name| self.roster.standby(node, at) == Some("drained");
-        let drained: Vec<&Name> = self.roster.voters(at).iter().filter(is_drained).collect();
+        let is_drained = |node: &&Name| self.members.standby(node, at) == Some("drained");
+        let drained: Vec<&Name> = self.members.voters(at).iter().filter(is_drained).collect();
         let leads = match standby {
             Some("drained") => format!("{leader} leads but is drained"),
             Some(_) => format!("{leader} leads but is a witness"),
@@ -79,7 +74,7 @@ impl History {
             // At a first start, a service may load for a while before it asks for leadership.
             let is_starting =
                 gap.before.is_none() && gap.after.is_some() && self.eras()[0].term == 1;
-            if is_starting && self.lives().all(|life| life.has_start) {
+            if is_starting && self.processes().all(|process| process.has_start) {
                 return None;
             }
             return Some(Finding::new(Cause::NoWorker, &[], gap.from, leads));
@@ -88,8 +83,7 @@ impl History {
         Some(Finding::new(Cause::Drained, &drained, gap.from, text))
     }
 
-    /// Whether the failures of a gap go on: the next start is due, or the newest run is not much
-    /// longer than those that failed.
+    /// Whether failures continue: a restart is due, or the newest run is still short.
     pub(super) fn is_failing(&self, gap: &Gap) -> bool {
         let between = gap.failures.iter().skip(1).map(|(_, run)| run.until.since(run.from)).max();
         let lasted = self.span().1.since(gap.until);
@@ -102,7 +96,6 @@ impl History {
     }
 }
 
-/// One finding for these runs, each of which has failed or stalled.
 pub(super) fn failed(failures: &[(&Name, &Run)]) -> Option<Finding> {
     let ((_, first), (_, last)) = (failures.first()?, failures.last()?);
     let nodes = Vec::from_iter(failures.iter().map(|(node, _)| *node).collect::<BTreeSet<_>>());

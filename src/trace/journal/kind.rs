@@ -1,29 +1,28 @@
-//! What an event of a journal says, as a fact.
+//! Converts the `kind` object of a journal event to a fact.
 
 use std::time::Duration;
 
 use super::super::fact::{Ballot, Fact, Role, Timeout};
-use super::super::lives::Life;
 use super::super::name::{Name, Names};
+use super::super::processes::{PendingVote, Process};
 use super::super::value::{Fields, Value};
-use super::{ASKED_MAX, Asked, Event};
+use super::{Event, PENDING_VOTES_MAX};
 
-/// The part of an event that says what happened.
-pub(super) struct Kind<'k> {
+pub(super) struct KindReader<'k> {
     pub(super) event: &'k Event<'k>,
     pub(super) fields: &'k Fields<'k>,
     pub(super) names: &'k mut Names,
-    pub(super) life: &'k mut Life,
+    pub(super) process: &'k mut Process,
 }
 
-impl Kind<'_> {
+impl KindReader<'_> {
     pub(super) fn fact(&mut self) -> Fact {
         let name = self.fields.text("event").unwrap_or_default();
-        self.named(name).unwrap_or_else(|| Fact::Other { name: self.names.get(name) })
+        self.event_fact(name).unwrap_or_else(|| Fact::Other { name: self.names.get(name) })
     }
 
     // tidy: a table, one arm each
-    fn named(&mut self, name: &str) -> Option<Fact> {
+    fn event_fact(&mut self, name: &str) -> Option<Fact> {
         let (fields, term) = (self.fields, self.event.term);
         Some(match name {
             "request_sent" | "request_received" | "request_answered" | "reply_received"
@@ -149,7 +148,6 @@ impl Kind<'_> {
         })
     }
 
-    /// What nodes say to each other: votes, and the answers to log entries.
     fn message(&mut self, name: &str) -> Option<Fact> {
         let (fields, method) = (self.fields, self.fields.text("kind")?);
         let ballot = match method {
@@ -187,35 +185,39 @@ impl Kind<'_> {
         }
     }
 
-    /// The answer comes in an event of its own, which does not repeat what the candidate said.
+    /// Keeps the request's fields, which the event of the response does not repeat.
     fn remember_candidate(&mut self) {
         let fields = self.fields;
         let Some(call) = fields.number("call") else { return };
         let from = fields.get("from").and_then(Value::fields);
         let incarnation = from.and_then(|from| from.number("incarnation"));
-        if self.life.asked.len() >= ASKED_MAX {
-            self.life.asked.pop_front();
+        if self.process.pending.len() >= PENDING_VOTES_MAX {
+            self.process.pending.pop_front();
         }
-        self.life.asked.push_back(Asked { call, incarnation, last: fields.entry("last") });
+        self.process.pending.push_back(PendingVote {
+            call,
+            incarnation,
+            last: fields.entry("last"),
+        });
     }
 
     fn vote_cast(&mut self, ballot: Ballot) -> Option<Fact> {
         let fields = self.fields;
         let call = fields.number("call")?;
-        let asked = self.life.asked.iter().position(|asked| asked.call == call);
-        let asked = asked.and_then(|at| self.life.asked.remove(at));
+        let pending = self.process.pending.iter().position(|pending| pending.call == call);
+        let pending = pending.and_then(|at| self.process.pending.remove(at));
         let (granted, reason) = self.verdict()?;
         let vote = self.event.voted_for.filter(|_| reason == "already_voted");
         Some(Fact::VoteCast {
             ballot,
             candidate: self.name("to")?,
-            candidate_incarnation: asked.as_ref().and_then(|asked| asked.incarnation),
+            candidate_incarnation: pending.as_ref().and_then(|pending| pending.incarnation),
             term: fields.number("asked_term")?,
             granted,
             reason,
             remaining: fields.duration("remainder"),
             took: fields.duration("processing_time"),
-            candidate_last: asked.and_then(|asked| asked.last),
+            candidate_last: pending.and_then(|pending| pending.last),
             last: fields.entry("durable"),
             voted_for: vote.map(|vote| self.names.get(vote)),
         })
@@ -246,7 +248,7 @@ impl Kind<'_> {
         Some(self.names.get(self.fields.text(field)?))
     }
 
-    /// A list of texts, or what each object of the list has in `inner`.
+    /// Reads a list of strings, or the field `inner` of each object in a list.
     fn names_of(&mut self, field: &str, inner: Option<&str>) -> Box<[Name]> {
         let text = |item: &Value<'_>| match inner {
             Some(inner) => Some(self.names.get(item.fields()?.text(inner)?)),
@@ -255,7 +257,7 @@ impl Kind<'_> {
         self.fields.list(field).iter().filter_map(text).collect()
     }
 
-    /// How long ago a point in time was, which the field has by the node's clock.
+    /// Returns the time from the timestamp in `field` to this event.
     fn since(&self, field: &str) -> Option<Duration> {
         Some(Duration::from_nanos(self.event.at.saturating_sub(self.fields.number(field)?)))
     }
@@ -266,7 +268,6 @@ impl Kind<'_> {
         if is_pre_vote { Ballot::PreVote } else { Ballot::Vote }
     }
 
-    /// `"Granted"`, or `{"Refused":"already_voted"}`.
     fn verdict(&mut self) -> Option<(bool, Name)> {
         match self.fields.get("verdict")? {
             Value::Object(refused) => Some((false, self.names.get(refused.text("Refused")?))),
@@ -274,7 +275,7 @@ impl Kind<'_> {
         }
     }
 
-    /// The error as traces name it.
+    /// Returns the error under the code that spans use.
     fn call_error(&mut self) -> Option<Name> {
         let error = self.fields.get("error")?;
         let detailed = || error.fields()?.0.first().map(|(name, _)| &**name);

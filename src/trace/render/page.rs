@@ -1,4 +1,4 @@
-//! The page: its data as compact JSON, in a template that needs nothing else.
+//! Renders the HTML page: compact JSON data in a self-contained template.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use super::election::Election;
 use super::lane::{DETAILS, Mark, OUTAGES, ROLES, WORK, joined};
 use super::message::{Message, messages};
-use super::moment::{Band, date, nanos};
 use super::picture::picture;
-use super::sketch::{MARKS, escape};
-use super::{Chart, Story, words};
+use super::svg::{MARKS, escape};
+use super::{Chart, GroupChart, describe};
 use crate::trace::explain::{
     Event, Finding, History, Moment, Round, Vote, Wanted, Work, phases, review,
 };
+use crate::trace::time::{Band, date, nanos};
 use crate::trace::{Fact, printable};
 use tasks::TasksData;
 
@@ -23,23 +23,22 @@ mod tasks;
 
 const TEMPLATE: &str = include_str!("page.html");
 const TASKS: &str = include_str!("page/tasks.js");
-/// So many events are listed one by one. Of a longer trace, only those of the elections that matter
-/// most: a page must open at once.
+/// The most events listed, so that the page opens quickly. Major elections take priority.
 const EVENTS_MAX: usize = 40_000;
-/// So many incidents have their cause in the page: the newest, and those that lasted longest.
+/// The most incidents that are diagnosed: the newest, and then the longest.
 const REVIEWS_MAX: usize = 50;
 
 pub(super) fn page(chart: &Chart) -> String {
-    let groups: Vec<GroupData> = chart.stories.iter().map(GroupData::of).collect();
+    let groups: Vec<GroupData> = chart.groups.iter().map(GroupData::of).collect();
     let data = Data { groups, remarks: &chart.remarks, marks: [&ROLES, &OUTAGES, &DETAILS, &WORK] };
     let data = serde_json::to_string(&data).unwrap_or_default();
-    let title = chart.stories.first().map_or(String::new(), |story| {
-        format!("{}: elections of {}", story.name, date(story.shown.from))
+    let title = chart.groups.first().map_or(String::new(), |group| {
+        format!("{}: elections of {}", group.name, date(group.shown.from))
     });
-    // Nothing in the data can end the element that it stands in.
+    // Keep the data from closing its script element.
     let data = data.replace('<', "\\u003c");
-    // Where scripts may not run, as in many previews of mail.
-    let still = picture(&chart.stories);
+    // A static image for viewers without scripts, such as mail previews.
+    let still = picture(&chart.groups);
     let parts = [
         ("{{title}}", escape(&title)),
         ("{{marks}}", MARKS.to_owned()),
@@ -64,7 +63,7 @@ struct Data<'c> {
     marks: [&'c [Mark]; 4],
 }
 
-/// Times are microseconds since `start`; nodes, files and texts are numbers.
+/// Times are microseconds since `start`; nodes, files and texts are indexes.
 #[derive(Serialize)]
 struct GroupData {
     name: String,
@@ -72,12 +71,10 @@ struct GroupData {
     /// In microseconds since 1970.
     start: u64,
     length: u64,
-    /// At the end of the evidence.
     state: String,
     lanes: Vec<BTreeMap<&'static str, Vec<(u64, u64)>>>,
     /// Node, term, from, to.
     leaders: Vec<(Option<usize>, u64, u64, u64)>,
-    /// Without a leader, and unobserved.
     outages: [Vec<(u64, u64)>; 2],
     /// When work ran, when none did, when that is unobserved, and when it failed.
     work: [Vec<(u64, u64)>; 4],
@@ -93,11 +90,11 @@ struct GroupData {
 /// From, to, sent, arrived, class, note.
 type MessageData = (usize, usize, u64, Option<u64>, &'static str, usize);
 
-/// Counts from the beginning of what is shown.
+/// The visible time range. Converts times to microseconds from its start.
 #[derive(Clone, Copy)]
-struct Since(Band);
+struct Viewport(Band);
 
-impl Since {
+impl Viewport {
     fn at(self, at: u64) -> u64 {
         at.clamp(self.0.from, self.0.to).saturating_sub(self.0.from) / 1000
     }
@@ -108,7 +105,6 @@ impl Since {
     }
 }
 
-/// Texts that come again and again, each once.
 #[derive(Default)]
 struct Texts {
     numbers: HashMap<String, usize>,
@@ -125,24 +121,25 @@ impl Texts {
 }
 
 impl GroupData {
-    fn of(story: &Story) -> GroupData {
-        let (history, since) = (&story.history, Since(story.shown));
+    fn of(group: &GroupChart) -> GroupData {
+        let (history, since) = (&group.history, Viewport(group.shown));
         let (mut texts, mut files) = (Texts::default(), Texts::default());
         let (mut elections, mut arrows, mut whole) = (Vec::new(), Vec::new(), Vec::new());
-        for (election, (is_whole, is_reviewed)) in story.elections.iter().zip(detailed(story)) {
-            let mut data = listed(story, election, since);
+        for (election, (is_whole, is_reviewed)) in group.elections.iter().zip(detailed(group)) {
+            let mut data = listed(group, election, since);
             if is_whole {
-                data["rounds"] = election.rows().iter().map(|row| round(story, *row)).collect();
-                arrows.extend(messages(story, election));
+                data["rounds"] =
+                    election.rows().iter().map(|row| round(group, row.0, row.1)).collect();
+                arrows.extend(messages(group, election));
                 whole.push(election.time.widened());
             }
             if is_reviewed {
-                data["review"] = reviewed(story, election).into();
+                data["review"] = reviewed(group, election).into();
             }
             elections.push(data);
         }
         arrows.sort_by_key(|message| message.sent);
-        let (whole, is_short) = (joined(whole), story.events(story.shown).len() <= EVENTS_MAX);
+        let (whole, is_short) = (joined(whole), group.events(group.shown).len() <= EVENTS_MAX);
         let is_whole = |at: u64| {
             let next = whole.get(whole.partition_point(|time| time.to < at));
             is_short || next.is_some_and(|time| time.has(at))
@@ -151,10 +148,10 @@ impl GroupData {
             let is_few = !matches!(*class, "write" | "promise");
             (*class, since.bands(all.iter().filter(|band| is_few || is_whole(band.from))))
         };
-        let events = story.events(story.shown).iter().filter_map(|event| {
+        let events = group.events(group.shown).iter().filter_map(|event| {
             let Event { at, record } = event;
             let is_listed = !is_noise(event) && (is_whole(at.0) || is_rare(&record.fact));
-            let node = story.node(event.node()).filter(|_| is_listed)?;
+            let node = group.node(event.node()).filter(|_| is_listed)?;
             let text = texts.number(record.fact.told(record.term));
             let file = files.number(record.source.file.to_string());
             let trace = record.source.span.map(|(trace, _)| format!("{trace:032x}"));
@@ -167,21 +164,21 @@ impl GroupData {
         let leaders = history.eras().iter().filter_map(|era| {
             let led = Band::new(era.since.0, era.led_until().0);
             let (from, to) = (since.at(led.from), since.at(led.to));
-            led.meets(story.shown).then(|| (story.node(&era.leader), era.term, from, to))
+            led.meets(group.shown).then(|| (group.node(&era.leader), era.term, from, to))
         });
         GroupData {
-            name: story.name.clone(),
-            nodes: story.nodes.iter().map(ToString::to_string).collect(),
-            start: story.shown.from / 1000,
-            length: story.shown.len() / 1000,
+            name: group.name.clone(),
+            nodes: group.nodes.iter().map(ToString::to_string).collect(),
+            start: group.shown.from / 1000,
+            length: group.shown.len() / 1000,
             state: printable(&history.health().to_string()).into_owned(),
-            lanes: story.lanes.iter().map(|lane| lane.iter().map(bands).collect()).collect(),
+            lanes: group.lanes.iter().map(|lane| lane.iter().map(bands).collect()).collect(),
             leaders: leaders.collect(),
-            outages: story.outages.each_ref().map(|bands| since.bands(bands.iter())),
+            outages: group.outages.each_ref().map(|bands| since.bands(bands.iter())),
             work: work(history).map(|bands| since.bands(bands.iter())),
             elections,
             messages: arrows.into_iter().map(arrow).collect(),
-            tasks: TasksData::of(story, since, &mut texts),
+            tasks: TasksData::of(group, since, &mut texts),
             events,
             texts: texts.all,
             files: without_folder(&files.all),
@@ -198,7 +195,6 @@ fn work(history: &History) -> [Vec<Band>; 4] {
     [of(&[Work::Running]), of(&[Work::Idle]), of(&[Work::Unrecorded, Work::Unobserved]), failures]
 }
 
-/// Paths without what all of them begin with: nobody else has those folders.
 fn without_folder(files: &[String]) -> Vec<String> {
     let folder = |path: &str| path.rfind(['/', '\\']).map_or(0, |at| at + 1);
     let Some(first) = files.first() else { return Vec::new() };
@@ -211,7 +207,7 @@ fn without_folder(files: &[String]) -> Vec<String> {
     files.iter().map(|file| file[common.len()..].to_owned()).collect()
 }
 
-/// What is listed also outside of elections, however long the trace is.
+/// Whether a fact is listed even outside elections in a long trace.
 fn is_rare(fact: &Fact) -> bool {
     matches!(
         fact,
@@ -231,7 +227,7 @@ fn is_rare(fact: &Fact) -> bool {
     )
 }
 
-/// A sign of life, or an answer that the span of its request has too, with more.
+/// Whether an event is a sign of life, or a vote response that its request span repeats.
 fn is_noise(event: &Event) -> bool {
     let record = &event.record;
     match &record.fact {
@@ -241,16 +237,15 @@ fn is_noise(event: &Event) -> bool {
     }
 }
 
-/// Of each election: whether all its events are in the page, and whether its cause is. The newest
-/// comes first, and then those that left the group without a leader for longest.
-fn detailed(story: &Story) -> Vec<(bool, bool)> {
-    let mut order: Vec<(usize, &Election)> = story.elections.iter().enumerate().collect();
+/// Selects the elections that get (events, a diagnosis): the newest, then the longest outages.
+fn detailed(group: &GroupChart) -> Vec<(bool, bool)> {
+    let mut order: Vec<(usize, &Election)> = group.elections.iter().enumerate().collect();
     let (mut detailed, mut listed) = (vec![(false, false); order.len()], 0);
     order.sort_by_key(|(at, election)| {
         Reverse((at + 1 == detailed.len(), election.outage.as_ref().map(|(time, _)| time.len())))
     });
     for (rank, (at, election)) in order.into_iter().enumerate() {
-        let events = story.events(election.time.widened()).len();
+        let events = group.events(election.time.widened()).len();
         let fits = listed + events <= EVENTS_MAX;
         listed += if fits { events } else { 0 };
         detailed[at] = (fits, rank < REVIEWS_MAX);
@@ -258,10 +253,9 @@ fn detailed(story: &Story) -> Vec<(bool, bool)> {
     detailed
 }
 
-/// What the page has of every election.
-fn listed(story: &Story, election: &Election, since: Since) -> Value {
+fn listed(group: &GroupChart, election: &Election, since: Viewport) -> Value {
     let incident = election.incident.as_ref();
-    let phases = incident.map(|incident| phases(&story.history, incident)).unwrap_or_default();
+    let phases = incident.map(|incident| phases(&group.history, incident)).unwrap_or_default();
     let phases: Vec<_> = phases.iter().map(|(name, took)| (name, nanos(*took) / 1000)).collect();
     let began = election.won.as_ref().map(|era| era.since).or(incident.map(|one| one.from));
     let outage = election.outage.as_ref();
@@ -270,8 +264,8 @@ fn listed(story: &Story, election: &Election, since: Since) -> Value {
         "at": began.unwrap_or(Moment(election.time.from)).clock(),
         "from": since.at(election.time.from),
         "to": since.at(election.time.to),
-        "headline": words::headline(election),
-        "summary": words::summary(election),
+        "headline": describe::headline(election),
+        "summary": describe::summary(election),
         "first": election.won.is_some() && election.previous.is_none(),
         "open": election.is_open(),
         // It may begin before what is shown.
@@ -280,9 +274,8 @@ fn listed(story: &Story, election: &Election, since: Since) -> Value {
     })
 }
 
-/// Cause and advice as `hustings why` states them: a label and a text for each line.
-fn reviewed(story: &Story, election: &Election) -> Option<Value> {
-    let review = review(&story.history, Wanted::At(election.incident.as_ref()?.from)).ok()?;
+fn reviewed(group: &GroupChart, election: &Election) -> Option<Value> {
+    let review = review(&group.history, Wanted::At(election.incident.as_ref()?.from)).ok()?;
     let explanation = review.explanation.as_ref()?;
     let mut lines = vec![("Cause", explanation.cause.summary())];
     lines.extend(explanation.trigger.iter().map(|trigger| ("Trigger", trigger.summary())));
@@ -293,16 +286,16 @@ fn reviewed(story: &Story, election: &Election) -> Option<Value> {
     Some(lines.iter().map(|(label, text)| json!([label, printable(text)])).collect())
 }
 
-/// Its title, its candidate, its result, and of each vote: voter, class, answer and duration.
-fn round(story: &Story, (round, times): (&Round, usize)) -> Value {
+/// Returns a round's title, candidate, result and votes (voter, class, answer, duration).
+fn round(group: &GroupChart, round: &Round, times: usize) -> Value {
     let vote = |vote: &Vote| {
-        let (class, text) = words::answer(&vote.answer);
-        (story.node(&vote.voter), class, text, vote.took().map(|took| nanos(took) / 1000))
+        let (class, text) = describe::answer(&vote.answer);
+        (group.node(&vote.voter), class, text, vote.took().map(|took| nanos(took) / 1000))
     };
     let result = round.won.map_or("", |won| if won { "won" } else { "not won" });
     let counted = round.granted.zip(round.quorum);
     let counted = counted.map(|(yes, (needed, all))| format!(": {yes} of {all}, {needed} needed"));
     let result = result.to_owned() + &counted.unwrap_or_default();
     let votes: Vec<_> = round.votes.iter().map(vote).collect();
-    json!([words::round(round, times), story.node(&round.candidate), result, votes])
+    json!([describe::round(round, times), group.node(&round.candidate), result, votes])
 }

@@ -1,4 +1,4 @@
-//! Explains an incident to whoever was woken by it.
+//! The explanation of one incident, as text and JSON.
 
 use std::fmt::{self, Write};
 use std::time::Duration;
@@ -7,77 +7,60 @@ use serde_json::{Value, json};
 
 use super::campaign::{Campaign, campaigns};
 use super::cause::{Cause, Diagnosis, list};
-use super::eras::{Era, iso, words};
+use super::context::IncidentContext;
+use super::eras::Era;
 use super::history::History;
 use super::incident::IncidentKind;
 use super::intervals::Outage;
-use super::moment::{Moment, spoken};
+use super::moment::{Moment, iso, spoken};
 use super::phases::{FORMER_LEASE, phases};
-use super::review::review;
-use super::scene::Scene;
-use super::{Fact, Name};
+use super::{Fact, Name, plain};
 
-/// How many failed elections are told one by one.
-const TOLD_MAX: usize = 3;
+const LISTED_MAX: usize = 3;
 
-/// Which incident to explain.
+/// Selects the incident to explain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
-    /// The newest that matters.
+    /// An ongoing outage, or else the most significant recent incident.
     Newest,
-    /// The one that led to a term.
+    /// The incident that led to this term.
     Term(u64),
-    /// The one at a moment, or the nearest to it.
+    /// The incident at this time, or the nearest one.
     At(Moment),
-    /// The one that a trace belongs to.
+    /// The incident that this trace id belongs to.
     Trace(u128),
 }
 
-/// What happened, why, and what to do. Its `Display` is the whole account, [`Explanation::brief`]
-/// the short one.
+/// An incident's timeline, cause and advice. `Display` is the full text, `brief` the short one.
 #[derive(Debug, Clone)]
 pub struct Explanation {
     /// The cluster.
     pub cluster: Name,
     /// The group.
     pub group: Name,
-    /// When it began.
+    /// The start time.
     pub from: Moment,
-    /// When it was over; `None` if it was not when the trace ends.
+    /// The end time; `None` if it is ongoing at the end of the trace.
     pub until: Option<Moment>,
     /// The cause of most of the time without a leader.
     pub cause: Diagnosis,
-    /// What began it, if that was something else.
+    /// The initial fault, if it differs from the cause.
     pub trigger: Option<Diagnosis>,
-    /// What happened, in order.
+    /// The timeline of the incident.
     pub story: Vec<(Moment, String)>,
     /// Whether the group had no leader meanwhile.
     pub is_leaderless: bool,
-    /// How the time without a leader splits.
+    /// The time without a leader, by phase.
     pub phases: Vec<(&'static str, Duration)>,
-    /// For how long no work ran, if any ran before.
+    /// The time without work, if any ran before.
     pub workless: Option<Duration>,
-    /// What is missing, or to be taken with care.
+    /// Caveats about the evidence.
     pub notes: Vec<String>,
     /// The trace of its last election, where spans were read.
     pub trace: Option<u128>,
 }
 
-/// Explains an incident of a group. [`review`] adds the state at the end of the evidence, further
-/// faults, and the range of a duration that is partly unobserved.
-///
-/// # Errors
-/// Nothing of that kind is in the trace.
-pub fn explain(history: &History, wanted: Wanted) -> Result<Explanation, String> {
-    review(history, wanted)?.explanation.ok_or_else(|| {
-        format!(
-            "{}/{}: no election and no member fault in the evidence",
-            history.cluster, history.group
-        )
-    })
-}
-
-impl Scene<'_> {
+impl IncidentContext<'_> {
     fn trace(&self) -> Option<u128> {
         let mut elections = self.events.iter().rev().filter(|event| {
             matches!(event.record.fact, Fact::Elected { .. } | Fact::ElectionEnded { .. })
@@ -99,18 +82,22 @@ impl Scene<'_> {
         let in_time = |campaign: &&Campaign| {
             campaign.at <= self.until && winner.is_none_or(|winner| winner.at != campaign.at)
         };
-        let vain: Vec<&Campaign> = campaigns.iter().filter(in_time).collect();
+        let unsuccessful: Vec<&Campaign> = campaigns.iter().filter(in_time).collect();
         let how = |campaign: &Campaign| match &campaign.outcome {
-            Some(outcome) => format!("{}; {}", campaign.told(), words(outcome)),
-            None => campaign.told(),
+            Some(outcome) => format!("{}; {}", campaign.describe(), plain(outcome)),
+            None => campaign.describe(),
         };
         let failed: u64 = self.failures().values().sum();
-        let told = if vain.len().max(failed as usize) <= TOLD_MAX { vain.len() } else { 1 };
-        story.extend(vain.iter().take(told).map(|campaign| (campaign.at, how(campaign))));
-        if let Some(next) = vain.get(told) {
-            story.push((next.at, self.failed(vain.len() - told)));
+        let listed = if unsuccessful.len().max(failed as usize) <= LISTED_MAX {
+            unsuccessful.len()
+        } else {
+            1
+        };
+        story.extend(unsuccessful.iter().take(listed).map(|campaign| (campaign.at, how(campaign))));
+        if let Some(next) = unsuccessful.get(listed) {
+            story.push((next.at, self.failed(unsuccessful.len() - listed)));
         }
-        story.extend(winner.map(|winner| (winner.at, winner.told())));
+        story.extend(winner.map(|winner| (winner.at, winner.describe())));
         story.extend(self.ending());
         story[1..].sort_by_key(|(at, _)| *at);
         // A hand-over begins while its leader still leads.
@@ -122,7 +109,7 @@ impl Scene<'_> {
         let failures = self.failures();
         let total: u64 = failures.values().sum();
         let ways: Vec<String> =
-            failures.iter().map(|(outcome, count)| format!("{count} {}", words(outcome))).collect();
+            failures.iter().map(|(outcome, count)| format!("{count} {}", plain(outcome))).collect();
         match ways.is_empty() {
             true => format!("{more} more elections failed"),
             false => format!("{total} elections failed in total: {}", ways.join(", ")),
@@ -143,10 +130,7 @@ impl Scene<'_> {
                     format!("{member} last heard from leader {leader}, and declared it lost {after} later")
                 }
                 Fact::PeerLost { peer, cause, .. } if peer == member => {
-                    format!(
-                        "last sign of {member}; leader {by} lost contact {after} later ({})",
-                        words(cause)
-                    )
+                    let cause = plain(cause); format!("last sign of {member}; leader {by} lost contact {after} later ({cause})")
                 }
                 Fact::Paused { lag } if is_own => format!("{member} stalled for {}", spoken(*lag)),
                 Fact::Stopped { .. } if is_own => format!("{member} stopped"),
@@ -157,23 +141,19 @@ impl Scene<'_> {
         what.unwrap_or_else(|| format!("the incident on {member} begins"))
     }
 
-    /// How the leadership ended, and who noticed first.
     fn loss(&self, leader: &Era) -> String {
         let (name, led) = (&leader.leader, leader.tenure());
         let is_seen = leader.lasted().is_some() || leader.led_until() > leader.since;
         let led = if is_seen { format!(" (led for {led})") } else { String::new() };
         let who = format!("leader {name} of T{}{led}", leader.term);
         if let Some(end) = &leader.end {
-            return format!("{who} stepped down ({})", words(end));
+            return format!("{who} stepped down ({})", plain(end));
         }
         let noticed = self.events.iter().find_map(|event| match &event.record.fact {
             Fact::LeaderLost { leader, cause, .. } if leader == name => {
                 let after = spoken(event.at.since(self.incident.from));
-                Some(format!(
-                    "; {} noticed the loss {after} later ({})",
-                    event.node(),
-                    words(cause)
-                ))
+                let (by, cause) = (event.node(), plain(cause));
+                Some(format!("; {by} noticed the loss {after} later ({cause})"))
             }
             _ => None,
         });
@@ -189,11 +169,8 @@ impl Scene<'_> {
             if !era.has_beginning {
                 text += ", since an election that is not in the evidence";
             } else if let Some(exclusive) = era.exclusive {
-                let _ = write!(
-                    text,
-                    ", exclusive {} after its election",
-                    spoken(exclusive.since(era.since))
-                );
+                let after = spoken(exclusive.since(era.since));
+                let _ = write!(text, ", exclusive {after} after its election");
             }
             if let Some(run) = era.runs.all.first().filter(|run| run.has_start) {
                 let _ = write!(text, ", work began at {}", run.from.clock());
@@ -214,23 +191,20 @@ impl Scene<'_> {
 }
 
 impl History {
-    /// What a reader must know of the evidence itself.
     fn notes(&self, at: Moment, outage: Option<Outage>) -> Vec<String> {
         let (history, mut notes) = (self, Vec::new());
         let outage = outage.filter(|outage| !outage.unobserved.is_zero());
-        for node in self.roster.nodes().filter(|_| outage.is_some()) {
-            let first = self.roster.lives(node).first();
-            notes.extend(first.filter(|life| !life.has_start && life.first > at).map(|life| {
-                let begin = life.first.clock();
+        for node in self.members.nodes().filter(|_| outage.is_some()) {
+            let first = self.members.processes(node).first();
+            notes.extend(first.filter(|process| !process.has_start && process.first > at).map(|process| {
+                let begin = process.first.clock();
                 format!("the records of {node} begin at {begin}: older ones were rotated away or not read")
             }));
         }
         notes.extend(outage.map(|outage| {
-            let signs = self.roster.interval().map(|interval| {
-                format!(
-                    ", though a running member records a sign of life every {}",
-                    spoken(interval)
-                )
+            let signs = self.members.interval().map(|interval| {
+                let interval = spoken(interval);
+                format!(", though a running member records a sign of life every {interval}")
             });
             let (unobserved, signs) = (spoken(outage.unobserved), signs.unwrap_or_default());
             format!(
@@ -239,9 +213,9 @@ impl History {
         }));
         let silent = history.silent();
         if !silent.is_empty() {
+            let silent = list(&silent);
             notes.push(format!(
-                "there are no records from {}: they could change the diagnosis",
-                list(&silent)
+                "there are no records from {silent}: they could change the diagnosis"
             ));
         }
         if let Some((node, offset)) = history.offsets(at).largest()
@@ -254,46 +228,45 @@ impl History {
             ));
         }
         if history.left_out > 0 {
-            notes.push(format!(
-                "{} records were left out: too old, or without a time",
-                history.left_out
-            ));
+            let count = history.left_out;
+            notes.push(format!("{count} records were left out: too old, or without a time"));
         }
         notes
     }
 }
 
 impl Explanation {
-    /// A gap in the work under one leader has no scene.
+    /// `context` is `None` for a gap in the work under a single leader.
     pub(super) fn of(
         history: &History,
-        scene: Option<&Scene<'_>>,
+        context: Option<&IncidentContext<'_>>,
         cause: Diagnosis,
     ) -> Explanation {
-        let from = scene.map_or(history.span().1, |scene| scene.incident.from);
+        let from = context.map_or(history.span().1, |context| context.incident.from);
         Explanation {
             cluster: history.cluster.clone(),
             group: history.group.clone(),
             from,
-            until: scene.and_then(|scene| scene.incident.until),
-            story: scene.map(Scene::story).unwrap_or_default(),
+            until: context.and_then(|context| context.incident.until),
+            story: context.map(IncidentContext::story).unwrap_or_default(),
             cause,
             trigger: None,
-            is_leaderless: scene.is_some_and(Scene::is_change),
-            phases: scene.map(|scene| phases(history, scene.incident)).unwrap_or_default(),
+            is_leaderless: context.is_some_and(IncidentContext::is_change),
+            phases: context.map(|context| phases(history, context.incident)).unwrap_or_default(),
             workless: None,
-            notes: history.notes(from, scene.and_then(|scene| history.outage(scene.incident))),
-            trace: scene.and_then(Scene::trace),
+            notes: history
+                .notes(from, context.and_then(|context| history.outage(context.incident))),
+            trace: context.and_then(IncidentContext::trace),
         }
     }
 
-    /// For how long there was no leader at most, or for how long it lasted.
+    /// Returns the duration, an upper bound for an outage; `None` if it is ongoing.
     #[must_use]
     pub fn lasted(&self) -> Option<Duration> {
         self.until.map(|until| until.since(self.from))
     }
 
-    /// A few lines: what happened, the cause, the time, what to do.
+    /// Returns a short text: the gap in the work, the cause, the advice and the timeline.
     #[must_use]
     pub fn brief(&self) -> String {
         self.text(false)
@@ -303,14 +276,10 @@ impl Explanation {
         let gap =
             self.workless.map(|workless| format!("Gap: no work for up to {}.\n", spoken(workless)));
         let (causes, closing) = (self.causes(in_full), self.closing(&self.cause.advice()));
-        format!(
-            "{}{causes}\n{closing}\n\n{}",
-            gap.unwrap_or_default(),
-            self.election(in_full, None)
-        )
+        let (gap, election) = (gap.unwrap_or_default(), self.election(in_full, None));
+        format!("{gap}{causes}\n{closing}\n\n{election}")
     }
 
-    /// In full, with a line for each piece of evidence.
     pub(super) fn causes(&self, in_full: bool) -> String {
         let mut lines = Vec::new();
         for (title, found) in
@@ -329,13 +298,12 @@ impl Explanation {
         lines.join("\n")
     }
 
-    /// What the members did, and the time. In full, with every step and a bar for each phase.
+    /// Formats the timeline and duration. With `in_full`, lists every step and a bar per phase.
     pub(super) fn election(&self, in_full: bool, outage: Option<Outage>) -> String {
         let mut text = if in_full { "What happened\n".to_owned() } else { String::new() };
         let last = self.story.len().saturating_sub(2);
         for (at, (when, what)) in self.story.iter().enumerate() {
-            // The first failed election is like the others, which the next line counts. Those of a
-            // first start are usual.
+            // The brief text omits the first of many failed elections, and those of a cold start.
             let is_usual = self.story.len() > 4 && at == 1
                 || self.cause.cause == Cause::ColdStart && (1..last).contains(&at);
             if in_full {
@@ -358,7 +326,6 @@ impl Explanation {
         text + &self.duration(outage)
     }
 
-    /// The advice and the notes.
     pub(super) fn closing(&self, advice: &str) -> String {
         let notes = self.notes.iter().map(|note| format!("\nNote: {note}."));
         format!("Do: {advice}{}", notes.collect::<String>())
@@ -385,11 +352,8 @@ impl Explanation {
                 }
             }
             (None, Some(lasted)) if self.is_leaderless => {
-                format!(
-                    "No leader for {}{}",
-                    if is_partial { "up to " } else { "" },
-                    spoken(lasted)
-                )
+                let bound = if is_partial { "up to " } else { "" };
+                format!("No leader for {bound}{}", spoken(lasted))
             }
             (None, Some(lasted)) => {
                 format!("It lasted {}; the leader did not change", spoken(lasted))
@@ -399,10 +363,10 @@ impl Explanation {
                 Some(lasted) => format!("Still ongoing after {}", spoken(lasted)),
             },
         };
-        // The wait for it comes after there is a leader.
+        // The wait for the former lease comes after the outage.
         let (lease, led): (Vec<_>, Vec<_>) =
             self.phases.iter().partition(|(phase, _)| *phase == FORMER_LEASE);
-        // It counts from the leader's last heartbeat, and the fault came some time after that.
+        // Detection counts from the last heartbeat, which precedes the fault.
         let is_bound = outage.is_none_or(|outage| outage.at_least < outage.at_most);
         let part = |(phase, took): &&(&str, Duration)| match *phase {
             "detection" if is_bound => format!("detection up to {}", spoken(*took)),
@@ -418,7 +382,7 @@ impl Explanation {
         text + "."
     }
 
-    /// For programs.
+    /// Returns the JSON representation.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let story = self.story.iter().map(|(at, what)| json!({ "at": iso(*at), "what": what }));

@@ -1,40 +1,38 @@
-//! What the spans of the trace tell, as records. Spans of applications are passed over.
+//! Converts exported `raft.*` spans and their events to records.
 
 use std::time::Duration;
 
 use super::agents::Collector;
-use super::fact::{Ballot, Fact, Timeout};
-use super::input::{Each, Place};
-use super::lives::{Lives, Resource};
+use super::fact::{Ballot, Fact, Role, Timeout};
 use super::name::{Name, Names};
-use super::span::{Attributes, Span};
+use super::place::Place;
+use super::processes::{Processes, Resource};
+use super::span::{Attributes, Span, SpanEvent};
 use super::value::Fields;
-use super::{Record, Who, happening, report};
+use super::{Each, Record, Who, report};
 
-/// What is remembered from one span to the next.
 #[derive(Debug, Default)]
-pub(super) struct Teller {
+pub(super) struct SpanReader {
     resource: Resource,
-    /// What agents did, if somebody asks for it.
     pub(super) acts: Option<Collector>,
 }
 
-impl Teller {
-    /// Takes the resource of the spans that follow.
-    pub(super) fn enter(&mut self, names: &mut Names, resource: &Fields<'_>) {
-        const PLACES: [&str; 4] =
+impl SpanReader {
+    pub(super) fn set_resource(&mut self, names: &mut Names, resource: &Fields<'_>) {
+        const INSTANCE_KEYS: [&str; 4] =
             ["service.instance.id", "service.namespace", "k8s.namespace.name", "k8s.cluster.name"];
         let attributes = Attributes::of(resource.list("attributes"));
         let environment = attributes.text("deployment.environment.name");
         let environment = environment.or_else(|| attributes.text("deployment.environment"));
-        let process = format!("{environment:?} {:?}", PLACES.map(|key| attributes.text(key)));
+        let process =
+            format!("{environment:?} {:?}", INSTANCE_KEYS.map(|key| attributes.text(key)));
         self.resource = (Some(names.get(&process)), environment.map(|name| names.get(name)));
     }
 
-    /// Gives the records of a span away.
-    pub(super) fn tell(
+    pub(super) fn read(
         &mut self,
-        (names, lives): (&mut Names, &mut Lives),
+        names: &mut Names,
+        processes: &mut Processes,
         place: &Place,
         fields: &Fields<'_>,
         each: Each<'_>,
@@ -44,21 +42,21 @@ impl Teller {
             each(Err(place.flaw(warning)));
         }
         let Some((who, hash)) = who(names, &span) else { return };
-        lives.select(who, hash, self.resource.clone(), each);
+        processes.select(who, hash, self.resource.clone(), each);
         let source = place.source(Some((span.trace, span.id)));
-        let mut give = |wall: u64, sequence: Option<u64>, term: Option<u64>, fact: Fact| {
-            let record = lives.record(Some(wall), fact, source.clone());
-            lives.give(Record { sequence, term, ..record }, each);
+        let mut emit = |wall: u64, sequence: Option<u64>, term: Option<u64>, fact: Fact| {
+            let record = processes.record(Some(wall), fact, source.clone());
+            processes.emit(Record { sequence, term, ..record }, each);
         };
         if let Some(report) = report::of_span(&span, names) {
-            return give(span.start, None, span.attributes.number(TERM), report);
+            return emit(span.start, None, span.attributes.number(TERM), report);
         }
         let sequence = span.attributes.number(SEQUENCE);
-        if let Some(opening) = Telling::of(&span, &span.attributes, names).opening() {
-            // Of the other spans the term may be one that was asked for.
-            let is_write = matches!(opening, Fact::PersistStarted { .. });
+        if let Some(start_fact) = FactReader::of(&span, &span.attributes, names).start_fact() {
+            // On other spans the term may be a requested one, and not the node's own.
+            let is_write = matches!(start_fact, Fact::PersistStarted { .. });
             let term = span.attributes.number(TERM).filter(|_| is_write);
-            give(span.start, sequence, term, opening);
+            emit(span.start, sequence, term, start_fact);
         }
         let mut answered = None;
         for event in &span.events {
@@ -68,25 +66,25 @@ impl Teller {
                 answered = Some((sequence, term));
                 continue;
             }
-            if let Some(fact) = Telling::of(&span, &event.attributes, names).event(event.name) {
-                let term = term.or_else(|| happening::leads_in(&span, event));
-                give(event.at, sequence, term, fact);
+            if let Some(fact) = FactReader::of(&span, &event.attributes, names).event(event.name) {
+                let term = term.or_else(|| implied_term(&span, event));
+                emit(event.at, sequence, term, fact);
             }
         }
-        let mut telling = Telling::of(&span, &span.attributes, names);
-        for closing in [telling.established(), telling.closing()].into_iter().flatten() {
+        let mut reader = FactReader::of(&span, &span.attributes, names);
+        for end_fact in [reader.established(), reader.end_fact()].into_iter().flatten() {
             let (sequence, term) = answered.unwrap_or_default();
             let is_in_term = matches!(
-                closing,
+                end_fact,
                 Fact::Established { .. } | Fact::RoundEnded { ballot: Ballot::Vote, .. }
             );
             let own = span.attributes.number(TERM).filter(|_| is_in_term);
-            give(span.end, sequence, term.or(own), closing);
+            emit(span.end, sequence, term.or(own), end_fact);
         }
     }
 }
 
-/// The start that speaks, and the hash of its bootstrap. `None` for a span that is not of an election.
+/// Returns the span's process and bootstrap hash; `None` unless it is a `raft.*` span.
 fn who(names: &mut Names, span: &Span<'_>) -> Option<(Who, u64)> {
     let attributes = Some(&span.attributes).filter(|_| span.name.starts_with("raft."))?;
     let hex = |key| u128::from_str_radix(attributes.text(key)?, 16).ok();
@@ -105,33 +103,31 @@ fn who(names: &mut Names, span: &Span<'_>) -> Option<(Who, u64)> {
 const SEQUENCE: &str = "raft.event.sequence";
 const TERM: &str = "raft.term";
 
-/// Reads the attributes of a span, or of one of its events.
-pub(super) struct Telling<'t> {
-    pub(super) span: &'t Span<'t>,
-    pub(super) attributes: &'t Attributes<'t>,
-    pub(super) names: &'t mut Names,
+/// Builds facts from the attributes of a span, or of one of its events.
+struct FactReader<'t> {
+    span: &'t Span<'t>,
+    attributes: &'t Attributes<'t>,
+    names: &'t mut Names,
 }
 
-/// The name of a span without the outcome that it ends with.
-fn base(name: &str) -> &str {
+fn base_name(name: &str) -> &str {
     const NAMED_BY_OUTCOME: [&str; 4] =
         ["raft.election", "raft.leaderless", "raft.leadership", "raft.transfer"];
-    NAMED_BY_OUTCOME.into_iter().find(|base| name.starts_with(base)).unwrap_or(name)
+    NAMED_BY_OUTCOME.into_iter().find(|base_name| name.starts_with(base_name)).unwrap_or(name)
 }
 
 fn ballot(name: &str) -> Ballot {
     if name.starts_with("raft.pre_vote") { Ballot::PreVote } else { Ballot::Vote }
 }
 
-impl<'t> Telling<'t> {
+impl<'t> FactReader<'t> {
     fn of(span: &'t Span<'t>, attributes: &'t Attributes<'t>, names: &'t mut Names) -> Self {
-        Telling { span, attributes, names }
+        FactReader { span, attributes, names }
     }
 
-    /// What began with the span.
-    fn opening(&mut self) -> Option<Fact> {
+    fn start_fact(&mut self) -> Option<Fact> {
         let Span { name, attributes, is_server, .. } = self.span;
-        Some(match base(name) {
+        Some(match base_name(name) {
             "raft.election" => Fact::ElectionStarted {
                 attempt: attributes.number("raft.election.attempt")?,
                 trigger: self.name("raft.election.trigger")?,
@@ -145,7 +141,7 @@ impl<'t> Telling<'t> {
             "raft.pre_vote.request" | "raft.vote.request" => Fact::VoteRequested {
                 ballot: ballot(name),
                 voter: self.name("raft.peer.id")?,
-                term: asked(attributes)?,
+                term: requested_term(attributes)?,
                 request: None,
             },
             "raft.hard_state.persist" => Fact::PersistStarted {
@@ -160,10 +156,9 @@ impl<'t> Telling<'t> {
         })
     }
 
-    /// What was known when the span ended.
-    fn closing(&mut self) -> Option<Fact> {
+    fn end_fact(&mut self) -> Option<Fact> {
         let Span { name, attributes, is_server, start, end, .. } = self.span;
-        Some(match base(name) {
+        Some(match base_name(name) {
             "raft.election" => self.election_ended()?,
             "raft.pre_vote" | "raft.vote" if !is_server => self.round_ended()?,
             "raft.pre_vote.request" | "raft.vote.request" => self.vote_counted()?,
@@ -223,7 +218,7 @@ impl<'t> Telling<'t> {
         Some(Fact::VoteCounted {
             ballot,
             voter,
-            term: asked(attributes),
+            term: requested_term(attributes),
             granted,
             reason: self.name("raft.vote.reason")?,
             counted: None,
@@ -239,7 +234,7 @@ impl<'t> Telling<'t> {
             ballot: ballot(name),
             candidate: self.name("raft.candidate.id")?,
             candidate_incarnation: attributes.number("raft.peer.incarnation"),
-            term: asked(attributes)?,
+            term: requested_term(attributes)?,
             granted: attributes.flag("raft.vote.granted")?,
             reason: self.name("raft.vote.reason")?,
             remaining: attributes.seconds("raft.vote.lease_remaining"),
@@ -253,7 +248,7 @@ impl<'t> Telling<'t> {
     /// Only an election whose no-op was committed has that duration.
     fn established(&mut self) -> Option<Fact> {
         let attributes =
-            Some(self.attributes).filter(|_| base(self.span.name) == "raft.election")?;
+            Some(self.attributes).filter(|_| base_name(self.span.name) == "raft.election")?;
         Some(Fact::Established {
             time_to_election: attributes.seconds("raft.time_to_election"),
             time_to_leadership: Some(attributes.seconds("raft.time_to_leadership")?),
@@ -273,8 +268,7 @@ impl<'t> Telling<'t> {
         })
     }
 
-    /// An election, as its span tells it or an event of another one.
-    pub(super) fn election_ended(&mut self) -> Option<Fact> {
+    fn election_ended(&mut self) -> Option<Fact> {
         Some(Fact::ElectionEnded {
             outcome: self.name("raft.election.outcome")?,
             trigger: self.name("raft.election.trigger"),
@@ -284,32 +278,139 @@ impl<'t> Telling<'t> {
         })
     }
 
-    /// A hand-over, likewise.
-    pub(super) fn transfer_ended(&mut self) -> Option<Fact> {
+    fn transfer_ended(&mut self) -> Option<Fact> {
         let (to, outcome) = (self.name("raft.transfer.to")?, self.name("raft.transfer.outcome")?);
         Some(Fact::TransferEnded { to, outcome })
     }
 
-    /// A round, likewise.
-    pub(super) fn round_started(&self) -> Option<Fact> {
+    fn round_started(&self) -> Option<Fact> {
         let is_pre_vote = self.attributes.number("raft.term.asked").is_some();
         Some(Fact::RoundStarted {
             ballot: if is_pre_vote { Ballot::PreVote } else { Ballot::Vote },
             round: self.attributes.number("raft.round")?,
-            term: asked(self.attributes)?,
+            term: requested_term(self.attributes)?,
             quorum: self.attributes.number("raft.quorum.required")?,
             voters: self.attributes.number("raft.voters")?,
             last: self.attributes.entry("raft.log"),
         })
     }
 
-    pub(super) fn name(&mut self, key: &str) -> Option<Name> {
+    fn name(&mut self, key: &str) -> Option<Name> {
         Some(self.names.get(self.attributes.text(key)?))
+    }
+
+    fn event(&mut self, name: &str) -> Option<Fact> {
+        let fact = name.starts_with("raft.").then(|| self.event_fact(name))?;
+        Some(fact.unwrap_or_else(|| Fact::Other { name: self.names.get(name) }))
+    }
+
+    // tidy: a table, one arm each
+    fn event_fact(&mut self, name: &str) -> Option<Fact> {
+        let attributes = self.attributes;
+        let entry = || attributes.entry("raft.log");
+        Some(match name {
+            "raft.vote.received" => self.vote_received()?,
+            "raft.started" => Fact::Started {
+                amnesiac: attributes.flag("raft.amnesiac")?,
+                quarantine: attributes.seconds("raft.quarantine")?,
+                last: entry(),
+            },
+            "raft.stopped" => Fact::Stopped { cause: None },
+            "raft.role.changed" => Fact::RoleChanged {
+                from: Role::of(attributes.text("raft.role.previous")?)?,
+                to: Role::of(attributes.text("raft.role")?)?,
+            },
+            "raft.term.advanced" => {
+                Fact::TermAdvanced { from: attributes.number("raft.term.previous")? }
+            }
+            "raft.driver.paused" => Fact::Paused { lag: attributes.seconds("raft.driver.lag")? },
+            "raft.alarm.raised" => {
+                Fact::Alarm { alarm: self.name("raft.alarm")?, about: self.name("raft.peer.id") }
+            }
+            "raft.contention.changed" => Fact::WillingnessChanged {
+                willingness: self.name("raft.contention")?,
+                why: self.name("raft.contention.why"),
+            },
+            "raft.hard_state.stalled" => Fact::PersistStalled {
+                outstanding: attributes.seconds("raft.hard_state.outstanding")?,
+            },
+            "raft.collective_state" => Fact::CollectiveState {
+                status: self.name("raft.application.status"),
+                members: attributes.names("raft.members.states", self.names),
+            },
+            "raft.round.started" => self.round_started()?,
+            "raft.election.ended" => self.election_ended()?,
+            "raft.elected" => Fact::Elected { barrier: attributes.seconds("raft.barrier")? },
+            "raft.established" => Fact::Established {
+                time_to_election: None,
+                time_to_leadership: None,
+                leaderless: None,
+            },
+            "raft.exclusive" => {
+                Fact::Exclusive { after: attributes.seconds("raft.exclusive.after")? }
+            }
+            "raft.guard.revoked" => Fact::GuardRevoked {
+                cause: self.name("raft.revocation")?,
+                work_running: attributes.flag("raft.work.running")?,
+            },
+            "raft.resigned" => Fact::Resigned { term: attributes.number("raft.term.resigned")? },
+            "raft.leader.changed" => Fact::LeaderKnown { leader: self.name("raft.leader.id")? },
+            "raft.leader.lost" => Fact::LeaderLost {
+                leader: self.name("raft.leader.previous")?,
+                term: attributes.number("raft.term.previous")?,
+                contact_age: attributes.seconds("raft.leader.contact.age")?,
+                cause: self.name("raft.leader.loss")?,
+            },
+            "raft.work.started" => Fact::WorkStarted,
+            "raft.work.ended" => Fact::WorkEnded { term: attributes.number("raft.term.work")? },
+            "raft.transfer.ended" => self.transfer_ended()?,
+            "raft.record.appended" => Fact::Appended {
+                entry: entry()?,
+                parent: None,
+                cause: self.name("raft.record.cause")?,
+            },
+            "raft.record.accepted" => {
+                Fact::Accepted { entry: entry()?, parent: None, from: self.name("raft.peer.id")? }
+            }
+            "raft.record.adopted" => {
+                Fact::Adopted { entry: entry()?, from: self.name("raft.peer.id")? }
+            }
+            "raft.record.committed" => Fact::Committed { entry: entry()? },
+            "raft.members.changed" => Fact::MembersChanged {
+                voters: attributes.names("raft.members.voters", self.names),
+                non_voters: attributes.names("raft.members.non_voters", self.names),
+                entry: entry(),
+            },
+            _ => return None,
+        })
+    }
+
+    fn vote_received(&mut self) -> Option<Fact> {
+        let is_pre_vote = self.attributes.flag("raft.vote.pre")?;
+        Some(Fact::VoteCounted {
+            ballot: if is_pre_vote { Ballot::PreVote } else { Ballot::Vote },
+            voter: self.name("raft.peer.id")?,
+            // The election span has the term of its real vote, if it reached one.
+            term: self.span.attributes.number("raft.term").filter(|_| !is_pre_vote),
+            granted: self.attributes.flag("raft.vote.granted")?,
+            reason: self.name("raft.vote.reason")?,
+            counted: Some(true),
+            remaining: None,
+            peer_took: None,
+            request: None,
+        })
     }
 }
 
-/// The term that a request names: a pre-vote has an attribute of its own for it.
-fn asked(attributes: &Attributes<'_>) -> Option<u64> {
+/// Returns the span's term for leadership events that carry none themselves.
+fn implied_term(span: &Span<'_>, event: &SpanEvent<'_>) -> Option<u64> {
+    const WITHOUT_TERM: [&str; 3] =
+        ["raft.guard.revoked", "raft.record.committed", "raft.record.appended"];
+    span.attributes.number("raft.term").filter(|_| WITHOUT_TERM.contains(&event.name))
+}
+
+/// A pre-vote has its own attribute for the requested term.
+fn requested_term(attributes: &Attributes<'_>) -> Option<u64> {
     attributes.number("raft.term.asked").or_else(|| attributes.number(TERM))
 }
 

@@ -1,17 +1,12 @@
-//! Elections and events in words.
+//! Describes elections and events in plain text.
 
 use std::fmt::Display;
 use std::time::Duration;
 
 use super::election::Election;
-use super::moment::{length, nanos};
-use crate::trace::explain::{Answer, Campaign, IncidentKind, Round};
+use crate::trace::explain::{Answer, Campaign, IncidentKind, Round, spoken};
+use crate::trace::name::plain;
 use crate::trace::{Ballot, Fact, Name, Role, printable};
-
-/// A word of the trace for people: `already_voted` is *already voted*.
-pub(in crate::trace) fn plain(code: &str) -> String {
-    printable(code).replace("pre_", "pre-").replace('_', " ")
-}
 
 pub(super) fn ballot(ballot: Ballot) -> &'static str {
     match ballot {
@@ -24,11 +19,6 @@ fn role(role: Role) -> String {
     plain(role.code())
 }
 
-fn time(duration: Duration) -> String {
-    length(nanos(duration))
-}
-
-/// The class of an answer in the style sheet, and what it is called.
 pub(super) fn answer(answer: &Answer) -> (&'static str, String) {
     match answer {
         Answer::Granted => ("yes", "granted".to_owned()),
@@ -41,13 +31,11 @@ pub(super) fn answer(answer: &Answer) -> (&'static str, String) {
     }
 }
 
-/// `b: pre-vote T2 ×3`
 pub(super) fn round(round: &Round, times: usize) -> String {
     let times = if times > 1 { format!(" ×{times}") } else { String::new() };
     format!("{}: {} T{}{times}", round.candidate, ballot(round.ballot), round.term)
 }
 
-/// What came of an election, for somebody who knows no Raft.
 pub(super) fn headline(election: &Election) -> String {
     let Some(name) = election.won.as_ref().map(|era| &era.leader) else {
         let open = if election.is_open() { ", ongoing" } else { "" };
@@ -70,14 +58,12 @@ pub(super) fn headline(election: &Election) -> String {
     }
 }
 
-/// `Term 2: a takes over from c, 68 ms without a leader`
 pub(super) fn title(election: &Election) -> String {
     let term = election.term().map(|term| format!("Term {term}: ")).unwrap_or_default();
     let outage = election.outage.as_ref().map(|(_, took)| format!(", {took} without a leader"));
     format!("{term}{}{}", headline(election), outage.unwrap_or_default())
 }
 
-/// Why somebody campaigned.
 fn trigger(code: &str) -> String {
     match code {
         "startup" => "no leader since the start".to_owned(),
@@ -87,7 +73,6 @@ fn trigger(code: &str) -> String {
     }
 }
 
-/// How a campaign ended, as a sentence whose subject is the candidate.
 fn outcome(code: &str) -> String {
     match code {
         "not_established" => "won, but did not establish its leadership".to_owned(),
@@ -102,11 +87,10 @@ fn outcome(code: &str) -> String {
     }
 }
 
-/// Why it came to it, and how each candidate fared.
 pub(super) fn summary(election: &Election) -> String {
     let mut all: Vec<&Campaign> = election.campaigns.iter().collect();
     all.sort_by_key(|campaign| &campaign.candidate);
-    let mut fates: Vec<String> = Vec::new();
+    let mut results: Vec<String> = Vec::new();
     for own in all.chunk_by(|one, other| one.candidate == other.candidate) {
         let (first, last) = (own[0], own[own.len() - 1]);
         let unended = if last.elected.is_some() { "won" } else { "campaigned" };
@@ -121,17 +105,16 @@ pub(super) fn summary(election: &Election) -> String {
         let tries = tries.max(own.len() as u64);
         let tries = if tries > 1 { format!(" ({tries} tries)") } else { String::new() };
         let (name, votes) = (&last.candidate, votes.unwrap_or_default());
-        let place = if code == "won" { 0 } else { fates.len() };
-        fates.insert(place, format!("{name} {}{votes}{tries}", outcome(code)));
+        let place = if code == "won" { 0 } else { results.len() };
+        results.insert(place, format!("{name} {}{votes}{tries}", outcome(code)));
     }
     let first = election.campaigns.iter().find_map(|campaign| campaign.trigger.as_ref());
     let why = first.map(|code| format!("{}: ", trigger(code))).unwrap_or_default();
-    why + &fates.join("; ")
+    why + &results.join("; ")
 }
 
 impl Fact {
-    /// In words, as a sentence whose subject is the node that tells it. `term` is that of the node
-    /// after it.
+    /// Describes the fact from the recording node's view. `term` is its term after the event.
     #[must_use]
     pub fn told(&self, term: Option<u64>) -> String {
         event(self, &clause(" T", term))
@@ -152,7 +135,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::TermAdvanced { from } => format!("enters{in_term} from T{from}"),
         Fact::WorkStarted => "work starts".to_owned(),
         Fact::WorkEnded { term } => format!("work of T{term} ends"),
-        Fact::Paused { lag } => format!("stalled for {}", time(*lag)),
+        Fact::Paused { lag } => format!("stalled for {}", spoken(*lag)),
         Fact::Alarm { alarm, about: None } => format!("alarm: {}", plain(alarm)),
         Fact::Alarm { alarm, about: Some(about) } => format!("alarm: {} ({about})", plain(alarm)),
         Fact::WillingnessChanged { willingness, why } => {
@@ -163,7 +146,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("reports status {status:?}; sees {}", list(members))
         }
         Fact::HeartbeatGap { peer, gap } => {
-            format!("no heartbeat{} for {}", clause(" from ", peer.as_ref()), time(*gap))
+            format!("no heartbeat{} for {}", clause(" from ", peer.as_ref()), spoken(*gap))
         }
         Fact::Alive(sign) => format!("is alive as {}{in_term}", role(sign.role)),
         Fact::PeerLost { peer, cause, .. } => {
@@ -177,7 +160,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("work of T{term} shows progress again")
         }
         Fact::WorkStalled { term, silent_for, .. } => {
-            format!("work of T{term} has shown no progress for {}", length(nanos(*silent_for)))
+            format!("work of T{term} has shown no progress for {}", spoken(*silent_for))
         }
         Fact::Handover { reason } => format!("gives up leadership: {}", plain(reason)),
         Fact::WorkDropped { term, cause, .. } => format!("drops work of T{term}: {}", plain(cause)),
@@ -189,9 +172,9 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::Other { name } => plain(name.trim_start_matches("raft.")).replace('.', " "),
         Fact::ElectionStarted { attempt, trigger, timeout, previous, contact_age } => {
             let mut text = format!("campaigns: {}", self::trigger(trigger));
-            text += &clause(" after ", timeout.map(|timeout| time(timeout.elapsed)));
+            text += &clause(" after ", timeout.map(|timeout| spoken(timeout.elapsed)));
             if let (Some((leader, term)), Some(age)) = (previous, contact_age) {
-                text += &format!(", leader {leader} of T{term} last heard {} ago", time(*age));
+                text += &format!(", leader {leader} of T{term} last heard {} ago", spoken(*age));
             }
             if *attempt > 1 { text + &format!(", attempt {attempt}") } else { text }
         }
@@ -205,7 +188,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("{} {won}: {}", ballot(*kind), counts.collect::<Vec<_>>().join(", "))
         }
         Fact::ElectionEnded { outcome, lost_to, retry_in, .. } => {
-            let again = clause(", retries in ", retry_in.map(time));
+            let again = clause(", retries in ", retry_in.map(spoken));
             format!("campaign ends: {}{}{again}", plain(outcome), clause(" to ", lost_to.as_ref()))
         }
         Fact::VoteRequested { ballot: kind, voter, term, .. } => {
@@ -234,35 +217,33 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::CallFailed { to, error, .. } => format!("cannot reach {to}: {}", plain(error)),
         Fact::Elected { barrier } if barrier.is_zero() => format!("is elected leader{in_term}"),
         Fact::Elected { barrier } => {
-            format!("is elected leader{in_term}, former leases end in {}", time(*barrier))
+            format!("is elected leader{in_term}, former leases end in {}", spoken(*barrier))
         }
         Fact::Established { leaderless: None, .. } => "establishes its leadership".to_owned(),
         Fact::Established { leaderless: Some(gap), .. } => {
-            format!("establishes its leadership, after {} without a leader", time(*gap))
+            format!("establishes its leadership, after {} without a leader", spoken(*gap))
         }
         Fact::Exclusive { after } => {
-            format!("holds the exclusive lease, {} after its election", time(*after))
+            format!("holds the exclusive lease, {} after its election", spoken(*after))
         }
         Fact::GuardRevoked { cause, .. } => {
             format!("may no longer act as leader: {}", plain(cause))
         }
         Fact::LeadershipEnded { term, cause, lasted, missing, .. } => {
             let missing = clause(", no response from: ", missing.first().map(|_| list(missing)));
-            format!("leadership of T{term} ends after {}: {}{missing}", time(*lasted), plain(cause))
+            let (lasted, cause) = (spoken(*lasted), plain(cause));
+            format!("leadership of T{term} ends after {lasted}: {cause}{missing}")
         }
         Fact::Resigned { term } => format!("resigns from T{term}"),
         Fact::LeaderKnown { leader } => format!("follows leader {leader}{in_term}"),
         Fact::LeaderLost { leader, term, contact_age, cause } => format!(
             "loses leader {leader} of T{term}: {}, last heard {} ago",
             plain(cause),
-            time(*contact_age)
+            spoken(*contact_age)
         ),
         Fact::Leaderless { lasted, cause, leader, .. } => {
-            format!(
-                "was without a leader for {} ({}), until {leader} led",
-                time(*lasted),
-                plain(cause)
-            )
+            let (lasted, cause) = (spoken(*lasted), plain(cause));
+            format!("was without a leader for {lasted} ({cause}), until {leader} led")
         }
         Fact::TransferStarted { to, cause } => {
             format!("hands over to {to}{}", after_colon(cause.as_ref()))
@@ -291,13 +272,13 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("writes to disk: {}", causes.join(", "))
         }
         Fact::PersistEnded { took, error: None, .. } => {
-            format!("disk write completes after {}", time(*took))
+            format!("disk write completes after {}", spoken(*took))
         }
         Fact::PersistEnded { took, error: Some(error), .. } => {
-            format!("disk write fails after {}: {}", time(*took), plain(error))
+            format!("disk write fails after {}: {}", spoken(*took), plain(error))
         }
         Fact::PersistStalled { outstanding } => {
-            format!("disk write pending for {}", time(*outstanding))
+            format!("disk write pending for {}", spoken(*outstanding))
         }
     }
 }
@@ -306,13 +287,12 @@ fn after_colon(text: Option<&Name>) -> String {
     clause(": ", text.map(|text| plain(text)))
 }
 
-/// Nothing, if there is no value.
 fn clause(before: &str, value: Option<impl Display>) -> String {
     value.map(|value| format!("{before}{value}")).unwrap_or_default()
 }
 
 fn positive(duration: Option<Duration>) -> Option<String> {
-    duration.filter(|duration| !duration.is_zero()).map(time)
+    duration.filter(|duration| !duration.is_zero()).map(spoken)
 }
 
 fn list(names: &[Name]) -> String {

@@ -1,43 +1,40 @@
-//! The evidence around one incident.
+//! The events and contact failures around one incident, from which it is diagnosed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::cause::{Cause, Finding};
 use super::eras::Era;
-use super::history::{Event, History};
+use super::event::Event;
+use super::history::History;
 use super::incident::{Incident, IncidentKind};
+use super::members::{CLOCK_ERROR, Members, REFUSED};
 use super::moment::Moment;
-use super::roster::{CLOCK_ERROR, Roster};
 use super::{Ballot, Fact, Name};
 
-/// How long after an incident its traces may come in.
+/// Records of an incident may come this long after its end.
 const MARGIN: Duration = Duration::from_millis(100);
-/// The cause of a member's trouble shows within this time.
-const TROUBLE_MAX: Duration = Duration::from_secs(30);
-
-pub(super) const REFUSED: &str = "connection_refused";
+/// The cause of a member's incident shows within this time.
+const MEMBER_FAULT_WINDOW: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
-pub(super) struct Scene<'h> {
+pub(super) struct IncidentContext<'h> {
     pub(super) history: &'h History,
-    pub(super) roster: &'h Roster,
+    pub(super) members: &'h Members,
     pub(super) incident: &'h Incident,
-    /// The leaderships before and after, if it is a change of leader.
     pub(super) before: Option<&'h Era>,
     pub(super) after: Option<&'h Era>,
     /// When the fault began: a leader steps down some time after that.
     pub(super) from: Moment,
     pub(super) until: Moment,
     pub(super) events: &'h [Event],
-    /// The smallest election timeout of the members.
     pub(super) timeout: Duration,
-    /// In order. A new leader takes a while to find out whom it lacks, so these go on for longer.
-    pub(super) misses: Vec<Miss<'h>>,
+    /// In time order, and extending past `until`: a new leader takes time to notice lost peers.
+    pub(super) misses: Vec<ContactFailure<'h>>,
 }
 
-/// A member did not reach another, or did not hear it.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Miss<'h> {
+pub(super) struct ContactFailure<'h> {
     pub(super) by: &'h Name,
     pub(super) peer: &'h Name,
     pub(super) at: Moment,
@@ -45,7 +42,6 @@ pub(super) struct Miss<'h> {
 }
 
 impl Fact {
-    /// Calls `each` with every peer that this shows to be out of reach, and why.
     pub(super) fn misses<'f>(&'f self, mut each: impl FnMut(&'f Name, &'f str)) {
         match self {
             Fact::CallFailed { to, error, .. } if *error != "unanswered" => each(to, error),
@@ -70,7 +66,6 @@ impl Fact {
         }
     }
 
-    /// Whether it shows that nothing listens at the address of a member.
     pub(super) fn finds_gone(&self, node: &Name) -> bool {
         let mut is_gone = false;
         self.misses(|peer, cause| is_gone |= peer == node && cause == REFUSED);
@@ -78,14 +73,13 @@ impl Fact {
     }
 }
 
-/// The requests for votes that wait for their answers, and when each was sent.
-pub(super) type Sent<'h> = BTreeMap<(&'h Name, &'h Name, Ballot, Option<u64>), Moment>;
+pub(super) type PendingRequests<'h> = BTreeMap<(&'h Name, &'h Name, Ballot, Option<u64>), Moment>;
 
 impl Event {
     /// Calls `each` with every round trip that this completes or reports, less the peer's own time.
     pub(super) fn round_trips<'h>(
         &'h self,
-        sent: &mut Sent<'h>,
+        sent: &mut PendingRequests<'h>,
         mut each: impl FnMut(&'h Name, Duration),
     ) {
         match &self.record.fact {
@@ -107,14 +101,14 @@ impl Event {
     }
 }
 
-impl<'h> Scene<'h> {
-    pub(super) fn new(history: &'h History, incident: &'h Incident) -> Scene<'h> {
-        let (roster, end) = (&history.roster, history.span().1);
-        let timeout = roster.timeout(incident.from);
+impl<'h> IncidentContext<'h> {
+    pub(super) fn new(history: &'h History, incident: &'h Incident) -> IncidentContext<'h> {
+        let (members, end) = (&history.members, history.span().1);
+        let timeout = members.timeout(incident.from);
         let era = |at: Option<usize>| at.map(|at| &history.eras()[at]);
         let (before, after, until) = match incident.kind {
             IncidentKind::Change { before, after } => (era(before), era(after), incident.end()),
-            _ => (None, None, incident.end().min(incident.from.after(TROUBLE_MAX))),
+            _ => (None, None, incident.end().min(incident.from.after(MEMBER_FAULT_WINDOW))),
         };
         let began = before.and_then(|era| {
             era.last_contact.into_iter().chain(era.revoked.as_ref().map(|r| r.0)).min()
@@ -125,46 +119,64 @@ impl<'h> Scene<'h> {
         let mut misses = Vec::new();
         for event in history.during(from, until.after(2 * timeout)) {
             let (by, at) = (event.node(), event.at);
-            event.record.fact.misses(|peer, cause| misses.push(Miss { by, peer, at, cause }));
+            let fact = &event.record.fact;
+            fact.misses(|peer, cause| misses.push(ContactFailure { by, peer, at, cause }));
         }
         // A process that wakes from a stall finds that nobody answered it.
         misses.retain(|miss| {
-            let stalls = roster.stalls(miss.by, miss.at.before(timeout), miss.at);
+            let stalls = members.stalls(miss.by, miss.at.before(timeout), miss.at);
             miss.cause == REFUSED || !stalls.iter().any(|stall| stall.is_exact)
         });
         // A process that ends after the incident is another incident, as in a rolling restart.
         misses.retain(|miss| {
-            roster.life(miss.peer, until).0.is_none_or(|life| {
-                let has_ended = life.is_stopped || life.refused_at.is_some();
+            members.process(miss.peer, until).is_none_or(|process| {
+                let has_ended = process.is_stopped || process.refused_at.is_some();
                 !has_ended
-                    || life.last <= until.after(CLOCK_ERROR)
-                    || miss.at.after(CLOCK_ERROR) < life.last
+                    || process.last <= until.after(CLOCK_ERROR)
+                    || miss.at.after(CLOCK_ERROR) < process.last
             })
         });
         let events = history.during(from, until.after(MARGIN));
-        Scene { history, roster, incident, before, after, from, until, events, timeout, misses }
+        IncidentContext {
+            history,
+            members,
+            incident,
+            before,
+            after,
+            from,
+            until,
+            events,
+            timeout,
+            misses,
+        }
     }
 
     pub(super) fn is_change(&self) -> bool {
-        matches!(self.incident.kind, IncidentKind::Change { .. })
+        self.incident.is_change()
+    }
+
+    /// Returns a finding dated at the start of the fault.
+    pub(super) fn finding(&self, cause: Cause, about: &[&Name], support: String) -> Finding {
+        Finding::new(cause, about, self.from, support)
     }
 
     pub(super) fn voters(&self) -> &'h BTreeSet<Name> {
-        self.roster.voters(self.from)
+        self.members.voters(self.from)
     }
 
-    /// The failed attempts to reach a member.
-    pub(super) fn misses_of(&self, peer: &Name) -> impl Iterator<Item = &Miss<'h>> {
+    pub(super) fn failures_to_reach(
+        &self,
+        peer: &Name,
+    ) -> impl Iterator<Item = &ContactFailure<'h>> {
         self.misses.iter().filter(move |miss| miss.peer == peer)
     }
 
-    /// Whether this member led, and ended without recording it.
     pub(super) fn is_lost_leader(&self, node: &Name) -> bool {
         self.before.is_some_and(|era| era.leader == *node && era.end.is_none())
     }
 
     /// Half of the shortest round trip, if at least two links were measured.
-    pub(super) fn quickest(&self) -> Option<Duration> {
+    pub(super) fn min_latency(&self) -> Option<Duration> {
         let mut sent = BTreeMap::new();
         let mut took: BTreeMap<(&Name, &Name), Duration> = BTreeMap::new();
         for event in self.events {
@@ -176,7 +188,6 @@ impl<'h> Scene<'h> {
         (took.len() >= 2).then(|| took.into_values().min()).flatten()
     }
 
-    /// The longest write of each member, finished or not, if it is long for an election.
     pub(super) fn slow_writes(&self) -> BTreeMap<&'h Name, Duration> {
         let mut slow: BTreeMap<&Name, Duration> = BTreeMap::new();
         for event in self.events {
@@ -193,7 +204,6 @@ impl<'h> Scene<'h> {
         slow
     }
 
-    /// How elections ended that led to nothing, and how often.
     pub(super) fn failures(&self) -> BTreeMap<&'h str, u64> {
         const HARMLESS: [&str; 4] = ["won", "superseded", "higher_term", "cancelled"];
         let mut failures: BTreeMap<&str, u64> = BTreeMap::new();
