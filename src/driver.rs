@@ -24,46 +24,24 @@
 //! hear of it (E5). No code of a user and no log line runs on the loop, but for the calls of a
 //! transport.
 
-mod addresses;
-mod advertisement;
-mod applicants;
 #[cfg(feature = "_internals")]
 pub(crate) mod bench;
-mod bootstrap;
 mod by_node;
 mod caller;
 mod calls;
 mod command;
 mod deadlines;
-mod diagnosis;
 mod error;
 mod group;
-mod guard;
-mod handovers;
-mod heartbeats;
 mod io;
-mod lease_cell;
-mod lifecycle;
+mod lease;
 mod mailbox;
-mod maintenance;
-mod members;
-mod observers;
-#[cfg(feature = "telemetry")]
-mod open_spans;
-mod pace;
-mod reconnect;
+mod monitor;
+mod policy;
 mod run;
-mod session;
-mod stalls;
-mod standby;
 mod step;
-pub(crate) mod takeover;
 #[cfg(test)]
 mod tests;
-mod view;
-mod waiter;
-mod watchdog;
-mod willingness;
 mod writer;
 
 use std::collections::BTreeMap;
@@ -76,7 +54,6 @@ use bytes::Bytes;
 use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use applicants::Applicant;
 pub(crate) use caller::Caller;
 use command::AddressCheck;
 #[doc(hidden)]
@@ -87,14 +64,16 @@ pub use error::{
     BoxError, GiveUp, LeadError, LossCause, MembershipError, ProclaimError, ResignError,
     StartError, StatusError, TransferError,
 };
-pub(crate) use guard::{Delivery, Guard};
-pub use lifecycle::{RETRY_MAX, RETRY_MIN};
+pub(crate) use lease::guard::{Delivery, Guard};
+pub(crate) use lease::session::{OwnedSession, Session};
+pub(crate) use lease::takeover;
+pub(crate) use lease::watchdog::until;
 use mailbox::{Mail, MailSender};
-pub(crate) use maintenance::Failback;
-pub(crate) use session::{OwnedSession, Session};
-pub(crate) use standby::Standby;
-pub use view::{Cause, Events, View, ViewWatch};
-pub(crate) use watchdog::until;
+pub use monitor::view::{Cause, Events, View, ViewWatch};
+pub(crate) use policy::applicants::Applicant;
+pub use policy::lifecycle::{RETRY_MAX, RETRY_MIN};
+pub(crate) use policy::maintenance::Failback;
+pub(crate) use policy::standby::Standby;
 
 use crate::clock::Clock;
 use crate::config::Config;
@@ -138,7 +117,7 @@ pub(crate) struct Handle {
     group: usize,
     pub(crate) node: NodeId,
     pub(crate) view: watch::Receiver<View>,
-    pub(crate) events: Weak<view::EventSender>,
+    pub(crate) events: Weak<monitor::view::EventSender>,
     pub(crate) proclaimed: watch::Receiver<Option<Bytes>>,
     pub(crate) members: watch::Receiver<Vec<Member>>,
     pub(crate) conditions: watch::Receiver<Vec<Condition>>,

@@ -4,8 +4,8 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use super::heartbeats::HeartbeatSampler;
-use super::members::Members;
+use super::monitor::heartbeats::HeartbeatSampler;
+use super::monitor::members::Members;
 use crate::clock::Clock;
 use crate::node::{Input, Node, Output};
 use crate::observer::{DriverGauges, Gauges, Notice, Observer, Propagator};

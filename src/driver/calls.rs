@@ -10,7 +10,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::by_node::ByNode;
 use super::mailbox::{Mail, MailSender};
-use super::observers::{Awaited, context_max};
+use super::monitor::observers::{Awaited, context_max};
 use crate::clock::Clock;
 use crate::config::Timing;
 use crate::event::Ballot;

@@ -6,12 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
-use super::applicants::Applicant;
 use super::caller::Caller;
 use super::error::{
     LossCause, MembershipError, ProclaimError, ResignError, StatusError, TransferError,
 };
-use super::guard::{Delivery, Guard};
+use super::lease::guard::{Delivery, Guard};
+use super::policy::applicants::Applicant;
 use crate::event::Change;
 use crate::observer::{CollectiveState, HandoverReason, STATUS_LEN_MAX, WorkFailure};
 use crate::types::{NodeId, Term, TraceContext};

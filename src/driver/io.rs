@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::addresses::{AddressStore, Addresses, Update};
-use super::bootstrap::Bootstrap;
 use super::calls::Calls;
 use super::deadlines::Deadlines;
 use super::mailbox::MailSender;
-use super::observers::Observers;
+use super::monitor::observers::Observers;
+use super::policy::addresses::{AddressStore, Addresses, Update};
+use super::policy::bootstrap::Bootstrap;
 use super::writer::Writer;
 use crate::clock::Clock;
 use crate::event::CallId;

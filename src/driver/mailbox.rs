@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::command::{Command, DrainChange};
-use super::guard::{Guard, Issuer};
+use super::lease::guard::{Guard, Issuer};
 use crate::clock::Timer;
 use crate::message::{Identity, Reply, Request};
 use crate::node::Input;

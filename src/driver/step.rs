@@ -6,12 +6,12 @@ mod maintenance;
 mod membership;
 mod work;
 
-use super::advertisement::Advertisement;
 use super::group::Group;
 use super::io::Io;
 use super::mailbox::Mail;
-use super::members::members;
-use super::observers::begins_trace;
+use super::monitor::members::members;
+use super::monitor::observers::begins_trace;
+use super::policy::advertisement::Advertisement;
 use super::writer::Job;
 use crate::event::{Event, EventKind, Role};
 use crate::message::{ReplyBody, RequestBody};

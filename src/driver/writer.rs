@@ -10,8 +10,8 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::command::DrainChange;
+use super::lease::watchdog::{self, Watched};
 use super::mailbox::{Mail, MailSender};
-use super::watchdog::{self, Watched};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::event::WriteId;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use super::{Group, Work};
 use crate::driver::command::{StartWhen, WorkEnd};
-use crate::driver::guard::{Delivery, Guard};
-use crate::driver::lifecycle::Activity;
+use crate::driver::lease::guard::{Delivery, Guard};
+use crate::driver::lease::waiter::Waiter;
 use crate::driver::mailbox::MailSender;
-use crate::driver::standby::NoWork;
-use crate::driver::waiter::Waiter;
+use crate::driver::policy::lifecycle::Activity;
+use crate::driver::policy::standby::NoWork;
 use crate::types::{Term, Time};
 
 impl Group {

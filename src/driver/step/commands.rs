@@ -6,7 +6,7 @@ use super::{GroupMut, HasLeft};
 use crate::driver::caller::Caller;
 use crate::driver::command::{Command, Transfer};
 use crate::driver::error::{LossCause, ProclaimError, ResignError, TransferError};
-use crate::driver::waiter::Waiter;
+use crate::driver::lease::waiter::Waiter;
 use crate::node::Input;
 use crate::observer::{CollectiveState, UserCommand, UserCommandKind};
 use crate::types::{Term, TraceContext};

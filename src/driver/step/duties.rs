@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{GroupMut, HasLeft};
-use crate::driver::members::{is_member, members};
+use crate::driver::monitor::members::{is_member, members};
 use crate::message::{Identity, Reply, Request, RequestBody, RequestId};
 use crate::node::Input;
 use crate::observer::condition::PeerCause;

@@ -3,8 +3,8 @@
 use super::{GroupMut, HasLeft};
 use crate::driver::command::{AddressCheck, Command, MemberChange};
 use crate::driver::error::MembershipError;
+use crate::driver::lease::waiter::Waiter;
 use crate::driver::mailbox::Mail;
-use crate::driver::waiter::Waiter;
 use crate::event::Change;
 use crate::message::{CallError, Identity, Reply};
 use crate::node::{Input, MembershipRefused};

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::{GroupMut, HasLeft};
 use crate::driver::command::{EndedRun, WorkEnd};
-use crate::driver::diagnosis;
 use crate::driver::error::LossCause;
-use crate::driver::guard::Guard;
-use crate::driver::members::members;
+use crate::driver::lease::guard::Guard;
+use crate::driver::monitor::diagnosis;
+use crate::driver::monitor::members::members;
 use crate::event::Event;
 use crate::message::Willingness;
 use crate::node::Input;

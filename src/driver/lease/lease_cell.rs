@@ -1,0 +1,559 @@
+//! The lease of one leadership as its work sees it: a few atomics that the driver writes and every
+//! guard reads.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::sync::{SetOnce, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::takeover::Takeover;
+use crate::clock::Clock;
+use crate::config::{Timing, margin_of};
+use crate::driver::error::LossCause;
+use crate::promise::Lease;
+use crate::types::{Term, Time, TraceContext, nanos};
+
+/// How long work waits for the trace context of its election. It covers two of the 100 ms periods in
+/// which a container's CPU limit can stop the observers' thread.
+const INTRODUCTION_MAX: Duration = Duration::from_millis(250);
+
+/// How far the end of a leadership is, for the work that runs under it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Phase {
+    /// It holds.
+    Open,
+    /// Lost or being given up: the work is asked to end.
+    Cancelled,
+    /// The work must have ended: `while_leader` drops it.
+    Expired,
+}
+
+/// The lease of one term. The driver alone extends it. Its end is latched by whichever sees it
+/// first, a reader, the watchdog or the driver, and never undone.
+#[derive(Debug)]
+pub(crate) struct LeaseCell {
+    pub(crate) term: Term,
+    pub(crate) takeover: Takeover,
+    /// The trace context of the election, once the observers have supplied it.
+    election: SetOnce<TraceContext>,
+    clock: Clock,
+    /// How long before its end the work must have ended, in nanoseconds. Leaders change how long
+    /// leases are, and their margins with them.
+    margin: AtomicU64,
+    begin: AtomicU64,
+    end: AtomicU64,
+    /// Latches the first *no* (E6).
+    over: AtomicBool,
+    /// The user has resigned. The core hears of it by a command, and not through `over`: an order
+    /// that was given before comes first.
+    resigned: AtomicBool,
+    /// How many orders to give up leadership the work has given without learning of a refusal.
+    orders: AtomicUsize,
+    cause: OnceLock<LossCause>,
+    token: CancellationToken,
+    /// Why the lease cannot be relied on any more. A request to stop leaves this empty: the leader
+    /// renews its lease while the work drains.
+    loss: OnceLock<LossCause>,
+    /// Cancelled once `loss` is set.
+    loss_token: CancellationToken,
+    phase: watch::Sender<Phase>,
+    /// How long work may take to end once it was asked to.
+    drain_limit: Duration,
+    /// How much longer than that a lease can last. That of a cluster of one, which needs no
+    /// acknowledgement, never ends.
+    lease_max: Duration,
+    /// When the guard was revoked.
+    revoked_at: AtomicU64,
+    /// When the work must have ended after that.
+    drain_until: AtomicU64,
+}
+
+impl LeaseCell {
+    pub(crate) fn new(
+        term: Term,
+        timing: &Timing,
+        drain_limit: Duration,
+        clock: Clock,
+    ) -> LeaseCell {
+        LeaseCell {
+            term,
+            takeover: Takeover::default(),
+            election: SetOnce::new(),
+            clock,
+            margin: AtomicU64::new(nanos(timing.margin())),
+            begin: AtomicU64::new(u64::MAX),
+            end: AtomicU64::new(0),
+            over: AtomicBool::new(false),
+            resigned: AtomicBool::new(false),
+            orders: AtomicUsize::new(0),
+            cause: OnceLock::new(),
+            token: CancellationToken::new(),
+            loss: OnceLock::new(),
+            loss_token: CancellationToken::new(),
+            phase: watch::Sender::new(Phase::Open),
+            drain_limit,
+            lease_max: timing.election_timeout_min + timing.promise,
+            revoked_at: AtomicU64::new(u64::MAX),
+            drain_until: AtomicU64::new(u64::MAX),
+        }
+    }
+
+    /// Takes the lease that the core claims, and the margin of those that it asks for now. One that
+    /// has lapsed here stays revoked.
+    pub(crate) fn publish(&self, lease: &Lease, margin: Duration) {
+        if self.over.load(Ordering::Acquire) {
+            // Before the new end is stored: what is left of the time is counted from the old one.
+            self.revoke(LossCause::LeaseLapsed);
+        }
+        // Longer leases are asked for some time before there is one. And what comes after an old, long
+        // lease is short, and renews it late.
+        let is_renewed = lease.end != self.end();
+        let margin =
+            if is_renewed { margin.min(margin_of(lease.end.since(self.now()))) } else { margin };
+        // Whoever reads between these lines finds the shorter margin, and does not end work early.
+        self.margin.fetch_min(nanos(margin), Ordering::AcqRel);
+        self.end.store(lease.end.0, Ordering::Release);
+        if is_renewed {
+            self.margin.store(nanos(margin), Ordering::Release);
+        }
+        self.begin.store(
+            if lease.committed_at == Time::NEVER { u64::MAX } else { lease.begin().0 },
+            Ordering::Release,
+        );
+    }
+
+    /// Revokes the lease for good. The first cause is kept, and so is the first deadline of the
+    /// work.
+    pub(crate) fn revoke(&self, cause: LossCause) {
+        self.revoke_at(self.now(), cause);
+    }
+
+    fn revoke_at(&self, now: Time, cause: LossCause) {
+        self.begin_drain(now, cause);
+        self.over.store(true, Ordering::Release);
+        self.token.cancel();
+        self.advance(Phase::Cancelled);
+        if self.loss().is_some() {
+            self.loss_token.cancel();
+        }
+    }
+
+    /// Revokes the lease, and ends it for work that drains, too.
+    pub(crate) fn lose(&self, cause: LossCause) {
+        self.lose_at(self.now(), cause);
+    }
+
+    fn lose_at(&self, now: Time, cause: LossCause) {
+        self.note_loss(cause);
+        self.revoke_at(now, cause);
+    }
+
+    fn note_loss(&self, cause: LossCause) {
+        if self.loss.set(cause).is_ok() && cause == LossCause::LeaseLapsed {
+            // Little time is left of a lapsed lease, and a late acknowledgement does not extend it
+            // (E11).
+            self.drain_until.fetch_min(self.end().before(self.margin()).0, Ordering::AcqRel);
+        }
+    }
+
+    /// Loses the lease if `now` is past `lapses_at` or the drain limit, for whichever came first.
+    fn check_loss(&self, now: Time, lapses_at: Time) {
+        let limit = Time(self.drain_until.load(Ordering::Acquire));
+        if self.loss().is_none() && now >= lapses_at.min(limit) {
+            let lapsed = lapses_at <= limit;
+            self.lose_at(now, if lapsed { LossCause::LeaseLapsed } else { LossCause::DrainLimit });
+        }
+    }
+
+    /// Whether the lease is held at `now`, even if it is being given up. The first *no* is final.
+    pub(crate) fn is_held(&self, now: Time) -> bool {
+        self.check_loss(now, self.end());
+        self.loss().is_none()
+    }
+
+    /// Makes every guard invalid at once. The caller then tells the driver.
+    pub(crate) fn resign(&self) {
+        self.begin_drain(self.now(), LossCause::Resigning);
+        self.resigned.store(true, Ordering::Release);
+        self.token.cancel();
+        self.advance(Phase::Cancelled);
+    }
+
+    pub(crate) fn has_resigned(&self) -> bool {
+        self.resigned.load(Ordering::Acquire)
+    }
+
+    /// The work has ordered a transfer or a resignation, which revokes the lease unless it is refused.
+    pub(crate) fn note_order(&self) {
+        self.orders.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// The work has learned the outcome of such an order.
+    pub(crate) fn note_answer(&self) {
+        self.orders.fetch_sub(1, Ordering::AcqRel);
+    }
+
+    /// Whether the work must assume that it has given up leadership.
+    pub(crate) fn has_open_order(&self) -> bool {
+        self.orders.load(Ordering::Acquire) > 0
+    }
+
+    fn begin_drain(&self, now: Time, cause: LossCause) {
+        if self.cause.set(cause).is_ok() {
+            if cause == LossCause::LeaseLapsed {
+                self.note_loss(cause);
+            }
+            let until = now + self.drain_limit;
+            self.drain_until.fetch_min(until.0, Ordering::AcqRel);
+            self.revoked_at.store(now.0, Ordering::Release);
+        }
+    }
+
+    /// Asks the work to end shortly before the lease does, and ends it a little later.
+    pub(crate) fn tick(&self, now: Time) {
+        if self.phase() == Phase::Open && self.is_over() {
+            self.revoke_at(now, LossCause::LeaseLapsed);
+        }
+        self.check_loss(now, self.lapses_at());
+        if self.phase() == Phase::Cancelled && now >= self.expires_at() {
+            self.advance(Phase::Expired);
+        }
+    }
+
+    /// When work that runs on has had its time and `grace`: counted from its own deadline, which no
+    /// later lease moves.
+    pub(crate) fn drained_at(&self, grace: Duration) -> Time {
+        match Time(self.drain_until.load(Ordering::Acquire)) {
+            Time::NEVER => Time::NEVER,
+            until => until + grace,
+        }
+    }
+
+    /// When the lease counts as lapsed, unless it is renewed.
+    fn lapses_at(&self) -> Time {
+        self.end().before(self.margin() * 2)
+    }
+
+    fn margin(&self) -> Duration {
+        Duration::from_nanos(self.margin.load(Ordering::Acquire))
+    }
+
+    /// How long ago the lease was revoked.
+    pub(crate) fn revoked_for(&self, now: Time) -> Duration {
+        now.since(Time(self.revoked_at.load(Ordering::Acquire)))
+    }
+
+    /// When handles that are still held become void: at the drain limit, and not before the lease
+    /// is over.
+    pub(super) fn abandoned_at(&self) -> Time {
+        match Time(self.revoked_at.load(Ordering::Acquire)) {
+            Time::NEVER => Time::NEVER,
+            at => {
+                (at + self.drain_limit).max(self.end().min(at + self.drain_limit + self.lease_max))
+            }
+        }
+    }
+
+    /// When [`LeaseCell::tick`] has something to do next.
+    pub(crate) fn wake_at(&self) -> Time {
+        match self.phase() {
+            Phase::Open => self.lapses_at(),
+            Phase::Cancelled if self.loss().is_none() => self.lapses_at().min(self.expires_at()),
+            Phase::Cancelled => self.expires_at(),
+            Phase::Expired => Time::NEVER,
+        }
+    }
+
+    /// When the watchdog should look next. It is not notified of a revocation, so that it looks at
+    /// least once in the length of a lease.
+    pub(super) fn look_at(&self, now: Time) -> Time {
+        match self.wake_at() {
+            Time::NEVER => Time::NEVER,
+            at => at.min(now + self.lease_max),
+        }
+    }
+
+    /// Sets the trace context of the election. The first one is kept.
+    pub(crate) fn introduce(&self, election: TraceContext) {
+        let _ = self.election.set(election);
+    }
+
+    /// The trace context of the election; none until it is known.
+    pub(crate) fn election(&self) -> TraceContext {
+        self.election.get().copied().unwrap_or_default()
+    }
+
+    /// Waits until the election's trace context is known, for a moment only: observers may be
+    /// blocked.
+    pub(super) async fn introduced(&self) {
+        if self.election.get().is_none() {
+            self.clock.timeout(INTRODUCTION_MAX, self.election.wait()).await;
+        }
+    }
+
+    pub(crate) fn drain_limit(&self) -> Duration {
+        self.drain_limit
+    }
+
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
+    /// Now, on the clock of the lease.
+    pub(crate) fn now(&self) -> Time {
+        self.clock.now()
+    }
+
+    /// Whether the lease holds at `now`. The first *no* is final.
+    pub(crate) fn holds(&self, now: Time) -> bool {
+        if self.has_resigned() {
+            return false;
+        }
+        let holds = self.could_hold(now);
+        if !holds {
+            self.over.store(true, Ordering::Release);
+        }
+        holds
+    }
+
+    /// Whether the lease holds, without making a *no* final: it may only be too early.
+    pub(crate) fn could_hold(&self, now: Time) -> bool {
+        let established = self.begin.load(Ordering::Acquire) != u64::MAX;
+        established && now < self.end() && !self.over.load(Ordering::Acquire)
+    }
+
+    /// Whether work may begin at `now`: the lease holds, and will for a moment.
+    pub(crate) fn may_begin(&self, now: Time) -> bool {
+        !self.has_resigned() && self.could_hold(now) && now < self.lapses_at()
+    }
+
+    /// Whether every promise to a former leader is over at `now`.
+    pub(crate) fn has_begun(&self, now: Time) -> bool {
+        self.begin.load(Ordering::Acquire) <= now.0
+    }
+
+    pub(crate) fn is_over(&self) -> bool {
+        self.over.load(Ordering::Acquire)
+    }
+
+    /// The end of the lease as last published; [`Time::ZERO`] once it is over.
+    pub(crate) fn valid_until(&self) -> Time {
+        if self.is_over() || self.has_resigned() { Time::ZERO } else { self.end() }
+    }
+
+    pub(crate) fn end(&self) -> Time {
+        Time(self.end.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn cause(&self) -> Option<LossCause> {
+        self.cause.get().copied()
+    }
+
+    pub(crate) fn token(&self) -> &CancellationToken {
+        &self.token
+    }
+
+    pub(crate) fn loss(&self) -> Option<LossCause> {
+        self.loss.get().copied()
+    }
+
+    pub(super) fn loss_token(&self) -> &CancellationToken {
+        &self.loss_token
+    }
+
+    pub(crate) fn phase(&self) -> Phase {
+        *self.phase.borrow()
+    }
+
+    /// Waits until the work must have ended.
+    pub(crate) async fn expired(&self) {
+        let mut phase = self.phase.subscribe();
+        let _ = phase.wait_for(|phase| *phase == Phase::Expired).await;
+    }
+
+    /// Whether the work must have ended by now, by the clock alone: the driver may be blocked.
+    pub(crate) fn has_expired(&self) -> bool {
+        self.phase() == Phase::Expired || self.now() >= self.expires_at()
+    }
+
+    fn expires_at(&self) -> Time {
+        self.end().before(self.margin()).min(Time(self.drain_until.load(Ordering::Acquire)))
+    }
+
+    fn advance(&self, to: Phase) {
+        self.phase.send_if_modified(|phase| {
+            let rises = *phase < to;
+            *phase = to.max(*phase);
+            rises
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::event::LeadershipEnd;
+
+    fn at(ms: u64) -> Time {
+        Time(ms * 1_000_000)
+    }
+
+    const DRAIN: Duration = Duration::from_millis(200);
+
+    fn margin() -> Duration {
+        Timing::default().margin()
+    }
+
+    fn lease(end: u64) -> LeaseCell {
+        let lease = LeaseCell::new(Term(1), &Timing::default(), DRAIN, Clock::default());
+        lease.publish(
+            &Lease { barrier: at(0), end: at(end), committed_at: at(1), revoked: false },
+            margin(),
+        );
+        lease
+    }
+
+    #[test]
+    fn a_lapsed_guard_never_holds_again() {
+        let lease = lease(100);
+        assert!(lease.holds(at(99)));
+        assert!(!lease.holds(at(100)));
+        lease.publish(
+            &Lease { barrier: at(0), end: at(200), committed_at: at(1), revoked: false },
+            margin(),
+        );
+        assert!(!lease.holds(at(101)), "latched");
+        assert_eq!(lease.cause(), Some(LossCause::LeaseLapsed));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn work_waits_for_throttled_observers_but_not_for_blocked_ones() {
+        let election = TraceContext { trace_id: 1, span_id: 2, flags: 1 };
+        for (delay, seen) in [(200, election), (300, TraceContext::NONE)] {
+            let lease = lease(1000);
+            let observers = async {
+                tokio::time::sleep(Duration::from_millis(delay)).await;
+                lease.introduce(election);
+            };
+            let work = async {
+                lease.introduced().await;
+                lease.election()
+            };
+            assert_eq!(tokio::join!(observers, work).1, seen, "after {delay} ms");
+        }
+    }
+
+    /// The first short lease that ends later than an old, long one comes shortly before that ends.
+    #[test]
+    fn with_shorter_leases_the_margin_is_shorter_at_once() {
+        let lease = lease(1000);
+        let same = Lease { barrier: at(0), end: at(1000), committed_at: at(1), revoked: false };
+        lease.publish(&same, Duration::from_millis(1));
+        assert_eq!(lease.wake_at(), at(998));
+        lease.publish(&same, margin());
+        assert_eq!(lease.wake_at(), at(998), "no longer one came");
+    }
+
+    #[test]
+    fn nothing_holds_before_the_no_op_is_committed() {
+        let lease = LeaseCell::new(Term(1), &Timing::default(), DRAIN, Clock::default());
+        lease.publish(
+            &Lease { barrier: at(0), end: at(100), committed_at: Time::NEVER, revoked: false },
+            margin(),
+        );
+        assert!(!lease.holds(at(1)));
+    }
+
+    #[test]
+    fn work_is_asked_to_end_and_then_ended_before_the_lease_does() {
+        let lease = lease(1000);
+        assert_eq!(lease.phase(), Phase::Open);
+        let asked = lease.wake_at();
+        lease.tick(asked);
+        assert_eq!(
+            (lease.phase(), lease.cause()),
+            (Phase::Cancelled, Some(LossCause::LeaseLapsed))
+        );
+        let ended = lease.wake_at();
+        assert!(asked < ended && ended < at(1000));
+        lease.tick(ended);
+        assert_eq!((lease.phase(), lease.wake_at()), (Phase::Expired, Time::NEVER));
+    }
+
+    #[test]
+    fn draining_ends_at_its_limit_and_keeps_the_first_cause() {
+        let lease = lease(1000);
+        lease.revoke_at(at(100), LossCause::Resigning);
+        lease.revoke_at(at(200), LossCause::Ended(LeadershipEnd::LeaseLapsed));
+        assert_eq!((lease.wake_at(), lease.cause()), (at(300), Some(LossCause::Resigning)));
+        lease.tick(at(300));
+        assert_eq!(lease.phase(), Phase::Expired);
+        let lease_max = Timing::default().election_timeout_min + Timing::default().promise;
+        assert_eq!(
+            lease.abandoned_at(),
+            at(1000).min(at(300) + lease_max),
+            "not before the lease is over"
+        );
+    }
+
+    /// E11: the deadline that work was given is final.
+    #[test]
+    fn an_acknowledgement_that_comes_too_late_gives_work_no_more_time() {
+        let lease = lease(1000);
+        let asked = lease.wake_at();
+        lease.tick(asked);
+        let ends = lease.wake_at();
+        lease.publish(
+            &Lease { barrier: at(0), end: at(5000), committed_at: at(1), revoked: true },
+            margin(),
+        );
+        assert_eq!(lease.wake_at(), ends);
+        lease.tick(ends);
+        assert_eq!(lease.phase(), Phase::Expired);
+    }
+
+    fn renew(lease: &LeaseCell, end: u64) {
+        let renewed = Lease { barrier: at(0), end: at(end), committed_at: at(1), revoked: true };
+        lease.publish(&renewed, margin());
+    }
+
+    #[test]
+    fn a_draining_lease_is_held_and_renewed_until_the_drain_limit() {
+        let lease = lease(150);
+        lease.revoke_at(at(100), LossCause::ShuttingDown);
+        renew(&lease, 1000);
+        assert!(!lease.holds(at(299)) && lease.is_held(at(299)));
+        assert!(!lease.is_held(at(300)), "by the clock alone");
+        assert_eq!(lease.loss(), Some(LossCause::DrainLimit));
+        assert_eq!(lease.cause(), Some(LossCause::ShuttingDown));
+    }
+
+    #[test]
+    fn a_lease_that_lapses_during_the_drain_stays_lost() {
+        for is_watched in [false, true] {
+            let lease = lease(150);
+            lease.revoke_at(at(100), LossCause::ShuttingDown);
+            if is_watched {
+                lease.tick(lease.wake_at());
+                assert_eq!(lease.phase(), Phase::Cancelled, "told before it is dropped");
+            } else {
+                assert!(!lease.is_held(at(150)));
+            }
+            assert!(lease.loss_token().is_cancelled());
+            renew(&lease, 1000);
+            assert!(!lease.is_held(at(151)));
+            assert_eq!(lease.loss(), Some(LossCause::LeaseLapsed));
+            assert!(lease.wake_at() < at(150), "the work gets no more time");
+        }
+    }
+
+    #[test]
+    fn work_does_not_begin_when_it_would_be_asked_to_end_at_once() {
+        let lease = lease(1000);
+        let asked = lease.wake_at();
+        assert!(lease.holds(asked) && !lease.may_begin(asked));
+        assert!(lease.may_begin(at(500)));
+    }
+}

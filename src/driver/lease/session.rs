@@ -1,0 +1,356 @@
+//! User work under a leadership.
+//!
+//! Each call of `while_leader` or `campaign` that leads has a session of its own; all sessions of a
+//! term share one guard. A session ends when its owner drops it, or when the leadership ends.
+//! Clones of a `Leadership` that do not own their session keep nothing alive, and are invalid once
+//! it has ended.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+
+use super::guard::Guard;
+use super::lease_cell::{LeaseCell, Phase};
+use super::watchdog::{self, Watched};
+use crate::driver::Handle;
+use crate::driver::command::{Command, EndedRun, OnStall, WorkEnd};
+use crate::driver::error::LossCause;
+use crate::driver::mailbox::{Mail, MailSender};
+use crate::message::Identity;
+use crate::observer::{Liveness, ReportKind, RunningWork, WorkFailure};
+use crate::types::{Millis, Time, whole_millis};
+
+/// How long work may delay the end of a leadership before the log says so.
+const WAIT_SAID: Duration = Duration::from_secs(1);
+
+/// How often stalled work is checked for a sign of life.
+const STALLED_LOOK: Duration = Duration::from_secs(1);
+
+/// One call's work under a leadership.
+#[derive(Debug)]
+pub(crate) struct Session {
+    pub(crate) who: Arc<Identity>,
+    pub(crate) lease: Arc<LeaseCell>,
+    group: usize,
+    mail: MailSender,
+    /// Taken out at the end.
+    guard: Mutex<Option<Arc<Guard>>>,
+    over: AtomicBool,
+    began: Time,
+    /// How the work ended, if that is known before the session ends. The first is kept.
+    work_end: OnceLock<WorkEnd>,
+    cause: OnceLock<LossCause>,
+    /// What messages carry of the leadership, once its election is known.
+    pub(crate) carried: OnceLock<Vec<(String, String)>>,
+    #[cfg(feature = "telemetry")]
+    pub(crate) open_spans: super::open_spans::OpenSpans,
+    token: CancellationToken,
+    /// Why the lease was over for this work when it ended.
+    loss: OnceLock<LossCause>,
+    loss_token: CancellationToken,
+    /// The work was polled after it was asked to end.
+    heard: AtomicBool,
+    /// The log has said that the end of the leadership waits for this.
+    said: AtomicBool,
+    running_work: Arc<RunningWork>,
+    liveness: Arc<Liveness>,
+    /// How long the work may go without a sign of life, and what happens then.
+    timeout: Option<(Duration, OnStall)>,
+    /// The owner, where users hold handles that they may forget to drop.
+    handles: Option<Weak<OwnedSession>>,
+}
+
+/// Owns a session: dropped, it ends it, and with the last session of a term the leadership.
+#[derive(Debug)]
+pub(crate) struct OwnedSession(Arc<Session>);
+
+impl OwnedSession {
+    /// For work that ends before this is dropped, in every way out.
+    pub(crate) fn of_work(
+        handle: &Handle,
+        guard: Arc<Guard>,
+        timeout: Option<(Duration, OnStall)>,
+    ) -> OwnedSession {
+        let session = Arc::new(Session::new(handle, guard, timeout, None));
+        session.watch();
+        OwnedSession(session)
+    }
+
+    /// For handles that users keep. All of them share this, and are void once the leadership has
+    /// been given up for as long as the drain limit.
+    pub(crate) fn of_handles(
+        handle: &Handle,
+        guard: Arc<Guard>,
+        timeout: Option<(Duration, OnStall)>,
+    ) -> Arc<OwnedSession> {
+        let hold = Arc::new_cyclic(|hold| {
+            OwnedSession(Arc::new(Session::new(handle, guard, timeout, Some(hold.clone()))))
+        });
+        hold.0.watch();
+        hold
+    }
+
+    /// Whether no other call works under the same leadership.
+    pub(crate) fn is_last(&self) -> bool {
+        self.0.running_work.count() == 1
+    }
+
+    pub(crate) fn session(&self) -> &Arc<Session> {
+        &self.0
+    }
+}
+
+impl Drop for OwnedSession {
+    fn drop(&mut self) {
+        // Here, and not with the guard: the driver's thread may hold the last share of that.
+        if std::thread::panicking() {
+            self.0.set_work_end(WorkEnd::Failed(WorkFailure::of_error("the work panicked")));
+            self.0.send(Command::WorkPanicked);
+        }
+        self.0.end(LossCause::WorkEnded);
+    }
+}
+
+impl Session {
+    fn new(
+        handle: &Handle,
+        guard: Arc<Guard>,
+        timeout: Option<(Duration, OnStall)>,
+        handles: Option<Weak<OwnedSession>>,
+    ) -> Session {
+        guard.lease.takeover.begin_work(guard.lease.now());
+        Session {
+            running_work: guard.running_work.clone(),
+            liveness: guard.running_work.begin(guard.lease.now()),
+            timeout,
+            who: guard.who.clone(),
+            lease: guard.lease.clone(),
+            group: handle.group,
+            mail: handle.mail.clone(),
+            token: guard.lease.token().child_token(),
+            loss: OnceLock::new(),
+            loss_token: guard.lease.loss_token().child_token(),
+            over: AtomicBool::new(false),
+            began: guard.lease.now(),
+            work_end: OnceLock::new(),
+            cause: OnceLock::new(),
+            carried: OnceLock::new(),
+            #[cfg(feature = "telemetry")]
+            open_spans: super::open_spans::OpenSpans::default(),
+            heard: AtomicBool::new(false),
+            said: AtomicBool::new(false),
+            guard: Mutex::new(Some(guard)),
+            handles,
+        }
+    }
+
+    fn watch(self: &Arc<Session>) {
+        let watched: Weak<Session> = Arc::downgrade(self);
+        let now = self.lease.now();
+        watchdog::watch(
+            watched,
+            self.lease.look_at(now).min(self.silent_until()),
+            self.lease.clock(),
+        );
+    }
+
+    /// Whether the session lasts and the lease holds. The first *no* is final.
+    pub(crate) fn holds(&self, now: Time) -> bool {
+        !self.over.load(Ordering::Acquire) && self.lease.holds(now)
+    }
+
+    /// Whether the session lasts and the lease is held, even if it is being given up.
+    pub(crate) fn holds_lease(&self) -> bool {
+        // The end of the session is read last: it is what lets the successor begin.
+        self.lease.is_held(self.lease.now()) && !self.over.load(Ordering::Acquire)
+    }
+
+    /// Why [`Session::holds_lease`] is false, once it is.
+    pub(crate) fn loss(&self) -> LossCause {
+        self.loss.get().copied().or(self.lease.loss()).unwrap_or(LossCause::Stopped)
+    }
+
+    /// Waits until the session is over or the lease is lost, and returns why.
+    pub(crate) async fn lease_lost(&self) -> LossCause {
+        if self.holds_lease() {
+            self.loss_token.cancelled().await;
+        }
+        self.loss()
+    }
+
+    /// The end of the lease, unless it is renewed; [`Time::ZERO`] once it is over.
+    pub(crate) fn valid_until(&self) -> Time {
+        if self.over.load(Ordering::Acquire) { Time::ZERO } else { self.lease.valid_until() }
+    }
+
+    /// Why the leadership is over or being given up, once it is.
+    pub(crate) fn cause(&self) -> Option<LossCause> {
+        self.lease.cause().or(self.cause.get().copied())
+    }
+
+    pub(crate) fn token(&self) -> &CancellationToken {
+        &self.token
+    }
+
+    /// Waits until the session is over or the leadership is being given up, and returns why.
+    pub(crate) async fn lost(&self) -> LossCause {
+        self.token.cancelled().await;
+        // The cause is set before the token is cancelled.
+        self.cause().unwrap_or(LossCause::Stopped)
+    }
+
+    /// Records a sign of life of the work.
+    pub(crate) fn show(&self) {
+        self.liveness.renew(self.lease.now());
+    }
+
+    /// When the work is stalled, unless it gives another sign of life.
+    fn silent_until(&self) -> Time {
+        self.timeout.map_or(Time::NEVER, |(limit, _)| self.liveness.alive_at() + limit)
+    }
+
+    /// Checks whether the work is stalled, and returns when to check again.
+    fn check_liveness(&self, now: Time) -> Time {
+        let Some((limit, then)) = self.timeout.filter(|_| !self.over.load(Ordering::Acquire))
+        else {
+            return Time::NEVER;
+        };
+        let until = self.silent_until();
+        let stalled = now >= until;
+        if self.running_work.set_stalled(&self.liveness, stalled) {
+            // Work that was already asked to stop, or was paused past its lease, has not stalled.
+            if self.lease.may_begin(now) {
+                self.report_stall(now, stalled, then);
+            }
+            self.send(Command::Look);
+        }
+        if stalled { now + limit.min(STALLED_LOOK) } else { until }
+    }
+
+    fn report_stall(&self, now: Time, holds: bool, then: OnStall) {
+        let silent_for = whole_millis(now.since(self.liveness.alive_at()));
+        let work_term = self.lease.term;
+        self.send(Command::Report(ReportKind::WorkStalled { work_term, silent_for, holds }));
+        if holds && then == OnStall::HandOver {
+            self.set_work_end(WorkEnd::Failed(WorkFailure::Stalled));
+            self.lease.revoke(LossCause::WorkStalled);
+        }
+    }
+
+    /// Records how the work has ended, unless that is known already.
+    pub(crate) fn set_work_end(&self, end: WorkEnd) {
+        let _ = self.work_end.set(end);
+    }
+
+    /// The work was polled after it was asked to end.
+    pub(crate) fn hear(&self) {
+        self.heard.store(true, Ordering::Relaxed);
+    }
+
+    /// Logs, once, that the end of the leadership waits for this work, and why.
+    fn say_what_waits(&self, cause: LossCause) {
+        let is_over = self.over.load(Ordering::Acquire);
+        // Work that has lost its lease does not drain.
+        let is_lost = self.lease.loss().is_some_and(|loss| loss != LossCause::DrainLimit);
+        if is_over || is_lost || self.said.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        let waits_for = match &self.handles {
+            Some(_) => Some("the leaderships that campaign() returned to be dropped"),
+            None => self.heard.load(Ordering::Relaxed).then_some("the work to finish"),
+        };
+        let (who, term) = (self.who.clone(), self.lease.term.0);
+        let limit = Millis(self.lease.drain_limit());
+        // A log that nobody reads must not block the watchdog, which ends the work of others (E13).
+        crate::logging::defer(move || match waits_for {
+            Some(what) => tracing::info!(
+                target: "hustings::election", group = %who.group, node = %who.node, term, %cause,
+                "draining: the handover waits for {what}, for at most the drain_limit of {limit}"
+            ),
+            None => tracing::warn!(
+                target: "hustings::election", group = %who.group, node = %who.node, term, %cause,
+                "the handover is blocked until the drain limit, because the future of while_leader() is not being \
+                 polled. Keep polling it while you resign or shut down, or use `while_leader_until`"
+            ),
+        });
+    }
+
+    /// Whether it is work of that elector.
+    pub(crate) fn is_of(&self, handle: &Handle) -> bool {
+        self.group == handle.group && self.mail.is_same(&handle.mail)
+    }
+
+    pub(crate) fn send(&self, command: Command) -> bool {
+        self.mail.send(Mail::Command(self.group, command))
+    }
+
+    /// Ends the session: it is invalid from now on, and its share of the guard is dropped.
+    fn end(&self, cause: LossCause) {
+        let _ = self.cause.set(cause);
+        let _ = self.loss.set(self.lease.loss().unwrap_or(cause));
+        self.over.store(true, Ordering::Release);
+        self.token.cancel();
+        self.loss_token.cancel();
+        if self.running_work.end(&self.liveness) {
+            self.send(Command::Look);
+        }
+        let guard = self.guard.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if guard.is_some() {
+            self.send(Command::RunEnded(self.ended_run()));
+        }
+        drop(guard);
+    }
+
+    fn ended_run(&self) -> EndedRun {
+        let is_given_back = self.handles.is_some() && self.lease.cause().is_none();
+        let unreported = if is_given_back { WorkEnd::Finished } else { WorkEnd::Stopped };
+        EndedRun {
+            term: self.lease.term,
+            ran: whole_millis(self.lease.now().since(self.began)),
+            end: self.work_end.get().cloned().unwrap_or(unreported),
+        }
+    }
+
+    /// Ends a session whose handles are held beyond the drain limit, and logs how many there are.
+    fn abandon(&self, handles: &Weak<OwnedSession>) {
+        self.end(LossCause::WorkEnded);
+        let (who, term, handles) = (self.who.clone(), self.lease.term.0, handles.strong_count());
+        // The watchdog's thread ends the work of others, too.
+        crate::logging::defer(move || {
+            tracing::warn!(
+                target: "hustings::election", group = %who.group, term, handles,
+                "leaderships that campaign() returned are still held after the drain limit: they are now invalid, \
+                 and this node may lead again"
+            );
+        });
+    }
+}
+
+impl Watched for Session {
+    fn look(&self, now: Time) -> Time {
+        let stalls_at = self.check_liveness(now);
+        let was_open = self.lease.phase() == Phase::Open;
+        self.lease.tick(now);
+        if was_open && self.lease.phase() != Phase::Open {
+            // E11: the leadership ends with its lease, whatever was acknowledged meanwhile.
+            self.send(Command::Look);
+        }
+        if let Some(cause) = self.lease.cause().filter(|_| self.lease.revoked_for(now) >= WAIT_SAID)
+        {
+            self.say_what_waits(cause);
+        }
+        let next = self.lease.look_at(now).min(stalls_at);
+        match &self.handles {
+            Some(handles) if now >= self.lease.abandoned_at() => {
+                if handles.strong_count() > 0 {
+                    self.abandon(handles);
+                }
+                Time::NEVER
+            }
+            Some(_) => next.min(self.lease.abandoned_at()),
+            None => next,
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! What a leadership knows of the one before it, and of the time between the two.
+
+use std::collections::HashSet;
+use std::sync::{Mutex, OnceLock};
+use std::time::SystemTime;
+
+use crate::event::{Event, EventKind, LostLeader};
+use crate::types::Time;
+
+/// The leader before this one.
+#[derive(Debug)]
+#[cfg_attr(not(feature = "agent"), allow(dead_code, reason = "only tasks read it"))]
+pub(crate) enum Predecessor {
+    /// The group has had none.
+    None,
+    /// There was one, but this node has not heard from it since it started.
+    Unheard,
+    /// This node last heard it, or it gave up, at `until`.
+    Heard { lost: LostLeader, until: Time },
+}
+
+/// The beginning of a leadership. Each part is set once.
+#[derive(Debug, Default)]
+pub(crate) struct Takeover {
+    pub(crate) predecessor: OnceLock<Predecessor>,
+    /// When its first work began, by the lease's clock and by the wall clock.
+    pub(crate) work_began: OnceLock<(Time, SystemTime)>,
+    /// Hashes of the tasks that this leadership has taken over.
+    #[cfg_attr(not(feature = "agent"), allow(dead_code, reason = "only tasks read it"))]
+    tasks: Mutex<HashSet<u64>>,
+}
+
+impl Takeover {
+    /// Takes the predecessor from the events of the step that establishes the leader.
+    pub(crate) fn observe(&self, events: &[Event], had_leader_at_start: bool) {
+        for event in events {
+            let EventKind::Established { leaderless, lost, .. } = &event.kind else { continue };
+            let _ = self.predecessor.set(match lost.clone().zip(*leaderless) {
+                Some((lost, gap)) => Predecessor::Heard { lost, until: event.at.before(gap) },
+                None if had_leader_at_start => Predecessor::Unheard,
+                None => Predecessor::None,
+            });
+        }
+    }
+
+    pub(super) fn begin_work(&self, now: Time) {
+        self.work_began.get_or_init(|| (now, crate::clock::wall()));
+    }
+
+    /// Returns true the first time that it is called for a task.
+    #[cfg(feature = "agent")]
+    pub(crate) fn is_first_for(&self, task: impl std::hash::Hash) -> bool {
+        // Only tasks from before the leadership get here, unless their age is unknown.
+        const TASKS_MAX: usize = 1 << 21;
+        let mut tasks = self.tasks.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        if tasks.len() >= TASKS_MAX {
+            tasks.clear();
+        }
+        let hash = std::hash::BuildHasher::hash_one(tasks.hasher(), task);
+        tasks.insert(hash)
+    }
+}

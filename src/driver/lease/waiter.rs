@@ -1,0 +1,70 @@
+//! Calls of users that wait for an outcome in the core.
+
+use std::sync::Arc;
+
+use super::guard::Delivery;
+use super::lease_cell::LeaseCell;
+use crate::driver::caller::Caller;
+use crate::driver::command::{StartWhen, TransferDone};
+use crate::driver::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
+use crate::event::Change;
+use crate::types::{NodeId, Time};
+
+/// A call that waits, with what it takes to recognise its outcome.
+#[derive(Debug)]
+pub(crate) enum Waiter {
+    Lead {
+        when: StartWhen,
+        caller: Caller<Delivery>,
+    },
+    Verify {
+        since: Time,
+        lease: Arc<LeaseCell>,
+        caller: Caller<Result<(), LossCause>>,
+    },
+    Resign {
+        lease: Arc<LeaseCell>,
+        caller: Caller<Result<(), ResignError>>,
+    },
+    Transfer {
+        lease: Option<Arc<LeaseCell>>,
+        caller: Caller<Result<TransferDone, TransferError>>,
+    },
+    Change {
+        lease: Option<Arc<LeaseCell>>,
+        change: Change,
+        node: NodeId,
+        caller: Caller<Result<(), MembershipError>>,
+    },
+    /// A new address of a member waits for a record that is committed after it.
+    Move {
+        lease: Arc<LeaseCell>,
+        index: Option<u64>,
+        caller: Caller<Result<(), MembershipError>>,
+    },
+    Proclaim {
+        lease: Arc<LeaseCell>,
+        /// The record that carries the value, once it was appended.
+        index: Option<u64>,
+        caller: Caller<Result<(), ProclaimError>>,
+    },
+}
+
+impl Waiter {
+    /// Whether it waits for leadership, and somebody is still there to take it.
+    pub(crate) fn wants_leadership(&self) -> bool {
+        matches!(self, Waiter::Lead { caller, .. } if !caller.is_gone())
+    }
+
+    /// Whether nobody waits any more.
+    pub(crate) fn is_gone(&self) -> bool {
+        match self {
+            Waiter::Lead { caller, .. } => caller.is_gone(),
+            Waiter::Verify { caller, .. } => caller.is_gone(),
+            Waiter::Resign { caller, .. } => caller.is_gone(),
+            Waiter::Transfer { caller, .. } => caller.is_gone(),
+            Waiter::Change { caller, .. } | Waiter::Move { caller, .. } => caller.is_gone(),
+            Waiter::Proclaim { caller, .. } => caller.is_gone(),
+        }
+    }
+}

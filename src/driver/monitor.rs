@@ -1,0 +1,10 @@
+//! Readiness, conditions, status and telemetry. Monitors read the core and the peer table, and
+//! change neither.
+
+pub(super) mod diagnosis;
+pub(super) mod handovers;
+pub(super) mod heartbeats;
+pub(super) mod members;
+pub(super) mod observers;
+pub(super) mod stalls;
+pub(super) mod view;

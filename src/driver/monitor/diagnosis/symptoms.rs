@@ -1,0 +1,227 @@
+//! What the events of this node say about itself: the signs from which conditions are found.
+
+use std::time::Duration;
+
+use super::anomalies::Anomalies;
+use super::conditions::Finding;
+use super::contacts::Contacts;
+use super::readiness::is_listed;
+use crate::config::Timing;
+use crate::driver::policy::addresses::LISTENING_WITH_RULE;
+use crate::driver::policy::standby::NoWork;
+use crate::event::{Alarm, Event, EventKind, Outcome};
+use crate::node::Node;
+use crate::observer::WorkFailure;
+use crate::observer::condition::{ConditionKind, PeerCause, PeerState};
+use crate::types::{NodeId, Time};
+
+#[derive(Debug, Default)]
+pub(super) struct Symptoms {
+    quorum_unreachable: bool,
+    disk_admission_impossible: bool,
+    terms_exhausted: bool,
+    /// The members say that this node is none of them.
+    is_disowned: bool,
+    storage_error: Option<String>,
+    /// How long the two newest writes took.
+    writes: [Duration; 2],
+    leaderless_since: Option<Time>,
+    /// Since when this node leads while nobody works, and why.
+    idle: Option<(Time, NoWork)>,
+    /// Since when work has been silent for longer than it may.
+    work_stalled_since: Option<Time>,
+    /// Campaigns of this node since a leader was known.
+    campaigns: u64,
+    /// The last failure of the work, while failures repeat.
+    pub(super) failing: Option<(WorkFailure, Duration)>,
+}
+
+impl Symptoms {
+    pub(super) fn record_event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::ElectionStarted { .. } => self.campaigns += 1,
+            EventKind::ElectionEnded { outcome: Outcome::QuorumUnreachable, .. } => {
+                self.quorum_unreachable = true;
+            }
+            EventKind::PersistEnded { took, .. } => self.writes = [self.writes[1], *took],
+            EventKind::PersistFailed { error, .. } => self.storage_error = Some(error.clone()),
+            EventKind::StorageHealed { .. } => self.storage_error = None,
+            EventKind::Alarmed { alarm: Alarm::DiskAdmissionImpossible, .. } => {
+                self.disk_admission_impossible = true;
+            }
+            EventKind::Alarmed { alarm: Alarm::TermExhausted, .. } => self.terms_exhausted = true,
+            EventKind::Alarmed { alarm: Alarm::NotAMember, .. } => self.is_disowned = true,
+            _ => {}
+        }
+    }
+
+    /// After the events of a step: what the node itself says.
+    pub(super) fn record_step(&mut self, now: Time, node: &Node) {
+        if node.leader().is_some() {
+            (self.quorum_unreachable, self.disk_admission_impossible, self.campaigns) =
+                (false, false, 0);
+            self.leaderless_since = None;
+        } else {
+            self.leaderless_since.get_or_insert(now);
+        }
+        // Its own record may be the one of before it was removed: a leader knows better.
+        if is_listed(node) && node.leader().is_some() {
+            self.is_disowned = false;
+        }
+    }
+
+    /// Returns whether work has become stalled, or is stalled no longer.
+    pub(super) fn record_work(&mut self, stalled_since: Option<Time>) -> bool {
+        let is_new = self.work_stalled_since.is_some() != stalled_since.is_some();
+        self.work_stalled_since = stalled_since;
+        is_new
+    }
+
+    pub(super) fn record_idleness(&mut self, now: Time, leads_idly: Option<NoWork>) {
+        let since = self.idle.map_or(now, |(since, _)| since);
+        self.idle = leads_idly.map(|why| (since, why));
+    }
+
+    pub(super) fn is_disowned(&self) -> bool {
+        self.is_disowned
+    }
+
+    /// Everything that holds now and should not last.
+    pub(super) fn findings(
+        &self,
+        node: &Node,
+        contacts: &Contacts,
+        anomalies: &Anomalies,
+        holders: &[NodeId],
+    ) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        findings.extend(self.membership(node, contacts, holders));
+        let storage_error = self.storage_error.clone();
+        findings.extend(
+            storage_error
+                .map(|error| Finding::new(ConditionKind::StorageFailed).with_detail(error)),
+        );
+        findings.extend(self.slowness(node));
+        findings.extend(self.leaderlessness(node, contacts));
+        findings.extend(distance(node, contacts));
+        findings.extend(
+            self.disk_admission_impossible
+                .then(|| Finding::new(ConditionKind::DiskAdmissionImpossible)),
+        );
+        findings.extend(self.terms_exhausted.then(|| Finding::new(ConditionKind::TermExhausted)));
+        findings.extend(self.idleness(node));
+        findings.extend(self.failing.as_ref().map(|(failure, recovery)| {
+            Finding::new(ConditionKind::WorkFailing).with_detail(format!(
+                "last failure: {failure}; ends when one leader has lasted {} s",
+                recovery.as_secs_f64().ceil()
+            ))
+        }));
+        if self.work_stalled_since.is_some() {
+            findings.push(Finding::new(ConditionKind::WorkStalled).since(self.work_stalled_since));
+        }
+        for kind in ConditionKind::ALL {
+            let of_kind = anomalies.of_kind(*kind);
+            let peers: Vec<PeerState> = of_kind
+                .map(|anomaly| contacts.state_with(&anomaly.node, anomaly.cause.clone()))
+                .collect();
+            if !peers.is_empty() {
+                findings.push(Finding::new(*kind).about(peers));
+            }
+        }
+        findings
+    }
+
+    fn idleness(&self, node: &Node) -> Option<Finding> {
+        let (since, why) = self.idle?;
+        let grace = match why {
+            NoWork::Finished => Duration::ZERO,
+            _ => (node.timing().election_timeout_max * 2).max(Duration::from_secs(1)),
+        };
+        let detail = match why {
+            NoWork::Standby(standby) => format!(
+                "it is {standby}, and no other member can take over. Start or undrain a member that runs work"
+            ),
+            NoWork::Finished => "the work has finished".to_owned(),
+            NoWork::Unwanted => String::new(),
+        };
+        let finding = Finding::new(ConditionKind::LeadsWithoutWork);
+        Some(finding.since(Some(since)).after(grace).with_detail(detail))
+    }
+
+    /// Whether this node is a member with a vote, as far as its record and the others say.
+    fn membership(&self, node: &Node, contacts: &Contacts, holders: &[NodeId]) -> Option<Finding> {
+        let timing = node.timing();
+        match &node.hard_state().record {
+            None if node.config().join_existing || self.is_disowned => Some(
+                Finding::new(ConditionKind::NotAMember)
+                    .after(timing.election_timeout_max)
+                    .about(contacts.others(node)),
+            ),
+            None if !holders.is_empty() => {
+                let peers = holders
+                    .iter()
+                    .map(|holder| contacts.state_with(holder, PeerCause::HoldsRecord));
+                let finding =
+                    Finding::new(ConditionKind::ClusterExists).after(timing.election_timeout_min);
+                Some(finding.about(peers.collect()))
+            }
+            None => {
+                // While all answer, they only listen for a cluster that exists.
+                let peers = contacts.others(node);
+                let grace = match peers.iter().all(|peer| peer.cause == PeerCause::Answers) {
+                    true => LISTENING_WITH_RULE + timing.election_timeout_max,
+                    false => timing.election_timeout_min / 2,
+                };
+                Some(Finding::new(ConditionKind::WaitsForMembers).after(grace).about(peers))
+            }
+            Some(_) if !is_listed(node) || self.is_disowned => {
+                Some(Finding::new(ConditionKind::NotAMember))
+            }
+            Some(_) if node.is_amnesiac() => {
+                // With a leader it is only a matter of time.
+                let leaderless = node.leader().is_none();
+                let peers = if leaderless { contacts.others(node) } else { Vec::new() };
+                let grace = timing.election_timeout_max * 2;
+                Some(Finding::new(ConditionKind::DiskNotAdmitted).after(grace).about(peers))
+            }
+            Some(_) => None,
+        }
+    }
+
+    /// Whether elections wait for this disk.
+    fn slowness(&self, node: &Node) -> Option<Finding> {
+        let took = self.writes[0].min(self.writes[1]);
+        let is_slow = took >= node.timing().election_timeout_min / 2;
+        let detail = format!("a write takes {}ms", took.as_millis());
+        is_slow.then(|| Finding::new(ConditionKind::StorageSlow).with_detail(detail))
+    }
+
+    fn leaderlessness(&self, node: &Node, contacts: &Contacts) -> Option<Finding> {
+        let (kind, grace) = if self.quorum_unreachable {
+            // A round that is shorter than the election timeout may have met a tolerated pause.
+            let timing = node.timing();
+            (ConditionKind::NoQuorum, timing.election_timeout_min - timing.round_timeout())
+        } else if node.hard_state().record.is_some() && self.leaderless_since.is_some() {
+            (ConditionKind::NoLeader, node.timing().election_timeout_max * 10)
+        } else {
+            return None;
+        };
+        let plural = if self.campaigns == 1 { "" } else { "s" };
+        let campaigns = format!("{} campaign{plural} since a leader was known", self.campaigns);
+        let finding = Finding::new(kind).since(self.leaderless_since).after(grace);
+        Some(finding.about(contacts.others(node)).with_detail(campaigns))
+    }
+}
+
+/// Whether no leader could renew its lease in time, and with which timing it could.
+fn distance(node: &Node, contacts: &Contacts) -> Option<Finding> {
+    let far = contacts.too_far(node);
+    let round_trips = far.iter().filter_map(|peer| match peer.cause {
+        PeerCause::Far { round_trip, .. } => Some(round_trip),
+        _ => None,
+    });
+    let heartbeat = Timing::heartbeat_for(round_trips.max()?).as_millis();
+    let advice =
+        format!("all members need .timing(Timing::of(Duration::from_millis({heartbeat})))");
+    Some(Finding::new(ConditionKind::TooFar).about(far).with_detail(advice))
+}

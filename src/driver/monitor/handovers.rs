@@ -1,0 +1,45 @@
+//! Finds the reason for each handover, which the core's events do not carry.
+
+use crate::event::{Event, EventKind, Revocation, TransferCause};
+use crate::observer::HandoverReason;
+
+#[derive(Debug, Default)]
+pub(crate) struct Handovers {
+    /// The reason for the input that the core is about to get.
+    planned: Option<HandoverReason>,
+    /// The reason for the transfer that is under way.
+    transfer: Option<HandoverReason>,
+}
+
+impl Handovers {
+    /// Gives the reason for the next step, whose input is a transfer or a resignation.
+    pub(crate) fn plan(&mut self, reason: HandoverReason) {
+        self.planned = Some(reason);
+    }
+
+    /// Returns the reason if the events of a step begin a handover that cannot be called off.
+    /// `has_failed`: the work of the current term has failed.
+    pub(crate) fn record(&mut self, events: &[Event], has_failed: bool) -> Option<HandoverReason> {
+        let planned = self.planned.take();
+        events.iter().find_map(|event| match event.kind {
+            EventKind::TransferStarted { cause, .. } => {
+                self.transfer = planned.or(match cause {
+                    TransferCause::Unfit => Some(HandoverReason::Unfit),
+                    TransferCause::Idle => Some(HandoverReason::Idle),
+                    TransferCause::Api | TransferCause::Shutdown => None,
+                });
+                None
+            }
+            EventKind::GuardRevoked { cause, .. } => match cause {
+                Revocation::Transferring => self.transfer.or(Some(HandoverReason::Request)),
+                Revocation::Resigning => planned.or(Some(HandoverReason::Request)),
+                Revocation::WorkEnded if !has_failed => Some(HandoverReason::Finished),
+                Revocation::WorkEnded | Revocation::WorkStalled => Some(HandoverReason::Failure),
+                Revocation::ShuttingDown => Some(HandoverReason::Shutdown),
+                Revocation::StorageStalled => Some(HandoverReason::Storage),
+                Revocation::LeaseLapsed => None,
+            },
+            _ => None,
+        })
+    }
+}

@@ -1,0 +1,340 @@
+//! Counts heartbeats, detects gaps, and samples one round in many for the observers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::members::{is_member, members};
+use crate::clock::Clock;
+use crate::event::{CallId, Event, EventKind, Role};
+use crate::message::{Identity, Reply, ReplyBody, Request, RequestId};
+use crate::node::{Input, Node, Output};
+use crate::observer::{ClockOffset, Gauges, HeartbeatSample, PeerGauges, SampleKind};
+use crate::types::{NodeId, Term, Time, TraceContext};
+
+/// A peer that is heard again after more than so many heartbeats of silence ends a gap.
+const GAP: u32 = 2;
+
+/// How many requests of sampled rounds may be unanswered.
+const PICKED_MAX: usize = 64;
+
+/// How often a follower tells its wall clock unasked: twice while `clocks_differ` lasts. Not in every
+/// answer, since one that repeats the last is sent in a short form.
+const CLOCK_TOLD_EVERY: Duration = Duration::from_secs(4);
+
+/// Samples the heartbeats of one group.
+#[derive(Debug)]
+pub(crate) struct HeartbeatSampler {
+    gauges: Arc<Gauges>,
+    /// One round in so many is sampled.
+    every: u64,
+    leading: Option<Leading>,
+    following: Option<Following>,
+    /// The heartbeat that the current step takes.
+    inbound: Option<Inbound>,
+    /// Requests of sampled rounds that are not answered yet.
+    picked: Vec<(RequestId, Time)>,
+    /// Samples that the observers have not seen yet.
+    samples: Vec<HeartbeatSample>,
+    /// When an answer is next to carry the wall clock.
+    clock_due: Time,
+}
+
+#[derive(Debug)]
+struct Leading {
+    term: Term,
+    rounds: u64,
+    last_round: Time,
+    /// The first request of that round.
+    first_request: Option<RequestId>,
+    followers: Vec<(NodeId, Arc<PeerGauges>)>,
+    /// The longest gap that ended since the last round.
+    gap: Option<Duration>,
+}
+
+#[derive(Debug)]
+struct Following {
+    leader: NodeId,
+    term: Term,
+    last: Time,
+    received: u64,
+    gauges: Arc<PeerGauges>,
+}
+
+#[derive(Debug)]
+struct Inbound {
+    call: CallId,
+    id: RequestId,
+    from: Arc<Identity>,
+    term: Term,
+    context: TraceContext,
+}
+
+/// How long a pause between two heartbeats must be to be told.
+fn gap_min(node: &Node) -> Duration {
+    node.timing().heartbeat * GAP
+}
+
+fn changes_members(event: &Event) -> bool {
+    matches!(event.kind, EventKind::MembersChanged { .. })
+}
+
+impl HeartbeatSampler {
+    pub(crate) fn new(gauges: Arc<Gauges>, every: u64) -> HeartbeatSampler {
+        HeartbeatSampler {
+            gauges,
+            every: every.max(1),
+            leading: None,
+            following: None,
+            inbound: None,
+            picked: Vec::new(),
+            samples: Vec::new(),
+            clock_due: Time::ZERO,
+        }
+    }
+
+    pub(crate) fn gauges(&self) -> &Arc<Gauges> {
+        &self.gauges
+    }
+
+    /// Whether that request is a heartbeat of a sampled round.
+    pub(crate) fn is_picked(&self, id: RequestId) -> bool {
+        self.picked.iter().any(|(picked, _)| *picked == id)
+    }
+
+    /// Whether the answer that leaves now is to carry the wall clock, even if nobody traces.
+    pub(crate) fn tells_clock(&mut self, now: Time) -> bool {
+        let is_due = now >= self.clock_due;
+        if is_due {
+            self.clock_due = now + CLOCK_TOLD_EVERY;
+        }
+        is_due
+    }
+
+    /// Before a step: takes note of a heartbeat, or of an answer to one. Returns how the clock of
+    /// who answered is off, where that was measured.
+    pub(crate) fn record_input(
+        &mut self,
+        now: Time,
+        clock: &Clock,
+        node: &Node,
+        input: &Input,
+    ) -> Option<ClockOffset> {
+        match input {
+            Input::Request { call, request, context, .. } if request.is_heartbeat() => {
+                self.gauges.count_received();
+                let (from, context) = (request.from.clone(), *context);
+                self.inbound = Some(Inbound {
+                    call: *call,
+                    id: request.id,
+                    from,
+                    term: request.term,
+                    context,
+                });
+            }
+            Input::Reply(reply) => return self.record_reply(now, clock, node, reply),
+            Input::CallFailed { id, to, error } if self.unpick(*id).is_some() => {
+                let kind = SampleKind::Failed { id: *id, to: to.clone(), error: error.clone() };
+                self.report(now, node, kind);
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn record_reply(
+        &mut self,
+        now: Time,
+        clock: &Clock,
+        node: &Node,
+        reply: &Reply,
+    ) -> Option<ClockOffset> {
+        let ReplyBody::Append { clock: shown, .. } = reply.body else { return None };
+        let (mut clock_offset, mut error) = (None, Duration::ZERO);
+        let picked = self.unpick(reply.id);
+        if let Some(shown) = shown
+            && let Some(sent) = picked.or_else(|| self.sent_since(reply.id))
+            && let Some(own) = clock.comparable_wall()
+        {
+            let way_back = now.since(sent).saturating_sub(reply.processing_time) / 2;
+            (clock_offset, error) = (Some(ClockOffset::between(own, shown + way_back)), way_back);
+        }
+        if let Some(sent) = picked {
+            let round_trip = now.since(sent);
+            let kind = SampleKind::Answered {
+                id: reply.id,
+                from: reply.from.node.clone(),
+                verdict: reply.verdict.clone(),
+                processing_time: reply.processing_time,
+                round_trip,
+                clock_offset,
+            };
+            self.report(now, node, kind);
+        }
+        self.hear(now, node, &reply.from.node, clock_offset);
+        // A packet that was sent again delays one direction only, which looks like an offset.
+        clock_offset.filter(|offset| offset.size() > 2 * error)
+    }
+
+    /// The earliest time at which that request can have left, unless it is of an older round.
+    fn sent_since(&self, id: RequestId) -> Option<Time> {
+        let leading = self.leading.as_ref()?;
+        (id >= leading.first_request?).then_some(leading.last_round)
+    }
+
+    fn hear(&mut self, now: Time, node: &Node, from: &NodeId, clock_offset: Option<ClockOffset>) {
+        let Some(leading) = &mut self.leading else { return };
+        if let Some((_, peer)) = leading.followers.iter().find(|(name, _)| name == from) {
+            let silence = now.since(peer.hear(now));
+            if silence > gap_min(node) {
+                leading.gap = leading.gap.max(Some(silence));
+                peer.count_gap();
+            }
+            if let Some(offset) = clock_offset {
+                peer.set_clock_offset(offset);
+            }
+        }
+    }
+
+    /// After a step, before its messages leave: takes note of the heartbeats among them.
+    pub(crate) fn record_output(&mut self, now: Time, node: &Node, out: &Output) {
+        self.gauges.set_state(node.role(), node.term());
+        self.record_leadership(node);
+        self.gauges.set_idle(node.idle_since());
+        if !out.events.is_empty() {
+            self.gauges.peers().set_contact_max(node.timing().election_timeout_min);
+        }
+        if let Some(inbound) = self.inbound.take() {
+            self.record_answer(now, node, &inbound, out);
+        }
+        if node.role() != Role::Leader {
+            self.forget_followers();
+        } else if out.requests.iter().any(Request::is_heartbeat) {
+            let sent = out.requests.iter().filter(|request| request.is_heartbeat()).count();
+            self.gauges.count_sent(u64::try_from(sent).unwrap_or(u64::MAX));
+            // Repeated requests belong to the round before.
+            if node.heartbeats_sent_at() == Some(now) || self.leading.is_none() {
+                self.record_round(now, node, &out.requests);
+            }
+        }
+        if out.events.iter().any(changes_members) {
+            self.follow_members(now, node);
+        }
+    }
+
+    fn record_leadership(&self, node: &Node) {
+        let (contact, lease) = (node.quorum_contact(), node.lease());
+        self.gauges.set_leadership(contact, lease.map(|lease| lease.end));
+        if let Some(contact) = contact.filter(|contact| *contact != Time::ZERO) {
+            self.gauges.set_leader_contact(contact);
+        }
+    }
+
+    /// Hears from the members of the newest record, and from nobody else. The silence of a new one
+    /// is counted from here.
+    fn follow_members(&mut self, now: Time, node: &Node) {
+        let Some(leading) = &mut self.leading else { return };
+        for (_, peer) in leading.followers.iter().filter(|(name, _)| !is_member(node, name)) {
+            peer.forget();
+        }
+        let others = members(node).filter(|(name, _)| **name != node.config().node);
+        let follow = |(name, votes): (&NodeId, bool)| {
+            let peer = self.gauges.peers().get(name);
+            peer.follow(now, votes);
+            (name.clone(), peer)
+        };
+        leading.followers = others.map(follow).collect();
+    }
+
+    fn forget_followers(&mut self) {
+        for (_, peer) in self.leading.take().into_iter().flat_map(|leading| leading.followers) {
+            peer.forget();
+        }
+    }
+
+    fn record_round(&mut self, now: Time, node: &Node, requests: &[Request]) {
+        let term = node.term();
+        if self.leading.as_ref().is_none_or(|leading| leading.term != term) {
+            self.forget_followers();
+            let (rounds, followers) = (0, Vec::new());
+            let (last_round, first_request, gap) = (now, None, None);
+            self.leading =
+                Some(Leading { term, rounds, last_round, first_request, followers, gap });
+            self.follow_members(now, node);
+            self.following = None;
+        }
+        let Some(leading) = &mut self.leading else { return };
+        let heartbeats = requests.iter().filter(|request| request.is_heartbeat());
+        leading.first_request = heartbeats.clone().map(|request| request.id).min();
+        let pause = now.since(std::mem::replace(&mut leading.last_round, now));
+        let gap = leading.gap.take().max(Some(pause).filter(|pause| *pause > gap_min(node)));
+        let number = leading.rounds + 1;
+        leading.rounds = number;
+        let first = number == 1;
+        if !first && gap.is_none() && !number.is_multiple_of(self.every) {
+            return;
+        }
+        // Answers to a former sampled round would come too late.
+        self.picked.clear();
+        self.report(now, node, SampleKind::Round { number, gap });
+        for request in heartbeats.take(PICKED_MAX) {
+            self.picked.push((request.id, now));
+            self.report(now, node, SampleKind::Sent { id: request.id, to: request.to.clone() });
+        }
+    }
+
+    fn record_answer(&mut self, now: Time, node: &Node, inbound: &Inbound, out: &Output) {
+        let answer = out.replies.iter().find(|(call, _)| *call == inbound.call);
+        let Some(verdict) = answer.map(|(_, reply)| reply.verdict.clone()) else { return };
+        if !verdict.is_granted() {
+            return;
+        }
+        let (leader, term) = (&inbound.from.node, inbound.term);
+        self.following.take_if(|following| following.leader != *leader || following.term != term);
+        let following = self.following.get_or_insert_with(|| Following {
+            leader: leader.clone(),
+            term,
+            last: Time::ZERO,
+            received: 0,
+            gauges: self.gauges.peers().get(leader),
+        });
+        self.gauges.set_leader_contact(now);
+        let last = std::mem::replace(&mut following.last, now);
+        following.received += 1;
+        let interval = (last != Time::ZERO).then(|| now.since(last));
+        let ends_gap = interval.is_some_and(|interval| interval > gap_min(node));
+        let due = following.received.is_multiple_of(self.every);
+        if ends_gap {
+            following.gauges.count_gap();
+        }
+        if inbound.context.is_valid() || ends_gap || due || interval.is_none() {
+            let kind = SampleKind::Received {
+                from: leader.clone(),
+                id: inbound.id,
+                context: inbound.context,
+                verdict,
+                interval,
+                ends_gap,
+            };
+            self.report(now, node, kind);
+        }
+    }
+
+    /// The samples since the last call, in order.
+    pub(crate) fn take_samples(&mut self) -> impl Iterator<Item = HeartbeatSample> + use<> {
+        std::mem::take(&mut self.samples).into_iter()
+    }
+
+    fn unpick(&mut self, id: RequestId) -> Option<Time> {
+        let at = self.picked.iter().position(|(picked, _)| *picked == id)?;
+        Some(self.picked.swap_remove(at).1)
+    }
+
+    fn report(&mut self, at: Time, node: &Node, kind: SampleKind) {
+        self.samples.push(HeartbeatSample {
+            at,
+            who: node.identity().clone(),
+            term: node.term(),
+            kind,
+        });
+    }
+}

@@ -1,0 +1,405 @@
+//! What observers see and what the propagator is asked: on a thread of their own, so that no
+//! heartbeat waits for a user's code, or for a log that nobody reads.
+//!
+//! The loop collects them and hands them over once a turn. A request that an event announced
+//! leaves with the context that the propagator gives it: the request's own task waits for the
+//! observers to get there, and for no longer than [`context_max`]. Then it leaves without a
+//! context, and so do the others until the observers have caught up.
+//!
+//! Vote requests do not wait where the ids of their election were [reserved](Reservation).
+//!
+//! Building spans takes CPU time that an election needs, too. So during an election what no request
+//! waits for is held back, for at most [`HOLD_MAX`]. And while the propagator records nothing, only
+//! the requests that begin an election or a hand-over wait, to learn whether that is still so.
+
+mod thread;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+
+use super::heartbeats::HeartbeatSampler;
+use super::members::{Members, establishes};
+use crate::clock::Clock;
+use crate::config::Timing;
+use crate::driver::lease::lease_cell::LeaseCell;
+use crate::event::{Ballot, Event, EventKind};
+use crate::message::{Request, RequestId, RequestKind};
+use crate::node::{Node, Output};
+use crate::observer::{
+    CollectiveState, ConditionNews, DriverGauges, Gauges, MemberReport, Notice, Observer,
+    Propagator, Reservation, UserCommand,
+};
+use crate::types::{GroupId, Time, TraceContext};
+use thread::{ObserverThread, Published, Tracing};
+
+/// How long a heartbeat waits for its trace context: its answer holds the lease.
+const HEARTBEAT_CONTEXT_MAX: Duration = Duration::from_millis(2);
+/// How long the events of an election are held back: longer than an election takes within a
+/// data center.
+const HOLD_MAX: Duration = Duration::from_millis(5);
+/// How many items may wait before heartbeat samples and states of the group are dropped, and
+/// counted.
+const SAMPLES_WAITING_MAX: usize = 4096;
+/// How many may wait before everything else is dropped, too: an observer that blocks for good must
+/// not fill the memory.
+const EVENTS_WAITING_MAX: usize = 65_536;
+/// How long the observers have for the rest once the driver has ended.
+const FINISH_MAX: Duration = Duration::from_secs(2);
+
+/// How long a request waits for its trace context. A starved process has its observers late by some
+/// milliseconds, and the trace of just that election must not fall to pieces.
+pub(crate) fn context_max(is_heartbeat: bool, timing: &Timing) -> Duration {
+    if is_heartbeat { HEARTBEAT_CONTEXT_MAX } else { timing.election_timeout_min / 10 }
+}
+
+/// Whether that request, of a step with these events, is the first of an election or a hand-over.
+/// Their traces must be whole also if tracing was turned on a moment ago.
+pub(crate) fn begins_trace(request: &Request, events: &[Event]) -> bool {
+    matches!(request.body.kind(), RequestKind::TimeoutNow | RequestKind::Resign)
+        || events.iter().any(|event| matches!(event.kind, EventKind::ElectionStarted { .. }))
+}
+
+/// Whether an election is under way after that event.
+fn is_of_election(event: &Event) -> bool {
+    match event.kind {
+        EventKind::Elected { .. } => false,
+        EventKind::RequestAnswered { kind, .. } if Ballot::of(kind).is_some() => true,
+        _ => event.leader.is_none(),
+    }
+}
+
+/// The parts of a group from which its events, samples and states are made.
+pub(crate) struct Observed<'a> {
+    pub(crate) index: usize,
+    pub(crate) node: &'a Node,
+    pub(crate) lease: Option<&'a Arc<LeaseCell>>,
+    pub(crate) members: &'a mut Members,
+    pub(crate) heartbeats: &'a mut HeartbeatSampler,
+}
+
+/// Something for the observers, for the propagator, or for the log.
+enum Item {
+    Event(Event),
+    Notice(Notice),
+    /// Sets the trace context of the election that led to this lease.
+    Introduce(usize, Arc<LeaseCell>),
+    Ask(Ask),
+    /// Asks whether the propagator has begun to trace that group, and for the ids of its next election.
+    Refresh(usize),
+    /// A log line that belongs to no event.
+    Log(Box<dyn FnOnce() + Send>),
+}
+
+/// A question for the propagator, asked once the observers have seen everything before it.
+pub(crate) struct Ask {
+    pub(crate) group: usize,
+    pub(crate) request: RequestId,
+    pub(crate) answer: oneshot::Sender<Contexts>,
+}
+
+/// The trace contexts of a request.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Contexts {
+    pub(crate) request: TraceContext,
+    /// Of the newest election.
+    pub(crate) election: TraceContext,
+}
+
+/// The contexts of a request, which the propagator has yet to supply.
+pub(crate) struct Awaited {
+    /// `None` if they were reserved.
+    answer: Option<oneshot::Receiver<Contexts>>,
+    otherwise: Contexts,
+    driver_gauges: Arc<DriverGauges>,
+}
+
+impl Awaited {
+    /// Waits for the contexts. Returns those that were known before if the observers are too slow.
+    pub(crate) async fn get(self, clock: &Clock, limit: Duration) -> Contexts {
+        let Some(answer) = self.answer else { return self.otherwise };
+        match clock.timeout(limit, answer).await {
+            Some(answer) => answer.unwrap_or(self.otherwise),
+            None => {
+                self.driver_gauges.observers().miss();
+                self.otherwise
+            }
+        }
+    }
+}
+
+/// The loop's handle of the observers' thread.
+pub(crate) struct Observers {
+    feed: mpsc::UnboundedSender<Vec<Item>>,
+    /// What has not been handed over yet.
+    items: Vec<Item>,
+    driver_gauges: Arc<DriverGauges>,
+    /// Without one there are no contexts to ask for.
+    has_propagator: bool,
+    /// For each group what the observers' thread publishes, and the last copy of it.
+    tracing: Vec<(Arc<Published>, Tracing)>,
+    /// For each group the sequence number at which its newest election started, and the ids that
+    /// were reserved for it.
+    elections: Vec<(u64, Option<Reservation>)>,
+    /// When the oldest event among the items happened.
+    oldest: Option<Time>,
+    /// Whether the newest event among the items is of an election that goes on.
+    is_held: bool,
+    clock: Clock,
+    ended: oneshot::Receiver<()>,
+}
+
+impl Observers {
+    pub(crate) fn start(
+        observers: Vec<Box<dyn Observer>>,
+        propagator: Option<Box<dyn Propagator>>,
+        groups: impl Iterator<Item = GroupId>,
+        driver_gauges: &Arc<DriverGauges>,
+        clock: &Clock,
+    ) -> std::io::Result<Observers> {
+        let (feed, queue) = mpsc::unbounded_channel();
+        let (end, ended) = oneshot::channel();
+        let groups: Vec<_> = groups.map(|group| (group, Arc::new(Published::default()))).collect();
+        let tracing = groups.iter().map(|(_, cell)| (cell.clone(), Tracing::default())).collect();
+        let (has_propagator, elections) = (propagator.is_some(), vec![(0, None); groups.len()]);
+        let thread =
+            ObserverThread { observers, propagator, groups, driver_gauges: driver_gauges.clone() };
+        let body = async move {
+            thread.run(queue).await;
+            let _ = end.send(());
+        };
+        clock.thread("hustings-observers", body)?;
+        let (driver_gauges, clock) = (driver_gauges.clone(), clock.clone());
+        Ok(Observers {
+            feed,
+            items: Vec::new(),
+            driver_gauges,
+            has_propagator,
+            tracing,
+            elections,
+            oldest: None,
+            is_held: false,
+            clock,
+            ended,
+        })
+    }
+
+    pub(crate) fn attach(&mut self, gauges: &Arc<Gauges>) {
+        self.items.push(Item::Notice(Notice::Gauges(gauges.clone())));
+    }
+
+    /// Shows the events, samples and states that a step has produced.
+    pub(crate) fn show_output(&mut self, now: Time, group: &mut Observed<'_>, out: &Output) {
+        group.members.record_output(out);
+        for event in &out.events {
+            self.show(|| Item::Event(event.clone()));
+            self.oldest.get_or_insert(now);
+            self.is_held = self.has_propagator && is_of_election(event);
+            self.follow_reservation(group.index, event);
+            if establishes(event) {
+                let state = group.members.tell(now, group.node);
+                self.show(|| Item::Notice(Notice::Collective(Box::new(state))));
+            }
+            if let (EventKind::Elected { .. }, Some(lease)) = (&event.kind, group.lease) {
+                self.show_lease(group.index, lease);
+            }
+        }
+        group.heartbeats.record_output(now, group.node, out);
+        for sample in group.heartbeats.take_samples() {
+            self.show_sample(|| Item::Notice(Notice::Heartbeat(sample)));
+        }
+        // The members are compared with every round of heartbeats.
+        let news = match out.requests.iter().any(Request::is_heartbeat) {
+            true => group.members.news(now, group.node),
+            false => group.members.news_of_status(now, group.node),
+        };
+        self.show_collective(news);
+    }
+
+    /// An election takes the ids that were reserved for it. Once there is a leader, the propagator is
+    /// asked for the next ones.
+    fn follow_reservation(&mut self, group: usize, event: &Event) {
+        match event.kind {
+            EventKind::ElectionStarted { .. } => {
+                let next = self.tracing(group).next_election;
+                if let Some((started, reserved)) = self.elections.get_mut(group) {
+                    *reserved = next.filter(|next| next.after == *started);
+                    *started = event.sequence;
+                }
+            }
+            EventKind::LeaderChanged { .. } if self.has_propagator => {
+                self.show_sample(|| Item::Refresh(group));
+            }
+            _ => {}
+        }
+    }
+
+    /// The contexts of a request that a round of votes begins with, if its election's ids were
+    /// reserved. A request that is sent again continues the first one's span.
+    pub(crate) fn reserved(
+        &self,
+        group: usize,
+        request: &Request,
+        events: &[Event],
+    ) -> Option<Awaited> {
+        let ids = self.elections.get(group)?.1?;
+        let begins_round = |event: &Event| matches!(event.kind, EventKind::RoundStarted { .. });
+        (Ballot::of(request.body.kind()).is_some() && events.iter().any(begins_round)).then(|| {
+            Awaited {
+                answer: None,
+                otherwise: Contexts { request: ids.request(request.id), election: ids.election() },
+                driver_gauges: self.driver_gauges.clone(),
+            }
+        })
+    }
+
+    /// Shows the whole group if the application's status is new.
+    pub(crate) fn show_status(&mut self, now: Time, group: &mut Observed<'_>) {
+        self.show_collective(group.members.news_of_status(now, group.node));
+    }
+
+    fn show_collective(&mut self, state: Option<CollectiveState>) {
+        if let Some(state) = state {
+            self.show_sample(|| Item::Notice(Notice::Collective(Box::new(state))));
+        }
+    }
+
+    pub(crate) fn show_command(&mut self, command: UserCommand) {
+        self.show(|| Item::Notice(Notice::Command(command)));
+    }
+
+    pub(crate) fn show_condition(&mut self, news: ConditionNews) {
+        self.show(|| Item::Notice(Notice::Condition(Box::new(news))));
+    }
+
+    pub(crate) fn show_report(&mut self, report: MemberReport) {
+        self.show(|| Item::Notice(Notice::Report(Box::new(report))));
+    }
+
+    /// Writes a log line that belongs to no event.
+    pub(crate) fn log(&mut self, line: impl FnOnce() + Send + 'static) {
+        self.show(|| Item::Log(Box::new(line)));
+    }
+
+    /// Has the trace context of an election set: at once if the observers are late, since work
+    /// waits for it.
+    fn show_lease(&mut self, at: usize, lease: &Arc<LeaseCell>) {
+        if self.has_propagator && !self.driver_gauges.observers().is_late() {
+            self.items.push(Item::Introduce(at, lease.clone()));
+        } else {
+            lease.introduce(self.election(at));
+        }
+    }
+
+    fn show(&mut self, what: impl FnOnce() -> Item) {
+        if self.waiting() < EVENTS_WAITING_MAX {
+            self.items.push(what());
+        } else {
+            self.driver_gauges.observers().leave_out_event();
+        }
+    }
+
+    fn show_sample(&mut self, what: impl FnOnce() -> Item) {
+        if self.waiting() < SAMPLES_WAITING_MAX {
+            self.items.push(what());
+        } else {
+            self.driver_gauges.observers().leave_out_sample();
+        }
+    }
+
+    fn waiting(&self) -> usize {
+        self.driver_gauges.observers().waiting() + self.items.len()
+    }
+
+    /// Asks for the contexts of a request, which follow once the observers have seen everything so
+    /// far. `None` without a propagator, while it records nothing unless the request
+    /// [begins a trace](begins_trace), or while the observers are late: then the request leaves
+    /// without.
+    pub(crate) fn ask(
+        &mut self,
+        group: usize,
+        request: RequestId,
+        begins_trace: bool,
+    ) -> Option<Awaited> {
+        if !self.has_propagator {
+            return None;
+        }
+        if !begins_trace && self.tracing(group).is_off {
+            self.show_sample(|| Item::Refresh(group));
+            return None;
+        }
+        if self.driver_gauges.observers().is_late() {
+            self.driver_gauges.observers().miss();
+            return None;
+        }
+        let (answer, awaited) = oneshot::channel();
+        self.items.push(Item::Ask(Ask { group, request, answer }));
+        let otherwise = Contexts { request: TraceContext::NONE, election: self.election(group) };
+        Some(Awaited {
+            answer: Some(awaited),
+            otherwise,
+            driver_gauges: self.driver_gauges.clone(),
+        })
+    }
+
+    /// The trace context of the group's newest election, as far as it is known. Never waits.
+    pub(crate) fn election(&mut self, group: usize) -> TraceContext {
+        match self.elections.get(group) {
+            Some((_, Some(reserved))) => reserved.election(),
+            _ => self.tracing(group).election,
+        }
+    }
+
+    fn tracing(&mut self, group: usize) -> Tracing {
+        let Some((cell, known)) = self.tracing.get_mut(group) else { return Tracing::default() };
+        if let Ok(newest) = cell.try_lock() {
+            *known = *newest;
+        }
+        *known
+    }
+
+    /// Hands over at once if a request waits for its contexts.
+    pub(crate) fn hand_over_questions(&mut self) {
+        if matches!(self.items.last(), Some(Item::Ask(_))) {
+            self.hand_over();
+        }
+    }
+
+    /// When the items are to be handed over.
+    pub(crate) fn deadline(&self) -> Time {
+        match self.oldest {
+            _ if self.items.is_empty() => Time::NEVER,
+            Some(oldest) if self.is_held => oldest + HOLD_MAX,
+            _ => Time::ZERO,
+        }
+    }
+
+    /// Hands everything over to the observers' thread.
+    pub(crate) fn hand_over(&mut self) {
+        (self.oldest, self.is_held) = (None, false);
+        if self.items.is_empty() {
+            return;
+        }
+        self.driver_gauges.observers().hand_over(self.items.len());
+        // The thread lives as long as this does.
+        let _ = self.feed.send(std::mem::take(&mut self.items));
+    }
+
+    /// Waits until the observers have seen the rest. If that takes too long, a log line says so,
+    /// and the thread is abandoned.
+    pub(crate) async fn finish(mut self) {
+        self.hand_over();
+        let Observers { feed, ended, driver_gauges, clock, .. } = self;
+        drop(feed);
+        if clock.timeout(FINISH_MAX, ended).await.is_none() {
+            let waiting = driver_gauges.observers().waiting();
+            crate::logging::defer(move || {
+                tracing::warn!(
+                    target: "hustings::driver", waiting,
+                    "the observers did not finish within {FINISH_MAX:?}: shutting down without their last events"
+                );
+            });
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Logs how long the stall was that cost a lease, and which tolerance would have borne it.
+
+use std::time::Duration;
+
+use crate::config::tolerance_for;
+use crate::event::{Event, EventKind, LeadershipEnd, Revocation};
+use crate::node::Node;
+use crate::types::{Millis, Term, Time};
+
+/// What one group knows of its last stall.
+#[derive(Debug, Default)]
+pub(crate) struct Stalls {
+    /// When the driver last resumed after a stall, and how late it was.
+    resumed: Option<(Time, Duration)>,
+    /// The last term whose lease lapsed.
+    lapsed: Option<Term>,
+    /// The earliest start of a quorum's silence whose end is not known yet.
+    silent_since: Option<Time>,
+}
+
+impl Stalls {
+    /// After a step. Returns what logs a lost lease, once the length of its stall is known.
+    pub(crate) fn record_output(
+        &mut self,
+        now: Time,
+        node: &Node,
+        events: &[Event],
+    ) -> Option<impl FnOnce() + Send + use<>> {
+        let mut found = None;
+        for event in events {
+            match event.kind {
+                EventKind::Paused { duration } => self.resumed = Some((now, duration)),
+                EventKind::GuardRevoked { cause: Revocation::LeaseLapsed, .. }
+                | EventKind::LeadershipEnded {
+                    cause: LeadershipEnd::LeaseLapsed | LeadershipEnd::Paused,
+                    ..
+                } => found = self.record_lapse(now, node, event.term).or(found),
+                EventKind::LeaderChanged { .. } | EventKind::Elected { .. } => {
+                    if let Some(silence) = self.silent_since.take().map(|since| now.since(since)) {
+                        let what = format!("no quorum answered for up to {}", rounded(silence));
+                        found = Some((what, silence));
+                    }
+                }
+                _ => {}
+            }
+        }
+        let (what, stall) = found?;
+        let (who, term) = (node.identity().clone(), self.lapsed.map(|term| term.0));
+        Some(move || {
+            tracing::warn!(
+                target: "hustings::election", group = %who.group, node = %who.node, term,
+                "the lease was lost: {what}; {}", remedy(stall)
+            );
+        })
+    }
+
+    /// Returns the stall and its greatest length, if it was one of this process.
+    fn record_lapse(&mut self, now: Time, node: &Node, term: Term) -> Option<(String, Duration)> {
+        if self.lapsed.replace(term) == Some(term) {
+            return None;
+        }
+        let timing = node.timing();
+        let Some((_, late)) = self.resumed.filter(|(at, _)| now.since(*at) < timing.heartbeat)
+        else {
+            self.silent_since = Some(now.before(timing.promise));
+            return None;
+        };
+        // The stall began up to one interval before the deadline that it missed.
+        let longest = late + timing.heartbeat;
+        let (from, to) = (rounded(late), rounded(longest));
+        Some((format!("this process stalled for {from} to {to}"), longest))
+    }
+}
+
+fn remedy(stall: Duration) -> String {
+    match tolerance_for(stall).map(|tolerance| tolerance.as_millis()) {
+        Some(ms) => format!(
+            ".tolerate_pauses(Duration::from_millis({ms})) on all members would have tolerated a pause of that length"
+        ),
+        None => "no value of tolerate_pauses covers a pause of that length".to_owned(),
+    }
+}
+
+fn rounded(duration: Duration) -> Millis {
+    Millis(Duration::new(duration.as_secs(), duration.subsec_millis() * 1_000_000))
+}

@@ -1,0 +1,237 @@
+//! What users see of a group: the latest view, and the stream of events.
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use tokio::sync::{broadcast, watch};
+
+use crate::codes::codes;
+use crate::event::{Event, EventKind, LeadershipEnd, LossOfLeader, Role, StopCause, Trigger};
+use crate::message::Willingness;
+use crate::node::Node;
+use crate::types::{NodeId, Term, Time};
+
+/// A snapshot of a node's view of its group: leader, term and role.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct View {
+    /// The leader, this node included; `None` while none is known.
+    pub leader: Option<NodeId>,
+    /// When this node learned of that leader, on its clock.
+    pub leader_since: Option<Time>,
+    /// The value that the leader advertises
+    /// ([`ElectorBuilder::advertise`](crate::ElectorBuilder::advertise)).
+    pub advertised: Option<Arc<str>>,
+    /// The term.
+    pub term: Term,
+    /// The role of this node.
+    pub role: Role,
+    /// The cause of the latest change.
+    pub cause: Cause,
+    /// Whether this node leads and the user's work runs. If it leads without work for longer than
+    /// two election timeouts, no member in contact is willing to lead ([`Willingness`]).
+    pub works: bool,
+    /// Whether this node is willing to lead, or why it is not.
+    pub willingness: Willingness,
+    /// `<cluster>/<group>/<term>` of the leader's election, while a leader is known.
+    pub election_id: Option<Arc<str>>,
+}
+
+/// The cause of a change of the [`View`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Cause {
+    /// The node started.
+    Started,
+    /// The node began to campaign.
+    Campaigning(Trigger),
+    /// The node was elected, and is not established yet.
+    Elected,
+    /// The node is established as leader: its no-op is committed.
+    Established,
+    /// The node began to follow a leader.
+    LeaderFound,
+    /// The leader is lost.
+    LeaderLost(LossOfLeader),
+    /// The node's own leadership ended.
+    LeadershipEnded(LeadershipEnd),
+    /// A higher term was seen.
+    TermAdvanced,
+    /// The node has stopped permanently. Check the cause before you restart it:
+    /// [`StopCause::DuplicateNode`] needs an operator.
+    Stopped(StopCause),
+}
+
+codes! {
+    impl Cause {
+        Started => "started",
+        Campaigning(trigger) => trigger.code(),
+        Elected => "elected",
+        Established => "established",
+        LeaderFound => "leader_found",
+        LeaderLost(cause) => cause.code(),
+        LeadershipEnded(end) => end.code(),
+        TermAdvanced => "term_advanced",
+        Stopped(cause) => if *cause == StopCause::Shutdown { "stopped" } else { cause.code() },
+    }
+}
+
+impl Cause {
+    fn of(kind: &EventKind) -> Option<Cause> {
+        Some(match kind {
+            EventKind::ElectionStarted { trigger, .. } => Cause::Campaigning(*trigger),
+            EventKind::Elected { .. } => Cause::Elected,
+            EventKind::Established { .. } => Cause::Established,
+            EventKind::LeaderChanged { .. } => Cause::LeaderFound,
+            EventKind::LeaderLost { cause, .. } => Cause::LeaderLost(*cause),
+            EventKind::LeadershipEnded { cause, .. } => Cause::LeadershipEnded(*cause),
+            EventKind::TermAdvanced { .. } => Cause::TermAdvanced,
+            EventKind::Stopped { cause, .. } => Cause::Stopped(*cause),
+            _ => return None,
+        })
+    }
+
+    /// Of several causes in one step the most telling counts: a lost leader rather than the term
+    /// that rose with it.
+    fn rank(self) -> u8 {
+        match self {
+            Cause::TermAdvanced => 0,
+            Cause::LeaderLost(_) => 1,
+            _ => 2,
+        }
+    }
+}
+
+/// Publishes the view of a node, if it has changed.
+pub(crate) fn publish(
+    node: &Node,
+    events: &[Event],
+    advertised: Option<&Arc<str>>,
+    sender: &watch::Sender<View>,
+) {
+    let mut cause: Option<Cause> = None;
+    for next in events.iter().filter_map(|event| Cause::of(&event.kind)) {
+        if cause.is_none_or(|before| next.rank() >= before.rank()) {
+            cause = Some(next);
+        }
+    }
+    sender.send_if_modified(|view| {
+        let same = view.term == node.term()
+            && view.role == node.role()
+            && view.leader.as_ref() == node.leader()
+            && view.advertised.as_ref() == advertised
+            && (view.works, view.willingness) == (works(node), node.willingness());
+        let cause = cause.unwrap_or(view.cause);
+        if same && cause == view.cause {
+            return false;
+        }
+        if !same {
+            let is_new = (view.leader.as_ref(), view.term) != (node.leader(), node.term());
+            let since =
+                if is_new { events.last().map(|event| event.at) } else { view.leader_since };
+            *view = View {
+                leader_since: since.filter(|_| node.leader().is_some()),
+                advertised: advertised.cloned(),
+                ..of(node, cause)
+            };
+        }
+        view.cause = cause;
+        true
+    });
+}
+
+/// The view of a node.
+pub(crate) fn of(node: &Node, cause: Cause) -> View {
+    let config = node.config();
+    let id = || Arc::from(format!("{}/{}/{}", config.cluster, config.group, node.term().0));
+    View {
+        leader: node.leader().cloned(),
+        leader_since: None,
+        advertised: None,
+        term: node.term(),
+        role: node.role(),
+        cause,
+        works: works(node),
+        willingness: node.willingness(),
+        election_id: node.leader().map(|_| id()),
+    }
+}
+
+fn works(node: &Node) -> bool {
+    node.role() == Role::Leader && node.working() == Some(node.term())
+}
+
+/// Watches the latest [`View`]. A slow reader sees the newest one and delays nobody.
+#[derive(Debug, Clone)]
+pub struct ViewWatch {
+    receiver: watch::Receiver<View>,
+}
+
+impl ViewWatch {
+    pub(crate) fn new(receiver: watch::Receiver<View>) -> ViewWatch {
+        ViewWatch { receiver }
+    }
+
+    /// The latest view. Never waits.
+    #[must_use]
+    pub fn current(&self) -> View {
+        self.receiver.borrow().clone()
+    }
+
+    /// Waits for a view that this watch has not returned yet, and returns the newest; `None` once
+    /// the node has stopped.
+    pub async fn changed(&mut self) -> Option<View> {
+        self.receiver.changed().await.ok()?;
+        Some(self.receiver.borrow_and_update().clone())
+    }
+
+    /// Waits until the view satisfies `condition`; returns at once if it does. `None` if the node
+    /// stops first.
+    pub async fn wait_for(&mut self, mut condition: impl FnMut(&View) -> bool) -> Option<View> {
+        self.receiver.wait_for(|view| condition(view)).await.ok().map(|view| view.clone())
+    }
+}
+
+/// A stream of events. A reader more than 1,024 events behind loses the oldest, and
+/// [`Events::dropped`] counts them.
+#[derive(Debug)]
+pub struct Events {
+    /// `None` if the node had stopped before.
+    receiver: Option<broadcast::Receiver<Arc<Event>>>,
+    dropped: u64,
+}
+
+/// How many events the slowest reader may be behind.
+const EVENTS_CAPACITY: usize = 1024;
+
+/// Sends to all [`Events`] of a group. Made for the first of them: its buffer is several times the
+/// rest of a group.
+pub(crate) type EventSender = OnceLock<broadcast::Sender<Arc<Event>>>;
+
+impl Events {
+    pub(crate) fn from_weak(sender: &Weak<EventSender>) -> Events {
+        let make = || broadcast::Sender::new(EVENTS_CAPACITY);
+        Events {
+            receiver: sender.upgrade().map(|sender| sender.get_or_init(make).subscribe()),
+            dropped: 0,
+        }
+    }
+
+    /// The next event; `None` once the node has stopped.
+    pub async fn next(&mut self) -> Option<Arc<Event>> {
+        loop {
+            match self.receiver.as_mut()?.recv().await {
+                Ok(event) => return Some(event),
+                Err(broadcast::error::RecvError::Lagged(count)) => {
+                    self.dropped = self.dropped.saturating_add(count);
+                }
+                Err(broadcast::error::RecvError::Closed) => return None,
+            }
+        }
+    }
+
+    /// How many events this reader has lost.
+    #[must_use]
+    pub fn dropped(&self) -> u64 {
+        self.dropped
+    }
+}

@@ -1,0 +1,13 @@
+//! Decisions that the driver adds to the core's. A policy sends nothing and does not step the core:
+//! it returns an input or a choice, and the loop applies it.
+
+pub(super) mod addresses;
+pub(super) mod advertisement;
+pub(super) mod applicants;
+pub(super) mod bootstrap;
+pub(super) mod lifecycle;
+pub(super) mod maintenance;
+pub(super) mod pace;
+pub(super) mod reconnect;
+pub(super) mod standby;
+pub(super) mod willingness;

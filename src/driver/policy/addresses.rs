@@ -1,0 +1,366 @@
+//! Where the members are: the configured list, and the addresses that `add_member` has set since.
+//!
+//! An address that was set has a version. Requests carry these addresses, and each member keeps the
+//! one with the highest version. It wins over the list, until the list names an address that this
+//! member did not know before: then the operator has edited the list, and the list wins. Once the
+//! list has named that address or a new one, it wins for good, also if it goes back to an old one.
+//!
+//! Addresses are not part of the record: no rule of safety depends on them (D1).
+
+mod stored;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::driver::by_node::ByNode;
+use crate::record::MEMBERS_MAX;
+use crate::transport::{ADDRESSES_LEN_MAX, AddressRule};
+use crate::types::NodeId;
+
+/// How long a member listens before it bootstraps where nodes join by themselves: it takes a name
+/// server to find them.
+pub(crate) const LISTENING_WITH_RULE: Duration = Duration::from_secs(2);
+
+pub(crate) use stored::AddressStore;
+
+/// How many former addresses of a member are remembered.
+const SUPERSEDED_MAX: usize = 16;
+
+#[derive(Debug)]
+pub(crate) struct Addresses {
+    me: NodeId,
+    listed: BTreeMap<NodeId, Arc<str>>,
+    rule: Option<AddressRule>,
+    learned: BTreeMap<NodeId, Learned>,
+    /// What each member told last. Most requests repeat it.
+    heard: ByNode<Arc<str>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Learned {
+    address: String,
+    /// Milliseconds since 1970 when it was set, or more. 0 if it is from another member's list.
+    version: u64,
+    /// What this member knew before, its own list included.
+    supersedes: Vec<String>,
+}
+
+/// An address that is newer than what this member knows.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Update {
+    pub(crate) node: NodeId,
+    pub(crate) address: String,
+    version: u64,
+}
+
+impl Addresses {
+    pub(crate) fn new(
+        me: NodeId,
+        listed: BTreeMap<NodeId, Arc<str>>,
+        rule: Option<AddressRule>,
+    ) -> Addresses {
+        Addresses { me, listed, rule, learned: BTreeMap::new(), heard: ByNode::new() }
+    }
+
+    /// Where that node is reached.
+    pub(crate) fn of(&self, node: &NodeId) -> Option<String> {
+        self.in_force(node).map(|learned| learned.address.clone()).or_else(|| self.configured(node))
+    }
+
+    /// All that are known by name.
+    pub(crate) fn all(&self) -> BTreeMap<NodeId, Arc<str>> {
+        let known = |node: &NodeId| Some((node.clone(), self.of(node)?.into()));
+        self.listed.keys().chain(self.learned.keys()).filter_map(known).collect()
+    }
+
+    /// The nodes whose address was learned, also where the list wins.
+    pub(crate) fn learned(&self) -> Vec<NodeId> {
+        self.learned.keys().cloned().collect()
+    }
+
+    /// Whether this member was added or moved, so that older lists lack its address.
+    pub(crate) fn has_own(&self) -> bool {
+        self.learned.contains_key(&self.me)
+    }
+
+    /// The update for an address that an operator gives, unless it is in force already.
+    pub(crate) fn order(&self, node: &NodeId, address: &str, now_ms: u64) -> Option<Update> {
+        if self.in_force(node).is_some_and(|known| known.address == address && known.version > 0) {
+            return None;
+        }
+        let known = self.learned.get(node).map_or(0, |known| known.version);
+        let version = now_ms.max(known.saturating_add(1));
+        Some(Update { node: node.clone(), address: address.to_owned(), version })
+    }
+
+    /// The updates in what a member tells with a request.
+    pub(crate) fn hear(&mut self, from: &NodeId, told: &Arc<str>) -> Vec<Update> {
+        if self.heard.get(from) == Some(told) {
+            return Vec::new();
+        }
+        self.heard.insert(from, told.clone());
+        let is_newer = |update: &Update| match self.learned.get(&update.node) {
+            Some(known) => {
+                (update.version, &update.address) > (known.version, &known.address)
+                    && update.version > 0
+            }
+            None => update.version > 0 || self.configured(&update.node).is_none(),
+        };
+        parse(told).into_iter().take(MEMBERS_MAX * 2).filter(is_newer).collect()
+    }
+
+    /// The members have changed: addresses that were passed over may count now.
+    pub(crate) fn hear_again(&mut self) {
+        self.heard = ByNode::new();
+    }
+
+    pub(crate) fn apply(&mut self, Update { node, address, version }: Update) {
+        let former = self.learned.remove(&node);
+        let mut supersedes =
+            former.map_or(Vec::new(), |former| [former.supersedes, vec![former.address]].concat());
+        if let Some(configured) = self.configured(&node) {
+            supersedes.retain(|other| *other != configured);
+            supersedes.push(configured);
+        }
+        supersedes.drain(..supersedes.len().saturating_sub(SUPERSEDED_MAX));
+        self.learned.insert(node.clone(), Learned { address, version, supersedes });
+        self.yield_to_list(&node);
+    }
+
+    /// Forgets the node's former addresses if the list is not stale. Returns whether there were any.
+    fn yield_to_list(&mut self, node: &NodeId) -> bool {
+        let (Some(listed), Some(learned)) = (self.configured(node), self.learned.get_mut(node))
+        else {
+            return false;
+        };
+        let is_stale = listed != learned.address && learned.supersedes.contains(&listed);
+        !is_stale && !std::mem::take(&mut learned.supersedes).is_empty()
+    }
+
+    /// Takes what was stored. Returns whether it has to be stored again.
+    fn restore(&mut self, learned: BTreeMap<NodeId, Learned>) -> bool {
+        self.learned = learned;
+        self.learned().iter().filter(|node| self.yield_to_list(node)).count() > 0
+    }
+
+    /// Refuses an address that means "this host" while another member is on another host. The leader
+    /// may well reach it, and the others would call themselves.
+    pub(crate) fn check_reachable(&self, node: &NodeId, address: &str) -> Result<(), String> {
+        let remote = self.all().into_iter().find(|(other, at)| other != node && !is_local(at));
+        match remote.filter(|_| is_local(address)) {
+            None => Ok(()),
+            Some((other, at)) => Err(format!(
+                "{address:?} is a loopback or wildcard address, at which {other} ({}) would not \
+                 reach {node}. Give the address at which the other members reach it",
+                at.escape_debug()
+            )),
+        }
+    }
+
+    /// Returns whether an address of that node was learned.
+    pub(crate) fn forget(&mut self, node: &NodeId) -> bool {
+        self.learned.remove(node).is_some()
+    }
+
+    /// What requests carry: `d=host:port,@version,b=host:port`, the newest first. Releases that know
+    /// no versions skip them. Empty while nothing was learned. Also returns who did not fit.
+    pub(crate) fn to_tell(&self, is_member: impl Fn(&NodeId) -> bool) -> (String, Vec<NodeId>) {
+        let (mut text, mut left_out) = (String::new(), Vec::new());
+        if self.learned.is_empty() {
+            return (text, left_out);
+        }
+        let version = |node: &NodeId| self.in_force(node).map_or(0, |learned| learned.version);
+        let mut all: Vec<_> = self.all().into_iter().collect();
+        // A member's own entry in its list may be where it listens, such as 0.0.0.0.
+        all.retain(|(node, _)| version(node) > 0 || (*node != self.me && is_member(node)));
+        all.sort_by_key(|(node, _)| std::cmp::Reverse(version(node)));
+        for (node, address) in all {
+            let one = match version(&node) {
+                0 => format!("{node}={address},"),
+                version => format!("{node}={address},@{version},"),
+            };
+            match text.len() + one.len() <= ADDRESSES_LEN_MAX {
+                true => text.push_str(&one),
+                false => left_out.push(node),
+            }
+        }
+        text.pop();
+        (text, left_out)
+    }
+
+    fn configured(&self, node: &NodeId) -> Option<String> {
+        let listed = self.listed.get(node).map(|address| address.to_string());
+        listed.or_else(|| self.rule.as_ref()?.address_of(node))
+    }
+
+    fn in_force(&self, node: &NodeId) -> Option<&Learned> {
+        let learned = self.learned.get(node)?;
+        let is_known =
+            |listed: String| listed == learned.address || learned.supersedes.contains(&listed);
+        self.configured(node).is_none_or(is_known).then_some(learned)
+    }
+}
+
+/// Whether the address leads to the caller's own host.
+fn is_local(address: &str) -> bool {
+    let address = address.trim_start_matches("http://").to_ascii_lowercase();
+    let host = address.rsplit_once(':').map_or(&*address, |(host, _)| host);
+    let host = host.trim_matches(['[', ']', '.']);
+    match host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
+        Ok(ip) => ip.is_loopback() || ip.is_unspecified(),
+        // The resolver also reads `0` and `127.1` as addresses.
+        Err(_) if host.chars().all(|c| c.is_ascii_digit() || c == '.') => {
+            matches!(host.split('.').next(), Some("0" | "127"))
+        }
+        Err(_) => {
+            matches!(host, "localhost.localdomain" | "ip6-localhost" | "ip6-loopback")
+                || host.rsplit('.').next() == Some("localhost")
+        }
+    }
+}
+
+fn parse(told: &str) -> Vec<Update> {
+    let mut updates = Vec::new();
+    let mut parts = told.split(',').peekable();
+    while let Some(part) = parts.next() {
+        let Some((node, address)) = part.split_once('=') else { continue };
+        let version = parts.peek().and_then(|next| next.strip_prefix('@')?.parse().ok());
+        if let Ok(node) = NodeId::new(node) {
+            updates.push(Update {
+                node,
+                address: address.to_owned(),
+                version: version.unwrap_or(0),
+            });
+        }
+    }
+    updates
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn name(name: &str) -> NodeId {
+        NodeId::new(name).expect("a name")
+    }
+
+    fn member(me: &str, list: &[(&str, &str)]) -> Addresses {
+        let listed = list.iter().map(|(node, address)| (name(node), Arc::from(*address)));
+        Addresses::new(name(me), listed.collect(), None)
+    }
+
+    fn set(addresses: &mut Addresses, node: &str, address: &str, now_ms: u64) {
+        let update = addresses.order(&name(node), address, now_ms).expect("a new address");
+        addresses.apply(update);
+    }
+
+    fn tell(from: &Addresses, to: &mut Addresses) {
+        for update in to.hear(&from.me, &from.to_tell(|_| true).0.into()) {
+            to.apply(update);
+        }
+    }
+
+    fn restarted(before: &Addresses, list: &[(&str, &str)]) -> Addresses {
+        let mut after = member(before.me.as_str(), list);
+        after.restore(before.learned.clone());
+        after
+    }
+
+    const LIST: &[(&str, &str)] = &[("a", "0.0.0.0:1"), ("b", "b:1"), ("c", "c:1")];
+
+    #[test]
+    fn an_unchanged_cluster_tells_nothing() {
+        assert_eq!(member("a", LIST).to_tell(|_| true).0, "");
+    }
+
+    #[test]
+    fn a_newcomer_learns_the_members_that_its_list_lacks() {
+        let (mut a, mut d) = (member("a", LIST), member("d", &[("a", "a:1"), ("b", "proxy:1")]));
+        set(&mut a, "d", "d:1", 7);
+        assert_eq!(a.to_tell(|_| true).0, "d=d:1,@7,b=b:1,c=c:1");
+        tell(&a, &mut d);
+        let known = ["a", "b", "c", "d"].map(|node| d.of(&name(node)).expect("known"));
+        assert_eq!(known, ["a:1", "proxy:1", "c:1", "d:1"]);
+    }
+
+    #[test]
+    fn the_later_order_wins_also_if_the_clock_went_back() {
+        let (mut a, mut b) = (member("a", LIST), member("b", LIST));
+        set(&mut a, "c", "z:1", 100);
+        tell(&a, &mut b);
+        set(&mut b, "c", "y:1", 5);
+        tell(&a, &mut b);
+        tell(&b, &mut a);
+        assert_eq!([a.of(&name("c")), b.of(&name("c"))], [(); 2].map(|()| Some("y:1".into())));
+    }
+
+    #[test]
+    fn a_stale_list_loses_and_an_edited_one_wins() {
+        let mut a = member("a", LIST);
+        set(&mut a, "c", "c:2", 1);
+        set(&mut a, "c", "c:3", 2);
+        for (listed, used) in [("c:1", "c:3"), ("c:2", "c:3"), ("c:3", "c:3"), ("c:4", "c:4")] {
+            assert_eq!(restarted(&a, &[("c", listed)]).of(&name("c")).as_deref(), Some(used));
+        }
+        let mut edited = restarted(&a, &[("c", "c:4")]);
+        tell(&a, &mut edited);
+        assert_eq!(
+            edited.to_tell(|_| true).0,
+            "b=b:1,c=c:4",
+            "the old order is not taken up again"
+        );
+    }
+
+    #[test]
+    fn a_list_that_has_caught_up_can_go_back() {
+        let mut a = member("a", LIST);
+        set(&mut a, "c", "c:2", 1);
+        for updated in ["c:2", "c:3"] {
+            let rolled_back = restarted(&restarted(&a, &[("c", updated)]), LIST);
+            assert_eq!(rolled_back.of(&name("c")).as_deref(), Some("c:1"), "after {updated}");
+        }
+        // The list was updated before the order.
+        let mut b = restarted(&a, &[("c", "c:3")]);
+        set(&mut b, "c", "c:3", 2);
+        assert_eq!(restarted(&b, &[("c", "c:2")]).of(&name("c")).as_deref(), Some("c:2"));
+    }
+
+    #[test]
+    fn a_local_address_is_refused_only_beside_a_remote_member() {
+        let (remote, local) =
+            (member("a", LIST), member("a", &[("b", "127.0.0.1:2"), ("c", "c:1")]));
+        for address in [
+            "127.0.0.1:1",
+            "http://127.0.1.1:1/",
+            "0.0.0.0:1",
+            "[::]:1",
+            "[::1]:1",
+            "0:1",
+            "127.1:1",
+            "[::ffff:127.0.0.1]:1",
+            "LocalHost:1",
+            "c.localhost.:1",
+        ] {
+            assert!(remote.check_reachable(&name("c"), address).is_err(), "{address}");
+            assert_eq!(local.check_reachable(&name("c"), address), Ok(()), "{address}");
+        }
+        for address in ["10.0.0.1:1", "localhost.example.org:1", "127.example.org:1"] {
+            assert_eq!(remote.check_reachable(&name("c"), address), Ok(()), "{address}");
+        }
+    }
+
+    #[test]
+    fn what_does_not_fit_into_a_request_is_named() {
+        let mut a = member("a", &[]);
+        for at in 0..40 {
+            set(&mut a, &format!("n{at}"), &format!("{}:1", "h".repeat(200)), at + 1);
+        }
+        let (text, left_out) = a.to_tell(|_| true);
+        assert!(text.len() <= ADDRESSES_LEN_MAX && text.starts_with("n39="));
+        assert_eq!(parse(&text).len() + left_out.len(), 40);
+    }
+}

@@ -1,0 +1,132 @@
+//! Keeps learned addresses in the member's storage.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Addresses, Learned};
+use crate::record::HardState;
+use crate::storage::{Storage, StorageError};
+use crate::types::{GroupId, NodeId};
+
+/// The version of the format. Readers ignore fields that they do not know.
+const VERSION: u16 = 1;
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    version: u16,
+    members: BTreeMap<NodeId, Learned>,
+}
+
+/// Hands addresses to the writer thread. They are saved before the next state, or with the next
+/// [`Storage::verify`].
+#[derive(Debug, Clone)]
+pub(crate) struct AddressStore {
+    newest: Arc<Mutex<Option<Arc<str>>>>,
+}
+
+impl AddressStore {
+    /// Loads what was learned before, and returns a storage that saves what is learned from now on.
+    pub(crate) fn open(
+        mut storage: Box<dyn Storage>,
+        addresses: &mut Addresses,
+    ) -> Result<(AddressStore, Box<dyn Storage>), StorageError> {
+        let saved: Option<Arc<str>> = storage.load_addresses()?.map(Arc::from);
+        let store = AddressStore { newest: Arc::new(Mutex::new(saved.clone())) };
+        if let Some(text) = &saved {
+            let learned = decode(text).map_err(|why| {
+                StorageError::Other(format!(
+                    "the stored addresses (addresses.json in a data directory) cannot be read: {why}. \
+                     Delete them, and list every member among the peers: they hold no votes"
+                ))
+            })?;
+            if addresses.restore(learned) {
+                store.save(addresses);
+            }
+        }
+        let storage = WithAddresses { storage, store: store.clone(), saved, has_warned: false };
+        Ok((store, Box::new(storage)))
+    }
+
+    pub(crate) fn save(&self, addresses: &Addresses) {
+        let stored = Stored { version: VERSION, members: addresses.learned.clone() };
+        // Names, numbers and texts: nothing in it can fail to be JSON.
+        let text = serde_json::to_string_pretty(&stored).unwrap_or_default() + "\n";
+        *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(text.into());
+    }
+}
+
+fn decode(text: &str) -> Result<BTreeMap<NodeId, Learned>, String> {
+    let stored: Stored = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    match stored.version {
+        ..=VERSION => Ok(stored.members),
+        newer => Err(format!("they have version {newer}, and this release reads up to {VERSION}")),
+    }
+}
+
+struct WithAddresses {
+    storage: Box<dyn Storage>,
+    store: AddressStore,
+    saved: Option<Arc<str>>,
+    has_warned: bool,
+}
+
+impl WithAddresses {
+    /// A failure costs no vote. It is logged once, and the next call tries again.
+    fn flush(&mut self) {
+        let newest = self.store.newest.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let Some(text) = newest.filter(|newest| Some(newest) != self.saved.as_ref()) else {
+            return;
+        };
+        match self.storage.save_addresses(&text) {
+            Ok(()) => (self.saved, self.has_warned) = (Some(text), false),
+            Err(_) if self.has_warned => {}
+            Err(error) => {
+                self.has_warned = true;
+                crate::logging::defer(move || {
+                    tracing::warn!(
+                        target: "hustings::storage", %error,
+                        "the addresses of added members are not stored: list every member among the peers before this one restarts"
+                    );
+                });
+            }
+        }
+    }
+}
+
+impl Storage for WithAddresses {
+    fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
+        self.storage.load(group)
+    }
+
+    fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        self.flush();
+        self.storage.save(states)
+    }
+
+    fn settle(&mut self) -> Result<(), StorageError> {
+        self.storage.settle()
+    }
+
+    fn verify(&mut self) -> Result<(), StorageError> {
+        self.flush();
+        self.storage.verify()
+    }
+
+    fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        self.storage.start_over(states)?;
+        // The directory may be a new one.
+        self.saved = None;
+        self.flush();
+        Ok(())
+    }
+
+    fn save_drained(&mut self, drained: bool) -> Result<bool, StorageError> {
+        self.storage.save_drained(drained)
+    }
+
+    fn is_volatile(&self) -> bool {
+        self.storage.is_volatile()
+    }
+}

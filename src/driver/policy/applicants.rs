@@ -1,0 +1,151 @@
+//! Nodes that are no members, and ask what this one holds: that is how a node asks to join.
+
+use std::time::Duration;
+
+use crate::driver::monitor::members::is_member;
+use crate::message::{Request, RequestBody};
+use crate::node::{Input, Node};
+use crate::observer::condition::same_founding;
+use crate::types::{NodeId, Time};
+
+/// For how long a question counts: whoever wants to join asks once a second at least.
+const LASTS: Duration = Duration::from_secs(3);
+/// How many are remembered, the newest: anybody may ask under any name.
+const APPLICANTS_MAX: usize = 16;
+
+/// A node that wants to join.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Applicant {
+    /// What it is called.
+    pub(crate) node: NodeId,
+    /// Whether the transport knows that it is that node.
+    pub(crate) is_authenticated: bool,
+    asked: Time,
+}
+
+#[cfg(test)]
+impl Applicant {
+    /// One that nobody has authenticated.
+    pub(crate) fn unproven(node: NodeId) -> Applicant {
+        Applicant { node, is_authenticated: false, asked: Time::ZERO }
+    }
+}
+
+/// Those that have asked lately.
+#[derive(Debug, Default)]
+pub(crate) struct Applicants(Vec<Applicant>);
+
+impl Applicants {
+    /// Before a step: takes note of a node that could join, since it is of this cluster or of none.
+    pub(crate) fn record_input(&mut self, now: Time, node: &Node, input: &Input) {
+        let Input::Request { request, peer, .. } = input else { return };
+        let asks = matches!(request.body, RequestBody::PreVote { last: None });
+        if !asks || !could_join(node, request, peer.as_ref()) {
+            return;
+        }
+        let name = &request.from.node;
+        self.0.retain(|other| other.node != *name && now.since(other.asked) < LASTS);
+        if self.0.len() >= APPLICANTS_MAX {
+            self.0.remove(0);
+        }
+        let is_authenticated = peer.is_some();
+        self.0.push(Applicant { node: name.clone(), is_authenticated, asked: now });
+    }
+
+    /// Those that have asked lately, and are still no members.
+    pub(crate) fn newest(&self, now: Time, node: &Node) -> Vec<Applicant> {
+        let waits = |one: &&Applicant| now.since(one.asked) < LASTS && !is_member(node, &one.node);
+        self.0.iter().filter(waits).cloned().collect()
+    }
+}
+
+/// Whether the core would take that node for a stranger, and for nothing worse.
+fn could_join(node: &Node, request: &Request, peer: Option<&NodeId>) -> bool {
+    let (me, from) = (node.identity(), &request.from);
+    let same_cluster = from.cluster == me.cluster && from.group == me.group;
+    let honest = peer.is_none_or(|peer| *peer == from.node);
+    same_cluster && honest && same_founding(me, from) && !is_member(node, &from.node)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::config::Config;
+    use crate::event::CallId;
+    use crate::message::{Identity, RequestId};
+    use crate::node::Output;
+    use crate::record::HardState;
+    use crate::types::{ClusterHash, ClusterId, DiskId, StartId, Term, TraceContext};
+
+    const NOW: Time = Time(1_000_000_000);
+
+    fn name(name: &str) -> NodeId {
+        NodeId::new(name).expect("a name")
+    }
+
+    /// A cluster of one, which is founded at once.
+    fn founded() -> Node {
+        let config =
+            Config::new(ClusterId::new("test").expect("a name"), name("a"), vec![name("a")]);
+        let state = HardState::new(DiskId(1), config.timing.promise_max);
+        Node::new(config, state, 1, NOW, &mut Output::default())
+    }
+
+    fn question(node: &Node, from: &str) -> Request {
+        let from = Identity {
+            node: name(from),
+            cluster_hash: ClusterHash(0),
+            start_id: StartId(7),
+            ..Identity::clone(node.identity())
+        };
+        Request {
+            from: Arc::new(from),
+            to: name("a"),
+            id: RequestId(1),
+            term: Term(1),
+            body: RequestBody::PreVote { last: None },
+            newer_start: None,
+        }
+    }
+
+    fn asks(applicants: &mut Applicants, node: &Node, request: Request, peer: Option<&str>) {
+        let (call, context) = (CallId(1), TraceContext::NONE);
+        let input = Input::Request { call, request, context, peer: peer.map(name) };
+        applicants.record_input(NOW, node, &input);
+    }
+
+    #[test]
+    fn who_is_of_another_cluster_or_poses_as_another_asks_in_vain() {
+        let (node, mut applicants) = (founded(), Applicants::default());
+        let with = |change: fn(&mut Identity)| {
+            let mut request = question(&node, "d");
+            change(Arc::make_mut(&mut request.from));
+            request
+        };
+        let foreign = with(|from| from.cluster = ClusterId::new("other").expect("a name"));
+        let founded_apart = with(|from| from.cluster_hash = ClusterHash(7));
+        for request in [foreign, founded_apart, question(&node, "a")] {
+            asks(&mut applicants, &node, request, None);
+        }
+        asks(&mut applicants, &node, question(&node, "d"), Some("x"));
+        assert_eq!(applicants.newest(NOW, &node), []);
+
+        asks(&mut applicants, &node, question(&node, "d"), Some("d"));
+        asks(&mut applicants, &node, question(&node, "e"), None);
+        let newest = applicants.newest(NOW, &node);
+        let seen: Vec<_> = newest.iter().map(|a| (a.node.as_str(), a.is_authenticated)).collect();
+        assert_eq!(seen, [("d", true), ("e", false)]);
+        assert_eq!(applicants.newest(NOW + LASTS, &node), [], "it has gone away");
+    }
+
+    #[test]
+    fn a_flood_of_names_costs_no_memory() {
+        let (node, mut applicants) = (founded(), Applicants::default());
+        for at in 0..1000 {
+            asks(&mut applicants, &node, question(&node, &format!("n{at}")), None);
+        }
+        assert_eq!(applicants.newest(NOW, &node).len(), APPLICANTS_MAX);
+    }
+}

@@ -1,0 +1,114 @@
+//! When a group without a record takes part in a bootstrap.
+//!
+//! The core asks only the nodes on its list, and the list may be older than the cluster. So a member
+//! first listens for nodes beyond it, and never bootstraps once one of those has shown a record. A
+//! group that is new beside others gets their members, and not those of the list.
+
+use std::time::Duration;
+
+use super::addresses::{Addresses, LISTENING_WITH_RULE};
+use crate::config::Timing;
+use crate::driver::group::Group;
+use crate::node::{Consent, Node};
+use crate::record::Record;
+use crate::types::{NodeId, Time};
+
+/// A running member redials a peer within 0.4 election timeouts, and within half a second.
+const LISTENING_MAX: Duration = Duration::from_secs(1);
+
+/// What the groups of a member share about bootstrapping.
+#[derive(Debug)]
+pub(crate) struct Bootstrap {
+    listens_until: Time,
+    /// Nodes may join by themselves.
+    has_rule: bool,
+    /// The voters of a group here that has a record.
+    sibling: Option<Sibling>,
+    /// No group here has a record, and one has seen a node that has. Requests of such nodes are rate
+    /// limited, so that with many groups not each of them hears one.
+    has_holder: bool,
+    /// Some group has no record.
+    pub(crate) is_open: bool,
+    /// Something has happened since the last review.
+    pub(crate) is_stale: bool,
+}
+
+#[derive(Debug)]
+struct Sibling {
+    voters: Vec<NodeId>,
+    is_committed: bool,
+}
+
+impl Bootstrap {
+    /// For a member whose transport has just started.
+    pub(crate) fn new(now: Time, timing: &Timing, has_rule: bool) -> Bootstrap {
+        let listening = match has_rule {
+            true => LISTENING_WITH_RULE,
+            false => timing.election_timeout_min.min(LISTENING_MAX),
+        };
+        Bootstrap {
+            listens_until: now + listening,
+            has_rule,
+            sibling: None,
+            has_holder: false,
+            is_open: true,
+            is_stale: true,
+        }
+    }
+
+    /// When the consent of that node changes though nothing happens.
+    pub(crate) fn deadline(&self, now: Time, node: &Node) -> Time {
+        let listens = now < self.listens_until && node.hard_state().record.is_none();
+        if listens { self.listens_until } else { Time::NEVER }
+    }
+
+    /// Tells a core without a record whether it takes part in a bootstrap.
+    pub(crate) fn update_consent(&self, now: Time, group: &mut Group, addresses: &Addresses) {
+        if group.node.hard_state().record.is_none() {
+            group.node.set_consent(now, self.consent(now, group, addresses));
+        }
+    }
+
+    fn consent(&self, now: Time, group: &Group, addresses: &Addresses) -> Consent {
+        let (config, holders) = (group.node.config(), group.diagnosis.record_holders());
+        if now < self.listens_until || self.has_holder || !holders.is_empty() {
+            let is_known =
+                |node: &&NodeId| !config.members.contains(node) && addresses.of(node).is_some();
+            return Consent::Withheld(holders.iter().filter(is_known).cloned().collect());
+        }
+        let is_as_listed = |voters: &[NodeId]| {
+            voters.len() == config.members.len()
+                && voters.iter().all(|voter| config.members.contains(voter))
+        };
+        match &self.sibling {
+            Some(sibling) if config.join_existing || !is_as_listed(&sibling.voters) => {
+                match sibling.is_committed {
+                    true => Consent::With(sibling.voters.clone()),
+                    false => Consent::Withheld(Vec::new()),
+                }
+            }
+            _ => Consent::Given { keeps_quarantine: self.has_rule },
+        }
+    }
+
+    /// Chooses the group whose members a new group gets. Every member chooses the same: the first by
+    /// name of those whose record is known to be committed.
+    pub(crate) fn review<'a>(&mut self, mut groups: impl Iterator<Item = &'a Group> + Clone) {
+        self.is_stale = false;
+        let is_blank = |group: &Group| group.node.hard_state().record.is_none();
+        self.is_open = groups.clone().any(is_blank);
+        let records = groups.clone().filter_map(|group| {
+            let (node, committed) = (&group.node, group.node.committed());
+            let record: &Record = committed.or(node.hard_state().record.as_deref())?;
+            let votes = record.member(&node.config().node).is_some_and(|me| me.voter);
+            votes.then_some(((committed.is_none(), &group.id), record))
+        });
+        self.sibling = records.min_by_key(|(key, _)| *key).map(|((is_unknown, _), record)| {
+            let voters = record.members.iter().filter(|member| member.voter);
+            let voters = voters.map(|member| member.node.clone()).collect();
+            Sibling { voters, is_committed: !is_unknown }
+        });
+        self.has_holder = self.sibling.is_none()
+            && groups.any(|group| is_blank(group) && !group.diagnosis.record_holders().is_empty());
+    }
+}

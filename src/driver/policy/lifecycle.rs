@@ -1,0 +1,258 @@
+//! The lifecycle of one group's work: its state, its recent failures, and when it may start again.
+//!
+//! After a failure leadership moves on at once. The backoff is served by the next leader before it
+//! starts work, and only if its own work has been failing. So a healthy member never waits, and the
+//! rate of attempts does not grow with the number of members.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::driver::command::{EndedRun, WorkEnd};
+use crate::observer::{FailedRun, RunningWork, WorkFailure, WorkState, WorkSummary};
+use crate::types::{Term, Time};
+
+/// The backoff after the first failure of work. It doubles with each further failure in the group,
+/// and the time that the failed run took counts towards it.
+pub const RETRY_MIN: Duration = Duration::from_millis(100);
+/// The longest backoff: work that fails on every member is tried at most 12 times a minute.
+pub const RETRY_MAX: Duration = Duration::from_secs(5);
+/// How long a failure ranks a member behind the others, and makes a further failure a repeated one.
+const RECENT: Duration = Duration::from_secs(600);
+/// How long one leader must last, at least, to end a streak of failures.
+const RECOVERY_MIN: Duration = Duration::from_secs(15);
+/// Work that finishes after this long is run again without a backoff.
+const FULL_RUN: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(crate) struct Lifecycle {
+    published: Arc<RunningWork>,
+    summary: WorkSummary,
+    last_run: Option<LastRun>,
+    /// Until when the last failure is recent.
+    failed_until: Option<Time>,
+    streak: Option<Streak>,
+    /// Consecutive short runs that finished and were to run again.
+    short_runs: u32,
+}
+
+#[derive(Debug)]
+struct LastRun {
+    term: Term,
+    ran: Duration,
+    end: WorkEnd,
+    /// When work may start again in the same term.
+    restart_at: Time,
+}
+
+/// Failures between which no leader has lasted long.
+#[derive(Debug)]
+struct Streak {
+    /// An estimate for the whole group: other members take their turn between two attempts here.
+    attempts: u32,
+    backoff: Duration,
+    /// How much longer than [`RETRY_MAX`] the previous leader lasted. It counts towards the backoff.
+    credit: Duration,
+    /// This member may pass its turn to a member without a failure. It does so only once, since
+    /// an older release, or a transport that uses serde, reports no failures.
+    may_yield: bool,
+    /// How long one leader must last to end the streak.
+    recovery: Duration,
+    /// The term of the known leader, and since when no failure was seen under it.
+    stable_since: Option<(Term, Time)>,
+}
+
+/// What a group's work does at present.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Activity {
+    Running,
+    Stopping,
+    /// The member is drained or a witness.
+    Standby,
+    /// Nothing runs.
+    Resting {
+        /// The term that this member leads.
+        leads: Option<Term>,
+        /// A call waits for leadership.
+        is_wanted: bool,
+    },
+}
+
+impl Lifecycle {
+    pub(crate) fn new(published: Arc<RunningWork>) -> Lifecycle {
+        Lifecycle {
+            published,
+            summary: WorkSummary::default(),
+            last_run: None,
+            failed_until: None,
+            streak: None,
+            short_runs: 0,
+        }
+    }
+
+    /// `others_failed`: the number of other members whose work has failed recently.
+    pub(crate) fn record_end(&mut self, now: Time, run: EndedRun, others_failed: u32) {
+        let EndedRun { term, ran, end } = run;
+        let restart_at = match &end {
+            WorkEnd::Failed(failure) => {
+                let failed = FailedRun { at: now, term, failure: failure.clone() };
+                now + self.record_failure(failed, ran, others_failed)
+            }
+            WorkEnd::FinishedUntilNextTerm => Time::NEVER,
+            WorkEnd::FinishedToRepeat => {
+                let wait =
+                    if ran < FULL_RUN { backoff(self.short_runs, ran) } else { Duration::ZERO };
+                self.short_runs =
+                    if ran < FULL_RUN { self.short_runs.saturating_add(1) } else { 0 };
+                now + wait
+            }
+            WorkEnd::Killed => {
+                self.summary.last_killed = Some(now);
+                self.published.publish(self.summary.clone());
+                now
+            }
+            WorkEnd::Finished | WorkEnd::Stopped => now,
+        };
+        self.last_run = Some(LastRun { term, ran, end, restart_at });
+    }
+
+    /// Returns the backoff.
+    fn record_failure(&mut self, failed: FailedRun, ran: Duration, others_failed: u32) -> Duration {
+        let before = self.streak.as_ref().map_or(0, |streak| streak.attempts);
+        let attempts = before.saturating_add(1 + others_failed);
+        let backoff = backoff(attempts, ran);
+        let recovery = (ran.saturating_mul(2) + RETRY_MAX).clamp(RECOVERY_MIN, RECENT);
+        let is_repeated = attempts > 1 || self.failed_until.is_some();
+        self.streak = Some(Streak {
+            attempts,
+            backoff,
+            credit: Duration::ZERO,
+            may_yield: is_repeated,
+            recovery,
+            stable_since: None,
+        });
+        self.summary.is_failing = is_repeated;
+        self.failed_until = Some(failed.at + RECENT);
+        self.summary.failures += 1;
+        self.summary.last_failure = Some(failed);
+        self.published.publish(self.summary.clone());
+        backoff
+    }
+
+    /// Publishes the state if it has changed. `led`: the current term, if its leader is known.
+    pub(crate) fn update(&mut self, now: Time, activity: Activity, led: Option<Term>) {
+        if let Some(streak) = &mut self.streak
+            && streak.stable_since.map(|(term, _)| term) != led
+        {
+            if let Some((_, since)) = streak.stable_since {
+                streak.credit = now.since(since).saturating_sub(RETRY_MAX);
+            }
+            streak.stable_since = led.map(|term| (term, now));
+        }
+        let state = self.state(activity);
+        if state != self.summary.state {
+            self.summary.state = state;
+            self.published.publish(self.summary.clone());
+        }
+    }
+
+    fn state(&self, activity: Activity) -> WorkState {
+        let (leads, is_wanted) = match activity {
+            Activity::Running => return WorkState::Running,
+            Activity::Stopping => return WorkState::Stopping,
+            Activity::Standby => return WorkState::Idle,
+            Activity::Resting { leads, is_wanted } => (leads, is_wanted),
+        };
+        let backs_off = self.streak.as_ref().is_some_and(|streak| !streak.wait().is_zero());
+        let has_run = self.last_run.as_ref().is_some_and(|run| leads == Some(run.term));
+        if let Some(last) = &self.summary.last_failure
+            && (backs_off && is_wanted && leads.is_some() && !has_run)
+        {
+            return WorkState::Failed(last.failure.clone());
+        }
+        match &self.last_run {
+            Some(run) if has_run || !is_wanted => match &run.end {
+                WorkEnd::Failed(failure) => WorkState::Failed(failure.clone()),
+                WorkEnd::Killed => WorkState::Killed,
+                WorkEnd::Stopped if is_wanted => WorkState::Waiting,
+                WorkEnd::Stopped => WorkState::Idle,
+                _ => WorkState::Finished,
+            },
+            _ if is_wanted => WorkState::Waiting,
+            _ => WorkState::Idle,
+        }
+    }
+
+    /// Forgets the failures that are old.
+    pub(crate) fn expire(&mut self, now: Time) {
+        self.failed_until.take_if(|until| now >= *until);
+        if self.streak.take_if(|streak| now >= streak.ends_at()).is_some() {
+            self.summary.is_failing = false;
+            self.published.publish(self.summary.clone());
+        }
+    }
+
+    /// When [`Lifecycle::expire`] has something to do.
+    pub(crate) fn expires_at(&self) -> Time {
+        let streak = self.streak.as_ref().map_or(Time::NEVER, Streak::ends_at);
+        self.failed_until.unwrap_or(Time::NEVER).min(streak)
+    }
+
+    /// When work may start in `term`, which this member has led since `established`.
+    pub(crate) fn starts_at(&self, term: Term, established: Time) -> Time {
+        match (self.run_in(term), &self.streak) {
+            (Some(run), _) => run.restart_at,
+            (None, Some(streak)) => established + streak.wait(),
+            (None, None) => Time::ZERO,
+        }
+    }
+
+    /// Whether a leader since `established` waits out its backoff, and may pass its turn on.
+    pub(crate) fn may_yield(&self, now: Time, established: Time) -> bool {
+        let backs_off = |streak: &Streak| established <= now && now < established + streak.wait();
+        self.streak.as_ref().is_some_and(|streak| backs_off(streak) && streak.may_yield)
+    }
+
+    pub(crate) fn record_yield(&mut self) {
+        self.streak.iter_mut().for_each(|streak| streak.may_yield = false);
+    }
+
+    pub(crate) fn has_failed_recently(&self) -> bool {
+        self.failed_until.is_some()
+    }
+
+    /// While failures repeat: the last one, and how long a leader must last to end the streak.
+    pub(crate) fn failing(&self) -> Option<(WorkFailure, Duration)> {
+        let last = self.summary.last_failure.as_ref().filter(|_| self.summary.is_failing)?;
+        Some((last.failure.clone(), self.streak.as_ref()?.recovery))
+    }
+
+    /// How the last run of that term ended, and how long it ran.
+    pub(crate) fn end_in(&self, term: Term) -> Option<(&WorkEnd, Duration)> {
+        self.run_in(term).map(|run| (&run.end, run.ran))
+    }
+
+    pub(crate) fn has_failed_in(&self, term: Term) -> bool {
+        matches!(self.end_in(term), Some((WorkEnd::Failed(_), _)))
+    }
+
+    fn run_in(&self, term: Term) -> Option<&LastRun> {
+        self.last_run.as_ref().filter(|run| run.term == term)
+    }
+}
+
+impl Streak {
+    /// The time between this member's election and the start of its work.
+    fn wait(&self) -> Duration {
+        self.backoff.saturating_sub(self.credit)
+    }
+
+    fn ends_at(&self) -> Time {
+        self.stable_since.map_or(Time::NEVER, |(_, since)| since + self.recovery)
+    }
+}
+
+/// The wait after that many attempts, the last of which ran for `ran`.
+fn backoff(attempts: u32, ran: Duration) -> Duration {
+    let Some(doublings) = attempts.checked_sub(1) else { return Duration::ZERO };
+    RETRY_MIN.saturating_mul(2_u32.saturating_pow(doublings)).min(RETRY_MAX).saturating_sub(ran)
+}

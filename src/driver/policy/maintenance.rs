@@ -1,0 +1,172 @@
+//! The state behind the transfers that the driver starts by itself: from a drained member or a
+//! witness, after a failure, and for failback.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use super::standby::Standby;
+use crate::driver::by_node::ByNode;
+use crate::driver::monitor::members::{is_member, members};
+use crate::message::{ReplyBody, RequestBody, Willingness};
+use crate::node::{Input, Node};
+use crate::types::{Incarnation, NodeId, Term, Time};
+
+/// After failbacks that did not last, the wait grows to so many times the stable period.
+const BACKOFF_MAX: u32 = 32;
+
+/// How long a leader on standby stays although a voter out of its reach campaigns: at first, and at
+/// most. That voter may be on standby, too.
+const ROTATION_MIN: Duration = Duration::from_secs(1);
+const ROTATION_MAX: Duration = Duration::from_secs(30);
+
+/// The settings of failback.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Failback {
+    pub(crate) after: Duration,
+    /// Each member has raised its priority by less than the number of members, to spread its groups.
+    pub(crate) is_spread: bool,
+}
+
+/// The maintenance state of one group.
+#[derive(Debug)]
+pub(crate) struct Maintenance {
+    is_witness: bool,
+    pub(crate) is_drained: bool,
+    /// When a leader on standby last began a transfer.
+    pub(crate) handed_over: Option<(Term, Time)>,
+    /// When a leader on standby last passed leadership to another such member, and after how long.
+    rotated: Option<(Time, Duration)>,
+    /// The member that last sent this leader a pre-vote or a probe, and in which term.
+    asked_by: Option<(Term, NodeId)>,
+    /// The last term in which this leader heard of another member's failed work.
+    pub(crate) failure_seen_in: Option<Term>,
+    failback: Option<Failback>,
+    /// When the last failback began, and how long it had waited.
+    failed_back: Option<(Time, Duration)>,
+    streaks: ByNode<Streak>,
+}
+
+/// For how long a follower has acknowledged this leader, willing to lead and without a break.
+#[derive(Debug)]
+struct Streak {
+    of: (Term, Incarnation),
+    priority: u8,
+    since: Time,
+    newest: Time,
+}
+
+impl Maintenance {
+    pub(crate) fn new(is_witness: bool, failback: Option<Failback>) -> Maintenance {
+        Maintenance {
+            is_witness,
+            is_drained: false,
+            handed_over: None,
+            rotated: None,
+            asked_by: None,
+            failure_seen_in: None,
+            failback,
+            failed_back: None,
+            streaks: ByNode::new(),
+        }
+    }
+
+    pub(crate) fn standby(&self) -> Option<Standby> {
+        let drained = self.is_drained.then_some(Standby::Drained);
+        self.is_witness.then_some(Standby::Witness).or(drained)
+    }
+
+    /// Before a step: notes who asks this leader for a vote, whose work has failed, and the streak of
+    /// the follower that has answered.
+    pub(crate) fn record_input(&mut self, now: Time, node: &Node, input: &Input) {
+        if let Input::Request { request, .. } = input
+            && matches!(request.body, RequestBody::PreVote { .. })
+            && node.lease().is_some()
+            && is_member(node, &request.from.node)
+        {
+            self.asked_by = Some((node.term(), request.from.node.clone()));
+        }
+        let Input::Reply(reply) = input else { return };
+        let ReplyBody::Append { willingness, .. } = reply.body else { return };
+        if willingness == Willingness::WorkFailed {
+            self.failure_seen_in = Some(node.term());
+        }
+        if self.failback.is_none() {
+            return;
+        }
+        let from = &reply.from;
+        let is_fit = willingness.is_willing() && !from.amnesiac;
+        if !is_fit || !reply.verdict.is_granted() || !is_member(node, &from.node) {
+            self.streaks.remove(&from.node);
+            return;
+        }
+        let of = (reply.term, from.incarnation);
+        match self.streaks.get_mut(&from.node) {
+            Some(streak) if streak.of == of && streak.lasts(now, node) => streak.newest = now,
+            _ => {
+                self.streaks.retain(|other| *other != from.node && is_member(node, other));
+                let streak = Streak { of, priority: from.priority, since: now, newest: now };
+                self.streaks.insert(&from.node, streak);
+            }
+        }
+    }
+
+    /// The leader, if this follower is on standby and the input is another member's campaign. That
+    /// member does not hear the leader, and a probe tells the leader so.
+    pub(crate) fn leader_to_alert(&self, node: &Node, input: &Input) -> Option<NodeId> {
+        let (Some(_), Input::Request { request, .. }) = (self.standby(), input) else {
+            return None;
+        };
+        let is_campaign = matches!(request.body, RequestBody::PreVote { last: Some(_) })
+            && is_member(node, &request.from.node);
+        let is_third =
+            |leader: &&NodeId| ![&request.from.node, &node.config().node].contains(leader);
+        node.leader().filter(|leader| is_campaign && is_third(leader)).cloned()
+    }
+
+    /// The member that has alerted this leader, if it is time to pass leadership on. That counts as
+    /// an attempt, and the next one waits twice as long.
+    pub(crate) fn take_rotation(&mut self, now: Time, node: &Node) -> Option<NodeId> {
+        let wait = match self.rotated {
+            Some((at, waited)) if now.since(at) < ROTATION_MAX * 10 => ROTATION_MAX.min(waited * 2),
+            _ => ROTATION_MIN,
+        };
+        let is_due = now.since(node.lease()?.committed_at) >= wait;
+        let (_, asker) = self.asked_by.take_if(|(term, _)| is_due && *term == node.term())?;
+        self.rotated = Some((now, wait));
+        Some(asker)
+    }
+
+    /// The member that this leader fails back to now, if any. That counts as an attempt.
+    pub(crate) fn take_failback(&mut self, now: Time, node: &Node) -> Option<NodeId> {
+        let (failback, lease) = (self.failback?, node.lease()?);
+        let listed = members(node).count().max(node.config().members.len());
+        let spread = if failback.is_spread { listed.saturating_sub(1) } else { 0 };
+        let own = usize::from(node.config().priority) + spread;
+        let (to, streak) = members(node)
+            .filter_map(|(name, _)| Some((name, self.streaks.get(name)?)))
+            .filter(|(_, streak)| streak.of.0 == node.term() && streak.lasts(now, node))
+            .filter(|(_, streak)| usize::from(streak.priority) > own)
+            .filter(|(name, _)| node.can_transfer(Some(name)).is_ok())
+            .max_by_key(|(_, streak)| (streak.priority, Reverse(streak.since)))?;
+        let period = failback.after.max(node.timing().election_timeout_max);
+        let (since, wait) = match self.failed_back {
+            // The last one failed, or leadership came straight back.
+            Some((at, waited)) if lease.committed_at.since(at) < waited => {
+                let longest = period.saturating_mul(BACKOFF_MAX);
+                (streak.since.max(at), waited.saturating_mul(2).min(longest))
+            }
+            _ => (streak.since, period),
+        };
+        if streak.newest.since(since) < wait || node.is_changing_members() {
+            return None;
+        }
+        self.failed_back = Some((now, wait));
+        Some(to.clone())
+    }
+}
+
+impl Streak {
+    fn lasts(&self, now: Time, node: &Node) -> bool {
+        now.since(self.newest) < node.timing().election_timeout_min
+    }
+}

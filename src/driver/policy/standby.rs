@@ -1,0 +1,87 @@
+//! Members that vote and run no work, and how the leader recognises them.
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::message::{STATUS_LEN_MAX, Willingness};
+use crate::observer::{HandoverReason, MemberState};
+use crate::types::truncated;
+
+/// Why a member runs no work, whatever its application wants.
+///
+/// The leader learns it from the member's [`Willingness`]. Release b7a8ccd sends and reads `Idle`
+/// with a mark before the status text instead, so the mark is still written and read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Standby {
+    Drained,
+    Witness,
+}
+
+/// Why a leader runs no work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NoWork {
+    Standby(Standby),
+    /// Its work has finished, and it keeps leadership.
+    Finished,
+    /// No call waits for leadership.
+    Unwanted,
+}
+
+impl Standby {
+    pub(crate) fn of(member: &MemberState) -> Option<Standby> {
+        Standby::read(member.willingness, member.status.as_deref())
+    }
+
+    pub(crate) fn read(willingness: Option<Willingness>, status: Option<&str>) -> Option<Standby> {
+        match willingness? {
+            Willingness::Drained => Some(Standby::Drained),
+            Willingness::Witness => Some(Standby::Witness),
+            Willingness::Idle => Standby::marked_in(status?),
+            _ => None,
+        }
+    }
+
+    fn marked_in(status: &str) -> Option<Standby> {
+        let (code, _) = status.strip_prefix('[')?.split_once(']')?;
+        [Standby::Drained, Standby::Witness].into_iter().find(|standby| standby.code() == code)
+    }
+
+    /// The status text to send: with the mark of a member on standby, and otherwise such that the
+    /// application's text cannot pass for a mark.
+    pub(crate) fn status(standby: Option<Standby>, said: Option<&Arc<str>>) -> Option<Arc<str>> {
+        let text = match (standby, said) {
+            (Some(standby), _) => format!("[{}] {}", standby.code(), said.map_or("", |said| said)),
+            (None, Some(said)) if Standby::marked_in(said).is_some() => format!(" {said}"),
+            (None, _) => return said.cloned(),
+        };
+        Some(truncated(&text, STATUS_LEN_MAX).trim_end().into())
+    }
+
+    pub(crate) fn willingness(self) -> Willingness {
+        match self {
+            Standby::Drained => Willingness::Drained,
+            Standby::Witness => Willingness::Witness,
+        }
+    }
+
+    pub(crate) fn reason(self) -> HandoverReason {
+        match self {
+            Standby::Drained => HandoverReason::Drain,
+            Standby::Witness => HandoverReason::Witness,
+        }
+    }
+
+    fn code(self) -> &'static str {
+        self.willingness().code()
+    }
+}
+
+/// What follows "it is".
+impl fmt::Display for Standby {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Standby::Drained => "drained",
+            Standby::Witness => "a witness",
+        })
+    }
+}

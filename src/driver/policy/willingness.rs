@@ -1,0 +1,156 @@
+//! Whether this member is willing to lead: a call waits for leadership or works under it, and the
+//! application is fit.
+
+use std::time::Duration;
+
+use super::standby::Standby;
+use crate::message::Willingness;
+use crate::node::Input;
+use crate::types::Time;
+
+/// What the core knows of it, and when it hears more.
+#[derive(Debug)]
+pub(crate) struct WillingnessTracker {
+    told: Willingness,
+    /// Why the application is not fit, unless it is.
+    unfit: Option<String>,
+    standby: Option<Standby>,
+    /// The work has failed recently.
+    pub(crate) has_failed: bool,
+    /// When the core hears that no call waits any more. A call that follows within that time goes
+    /// unnoticed.
+    idle_at: Time,
+}
+
+impl WillingnessTracker {
+    pub(crate) fn new() -> WillingnessTracker {
+        WillingnessTracker {
+            told: Willingness::Willing,
+            unfit: None,
+            standby: None,
+            has_failed: false,
+            idle_at: Time::ZERO,
+        }
+    }
+
+    pub(crate) fn set_fit(&mut self, fit: bool, why: String) {
+        self.unfit = (!fit).then_some(why);
+    }
+
+    pub(crate) fn set_standby(&mut self, standby: Option<Standby>) {
+        self.standby = standby;
+    }
+
+    /// The call that waited did not take the leadership it was offered: the core hears at once that
+    /// none waits.
+    pub(crate) fn decline(&mut self, now: Time) {
+        self.idle_at = now;
+    }
+
+    /// When [`WillingnessTracker::news`] may have something to say. At a start it is asked in any
+    /// case.
+    pub(crate) fn due(&self) -> Time {
+        match (self.told, self.idle_at) {
+            (told, at) if told.is_willing() && at > Time::ZERO => at,
+            _ => Time::NEVER,
+        }
+    }
+
+    /// The input that the core needs, if its knowledge is out of date. `wanted`: a call waits for
+    /// leadership, or works under it.
+    pub(crate) fn news(&mut self, now: Time, wanted: bool, patience: Duration) -> Option<Input> {
+        if let Some(standby) = self.standby {
+            let willingness = standby.willingness();
+            self.idle_at = Time::NEVER;
+            let is_new = std::mem::replace(&mut self.told, willingness) != willingness;
+            return is_new.then_some(Input::SetWillingness(willingness, None));
+        }
+        let willingness = match (&self.unfit, wanted) {
+            (Some(_), _) => Willingness::Unfit,
+            (None, true) if self.has_failed => Willingness::WorkFailed,
+            (None, true) => Willingness::Willing,
+            (None, false) => Willingness::Idle,
+        };
+        if willingness != Willingness::Idle || self.told == Willingness::Idle {
+            self.idle_at = Time::NEVER;
+        } else if self.idle_at == Time::NEVER {
+            self.idle_at = now + patience;
+        }
+        let waits =
+            willingness == Willingness::Idle && now < self.idle_at && self.told.is_willing();
+        if willingness == self.told || waits {
+            return None;
+        }
+        (self.told, self.idle_at) = (willingness, Time::NEVER);
+        let why = self.unfit.clone().filter(|why| !why.is_empty());
+        Some(Input::SetWillingness(willingness, why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_nanos(50);
+
+    fn told(willingness: &mut WillingnessTracker, now: u64, wanted: bool) -> Option<Willingness> {
+        match willingness.news(Time(now), wanted, PATIENCE) {
+            Some(Input::SetWillingness(willingness, _)) => Some(willingness),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn a_member_contends_from_when_somebody_waits() {
+        let mut willingness = WillingnessTracker::new();
+        assert_eq!(willingness.due(), Time::NEVER, "a driver that begins is not late");
+        assert_eq!(
+            told(&mut willingness, 1, false),
+            Some(Willingness::Idle),
+            "a start waits for nothing"
+        );
+        assert_eq!((told(&mut willingness, 2, false), willingness.due()), (None, Time::NEVER));
+        assert_eq!(told(&mut willingness, 3, true), Some(Willingness::Willing));
+    }
+
+    #[test]
+    fn between_two_rounds_nobody_stands_back() {
+        let mut willingness = WillingnessTracker::new();
+        assert_eq!(told(&mut willingness, 1, true), None);
+        assert_eq!((told(&mut willingness, 100, false), willingness.due()), (None, Time(150)));
+        assert_eq!((told(&mut willingness, 149, true), willingness.due()), (None, Time::NEVER));
+        assert_eq!((told(&mut willingness, 200, false), willingness.due()), (None, Time(250)));
+        assert_eq!(
+            (told(&mut willingness, 250, false), willingness.due()),
+            (Some(Willingness::Idle), Time::NEVER)
+        );
+    }
+
+    #[test]
+    fn who_takes_no_work_is_not_waited_for() {
+        let mut willingness = WillingnessTracker::new();
+        assert_eq!(told(&mut willingness, 1, true), None);
+        willingness.decline(Time(100));
+        assert_eq!(told(&mut willingness, 100, false), Some(Willingness::Idle));
+        assert_eq!(told(&mut willingness, 110, true), Some(Willingness::Willing));
+        willingness.decline(Time(120));
+        assert_eq!(
+            (told(&mut willingness, 120, true), willingness.due()),
+            (None, Time::NEVER),
+            "another one waits"
+        );
+    }
+
+    #[test]
+    fn who_is_not_fit_stands_back_whoever_waits() {
+        let mut willingness = WillingnessTracker::new();
+        assert_eq!(told(&mut willingness, 1, true), None);
+        willingness.set_fit(false, "warming up".to_owned());
+        let told_why = willingness.news(Time(2), true, PATIENCE);
+        assert!(
+            matches!(told_why, Some(Input::SetWillingness(Willingness::Unfit, Some(why))) if why == "warming up")
+        );
+        willingness.set_fit(true, String::new());
+        assert_eq!(told(&mut willingness, 3, true), Some(Willingness::Willing));
+    }
+}
