@@ -37,6 +37,7 @@ mod io;
 mod lease;
 mod mailbox;
 mod monitor;
+mod peers;
 mod policy;
 mod run;
 mod step;

@@ -4,8 +4,9 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use super::monitor::heartbeats::HeartbeatSampler;
+use super::monitor::heartbeats::{HeartbeatSampler, gap_min};
 use super::monitor::members::Members;
+use super::peers::Peers;
 use crate::clock::Clock;
 use crate::node::{Input, Node, Output};
 use crate::observer::{DriverGauges, Gauges, Notice, Observer, Propagator};
@@ -16,6 +17,7 @@ use crate::types::{GroupId, Time, TraceContext};
 pub struct Watch {
     heartbeats: Option<HeartbeatSampler>,
     members: Members,
+    peers: Peers,
     every: u64,
     telemetry: Option<Telemetry>,
     group: GroupId,
@@ -39,6 +41,7 @@ impl Watch {
         Watch {
             heartbeats: None,
             members: Members::new(Arc::default()),
+            peers: Peers::default(),
             every: u64::MAX,
             telemetry: None,
             group: GroupId::default(),
@@ -61,7 +64,10 @@ impl Watch {
             HeartbeatSampler::new(Arc::new(gauges), every)
         });
         heartbeats.record_input(now, &Clock::default(), node, input);
-        self.members.record_input(now, node, input);
+        self.peers.record_sender(now, node, input);
+        if let Input::Reply(reply) = input {
+            heartbeats.record_gap(self.peers.record_append_reply(now, reply, None, gap_min(node)));
+        }
     }
 
     /// Call after each step. Appends the trace context of each request.
@@ -73,7 +79,9 @@ impl Watch {
         contexts: &mut Vec<TraceContext>,
     ) {
         let Some(heartbeats) = &mut self.heartbeats else { return };
-        self.members.record_output(out);
+        out.events.iter().for_each(|event| self.members.record_event(event));
+        self.peers.record_appends(&out.requests);
+        self.peers.sync_followers(now, node, out, heartbeats.gauges());
         if let Some(telemetry) = &mut self.telemetry {
             for event in &out.events {
                 let _ = catch_unwind(AssertUnwindSafe(|| telemetry.observer.observe(event)));
@@ -88,8 +96,8 @@ impl Watch {
         }
         std::hint::black_box(
             match out.requests.iter().any(crate::message::Request::is_heartbeat) {
-                true => self.members.news(now, node),
-                false => self.members.news_of_status(now, node),
+                true => self.members.news(now, node, &self.peers),
+                false => self.members.news_of_status(now, node, &self.peers),
             },
         );
         let Some(telemetry) = &mut self.telemetry else { return };

@@ -75,7 +75,8 @@ impl Calls {
         asker: &Arc<Asker>,
         request: Request,
         contexts: Option<Awaited>,
-        (now, timing): (Time, &Timing),
+        now: Time,
+        timing: &Timing,
     ) {
         let (is_heartbeat, deadline) = (request.is_heartbeat(), deadline(&request.body, timing));
         if is_heartbeat && contexts.is_none() {

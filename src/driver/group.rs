@@ -3,6 +3,7 @@
 mod outcomes;
 mod work;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -21,10 +22,11 @@ use super::monitor::members::Members;
 use super::monitor::observers::{Observed, Observers};
 use super::monitor::stalls::Stalls;
 use super::monitor::view::{self, Cause, EventSender, View};
+use super::peers::Peers;
 use super::policy::advertisement::Advertisement;
 use super::policy::applicants::Applicants;
 use super::policy::lifecycle::Lifecycle;
-use super::policy::maintenance::Maintenance;
+use super::policy::maintenance::{Failback, Maintenance};
 use super::policy::pace::Pace;
 use super::policy::willingness::WillingnessTracker;
 use crate::clock::Clock;
@@ -55,12 +57,25 @@ struct Work {
     overrun_reported: bool,
 }
 
+/// The settings that all groups of a driver share.
+pub(super) struct GroupSetup {
+    pub(super) groups: usize,
+    pub(super) addresses: Arc<BTreeMap<NodeId, Arc<str>>>,
+    pub(super) advertised: Option<Arc<str>>,
+    pub(super) is_witness: bool,
+    pub(super) failback: Option<Failback>,
+    pub(super) sample_every: u64,
+    pub(super) drain_limit: Duration,
+    pub(super) clock: Clock,
+}
+
 #[derive(Debug)]
 pub(super) struct Group {
     /// Its number in this driver.
     pub(super) index: usize,
     pub(super) id: GroupId,
     pub(super) node: Node,
+    pub(super) peers: Peers,
     pub(super) asker: Arc<Asker>,
     pub(super) heartbeats: HeartbeatSampler,
     pub(super) members: Members,
@@ -104,14 +119,9 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub(super) fn new(
-        asker: Asker,
-        node: Node,
-        (heartbeats, diagnosis, maintenance): (HeartbeatSampler, Diagnosis, Maintenance),
-        advertisement: Advertisement,
-        drain_limit: Duration,
-        clock: Clock,
-    ) -> Group {
+    /// `is_new`: the disk holds records of other groups, and none of this one.
+    pub(super) fn new(asker: Asker, node: Node, is_new: bool, setup: &GroupSetup) -> Group {
+        let heartbeats = HeartbeatSampler::new(asker.gauges.clone(), setup.sample_every);
         let published = Published {
             view: watch::Sender::new(view::of(&node, Cause::Started)),
             events: Arc::default(),
@@ -134,10 +144,11 @@ impl Group {
             lifecycle: Lifecycle::new(heartbeats.gauges().running_work().clone()),
             handovers: Handovers::default(),
             heartbeats,
-            diagnosis,
-            advertisement,
+            peers: Peers::new(setup.addresses.clone()),
+            diagnosis: Diagnosis::new(setup.groups, is_new),
+            advertisement: Advertisement::new(setup.advertised.clone()),
             applicants: Applicants::default(),
-            maintenance,
+            maintenance: Maintenance::new(setup.is_witness, setup.failback),
             has_panicked: false,
             pause_told: false,
             listens_until: Time::ZERO,
@@ -147,8 +158,8 @@ impl Group {
             published_members: None,
             lease: None,
             work: None,
-            drain_limit,
-            clock,
+            drain_limit: setup.drain_limit,
+            clock: setup.clock.clone(),
             is_leaving: false,
             leave_at: Time::NEVER,
             shutdown_waits: None,
@@ -213,11 +224,13 @@ impl Group {
 
     /// When the driver must look at this group again.
     pub(super) fn deadline(&self, now: Time) -> Time {
-        let mut deadline =
-            self.node_deadline().min(self.leave_at).min(self.diagnosis.next_at(&self.node));
+        let mut deadline = self
+            .node_deadline()
+            .min(self.leave_at)
+            .min(self.diagnosis.next_at(&self.node, &self.peers));
         deadline =
             deadline.min(self.shutdown_waits.unwrap_or(Time::NEVER)).min(self.willingness.due());
-        deadline = deadline.min(self.diagnosis.alive_at()).min(self.watch_at);
+        deadline = deadline.min(self.diagnosis.reports.alive_at()).min(self.watch_at);
         if let Some(work) = &self.work {
             deadline = deadline.min(work.lease.wake_at()).min(self.drained_at());
             if !work.overrun_reported {
@@ -229,8 +242,8 @@ impl Group {
 
     /// What the observers are shown of the group.
     pub(super) fn observed(&mut self) -> Observed<'_> {
-        let Group { index, node, lease, members, heartbeats, .. } = self;
-        Observed { index: *index, node, lease: lease.as_ref(), members, heartbeats }
+        let Group { index, node, peers, lease, members, heartbeats, .. } = self;
+        Observed { index: *index, node, peers, lease: lease.as_ref(), members, heartbeats }
     }
 
     /// The timing in force, or the configured one if that is slower: for what waits for disks or work.

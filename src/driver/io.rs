@@ -53,14 +53,21 @@ pub(super) struct OpenRequest {
     pub(super) is_traced: bool,
 }
 
+/// The started components that an [`Io`] is made of.
+pub(super) struct IoParts {
+    pub(super) clock: Clock,
+    pub(super) mail: MailSender,
+    pub(super) inbox: Inbox,
+    pub(super) writer: Writer,
+    pub(super) calls: Calls,
+    pub(super) observers: Observers,
+    pub(super) addresses: Addresses,
+    pub(super) store: AddressStore,
+}
+
 impl Io {
-    pub(super) fn new(
-        groups: usize,
-        (clock, mail, inbox): (Clock, MailSender, Inbox),
-        (writer, calls, observers): (Writer, Calls, Observers),
-        (addresses, address_store): (Addresses, AddressStore),
-        bootstrap: Bootstrap,
-    ) -> Io {
+    pub(super) fn new(groups: usize, parts: IoParts, bootstrap: Bootstrap) -> Io {
+        let IoParts { clock, mail, inbox, writer, calls, observers, addresses, store } = parts;
         Io {
             gauges: inbox.driver_gauges().clone(),
             clock,
@@ -72,7 +79,7 @@ impl Io {
             deadlines: Deadlines::of(groups),
             bootstrap,
             addresses,
-            address_store,
+            address_store: store,
             addresses_are_new: false,
             open_requests: BTreeMap::new(),
             next_call: CallId(0),

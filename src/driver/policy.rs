@@ -10,4 +10,5 @@ pub(super) mod maintenance;
 pub(super) mod pace;
 pub(super) mod reconnect;
 pub(super) mod standby;
+pub(super) mod succession;
 pub(super) mod willingness;

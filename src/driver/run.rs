@@ -11,16 +11,12 @@ use tokio_util::sync::CancellationToken;
 use super::calls::{Asker, Calls};
 use super::command::DrainChange;
 use super::error::StartError;
-use super::group::Group;
-use super::io::{Io, OpenRequest};
+use super::group::{Group, GroupSetup};
+use super::io::{Io, IoParts, OpenRequest};
 use super::mailbox::{Mail, Mailbox, Quota};
-use super::monitor::diagnosis::Diagnosis;
-use super::monitor::heartbeats::HeartbeatSampler;
 use super::monitor::observers::Observers;
 use super::policy::addresses::{AddressStore, Addresses};
-use super::policy::advertisement::Advertisement;
 use super::policy::bootstrap::Bootstrap;
-use super::policy::maintenance::Maintenance;
 use super::policy::reconnect::Reconnect;
 use super::step::{GroupMut, HasLeft};
 use super::writer::Writer;
@@ -31,7 +27,7 @@ use crate::message::Identity;
 use crate::node::{Input, Node};
 use crate::observer::Gauges;
 use crate::record::HardState;
-use crate::transport::{AnyTransport, InboundRequest, Inbox};
+use crate::transport::{AnyTransport, Arrivals, InboundRequest, Inbox};
 use crate::types::{GroupId, NodeId, Time};
 
 /// How many turns of the other tasks a message takes to its socket: its own task, and that of its
@@ -58,7 +54,7 @@ pub(super) async fn run(setup: Setup, started: oneshot::Sender<Result<Started, S
     // everything released.
     let _end = ended.clone().drop_guard();
     let _stopped = Stopped(inbox.condition().clone());
-    match Driver::build(setup, inbox, Mailbox::new(arrivals)).await {
+    match Driver::build(setup, inbox, arrivals).await {
         Err(error) => drop(started.send(Err(error))),
         Ok(mut driver) => {
             driver.ended = driver.groups.iter().map(|_| ended.child_token()).collect();
@@ -90,11 +86,8 @@ struct Driver {
 }
 
 impl Driver {
-    async fn build(
-        setup: Setup,
-        inbox: Inbox,
-        (mail, mailbox): (super::MailSender, Mailbox),
-    ) -> Result<Driver, StartError> {
+    async fn build(setup: Setup, inbox: Inbox, arrivals: Arrivals) -> Result<Driver, StartError> {
+        let (mail, mailbox) = Mailbox::new(arrivals);
         let Setup { configs, mut storage, transport, clock, .. } = setup;
         let names = configs.iter().map(|config| config.group.clone());
         let gauges = inbox.driver_gauges();
@@ -111,17 +104,14 @@ impl Driver {
             return Err(StartError::Transport(error));
         }
         let calls = Calls::new(transport.clone(), configs.len(), mail.clone(), clock.clone());
+        let (groups, timer) = (configs.len(), clock.timer());
+        let bootstrap = Bootstrap::new(clock.now(), &configs[0].timing, has_rule);
+        let parts = IoParts { clock, mail, inbox, writer, calls, observers, addresses, store };
         let mut driver = Driver {
             mailbox,
-            timer: clock.timer(),
+            timer,
             transport,
-            io: Io::new(
-                configs.len(),
-                (clock.clone(), mail, inbox),
-                (writer, calls, observers),
-                (addresses, store),
-                Bootstrap::new(clock.now(), &configs[0].timing, has_rule),
-            ),
+            io: Io::new(groups, parts, bootstrap),
             groups: Vec::with_capacity(configs.len()),
             ended: Vec::new(),
             by_name: HashMap::new(),
@@ -131,16 +121,20 @@ impl Driver {
             is_drained: Arc::new(AtomicBool::new(is_drained)),
         };
         driver.io.restore_addresses();
-        let addresses = Arc::new(driver.io.addresses.all());
+        let shared = GroupSetup {
+            groups,
+            addresses: Arc::new(driver.io.addresses.all()),
+            advertised: setup.advertised,
+            is_witness: setup.is_witness,
+            failback: setup.failback,
+            sample_every: setup.sample_every,
+            drain_limit: setup.drain_limit,
+            clock: driver.io.clock.clone(),
+        };
         let has_records = states.iter().any(|state| state.record.is_some());
-        let groups = configs.len();
         for (config, state) in configs.into_iter().zip(states) {
             let is_new = has_records && state.record.is_none();
-            let diagnosis = Diagnosis::new(addresses.clone()).of_new_group(is_new).among(groups);
-            let advertisement = Advertisement::new(setup.advertised.clone());
-            let limits = (setup.sample_every, setup.drain_limit);
-            let maintenance = Maintenance::new(setup.is_witness, setup.failback);
-            driver.add_group((config, state), (diagnosis, maintenance), advertisement, limits);
+            driver.add_group(config, state, is_new, &shared);
         }
         if is_drained {
             driver.log_drained(true);
@@ -151,26 +145,18 @@ impl Driver {
         Ok(driver)
     }
 
-    fn add_group(
-        &mut self,
-        (config, state): (Config, HardState),
-        (diagnosis, maintenance): (Diagnosis, Maintenance),
-        advertisement: Advertisement,
-        (sample_every, drain_limit): (u64, Duration),
-    ) {
+    fn add_group(&mut self, config: Config, state: HardState, is_new: bool, setup: &GroupSetup) {
         let (index, io) = (self.groups.len(), &mut self.io);
-        let (clock, now) = (io.clock.clone(), io.clock.now());
+        let now = io.clock.now();
         io.inbox.condition().allow(config.timing.election_timeout_max);
         self.by_name.insert(config.group.clone(), index);
-        let node = Node::held(config, state, clock.random(), now, &mut io.out);
+        let node = Node::held(config, state, io.clock.random(), now, &mut io.out);
         let gauges = Arc::new(Gauges::new(node.identity().clone(), io.gauges.clone()));
         gauges.set_leader_contact(now);
         io.observers.attach(&gauges);
         io.inbox.admission().serve(node.identity());
-        let asker = Asker { mail: io.mail.clone(), group: index, gauges: gauges.clone() };
-        let heartbeats = HeartbeatSampler::new(gauges, sample_every);
-        let parts = (heartbeats, diagnosis, maintenance);
-        let mut group = Group::new(asker, node, parts, advertisement, drain_limit, clock);
+        let asker = Asker { mail: io.mail.clone(), group: index, gauges };
+        let mut group = Group::new(asker, node, is_new, setup);
         group.set_drained(self.is_drained.load(Ordering::Relaxed));
         self.groups.push(Some(group));
         self.with_group(index, |group| {
@@ -255,7 +241,7 @@ impl Driver {
         if std::mem::take(&mut self.io.addresses_are_new) {
             let addresses = Arc::new(self.io.addresses.all());
             for group in self.groups.iter_mut().flatten() {
-                group.diagnosis.set_addresses(&addresses);
+                group.peers.set_addresses(&addresses);
             }
         }
     }
@@ -436,7 +422,8 @@ impl Driver {
         if !bootstrap.is_open || !bootstrap.is_stale {
             return;
         }
-        bootstrap.review(self.groups.iter().flatten());
+        let groups = self.groups.iter().flatten();
+        bootstrap.review(groups.map(|group| (&group.node, group.diagnosis.record_holders())));
         if !bootstrap.is_open
             && let Some(group) = self.groups.iter().flatten().next()
         {

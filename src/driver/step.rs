@@ -4,13 +4,14 @@ mod commands;
 mod duties;
 mod maintenance;
 mod membership;
+mod record;
 mod work;
 
 use super::group::Group;
 use super::io::Io;
 use super::mailbox::Mail;
-use super::monitor::members::members;
 use super::monitor::observers::begins_trace;
+use super::peers::members;
 use super::policy::advertisement::Advertisement;
 use super::writer::Job;
 use crate::event::{Event, EventKind, Role};
@@ -67,7 +68,7 @@ impl GroupMut<'_> {
         let Group { pace, node, .. } = &mut *self.group;
         let Some(pace) = pace else { return Ok(()) };
         match pace.change(self.io.clock.now(), node) {
-            Some(heartbeat) => self.step_once(Input::Pace(heartbeat)),
+            Some(input) => self.step_once(input),
             None => Ok(()),
         }
     }
@@ -77,28 +78,28 @@ impl GroupMut<'_> {
         // E9: read once, after the input was taken and before anything leaves.
         let now = io.clock.now();
         io.has_paused |= group.notice_pause(now, io.deadlines.get(group.index), &mut io.out);
-        let clock_offset = group.heartbeats.record_input(now, &io.clock, &group.node, &input);
-        group.members.record_input(now, &group.node, &input);
-        group.diagnosis.record_input(now, &group.node, &input);
-        group.applicants.record_input(now, &group.node, &input);
-        group.maintenance.record_input(now, &group.node, &input);
-        if let Some(pace) = &mut group.pace {
-            pace.record_input(now, &input);
-        }
-        if let (Some(offset), Input::Reply(reply)) = (clock_offset, &input) {
-            group.diagnosis.record_clock(now, &reply.from.node, offset);
-        }
-        if let Input::Reply(reply) = &input {
-            group.advertisement.record_reply(reply);
-        }
+        self.record_input(now, &input);
+        self.update_consent(now);
+        let GroupMut { group, io } = self;
         let said = Advertisement::said(&input);
-        io.bootstrap.update_consent(now, group, &io.addresses);
         // A command that waited during a pause asks for its tick before the pause is noticed.
         if !(matches!(input, Input::Tick) && group.is_listening(now)) {
             group.node.step(now, input, &mut io.out);
         }
         group.advertisement.hear(&group.node, said);
         self.process_output(now)
+    }
+
+    /// Tells a core without a record whether it may bootstrap.
+    fn update_consent(&mut self, now: Time) {
+        let Group { node, diagnosis, .. } = &mut *self.group;
+        if node.hard_state().record.is_none() {
+            let holders = diagnosis.record_holders();
+            node.set_consent(
+                now,
+                self.io.bootstrap.consent(now, node, holders, &self.io.addresses),
+            );
+        }
     }
 
     /// Does what the core asks for. The order is the contract of [`Output`].
@@ -112,13 +113,7 @@ impl GroupMut<'_> {
         self.publish_health(&out.events);
         self.io.observers.show_output(now, &mut self.group.observed(), &out);
         self.report_handover(&out.events);
-        self.group.diagnosis.record_output(now, &self.group.node, &out);
-        if let Some(pace) = &mut self.group.pace {
-            pace.record_output(now, &self.group.node, &out.events);
-        }
-        if let Some(warn) = self.group.stalls.record_output(now, &self.group.node, &out.events) {
-            self.io.observers.log(warn);
-        }
+        self.record_output(now, &out);
         self.group.publish_events(&out.events);
         self.transmit_requests(now, &mut out);
         self.transmit_replies(now, &mut out);
@@ -169,7 +164,7 @@ impl GroupMut<'_> {
                 }),
             };
             let timing = if is_heartbeat { group.node.timing() } else { group.unhurried_timing() };
-            io.calls.send(&group.asker, request, contexts, (now, timing));
+            io.calls.send(&group.asker, request, contexts, now, timing);
         }
         io.observers.hand_over_questions();
     }

@@ -304,7 +304,7 @@ async fn a_heartbeat_whose_time_is_over_is_not_sent_again() {
         let request = Request { from, to, id, term: Term(1), body, newer_start: None };
         let timing = Timing { promise, ..Timing::default() };
         let asker = Arc::new(Asker { mail, group: 0, gauges });
-        calls.send(&asker, request, None, (crate::clock::now(), &timing));
+        calls.send(&asker, request, None, crate::clock::now(), &timing);
         // Its connection ends.
         transport.0.lock().expect("unpoisoned").clear();
         let Some(Mail::Undelivered { request, until, .. }) = next(&mut mailbox).await else {

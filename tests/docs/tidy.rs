@@ -55,6 +55,9 @@ const PURITY_LINE: u32 = 2;
 /// would prove nothing.
 const ALONE: &str = "trace";
 
+/// The folders of the driver beside its loop.
+const DRIVER_PARTS: [&str; 3] = ["lease", "policy", "monitor"];
+
 #[test]
 fn nothing_below_the_purity_line_touches_the_world() {
     none(sources("src").iter().flat_map(impurities));
@@ -70,22 +73,13 @@ fn imports_go_downward() {
     none(sources("src").iter().flat_map(upward_imports));
 }
 
-/// A file and its submodules count as one.
+/// A file and its submodules count as one unit. The files of a part are separate units.
 #[test]
 fn the_files_of_the_driver_import_each_other_in_no_cycle() {
-    let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for source in sources("src/driver") {
-        let path = source.path.trim_start_matches("src/driver/").trim_end_matches(".rs");
-        let (own, is_nested) = path.split_once('/').map_or((path, false), |(own, _)| (own, true));
-        let prefixes = ["crate::driver::", if is_nested { "super::super::" } else { "super::" }];
-        let named = source.production().flat_map(|(_, code)| {
-            let after = prefixes.into_iter().flat_map(move |prefix| code.split(prefix).skip(1));
-            after.filter_map(|rest| rest.split_once("::")).map(|(name, _)| name.to_owned())
-        });
-        imports.entry(own.to_owned()).or_default().extend(named.filter(|name| name != own));
-    }
-    assert!(imports["group"].contains("guard"), "imports are found");
-    // Takes away whoever imports none of the rest. What stays is on a cycle, or leads to one.
+    let mut imports = driver_imports();
+    assert!(imports["group"].contains("lease/guard"), "imports are found");
+    assert!(imports["lease/guard"].contains("lease/lease_cell"), "also within a part");
+    // Removes the units that import none of the rest. What stays is on a cycle, or leads to one.
     while let Some(leaf) = imports
         .iter()
         .find(|(_, named)| named.iter().all(|name| !imports.contains_key(name)))
@@ -94,6 +88,18 @@ fn the_files_of_the_driver_import_each_other_in_no_cycle() {
         imports.remove(&leaf);
     }
     assert!(imports.is_empty(), "{imports:#?}");
+}
+
+#[test]
+fn only_the_loop_writes_the_peer_table() {
+    let parts = DRIVER_PARTS.iter().flat_map(|part| sources(&format!("src/driver/{part}")));
+    none(parts.filter_map(|source| {
+        let (line, _) = source.production().find(|(_, code)| code.contains("mut Peers"))?;
+        Some(source.at(line, "borrows the peer table mutably"))
+    }));
+    for (unit, named) in driver_imports().iter().filter(|(unit, _)| unit.contains('/')) {
+        assert!(!named.contains("group"), "{unit} reaches the peer table through `Group`");
+    }
 }
 
 #[test]
@@ -317,6 +323,31 @@ fn starts_a_path(text: &str, name: &str) -> bool {
 }
 
 // How sources are read.
+
+/// The units that each unit of the driver imports, such as `group` and `lease/guard`.
+fn driver_imports() -> BTreeMap<String, BTreeSet<String>> {
+    let unit = |path: &[&str]| {
+        let len = if DRIVER_PARTS.contains(path.first()?) { 2 } else { 1 };
+        Some(path.get(..len)?.join("/"))
+    };
+    let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for source in sources("src/driver") {
+        let path = source.path.trim_start_matches("src/driver/").trim_end_matches(".rs");
+        let module: Vec<&str> = path.split('/').collect();
+        let Some(own) = unit(&module) else { continue };
+        let is_separator = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
+        let named = source.production().flat_map(|(_, code)| code.split(is_separator));
+        let named = named.filter_map(|path| {
+            let names: Vec<&str> = path.split("::").collect();
+            match names.iter().take_while(|name| **name == "super").count() {
+                0 => unit(names.strip_prefix(&["crate", "driver"])?),
+                up => unit(&[&module[..module.len().checked_sub(up)?], &names[up..]].concat()),
+            }
+        });
+        imports.entry(own.clone()).or_default().extend(named.filter(|name| *name != own));
+    }
+    imports
+}
 
 struct Source {
     path: String,

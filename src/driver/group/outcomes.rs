@@ -27,7 +27,7 @@ impl Waiter {
                 caller.answer_if_decided(transferred(group, lease.as_ref(), events))
             }
             Waiter::Change { lease, change, node, caller } => {
-                caller.answer_if_decided(changed(group, lease.as_ref(), (*change, node), events))
+                caller.answer_if_decided(changed(group, lease.as_ref(), *change, node, events))
             }
             Waiter::Move { lease, index, caller } => {
                 *index = index.or_else(|| proclaimed_at(events));
@@ -92,7 +92,8 @@ fn transferred(
 fn changed(
     group: &Group,
     lease: Option<&Arc<LeaseCell>>,
-    (wanted, about): (Change, &NodeId),
+    wanted: Change,
+    about: &NodeId,
     events: &[Event],
 ) -> Option<Result<(), MembershipError>> {
     let ended = events.iter().find_map(|event| match &event.kind {
@@ -107,7 +108,7 @@ fn changed(
             Some(Err(MembershipError::Refused(MembershipRefused::WouldLoseQuorum)))
         }
         Some(ChangeOutcome::TimedOut) => {
-            Some(Err(MembershipError::TimedOut(group.diagnosis.state_of(about))))
+            Some(Err(MembershipError::TimedOut(group.peers.state_of(about))))
         }
         Some(ChangeOutcome::LeadershipEnded) => Some(Err(MembershipError::LeadershipEnded)),
         None if group.node.is_changing_members() => None,

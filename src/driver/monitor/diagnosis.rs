@@ -4,35 +4,31 @@
 mod anomalies;
 mod certificates;
 mod conditions;
-mod contacts;
 mod outsiders;
-mod reach;
 mod readiness;
 mod reports;
 mod symptoms;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::driver::peers::Peers;
 use crate::driver::policy::standby::NoWork;
-use crate::event::{Event, EventKind};
-use crate::message::{Reason, Reply, RequestBody, Verdict};
+use crate::event::EventKind;
+use crate::message::{Reason, Reply, Verdict};
 use crate::node::{Input, Node, Output};
 use crate::observer::condition::{
-    Condition, ConditionKind, ConditionNews, PeerCause, PeerState, same_founding,
+    Condition, ConditionKind, ConditionNews, PeerCause, same_founding,
 };
-use crate::observer::{ClockOffset, DriverGauges, MemberReport, WorkFailure};
+use crate::observer::{ClockOffset, DriverGauges, ReportKind, WorkFailure};
 use crate::transport::Unready;
-use crate::types::{ClusterHash, NodeId, StartId, Time};
+use crate::types::{NodeId, StartId, Time};
 use anomalies::Anomalies;
 use certificates::Certificates;
 use conditions::Conditions;
-use contacts::Contacts;
 use outsiders::Outsiders;
 use readiness::Readiness;
 use reports::Reports;
@@ -45,46 +41,34 @@ const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 pub(crate) struct Diagnosis {
-    contacts: Contacts,
     anomalies: Anomalies,
     outsiders: Outsiders,
     symptoms: Symptoms,
     certificates: Certificates,
     readiness: Readiness,
     conditions: Conditions,
-    reports: Reports,
+    pub(crate) reports: Reports,
     /// Something may have begun or ended since the conditions were found last.
-    is_stale: bool,
+    pub(crate) is_stale: bool,
     /// When they must be found again though nothing happens.
     next_at: Time,
 }
 
 impl Diagnosis {
-    pub(crate) fn new(addresses: Arc<BTreeMap<NodeId, Arc<str>>>) -> Diagnosis {
+    /// `groups`: how many groups the process runs. `is_new`: the disk holds records of other
+    /// groups, and none of this one.
+    pub(crate) fn new(groups: usize, is_new: bool) -> Diagnosis {
         Diagnosis {
-            contacts: Contacts::new(addresses),
             anomalies: Anomalies::default(),
             outsiders: Outsiders::default(),
             symptoms: Symptoms::default(),
             certificates: Certificates::default(),
-            readiness: Readiness::default(),
+            readiness: Readiness::new(is_new),
             conditions: Conditions::new(),
-            reports: Reports::new(),
+            reports: Reports::new(u32::try_from(groups).unwrap_or(u32::MAX)),
             is_stale: true,
             next_at: Time::NEVER,
         }
-    }
-
-    /// `is_new`: the disk holds records of other groups, and none of this one.
-    pub(crate) fn of_new_group(mut self, is_new: bool) -> Diagnosis {
-        self.readiness.is_new = is_new;
-        self
-    }
-
-    /// The process runs so many groups.
-    pub(crate) fn among(mut self, groups: usize) -> Diagnosis {
-        self.reports.groups = u32::try_from(groups).unwrap_or(u32::MAX);
-        self
     }
 
     pub(crate) fn conditions(&self) -> watch::Receiver<Vec<Condition>> {
@@ -92,18 +76,9 @@ impl Diagnosis {
     }
 
     /// When it must be asked again though nothing happens.
-    pub(crate) fn next_at(&self, node: &Node) -> Time {
-        let probe_at = self.outsiders.next_probe_at(node, &self.contacts);
+    pub(crate) fn next_at(&self, node: &Node, peers: &Peers) -> Time {
+        let probe_at = self.outsiders.next_probe_at(node, peers);
         self.next_at.min(self.readiness.next_at(node)).min(probe_at)
-    }
-
-    /// When the next sign of life is due.
-    pub(crate) fn alive_at(&self) -> Time {
-        self.reports.next_at()
-    }
-
-    pub(crate) fn set_addresses(&mut self, addresses: &Arc<BTreeMap<NodeId, Arc<str>>>) {
-        self.contacts.set_addresses(addresses);
     }
 
     /// The nodes that have shown a record while this one had none.
@@ -111,54 +86,34 @@ impl Diagnosis {
         self.outsiders.holders()
     }
 
-    /// The address of a node, and the outcome of the newest attempt to speak with it.
-    pub(crate) fn state_of(&self, node: &NodeId) -> PeerState {
-        self.contacts.state_of(node)
-    }
-
     /// Before a step: what its input says of others. Costs a heartbeat some comparisons.
     pub(crate) fn record_input(&mut self, now: Time, node: &Node, input: &Input) {
         self.is_stale |= self.outsiders.record_input(node, input);
-        match input {
-            Input::Reply(reply) if node.is_outdated_refusal(reply) => {}
-            Input::Reply(reply) => self.record_reply(now, node, reply),
-            // A request is no contact: anybody can send one in any name.
-            Input::Request { request, .. } => {
-                self.is_stale |= self.anomalies.check_request(now, node, request);
-                if matches!(request.body, RequestBody::AppendEntries { .. })
-                    && (request.term, request.from.cluster_hash)
-                        == (node.term(), node.identity().cluster_hash)
-                {
-                    self.reports.reach.record_call(now, &request.from.node);
-                }
-            }
-            Input::CallFailed { to, error, .. } => {
-                self.record_attempt(now, to, PeerCause::of(error));
-            }
-            Input::PeerLost { peer, refused: true } => {
-                self.record_attempt(now, peer, PeerCause::Refused);
-            }
-            _ => {}
+        if let Input::Request { request, .. } = input {
+            self.is_stale |= self.anomalies.check_request(now, node, request);
         }
     }
 
-    pub(crate) fn record_probe_reply(&mut self, now: Time, node: &Node, reply: &Reply) {
+    pub(crate) fn record_probe_reply(&mut self, node: &Node, reply: &Reply) {
         self.is_stale |= self.outsiders.record_reply(node, &reply.from, &reply.verdict);
-        // It was asked before this node had a record, and said nothing about its cluster.
-        if reply.from.cluster_hash != ClusterHash::WITHHELD {
-            self.record_reply(now, node, reply);
-        }
     }
 
-    pub(crate) fn record_reply(&mut self, now: Time, node: &Node, reply: &Reply) {
+    /// Records the reply's anomalies, and returns the outcome of the call. `None` if the reply is
+    /// from another cluster or group.
+    pub(crate) fn check_reply(
+        &mut self,
+        now: Time,
+        node: &Node,
+        reply: &Reply,
+    ) -> Option<PeerCause> {
         let (me, from) = (node.identity(), &reply.from);
         if from.cluster != me.cluster || from.group != me.group {
-            return;
+            return None;
         }
         if !same_founding(me, from) {
-            self.record_attempt(now, &from.node, PeerCause::OtherBootstrap);
             let cause = PeerCause::OtherBootstrap;
-            return self.record_anomaly(now, ConditionKind::OtherBootstrap, &from.node, cause);
+            self.record_anomaly(now, ConditionKind::OtherBootstrap, &from.node, cause.clone());
+            return Some(cause);
         }
         // A refusal at the admission check names no start, and no timing either.
         if from.timing != me.timing && from.start_id != StartId(0) {
@@ -166,29 +121,15 @@ impl Diagnosis {
             let cause = PeerCause::OtherTiming(seen);
             self.record_anomaly(now, ConditionKind::OtherTiming, &from.node, cause.clone());
             if node.config().volatile {
-                return self.record_attempt(now, &from.node, cause);
+                return Some(cause);
             }
         }
-        let cause = match reply.verdict {
+        Some(match reply.verdict {
             Verdict::Refused(
                 reason @ (Reason::NotAMember | Reason::WrongCluster | Reason::Unsupported),
             ) => PeerCause::Refuses(reason),
             Verdict::Refused(_) | Verdict::Granted => PeerCause::Answers,
-        };
-        self.record_attempt(now, &from.node, cause);
-        self.reports.reach.record_reply(now, reply);
-    }
-
-    /// How far another member is was measured.
-    pub(crate) fn record_round_trip(
-        &mut self,
-        now: Time,
-        node: &NodeId,
-        round_trip: Duration,
-        permitted: Duration,
-    ) {
-        self.is_stale |= self.contacts.record_round_trip(now, node, round_trip, permitted);
-        self.reports.reach.record_round_trip(node, round_trip);
+        })
     }
 
     /// The wall clock of another member was measured.
@@ -205,15 +146,7 @@ impl Diagnosis {
             PeerCause::OtherBootstrap => ConditionKind::OtherBootstrap,
             _ => ConditionKind::WrongAddress,
         };
-        // Only nodes that were asked get here, so that no flood of names does.
-        self.is_stale |= self.contacts.cause_of(asked) != cause;
-        self.record_attempt(now, asked, cause.clone());
         self.record_anomaly(now, kind, asked, cause);
-    }
-
-    fn record_attempt(&mut self, now: Time, node: &NodeId, cause: PeerCause) {
-        self.reports.reach.record(now, node, &cause);
-        self.is_stale |= self.contacts.record(node, cause);
     }
 
     fn record_anomaly(&mut self, now: Time, kind: ConditionKind, node: &NodeId, cause: PeerCause) {
@@ -223,9 +156,12 @@ impl Diagnosis {
     /// After a step: what its output says of this node.
     pub(crate) fn record_output(&mut self, now: Time, node: &Node, out: &Output) {
         for event in &out.events {
-            self.record_event(now, event);
+            self.symptoms.record_event(event);
+            if let EventKind::MembersChanged { voters, non_voters, .. } = &event.kind {
+                self.anomalies.admit(|node| voters.contains(node) || non_voters.contains(node));
+            }
         }
-        self.reports.record_output(now, node, out);
+        self.reports.record_events(now, &out.events);
         for (_, reply) in &out.replies {
             if reply.verdict == Verdict::Refused(Reason::NotAMember)
                 && reply.to.node != node.config().node
@@ -238,21 +174,6 @@ impl Diagnosis {
             self.is_stale = true;
             self.readiness.record_step(node);
             self.symptoms.record_step(now, node);
-        }
-    }
-
-    fn record_event(&mut self, now: Time, event: &Event) {
-        self.symptoms.record_event(event);
-        if let EventKind::MembersChanged { voters, non_voters, .. } = &event.kind {
-            self.anomalies.admit(|node| voters.contains(node) || non_voters.contains(node));
-        }
-        if let EventKind::RoundEnded { unanswered, .. } = &event.kind {
-            for node in unanswered {
-                let cause = self.contacts.cause_of(node);
-                if matches!(cause, PeerCause::Untried | PeerCause::Answers) {
-                    self.record_attempt(now, node, PeerCause::Silent);
-                }
-            }
         }
     }
 
@@ -280,12 +201,12 @@ impl Diagnosis {
     }
 
     /// What this node lacks to be ready; `None` if nothing.
-    pub(crate) fn unready(&mut self, now: Time, node: &Node) -> Option<Unready> {
+    pub(crate) fn unready(&mut self, now: Time, node: &Node, peers: &Peers) -> Option<Unready> {
         let other_timing = node.config().volatile && self.anomalies.has(ConditionKind::OtherTiming);
         let is_disowned = self.symptoms.is_disowned();
-        let lacks = self.readiness.update(now, node, &self.contacts, is_disowned, other_timing);
+        let lacks = self.readiness.update(now, node, peers, is_disowned, other_timing);
         let exists = !self.record_holders().is_empty();
-        self.readiness.update_rollout(node, &self.contacts, is_disowned, exists);
+        self.readiness.update_rollout(node, peers, is_disowned, exists);
         lacks
     }
 
@@ -295,48 +216,49 @@ impl Diagnosis {
     }
 
     /// The nodes to ask now: whether this node reaches them, or what they hold.
-    pub(crate) fn probes(&mut self, now: Time, node: &Node) -> Vec<NodeId> {
-        let mut probes = self.readiness.probes(now, node, &self.contacts);
-        probes.extend(self.outsiders.probes(now, node, &self.contacts));
+    pub(crate) fn probes(&mut self, now: Time, node: &Node, peers: &Peers) -> Vec<NodeId> {
+        let mut probes = self.readiness.probes(now, node, peers);
+        probes.extend(self.outsiders.probes(now, node, peers));
         probes
+    }
+
+    /// Whether the conditions must be evaluated again.
+    pub(crate) fn is_due(&self, now: Time) -> bool {
+        self.is_stale || now >= self.next_at
     }
 
     /// The conditions to report: what began, what lasts long enough to be reported again, and what
     /// ended. `leads_idly`: why this node leads without work, if it does.
-    pub(crate) fn news(
+    pub(crate) fn update_conditions(
         &mut self,
         now: Time,
         node: &Node,
+        peers: &Peers,
         leads_idly: Option<NoWork>,
     ) -> Vec<ConditionNews> {
-        if !self.is_stale && now < self.next_at {
+        if !self.is_due(now) {
             return Vec::new();
         }
         self.is_stale = false;
         self.anomalies.expire(now);
-        self.contacts.expire(now);
         self.symptoms.record_idleness(now, leads_idly);
         self.reports.has_finished = leads_idly == Some(NoWork::Finished);
         let mut findings =
-            self.symptoms.findings(node, &self.contacts, &self.anomalies, self.outsiders.holders());
+            self.symptoms.findings(node, peers, &self.anomalies, self.outsiders.holders());
         findings.extend(self.certificates.findings());
         let reports = self.conditions.update(now, node.identity(), findings);
-        let expires_at = self.anomalies.expires_at().min(self.contacts.expires_at());
+        let expires_at = self.anomalies.expires_at().min(peers.distance_expires_at());
         self.next_at = self.conditions.next_at().min(expires_at);
         reports
     }
 
-    /// What journals and spans record now. `deadline`: when the driver was to look at the group.
-    pub(crate) fn reports(
+    /// Returns `changes` of peers, followed by the changes of conditions, for journals and spans.
+    pub(crate) fn report_changes(
         &mut self,
-        (now, deadline): (Time, Time),
-        node: &Node,
-        news: &[ConditionNews],
-    ) -> Vec<MemberReport> {
-        self.reports.record_lag(now, node, now.since(deadline));
-        if news.is_empty() && !self.reports.is_due(now) {
-            return Vec::new();
-        }
-        self.reports.take(now, node, &self.contacts, (news, &self.conditions.holding()))
+        now: Time,
+        changes: Vec<ReportKind>,
+        updates: &[ConditionNews],
+    ) -> Vec<ReportKind> {
+        self.reports.add_conditions(now, changes, updates, &self.conditions.holding())
     }
 }

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::members::{is_member, members};
 use crate::clock::Clock;
-use crate::event::{CallId, Event, EventKind, Role};
+use crate::event::{CallId, Role};
 use crate::message::{Identity, Reply, ReplyBody, Request, RequestId};
 use crate::node::{Input, Node, Output};
 use crate::observer::{ClockOffset, Gauges, HeartbeatSample, PeerGauges, SampleKind};
@@ -46,7 +45,6 @@ struct Leading {
     last_round: Time,
     /// The first request of that round.
     first_request: Option<RequestId>,
-    followers: Vec<(NodeId, Arc<PeerGauges>)>,
     /// The longest gap that ended since the last round.
     gap: Option<Duration>,
 }
@@ -69,13 +67,24 @@ struct Inbound {
     context: TraceContext,
 }
 
-/// How long a pause between two heartbeats must be to be told.
-fn gap_min(node: &Node) -> Duration {
-    node.timing().heartbeat * GAP
+/// A measurement of a follower's wall clock.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ClockReading {
+    pub(crate) offset: ClockOffset,
+    /// Half of the round trip.
+    error: Duration,
 }
 
-fn changes_members(event: &Event) -> bool {
-    matches!(event.kind, EventKind::MembersChanged { .. })
+impl ClockReading {
+    /// A retransmitted packet delays one direction only, which looks like an offset.
+    pub(crate) fn is_significant(self) -> bool {
+        self.offset.size() > 2 * self.error
+    }
+}
+
+/// How long a pause between two heartbeats must be to be told.
+pub(crate) fn gap_min(node: &Node) -> Duration {
+    node.timing().heartbeat * GAP
 }
 
 impl HeartbeatSampler {
@@ -118,7 +127,7 @@ impl HeartbeatSampler {
         clock: &Clock,
         node: &Node,
         input: &Input,
-    ) -> Option<ClockOffset> {
+    ) -> Option<ClockReading> {
         match input {
             Input::Request { call, request, context, .. } if request.is_heartbeat() => {
                 self.gauges.count_received();
@@ -147,16 +156,17 @@ impl HeartbeatSampler {
         clock: &Clock,
         node: &Node,
         reply: &Reply,
-    ) -> Option<ClockOffset> {
+    ) -> Option<ClockReading> {
         let ReplyBody::Append { clock: shown, .. } = reply.body else { return None };
-        let (mut clock_offset, mut error) = (None, Duration::ZERO);
+        let mut reading = None;
         let picked = self.unpick(reply.id);
         if let Some(shown) = shown
             && let Some(sent) = picked.or_else(|| self.sent_since(reply.id))
             && let Some(own) = clock.comparable_wall()
         {
             let way_back = now.since(sent).saturating_sub(reply.processing_time) / 2;
-            (clock_offset, error) = (Some(ClockOffset::between(own, shown + way_back)), way_back);
+            let offset = ClockOffset::between(own, shown + way_back);
+            reading = Some(ClockReading { offset, error: way_back });
         }
         if let Some(sent) = picked {
             let round_trip = now.since(sent);
@@ -166,33 +176,24 @@ impl HeartbeatSampler {
                 verdict: reply.verdict.clone(),
                 processing_time: reply.processing_time,
                 round_trip,
-                clock_offset,
+                clock_offset: reading.map(|reading| reading.offset),
             };
             self.report(now, node, kind);
         }
-        self.hear(now, node, &reply.from.node, clock_offset);
-        // A packet that was sent again delays one direction only, which looks like an offset.
-        clock_offset.filter(|offset| offset.size() > 2 * error)
+        reading
+    }
+
+    /// Records a follower's long silence, so that the next round is sampled.
+    pub(crate) fn record_gap(&mut self, gap: Option<Duration>) {
+        if let Some(leading) = &mut self.leading {
+            leading.gap = leading.gap.max(gap);
+        }
     }
 
     /// The earliest time at which that request can have left, unless it is of an older round.
     fn sent_since(&self, id: RequestId) -> Option<Time> {
         let leading = self.leading.as_ref()?;
         (id >= leading.first_request?).then_some(leading.last_round)
-    }
-
-    fn hear(&mut self, now: Time, node: &Node, from: &NodeId, clock_offset: Option<ClockOffset>) {
-        let Some(leading) = &mut self.leading else { return };
-        if let Some((_, peer)) = leading.followers.iter().find(|(name, _)| name == from) {
-            let silence = now.since(peer.hear(now));
-            if silence > gap_min(node) {
-                leading.gap = leading.gap.max(Some(silence));
-                peer.count_gap();
-            }
-            if let Some(offset) = clock_offset {
-                peer.set_clock_offset(offset);
-            }
-        }
     }
 
     /// After a step, before its messages leave: takes note of the heartbeats among them.
@@ -207,7 +208,7 @@ impl HeartbeatSampler {
             self.record_answer(now, node, &inbound, out);
         }
         if node.role() != Role::Leader {
-            self.forget_followers();
+            self.leading = None;
         } else if out.requests.iter().any(Request::is_heartbeat) {
             let sent = out.requests.iter().filter(|request| request.is_heartbeat()).count();
             self.gauges.count_sent(u64::try_from(sent).unwrap_or(u64::MAX));
@@ -215,9 +216,6 @@ impl HeartbeatSampler {
             if node.heartbeats_sent_at() == Some(now) || self.leading.is_none() {
                 self.record_round(now, node, &out.requests);
             }
-        }
-        if out.events.iter().any(changes_members) {
-            self.follow_members(now, node);
         }
     }
 
@@ -229,37 +227,11 @@ impl HeartbeatSampler {
         }
     }
 
-    /// Hears from the members of the newest record, and from nobody else. The silence of a new one
-    /// is counted from here.
-    fn follow_members(&mut self, now: Time, node: &Node) {
-        let Some(leading) = &mut self.leading else { return };
-        for (_, peer) in leading.followers.iter().filter(|(name, _)| !is_member(node, name)) {
-            peer.forget();
-        }
-        let others = members(node).filter(|(name, _)| **name != node.config().node);
-        let follow = |(name, votes): (&NodeId, bool)| {
-            let peer = self.gauges.peers().get(name);
-            peer.follow(now, votes);
-            (name.clone(), peer)
-        };
-        leading.followers = others.map(follow).collect();
-    }
-
-    fn forget_followers(&mut self) {
-        for (_, peer) in self.leading.take().into_iter().flat_map(|leading| leading.followers) {
-            peer.forget();
-        }
-    }
-
     fn record_round(&mut self, now: Time, node: &Node, requests: &[Request]) {
         let term = node.term();
         if self.leading.as_ref().is_none_or(|leading| leading.term != term) {
-            self.forget_followers();
-            let (rounds, followers) = (0, Vec::new());
             let (last_round, first_request, gap) = (now, None, None);
-            self.leading =
-                Some(Leading { term, rounds, last_round, first_request, followers, gap });
-            self.follow_members(now, node);
+            self.leading = Some(Leading { term, rounds: 0, last_round, first_request, gap });
             self.following = None;
         }
         let Some(leading) = &mut self.leading else { return };

@@ -20,10 +20,11 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 use super::heartbeats::HeartbeatSampler;
-use super::members::{Members, establishes};
+use super::members::Members;
 use crate::clock::Clock;
 use crate::config::Timing;
 use crate::driver::lease::lease_cell::LeaseCell;
+use crate::driver::peers::Peers;
 use crate::event::{Ballot, Event, EventKind};
 use crate::message::{Request, RequestId, RequestKind};
 use crate::node::{Node, Output};
@@ -74,6 +75,7 @@ fn is_of_election(event: &Event) -> bool {
 pub(crate) struct Observed<'a> {
     pub(crate) index: usize,
     pub(crate) node: &'a Node,
+    pub(crate) peers: &'a Peers,
     pub(crate) lease: Option<&'a Arc<LeaseCell>>,
     pub(crate) members: &'a mut Members,
     pub(crate) heartbeats: &'a mut HeartbeatSampler,
@@ -191,14 +193,14 @@ impl Observers {
 
     /// Shows the events, samples and states that a step has produced.
     pub(crate) fn show_output(&mut self, now: Time, group: &mut Observed<'_>, out: &Output) {
-        group.members.record_output(out);
+        out.events.iter().for_each(|event| group.members.record_event(event));
         for event in &out.events {
             self.show(|| Item::Event(event.clone()));
             self.oldest.get_or_insert(now);
             self.is_held = self.has_propagator && is_of_election(event);
             self.follow_reservation(group.index, event);
-            if establishes(event) {
-                let state = group.members.tell(now, group.node);
+            if let EventKind::Established { .. } = event.kind {
+                let state = group.members.tell(now, group.node, group.peers);
                 self.show(|| Item::Notice(Notice::Collective(Box::new(state))));
             }
             if let (EventKind::Elected { .. }, Some(lease)) = (&event.kind, group.lease) {
@@ -211,8 +213,8 @@ impl Observers {
         }
         // The members are compared with every round of heartbeats.
         let news = match out.requests.iter().any(Request::is_heartbeat) {
-            true => group.members.news(now, group.node),
-            false => group.members.news_of_status(now, group.node),
+            true => group.members.news(now, group.node, group.peers),
+            false => group.members.news_of_status(now, group.node, group.peers),
         };
         self.show_collective(news);
     }
@@ -256,7 +258,7 @@ impl Observers {
 
     /// Shows the whole group if the application's status is new.
     pub(crate) fn show_status(&mut self, now: Time, group: &mut Observed<'_>) {
-        self.show_collective(group.members.news_of_status(now, group.node));
+        self.show_collective(group.members.news_of_status(now, group.node, group.peers));
     }
 
     fn show_collective(&mut self, state: Option<CollectiveState>) {

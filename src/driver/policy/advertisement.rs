@@ -12,9 +12,18 @@ use crate::types::{NodeId, StartId, Term};
 pub(crate) struct Advertisement {
     own: Option<Arc<str>>,
     /// What the leader of this term says.
-    heard: Option<(NodeId, Term, Arc<str>)>,
-    /// The term in which it was told, and to whom.
-    told: (Term, BTreeMap<NodeId, Told>),
+    heard: Option<Announcement>,
+    /// The term that `deliveries` is for.
+    term: Term,
+    deliveries: BTreeMap<NodeId, Told>,
+}
+
+/// A value that another node advertised as leader.
+#[derive(Debug)]
+pub(crate) struct Announcement {
+    from: NodeId,
+    term: Term,
+    text: Arc<str>,
 }
 
 #[derive(Debug, Default)]
@@ -34,13 +43,13 @@ impl Advertisement {
     pub(crate) fn attach(&mut self, request: &mut Request) {
         let RequestBody::AppendEntries { advertised, .. } = &mut request.body else { return };
         let Some(own) = &self.own else { return };
-        if self.told.0 != request.term {
-            self.told = (request.term, BTreeMap::new());
+        if self.term != request.term {
+            (self.term, self.deliveries) = (request.term, BTreeMap::new());
         }
-        if !self.told.1.contains_key(&request.to) {
-            self.told.1.insert(request.to.clone(), Told::default());
+        if !self.deliveries.contains_key(&request.to) {
+            self.deliveries.insert(request.to.clone(), Told::default());
         }
-        let Some(told) = self.told.1.get_mut(&request.to) else { return };
+        let Some(told) = self.deliveries.get_mut(&request.to) else { return };
         if told.knows.is_none() {
             told.since.get_or_insert(request.id);
             *advertised = Some(own.clone());
@@ -48,18 +57,22 @@ impl Advertisement {
     }
 
     /// What another leader says in that input. Before a step, which takes the input.
-    pub(crate) fn said(input: &Input) -> Option<(NodeId, Term, Arc<str>)> {
+    pub(crate) fn said(input: &Input) -> Option<Announcement> {
         let Input::Request { request, .. } = input else { return None };
         let RequestBody::AppendEntries { advertised: Some(text), .. } = &request.body else {
             return None;
         };
-        Some((request.from.node.clone(), request.term, text.clone()))
+        Some(Announcement {
+            from: request.from.node.clone(),
+            term: request.term,
+            text: text.clone(),
+        })
     }
 
     /// After the step: it counts if its sender is the leader.
-    pub(crate) fn hear(&mut self, node: &Node, said: Option<(NodeId, Term, Arc<str>)>) {
+    pub(crate) fn hear(&mut self, node: &Node, said: Option<Announcement>) {
         if let Some(said) = said
-            && (node.leader(), node.term()) == (Some(&said.0), said.1)
+            && (node.leader(), node.term()) == (Some(&said.from), said.term)
         {
             self.heard = Some(said);
         }
@@ -71,7 +84,7 @@ impl Advertisement {
             return;
         }
         let start = reply.from.start_id;
-        match self.told.1.get_mut(&reply.from.node) {
+        match self.deliveries.get_mut(&reply.from.node) {
             Some(told) if told.knows == Some(start) => {}
             Some(told) if told.knows.is_some() => *told = Told::default(),
             Some(told) if reply.verdict.is_granted() => {
@@ -88,8 +101,7 @@ impl Advertisement {
         if *leader == node.config().node {
             return self.own.as_ref();
         }
-        let of_leader =
-            |heard: &&(NodeId, Term, Arc<str>)| (&heard.0, heard.1) == (leader, node.term());
-        self.heard.as_ref().filter(of_leader).map(|(_, _, text)| text)
+        let heard = self.heard.as_ref()?;
+        ((&heard.from, heard.term) == (leader, node.term())).then_some(&heard.text)
     }
 }

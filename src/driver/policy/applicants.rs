@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::driver::monitor::members::is_member;
+use crate::driver::peers::is_member;
 use crate::message::{Request, RequestBody};
 use crate::node::{Input, Node};
 use crate::observer::condition::same_founding;

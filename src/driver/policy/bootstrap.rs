@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use super::addresses::{Addresses, LISTENING_WITH_RULE};
 use crate::config::Timing;
-use crate::driver::group::Group;
 use crate::node::{Consent, Node};
 use crate::record::Record;
 use crate::types::{NodeId, Time};
@@ -62,15 +61,16 @@ impl Bootstrap {
         if listens { self.listens_until } else { Time::NEVER }
     }
 
-    /// Tells a core without a record whether it takes part in a bootstrap.
-    pub(crate) fn update_consent(&self, now: Time, group: &mut Group, addresses: &Addresses) {
-        if group.node.hard_state().record.is_none() {
-            group.node.set_consent(now, self.consent(now, group, addresses));
-        }
-    }
-
-    fn consent(&self, now: Time, group: &Group, addresses: &Addresses) -> Consent {
-        let (config, holders) = (group.node.config(), group.diagnosis.record_holders());
+    /// Returns whether a node without a record may bootstrap. `holders`: the nodes that have shown
+    /// it a record.
+    pub(crate) fn consent(
+        &self,
+        now: Time,
+        node: &Node,
+        holders: &[NodeId],
+        addresses: &Addresses,
+    ) -> Consent {
+        let config = node.config();
         if now < self.listens_until || self.has_holder || !holders.is_empty() {
             let is_known =
                 |node: &&NodeId| !config.members.contains(node) && addresses.of(node).is_some();
@@ -93,15 +93,18 @@ impl Bootstrap {
 
     /// Chooses the group whose members a new group gets. Every member chooses the same: the first by
     /// name of those whose record is known to be committed.
-    pub(crate) fn review<'a>(&mut self, mut groups: impl Iterator<Item = &'a Group> + Clone) {
+    pub(crate) fn review<'a>(
+        &mut self,
+        mut groups: impl Iterator<Item = (&'a Node, &'a [NodeId])> + Clone,
+    ) {
         self.is_stale = false;
-        let is_blank = |group: &Group| group.node.hard_state().record.is_none();
-        self.is_open = groups.clone().any(is_blank);
-        let records = groups.clone().filter_map(|group| {
-            let (node, committed) = (&group.node, group.node.committed());
+        let is_blank = |node: &Node| node.hard_state().record.is_none();
+        self.is_open = groups.clone().any(|(node, _)| is_blank(node));
+        let records = groups.clone().filter_map(|(node, _)| {
+            let committed = node.committed();
             let record: &Record = committed.or(node.hard_state().record.as_deref())?;
             let votes = record.member(&node.config().node).is_some_and(|me| me.voter);
-            votes.then_some(((committed.is_none(), &group.id), record))
+            votes.then_some(((committed.is_none(), &node.config().group), record))
         });
         self.sibling = records.min_by_key(|(key, _)| *key).map(|((is_unknown, _), record)| {
             let voters = record.members.iter().filter(|member| member.voter);
@@ -109,6 +112,6 @@ impl Bootstrap {
             Sibling { voters, is_committed: !is_unknown }
         });
         self.has_holder = self.sibling.is_none()
-            && groups.any(|group| is_blank(group) && !group.diagnosis.record_holders().is_empty());
+            && groups.any(|(node, holders)| is_blank(node) && !holders.is_empty());
     }
 }

@@ -5,11 +5,10 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::standby::Standby;
-use crate::driver::by_node::ByNode;
-use crate::driver::monitor::members::{is_member, members};
+use crate::driver::peers::{Peers, is_member, members};
 use crate::message::{ReplyBody, RequestBody, Willingness};
 use crate::node::{Input, Node};
-use crate::types::{Incarnation, NodeId, Term, Time};
+use crate::types::{NodeId, Term, Time};
 
 /// After failbacks that did not last, the wait grows to so many times the stable period.
 const BACKOFF_MAX: u32 = 32;
@@ -43,16 +42,6 @@ pub(crate) struct Maintenance {
     failback: Option<Failback>,
     /// When the last failback began, and how long it had waited.
     failed_back: Option<(Time, Duration)>,
-    streaks: ByNode<Streak>,
-}
-
-/// For how long a follower has acknowledged this leader, willing to lead and without a break.
-#[derive(Debug)]
-struct Streak {
-    of: (Term, Incarnation),
-    priority: u8,
-    since: Time,
-    newest: Time,
 }
 
 impl Maintenance {
@@ -66,7 +55,6 @@ impl Maintenance {
             failure_seen_in: None,
             failback,
             failed_back: None,
-            streaks: ByNode::new(),
         }
     }
 
@@ -77,7 +65,7 @@ impl Maintenance {
 
     /// Before a step: notes who asks this leader for a vote, whose work has failed, and the streak of
     /// the follower that has answered.
-    pub(crate) fn record_input(&mut self, now: Time, node: &Node, input: &Input) {
+    pub(crate) fn record_input(&mut self, node: &Node, input: &Input) {
         if let Input::Request { request, .. } = input
             && matches!(request.body, RequestBody::PreVote { .. })
             && node.lease().is_some()
@@ -90,24 +78,10 @@ impl Maintenance {
         if willingness == Willingness::WorkFailed {
             self.failure_seen_in = Some(node.term());
         }
-        if self.failback.is_none() {
-            return;
-        }
-        let from = &reply.from;
-        let is_fit = willingness.is_willing() && !from.amnesiac;
-        if !is_fit || !reply.verdict.is_granted() || !is_member(node, &from.node) {
-            self.streaks.remove(&from.node);
-            return;
-        }
-        let of = (reply.term, from.incarnation);
-        match self.streaks.get_mut(&from.node) {
-            Some(streak) if streak.of == of && streak.lasts(now, node) => streak.newest = now,
-            _ => {
-                self.streaks.retain(|other| *other != from.node && is_member(node, other));
-                let streak = Streak { of, priority: from.priority, since: now, newest: now };
-                self.streaks.insert(&from.node, streak);
-            }
-        }
+    }
+
+    pub(crate) fn has_failback(&self) -> bool {
+        self.failback.is_some()
     }
 
     /// The leader, if this follower is on standby and the input is another member's campaign. That
@@ -137,14 +111,18 @@ impl Maintenance {
     }
 
     /// The member that this leader fails back to now, if any. That counts as an attempt.
-    pub(crate) fn take_failback(&mut self, now: Time, node: &Node) -> Option<NodeId> {
+    pub(crate) fn take_failback(
+        &mut self,
+        now: Time,
+        node: &Node,
+        peers: &Peers,
+    ) -> Option<NodeId> {
         let (failback, lease) = (self.failback?, node.lease()?);
         let listed = members(node).count().max(node.config().members.len());
         let spread = if failback.is_spread { listed.saturating_sub(1) } else { 0 };
         let own = usize::from(node.config().priority) + spread;
         let (to, streak) = members(node)
-            .filter_map(|(name, _)| Some((name, self.streaks.get(name)?)))
-            .filter(|(_, streak)| streak.of.0 == node.term() && streak.lasts(now, node))
+            .filter_map(|(name, _)| Some((name, peers.streak(now, node, name)?)))
             .filter(|(_, streak)| usize::from(streak.priority) > own)
             .filter(|(name, _)| node.can_transfer(Some(name)).is_ok())
             .max_by_key(|(_, streak)| (streak.priority, Reverse(streak.since)))?;
@@ -157,16 +135,10 @@ impl Maintenance {
             }
             _ => (streak.since, period),
         };
-        if streak.newest.since(since) < wait || node.is_changing_members() {
+        if streak.latest.since(since) < wait || node.is_changing_members() {
             return None;
         }
         self.failed_back = Some((now, wait));
         Some(to.clone())
-    }
-}
-
-impl Streak {
-    fn lasts(&self, now: Time, node: &Node) -> bool {
-        now.since(self.newest) < node.timing().election_timeout_min
     }
 }

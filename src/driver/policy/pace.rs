@@ -119,12 +119,12 @@ impl Pace {
     }
 
     /// The interval that the leader should go to.
-    pub(crate) fn change(&mut self, now: Time, node: &Node) -> Option<Duration> {
+    pub(crate) fn change(&mut self, now: Time, node: &Node) -> Option<Input> {
         self.round?;
         let (configured, current) = (node.config().timing.heartbeat, node.timing().heartbeat);
         if self.is_hurried && self.latest > current / 2 {
             self.stumble(now);
-            return Some(configured);
+            return Some(Input::Pace(configured));
         }
         self.patience.shrink(now);
         if now.since(self.even_since) < self.patience.length {
@@ -135,7 +135,7 @@ impl Pace {
         let interval = (self.latest * ROOM).max(self.fastest + caution).min(configured);
         (self.even_since, self.latest) = (now, Duration::ZERO);
         let is_worth_it = interval < current * 3 / 4 || interval > current * 5 / 4;
-        is_worth_it.then_some(interval)
+        is_worth_it.then_some(Input::Pace(interval))
     }
 }
 

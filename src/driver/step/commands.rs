@@ -97,9 +97,10 @@ impl GroupMut<'_> {
     }
 
     fn collective_state(&self) -> CollectiveState {
-        let mut state = self.group.members.state(self.io.clock.now(), &self.group.node);
+        let mut state =
+            self.group.members.state(self.io.clock.now(), &self.group.node, &self.group.peers);
         for member in &mut state.members {
-            member.address = self.group.diagnosis.state_of(&member.node).address;
+            member.address = self.group.peers.state_of(&member.node).address;
         }
         state
     }

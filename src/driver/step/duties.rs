@@ -1,13 +1,10 @@
 //! What the driver sees to beside the core: deadlines, work, willingness, and diagnosis.
 
-use std::time::Duration;
-
 use super::{GroupMut, HasLeft};
-use crate::driver::monitor::members::{is_member, members};
-use crate::message::{Identity, Reply, Request, RequestBody, RequestId};
+use crate::driver::peers::{is_member, other_members};
+use crate::message::{Request, RequestBody, RequestId};
 use crate::node::Input;
-use crate::observer::condition::PeerCause;
-use crate::types::{NodeId, Time};
+use crate::types::NodeId;
 
 /// The number of every probe: one that no request of the core ever has.
 const PROBE: RequestId = RequestId(u64::MAX);
@@ -36,7 +33,7 @@ impl GroupMut<'_> {
         if self.group.drain_expired(now) {
             self.step(Input::DrainExpired)?;
         }
-        self.io.bootstrap.update_consent(now, self.group, &self.io.addresses);
+        self.update_consent(now);
         if self.group.node_deadline() <= now {
             self.step(Input::Tick)?;
         }
@@ -80,39 +77,10 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Publishes what the node lacks and which conditions last, and asks whom it reaches.
-    pub(in crate::driver) fn drive_diagnosis(&mut self, now: Time) {
-        let GroupMut { group, io } = self;
-        if group.diagnosis.may_change_readiness() {
-            let lacks = group.diagnosis.unready(now, &group.node);
-            io.inbox.condition().waive(group.index, group.diagnosis.awaits_rollout());
-            io.inbox.condition().lack(group.index, lacks);
-        }
-        let leads_idly = group.leads_idly();
-        group.update_lifecycle(now);
-        group.diagnosis.record_failing(group.lifecycle.failing());
-        group.diagnosis.record_work(group.heartbeats.gauges().running_work().stalled_since());
-        group.diagnosis.record_certificates(&io.gauges);
-        let news = group.diagnosis.news(now, &group.node, leads_idly);
-        let deadline = io.deadlines.get(group.index);
-        for report in group.diagnosis.reports((now, deadline), &group.node, &news) {
-            io.observers.show_report(report);
-        }
-        for news in news {
-            io.observers.show_condition(news);
-        }
-        for node in group.diagnosis.probes(now, &group.node) {
-            self.probe(&node);
-        }
-    }
-
     /// Asks every member that this node knows what it holds. Whoever leads hears by that of a node
     /// that is no member.
     pub(in crate::driver) fn ask_to_join(&mut self) {
-        let node = &self.group.node;
-        let others =
-            members(node).map(|(name, _)| name).filter(|name| **name != node.config().node);
-        for other in others.cloned().collect::<Vec<_>>() {
+        for other in other_members(&self.group.node).cloned().collect::<Vec<_>>() {
             self.probe(&other);
         }
     }
@@ -146,35 +114,5 @@ impl GroupMut<'_> {
         let body = RequestBody::PreVote { last: None };
         let from = self.group.node.identity().clone();
         Some(Request { from, to: to.clone(), id: PROBE, term, body, newer_start: None })
-    }
-
-    pub(in crate::driver) fn receive_probe_reply(&mut self, reply: &Reply) {
-        let now = self.io.clock.now();
-        if reply.to == self.group.node.identity().instance() {
-            self.group.diagnosis.record_probe_reply(now, &self.group.node, reply);
-        }
-        self.drive_diagnosis(now);
-        self.schedule(now);
-    }
-
-    /// A question to a voter was answered, perhaps too late to count.
-    pub(in crate::driver) fn receive_distance(&mut self, to: &NodeId, round_trip: Duration) {
-        let now = self.io.clock.now();
-        let permitted = self.group.node.timing().round_trip_limit();
-        self.group.diagnosis.record_round_trip(now, to, round_trip, permitted);
-    }
-
-    /// Another node than the one that was asked has answered.
-    pub(in crate::driver) fn receive_stray(&mut self, asked: &NodeId, who: &Identity) {
-        let now = self.io.clock.now();
-        let node = &self.group.node;
-        // The address of a node that is no member may have been given to anybody.
-        let is_wanted = is_member(node, asked) || node.changing_member() == Some(asked);
-        let counts = |cause: &PeerCause| *cause == PeerCause::OtherBootstrap || is_wanted;
-        if let Some(cause) = PeerCause::of_stranger(node.identity(), asked, who).filter(counts) {
-            self.group.diagnosis.record_stray(now, asked, cause);
-        }
-        self.drive_diagnosis(now);
-        self.schedule(now);
     }
 }

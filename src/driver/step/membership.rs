@@ -60,7 +60,7 @@ impl GroupMut<'_> {
         let (Some(address), node) = (&order.address, &self.group.node) else { return false };
         // A member that has moved may lead. Then only its own list has its new address.
         let is_untold = order.node == node.config().node
-            && !self.group.members.all_have_called(node)
+            && !self.group.peers.all_have_called(node)
             && self.io.addresses.order(&order.node, address, 0).is_some();
         let is_new = self.io.addresses.of(&order.node).as_ref() != Some(address);
         self.io.inbox.admission().lists(&order.node) && (is_new || is_untold)

@@ -7,7 +7,7 @@ use crate::driver::command::{EndedRun, WorkEnd};
 use crate::driver::error::LossCause;
 use crate::driver::lease::guard::Guard;
 use crate::driver::monitor::diagnosis;
-use crate::driver::monitor::members::members;
+use crate::driver::peers::other_members;
 use crate::event::Event;
 use crate::message::Willingness;
 use crate::node::Input;
@@ -18,10 +18,8 @@ impl GroupMut<'_> {
     /// One call's work has ended. The leadership lasts until that of the last call has.
     pub(super) fn end_run(&mut self, run: EndedRun) -> Result<(), HasLeft> {
         let node = &self.group.node;
-        let others =
-            members(node).map(|(name, _)| name).filter(|name| **name != node.config().node);
-        let failed =
-            others.filter(|name| node.willingness_of(name) == Some(Willingness::WorkFailed));
+        let failed = other_members(node)
+            .filter(|name| node.willingness_of(name) == Some(Willingness::WorkFailed));
         let others_failed = u32::try_from(failed.count()).unwrap_or(0);
         let failure = match &run.end {
             WorkEnd::Failed(failure) => Some(failure.clone()),

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::contacts::Contacts;
 use super::readiness::is_listed;
+use crate::driver::peers::Peers;
 use crate::message::{Identity, Reason, Verdict};
 use crate::node::{Input, Node};
 use crate::record::MEMBERS_MAX;
@@ -65,9 +65,9 @@ impl Outsiders {
     }
 
     /// When [`Outsiders::probes`] has somebody to ask.
-    pub(super) fn next_probe_at(&self, node: &Node, contacts: &Contacts) -> Time {
+    pub(super) fn next_probe_at(&self, node: &Node, peers: &Peers) -> Time {
         let asks = match &node.hard_state().record {
-            None => !node.config().join_existing && contacts.unlisted(node).next().is_some(),
+            None => !node.config().join_existing && peers.unlisted(node).next().is_some(),
             Some(record) => {
                 record.members.len() == 1 && is_listed(node) && node.config().members.len() > 1
             }
@@ -77,14 +77,14 @@ impl Outsiders {
 
     /// Whom to ask now. Before a bootstrap, every node with a known address that is not on the list.
     /// After `disk recover`, the rest of the list: they may have been recovered, too.
-    pub(super) fn probes(&mut self, now: Time, node: &Node, contacts: &Contacts) -> Vec<NodeId> {
-        if now < self.next_probe_at(node, contacts) {
+    pub(super) fn probes(&mut self, now: Time, node: &Node, peers: &Peers) -> Vec<NodeId> {
+        if now < self.next_probe_at(node, peers) {
             return Vec::new();
         }
         let config = node.config();
         if node.hard_state().record.is_none() {
             self.asks_at = now + (node.timing().round_timeout() / 4).min(ALONE_ASKS_EVERY / 4);
-            return contacts.unlisted(node).cloned().collect();
+            return peers.unlisted(node).cloned().collect();
         }
         self.asks_at = now + ALONE_ASKS_EVERY;
         config.members.iter().filter(|other| **other != config.node).cloned().collect()

@@ -1,6 +1,6 @@
 //! What a member still lacks to be ready: see [`Unready`].
 
-use super::contacts::Contacts;
+use crate::driver::peers::Peers;
 use crate::event::Role;
 use crate::node::Node;
 use crate::observer::PeerCause;
@@ -16,7 +16,7 @@ pub(super) struct Readiness {
     quorum_reached: bool,
     is_ready: bool,
     /// The disk holds records of other groups, and held none of this one at the start.
-    pub(super) is_new: bool,
+    is_new: bool,
     awaits_rollout: bool,
     /// The end of the quarantine, while nothing else is lacking.
     votes_at: Option<Time>,
@@ -25,6 +25,10 @@ pub(super) struct Readiness {
 }
 
 impl Readiness {
+    pub(super) fn new(is_new: bool) -> Readiness {
+        Readiness { is_new, ..Readiness::default() }
+    }
+
     /// After a step: whether a leader was heard, and whether this node leads, which takes a quorum.
     pub(super) fn record_step(&mut self, node: &Node) {
         let leads = node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
@@ -42,11 +46,11 @@ impl Readiness {
         &mut self,
         now: Time,
         node: &Node,
-        contacts: &Contacts,
+        peers: &Peers,
         is_disowned: bool,
         other_timing: bool,
     ) -> Option<Unready> {
-        self.quorum_reached |= reaches_quorum(node, contacts);
+        self.quorum_reached |= reaches_quorum(node, peers);
         let lacks = self.lacks(node, is_disowned, other_timing && !self.leader_heard);
         // A leader that stops next would hand over to a member that neither campaigns nor votes.
         let quarantine = node.promises().quarantine_until();
@@ -66,11 +70,11 @@ impl Readiness {
     pub(super) fn update_rollout(
         &mut self,
         node: &Node,
-        contacts: &Contacts,
+        peers: &Peers,
         is_disowned: bool,
         exists: bool,
     ) {
-        let lacks_group = |name: &NodeId| contacts.cause_of(name) == PeerCause::NoSuchGroup;
+        let lacks_group = |name: &NodeId| peers.cause_of(name) == PeerCause::NoSuchGroup;
         let config = node.config();
         self.awaits_rollout = match &node.hard_state().record {
             _ if self.is_ready || is_disowned => false,
@@ -133,7 +137,7 @@ impl Readiness {
     }
 
     /// The voters to ask now whether they can be reached.
-    pub(super) fn probes(&mut self, now: Time, node: &Node, contacts: &Contacts) -> Vec<NodeId> {
+    pub(super) fn probes(&mut self, now: Time, node: &Node, peers: &Peers) -> Vec<NodeId> {
         if now < self.probe_at || !self.wants_probe(node) {
             return Vec::new();
         }
@@ -141,13 +145,13 @@ impl Readiness {
         let Some(record) = &node.hard_state().record else { return Vec::new() };
         let voters = record.members.iter().filter(|member| member.voter);
         let others = voters.map(|member| &member.node).filter(|name| **name != node.config().node);
-        others.filter(|name| !contacts.has_answered(name)).cloned().collect()
+        others.filter(|name| !peers.has_answered(name)).cloned().collect()
     }
 }
 
-fn reaches_quorum(node: &Node, contacts: &Contacts) -> bool {
+fn reaches_quorum(node: &Node, peers: &Peers) -> bool {
     let Some(record) = &node.hard_state().record else { return false };
-    let is_reached = |name: &NodeId| *name == node.config().node || contacts.has_answered(name);
+    let is_reached = |name: &NodeId| *name == node.config().node || peers.has_answered(name);
     let voters = record.members.iter().filter(|member| member.voter);
     voters.filter(|member| is_reached(&member.node)).count() >= quorum(record.voters())
 }

@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use super::contacts::Contacts;
-use super::reach::{ROUND_TRIPS_MAX, Reach};
+use crate::driver::peers::ROUND_TRIPS_MAX;
 use crate::event::{Event, EventKind, Role};
 use crate::message::{Request, Willingness};
-use crate::node::{Node, Output};
+use crate::node::Node;
 use crate::observer::report::ALIVE_INTERVAL;
 use crate::observer::{
-    Condition, ConditionKind, ConditionNews, ConditionStage, MemberReport, ReportKind, SignOfLife,
-    journal,
+    Condition, ConditionKind, ConditionNews, ConditionStage, MemberReport, PeerContact, ReportKind,
+    SignOfLife, journal,
 };
 use crate::types::{Time, whole_millis};
 
@@ -21,10 +20,9 @@ const BYTES_PER_HOUR: u64 = 300_000;
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
 
 #[derive(Debug)]
-pub(super) struct Reports {
-    pub(super) reach: Reach,
+pub(crate) struct Reports {
     /// How many groups this process runs.
-    pub(super) groups: u32,
+    groups: u32,
     /// This member leads, and its work has finished.
     pub(super) has_finished: bool,
     alive_at: Time,
@@ -36,10 +34,9 @@ pub(super) struct Reports {
 }
 
 impl Reports {
-    pub(super) fn new() -> Reports {
+    pub(super) fn new(groups: u32) -> Reports {
         Reports {
-            reach: Reach::default(),
-            groups: 1,
+            groups,
             has_finished: false,
             alive_at: Time::ZERO,
             timed_at: Time::ZERO,
@@ -49,52 +46,45 @@ impl Reports {
     }
 
     /// When the next sign of life is due.
-    pub(super) fn next_at(&self) -> Time {
+    pub(crate) fn alive_at(&self) -> Time {
         self.alive_at
     }
 
-    pub(super) fn record_output(&mut self, now: Time, node: &Node, out: &Output) {
-        if !out.events.is_empty() {
-            self.reach.record_step(now, node);
-        }
-        if out.events.iter().any(changes_state) {
+    pub(super) fn record_events(&mut self, now: Time, events: &[Event]) {
+        if events.iter().any(changes_state) {
             self.alive_at = self.alive_at.min(now + SETTLING);
         }
-        let is_timed = now >= self.timed_at && out.requests.iter().any(Request::is_heartbeat);
+    }
+
+    /// Returns whether the round trips of the heartbeats among `requests` are to be measured.
+    pub(crate) fn starts_timing(&mut self, now: Time, node: &Node, requests: &[Request]) -> bool {
+        let is_timed = now >= self.timed_at && requests.iter().any(Request::is_heartbeat);
         if is_timed {
-            // An answer later than the promise is not delivered, so none is still under way then.
+            // A reply later than the lease grant is not delivered, so none is in flight by then.
             self.timed_at = now + (self.interval() / ROUND_TRIPS_MAX).max(node.timing().promise);
         }
-        self.reach.record_requests(now, &out.requests, is_timed);
+        is_timed
     }
 
     /// Records how late the group's deadline is served.
-    pub(super) fn record_lag(&mut self, now: Time, node: &Node, lag: Duration) {
+    pub(crate) fn record_lag(&mut self, lag: Duration) {
         self.stall = self.stall.max(lag);
-        if lag > node.timing().heartbeat {
-            self.reach.record_stall(now);
-        }
     }
 
-    /// Whether [`Reports::take`] may have anything. A heartbeat costs this question alone.
-    pub(super) fn is_due(&self, now: Time) -> bool {
-        now >= self.alive_at || self.reach.is_stale()
-    }
-
-    /// What there is to report now. `holding`: the conditions that hold.
-    pub(super) fn take(
+    /// Appends the conditions that began or ended to `kinds`, the changes of peers. Before a sign
+    /// of life, also appends those in `holding` that differ from their last report.
+    pub(super) fn add_conditions(
         &mut self,
         now: Time,
-        node: &Node,
-        contacts: &Contacts,
-        (news, holding): (&[ConditionNews], &[Condition]),
-    ) -> Vec<MemberReport> {
-        let mut kinds = self.reach.review(now, node, contacts);
+        mut kinds: Vec<ReportKind>,
+        updates: &[ConditionNews],
+        holding: &[Condition],
+    ) -> Vec<ReportKind> {
         if !kinds.is_empty() {
             self.alive_at = self.alive_at.min(now + SETTLING);
         }
-        for news in news.iter().filter(|news| news.stage != ConditionStage::Lasts) {
-            kinds.push(self.condition(&news.condition, news.stage == ConditionStage::Began));
+        for update in updates.iter().filter(|update| update.stage != ConditionStage::Lasts) {
+            kinds.push(self.condition(&update.condition, update.stage == ConditionStage::Began));
         }
         let is_alive_due = now >= self.alive_at;
         for condition in holding.iter().filter(|_| is_alive_due) {
@@ -102,11 +92,7 @@ impl Reports {
                 kinds.push(self.condition(condition, true));
             }
         }
-        let mut reports: Vec<_> = kinds.into_iter().map(|kind| report(now, node, kind)).collect();
-        if is_alive_due {
-            reports.push(self.sign_of_life(now, node));
-        }
-        reports
+        kinds
     }
 
     fn condition(&mut self, condition: &Condition, holds: bool) -> ReportKind {
@@ -116,7 +102,13 @@ impl Reports {
         ReportKind::Condition { condition: condition.clone(), holds }
     }
 
-    fn sign_of_life(&mut self, now: Time, node: &Node) -> MemberReport {
+    /// Returns a sign of life, and schedules the next one within [`BYTES_PER_HOUR`].
+    pub(crate) fn sign_of_life(
+        &mut self,
+        now: Time,
+        node: &Node,
+        peers: Vec<PeerContact>,
+    ) -> MemberReport {
         let leads = node.role() == Role::Leader;
         let mut sign = SignOfLife {
             interval: self.interval(),
@@ -126,7 +118,7 @@ impl Reports {
                 standby @ (Willingness::Drained | Willingness::Witness) => Some(standby.code()),
                 _ => self.has_finished.then_some("finished"),
             },
-            peers: self.reach.take_contacts(now, node),
+            peers,
             election_timeout: whole_millis(node.timing().election_timeout_min),
             stall: whole_millis(std::mem::take(&mut self.stall)),
             conditions: self.conditions.iter().map(|condition| condition.kind).collect(),

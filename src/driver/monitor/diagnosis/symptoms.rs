@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::anomalies::Anomalies;
 use super::conditions::Finding;
-use super::contacts::Contacts;
 use super::readiness::is_listed;
 use crate::config::Timing;
+use crate::driver::peers::Peers;
 use crate::driver::policy::addresses::LISTENING_WITH_RULE;
 use crate::driver::policy::standby::NoWork;
 use crate::event::{Alarm, Event, EventKind, Outcome};
@@ -90,20 +90,20 @@ impl Symptoms {
     pub(super) fn findings(
         &self,
         node: &Node,
-        contacts: &Contacts,
+        peers: &Peers,
         anomalies: &Anomalies,
         holders: &[NodeId],
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
-        findings.extend(self.membership(node, contacts, holders));
+        findings.extend(self.membership(node, peers, holders));
         let storage_error = self.storage_error.clone();
         findings.extend(
             storage_error
                 .map(|error| Finding::new(ConditionKind::StorageFailed).with_detail(error)),
         );
         findings.extend(self.slowness(node));
-        findings.extend(self.leaderlessness(node, contacts));
-        findings.extend(distance(node, contacts));
+        findings.extend(self.leaderlessness(node, peers));
+        findings.extend(distance(node, peers));
         findings.extend(
             self.disk_admission_impossible
                 .then(|| Finding::new(ConditionKind::DiskAdmissionImpossible)),
@@ -121,11 +121,11 @@ impl Symptoms {
         }
         for kind in ConditionKind::ALL {
             let of_kind = anomalies.of_kind(*kind);
-            let peers: Vec<PeerState> = of_kind
-                .map(|anomaly| contacts.state_with(&anomaly.node, anomaly.cause.clone()))
+            let states: Vec<PeerState> = of_kind
+                .map(|anomaly| peers.state_with(&anomaly.node, anomaly.cause.clone()))
                 .collect();
-            if !peers.is_empty() {
-                findings.push(Finding::new(*kind).about(peers));
+            if !states.is_empty() {
+                findings.push(Finding::new(*kind).about(states));
             }
         }
         findings
@@ -149,30 +149,29 @@ impl Symptoms {
     }
 
     /// Whether this node is a member with a vote, as far as its record and the others say.
-    fn membership(&self, node: &Node, contacts: &Contacts, holders: &[NodeId]) -> Option<Finding> {
+    fn membership(&self, node: &Node, peers: &Peers, holders: &[NodeId]) -> Option<Finding> {
         let timing = node.timing();
         match &node.hard_state().record {
             None if node.config().join_existing || self.is_disowned => Some(
                 Finding::new(ConditionKind::NotAMember)
                     .after(timing.election_timeout_max)
-                    .about(contacts.others(node)),
+                    .about(peers.unresponsive_or_all(node)),
             ),
             None if !holders.is_empty() => {
-                let peers = holders
-                    .iter()
-                    .map(|holder| contacts.state_with(holder, PeerCause::HoldsRecord));
+                let states =
+                    holders.iter().map(|holder| peers.state_with(holder, PeerCause::HoldsRecord));
                 let finding =
                     Finding::new(ConditionKind::ClusterExists).after(timing.election_timeout_min);
-                Some(finding.about(peers.collect()))
+                Some(finding.about(states.collect()))
             }
             None => {
                 // While all answer, they only listen for a cluster that exists.
-                let peers = contacts.others(node);
-                let grace = match peers.iter().all(|peer| peer.cause == PeerCause::Answers) {
+                let states = peers.unresponsive_or_all(node);
+                let grace = match states.iter().all(|peer| peer.cause == PeerCause::Answers) {
                     true => LISTENING_WITH_RULE + timing.election_timeout_max,
                     false => timing.election_timeout_min / 2,
                 };
-                Some(Finding::new(ConditionKind::WaitsForMembers).after(grace).about(peers))
+                Some(Finding::new(ConditionKind::WaitsForMembers).after(grace).about(states))
             }
             Some(_) if !is_listed(node) || self.is_disowned => {
                 Some(Finding::new(ConditionKind::NotAMember))
@@ -180,9 +179,9 @@ impl Symptoms {
             Some(_) if node.is_amnesiac() => {
                 // With a leader it is only a matter of time.
                 let leaderless = node.leader().is_none();
-                let peers = if leaderless { contacts.others(node) } else { Vec::new() };
+                let states = if leaderless { peers.unresponsive_or_all(node) } else { Vec::new() };
                 let grace = timing.election_timeout_max * 2;
-                Some(Finding::new(ConditionKind::DiskNotAdmitted).after(grace).about(peers))
+                Some(Finding::new(ConditionKind::DiskNotAdmitted).after(grace).about(states))
             }
             Some(_) => None,
         }
@@ -196,7 +195,7 @@ impl Symptoms {
         is_slow.then(|| Finding::new(ConditionKind::StorageSlow).with_detail(detail))
     }
 
-    fn leaderlessness(&self, node: &Node, contacts: &Contacts) -> Option<Finding> {
+    fn leaderlessness(&self, node: &Node, peers: &Peers) -> Option<Finding> {
         let (kind, grace) = if self.quorum_unreachable {
             // A round that is shorter than the election timeout may have met a tolerated pause.
             let timing = node.timing();
@@ -209,13 +208,13 @@ impl Symptoms {
         let plural = if self.campaigns == 1 { "" } else { "s" };
         let campaigns = format!("{} campaign{plural} since a leader was known", self.campaigns);
         let finding = Finding::new(kind).since(self.leaderless_since).after(grace);
-        Some(finding.about(contacts.others(node)).with_detail(campaigns))
+        Some(finding.about(peers.unresponsive_or_all(node)).with_detail(campaigns))
     }
 }
 
 /// Whether no leader could renew its lease in time, and with which timing it could.
-fn distance(node: &Node, contacts: &Contacts) -> Option<Finding> {
-    let far = contacts.too_far(node);
+fn distance(node: &Node, peers: &Peers) -> Option<Finding> {
+    let far = peers.too_far(node);
     let round_trips = far.iter().filter_map(|peer| match peer.cause {
         PeerCause::Far { round_trip, .. } => Some(round_trip),
         _ => None,

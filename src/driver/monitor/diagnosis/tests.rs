@@ -1,3 +1,6 @@
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use super::anomalies::{ANOMALY_LASTS, SENDERS_MAX, TIMINGS_MAX};
 use super::conditions::REPORT_EVERY;
 use super::*;
@@ -6,7 +9,6 @@ use crate::message::{CallError, Identity, Request, RequestBody, RequestId};
 use crate::observer::condition::ConditionStage;
 use crate::record::HardState;
 use crate::types::{ClusterId, DiskId, Incarnation, Term};
-use std::time::Duration;
 
 fn name(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
@@ -35,20 +37,21 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
     use ConditionStage::{Began, Ended, Lasts};
     let mut out = Output::default();
     let node = first_start(&mut out);
-    let mut diagnosis =
-        Diagnosis::new(Arc::new(BTreeMap::from([(name("b"), Arc::from("127.0.0.1:7301"))])));
+    let mut diagnosis = Diagnosis::new(1, false);
+    let mut peers =
+        Peers::new(Arc::new(BTreeMap::from([(name("b"), Arc::from("127.0.0.1:7301"))])));
     diagnosis.record_output(ms(1), &node, &out);
-    let failed = |to: &str, error| Input::CallFailed { id: RequestId(1), to: name(to), error };
-    diagnosis.record_input(ms(2), &node, &failed("b", CallError::Refused));
-    diagnosis.record_input(
-        ms(2),
-        &node,
-        &failed("c", CallError::Unreachable("does not resolve: c".into())),
+    peers.record_outcome(ms(2), &name("b"), PeerCause::Refused);
+    let unresolved = CallError::Unreachable("does not resolve: c".into());
+    peers.record_outcome(ms(2), &name("c"), PeerCause::of(&unresolved));
+    assert!(peers.take_contact_changed());
+    assert!(
+        diagnosis.update_conditions(ms(2), &node, &peers, None).is_empty(),
+        "half an election timeout is no wait"
     );
-    assert!(diagnosis.news(ms(2), &node, None).is_empty(), "half an election timeout is no wait");
-    let due = diagnosis.next_at(&node);
-    assert!(diagnosis.news(Time(due.0 - 1), &node, None).is_empty());
-    let news = diagnosis.news(due, &node, None);
+    let due = diagnosis.next_at(&node, &peers);
+    assert!(diagnosis.update_conditions(Time(due.0 - 1), &node, &peers, None).is_empty());
+    let news = diagnosis.update_conditions(due, &node, &peers, None);
     assert_eq!(told(&news), [(Waits, Began)]);
     let text = news[0].condition.to_string();
     let wanted = "b (127.0.0.1:7301): connection refused; c: the name does not resolve";
@@ -56,23 +59,44 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
     assert_eq!(*diagnosis.conditions().borrow(), [news[0].condition.clone()]);
 
     // Failures that repeat are no news: the next look is ten seconds away.
-    diagnosis.record_input(due, &node, &failed("b", CallError::Refused));
-    assert!(diagnosis.news(due + Duration::from_millis(9_999), &node, None).is_empty());
-    assert_eq!(diagnosis.next_at(&node), due + REPORT_EVERY);
+    peers.record_outcome(due, &name("b"), PeerCause::Refused);
+    assert!(!peers.take_contact_changed());
+    assert!(
+        diagnosis
+            .update_conditions(due + Duration::from_millis(9_999), &node, &peers, None)
+            .is_empty()
+    );
+    assert_eq!(diagnosis.next_at(&node, &peers), due + REPORT_EVERY);
     assert_eq!(
-        told(&diagnosis.news(due + REPORT_EVERY, &node, Some(NoWork::Unwanted))),
+        told(&diagnosis.update_conditions(
+            due + REPORT_EVERY,
+            &node,
+            &peers,
+            Some(NoWork::Unwanted)
+        )),
         [(Waits, Lasts)],
         "the other one has grace"
     );
     let idle = due + REPORT_EVERY + Duration::from_secs(1);
-    assert_eq!(diagnosis.next_at(&node), idle);
-    assert_eq!(told(&diagnosis.news(idle, &node, Some(NoWork::Unwanted))), [(Idle, Began)]);
+    assert_eq!(diagnosis.next_at(&node, &peers), idle);
     assert_eq!(
-        told(&diagnosis.news(due + REPORT_EVERY * 2, &node, Some(NoWork::Unwanted))),
+        told(&diagnosis.update_conditions(idle, &node, &peers, Some(NoWork::Unwanted))),
+        [(Idle, Began)]
+    );
+    assert_eq!(
+        told(&diagnosis.update_conditions(
+            due + REPORT_EVERY * 2,
+            &node,
+            &peers,
+            Some(NoWork::Unwanted)
+        )),
         [(Waits, Lasts)]
     );
     diagnosis.is_stale = true;
-    assert_eq!(told(&diagnosis.news(due + REPORT_EVERY * 2, &node, None)), [(Idle, Ended)]);
+    assert_eq!(
+        told(&diagnosis.update_conditions(due + REPORT_EVERY * 2, &node, &peers, None)),
+        [(Idle, Ended)]
+    );
     assert_eq!(diagnosis.conditions().borrow().len(), 1);
 }
 
@@ -82,8 +106,8 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
 fn strangers_cost_no_memory_and_no_readiness() {
     let mut out = Output::default();
     let node = first_start(&mut out);
-    let mut diagnosis = Diagnosis::new(Arc::default());
-    let news = diagnosis.news(ms(1), &node, None);
+    let (mut diagnosis, mut peers) = (Diagnosis::new(1, false), Peers::default());
+    let news = diagnosis.update_conditions(ms(1), &node, &peers, None);
     assert!(news.is_empty());
     for at in 0..500_u32 {
         let from =
@@ -94,11 +118,13 @@ fn strangers_cost_no_memory_and_no_readiness() {
             Request { from: Arc::new(from), to: name("a"), id, term, body, newer_start: None };
         let context = crate::types::TraceContext::NONE;
         let input = Input::Request { call: crate::event::CallId(1), request, context, peer: None };
+        peers.record_sender(ms(2), &node, &input);
+        assert!(peers.last_state(&name(&format!("x{at}"))).is_none());
         diagnosis.record_input(ms(2), &node, &input);
         assert!(at == 0 || !diagnosis.is_stale, "one of a kind is enough");
-        diagnosis.news(ms(2), &node, None);
+        diagnosis.update_conditions(ms(2), &node, &peers, None);
     }
-    assert!(diagnosis.contacts.is_empty(), "{:?}", diagnosis.contacts);
+    assert_eq!(peers.contact_count(), 0, "{peers:?}");
     assert_eq!(diagnosis.anomalies.counts(), (SENDERS_MAX, TIMINGS_MAX));
 }
 
@@ -106,7 +132,7 @@ fn strangers_cost_no_memory_and_no_readiness() {
 fn what_should_not_have_come_is_told_by_what_it_is() {
     let mut out = Output::default();
     let node = first_start(&mut out);
-    let mut diagnosis = Diagnosis::new(Arc::default());
+    let (mut diagnosis, peers) = (Diagnosis::new(1, false), Peers::default());
     let me = node.identity();
     let request = |from: Identity, to: &str| Input::Request {
         call: crate::event::CallId(1),
@@ -128,8 +154,11 @@ fn what_should_not_have_come_is_told_by_what_it_is() {
     for (from, to) in [(foreign, "a"), (b.clone(), "c"), (timed, "a"), (b, "a")] {
         diagnosis.record_input(ms(1), &node, &request(from, to));
     }
-    let told: Vec<String> =
-        diagnosis.news(ms(1), &node, None).iter().map(|n| n.condition.to_string()).collect();
+    let told: Vec<String> = diagnosis
+        .update_conditions(ms(1), &node, &peers, None)
+        .iter()
+        .map(|n| n.condition.to_string())
+        .collect();
     assert_eq!(
         told,
         [
@@ -138,7 +167,7 @@ fn what_should_not_have_come_is_told_by_what_it_is() {
             "members are configured with different timing, and use the leader's: b: has a heartbeat of 80ms, this node has 50ms",
         ]
     );
-    let news = diagnosis.news(ms(1) + ANOMALY_LASTS, &node, None);
+    let news = diagnosis.update_conditions(ms(1) + ANOMALY_LASTS, &node, &peers, None);
     let ended = news.iter().filter(|news| news.stage == ConditionStage::Ended).count();
     assert_eq!(ended, 3, "nothing more of the kind has come");
 }
@@ -160,8 +189,8 @@ fn a_refusal_that_names_no_timing_is_no_other_timing() {
             body: ReplyBody::None,
             newer_start: None,
         };
-        let mut diagnosis = Diagnosis::new(Arc::default());
-        diagnosis.record_reply(ms(2), &node, &reply);
+        let mut diagnosis = Diagnosis::new(1, false);
+        diagnosis.check_reply(ms(2), &node, &reply);
         assert_eq!(diagnosis.anomalies.has(ConditionKind::OtherTiming), differs);
     }
 }

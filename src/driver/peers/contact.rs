@@ -1,0 +1,176 @@
+//! The outcome of the latest call to each node, and whether its round trip is too long.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Peer, Peers, other_members};
+use crate::node::Node;
+use crate::observer::condition::{PeerCause, PeerState};
+use crate::quorum::quorum;
+use crate::record::MEMBERS_MAX;
+use crate::types::{NodeId, Time};
+
+/// How long a measured distance is valid. While elections fail, new measurements keep arriving.
+const DISTANCE_TTL: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(super) struct Contact {
+    cause: PeerCause,
+    /// The peer has replied since this node started.
+    has_answered: bool,
+    distance: Option<Distance>,
+}
+
+/// The round trips of the last two pre-votes. A single one may have met a busy machine.
+#[derive(Debug, Clone, Copy)]
+struct Distance {
+    round_trips: [Duration; 2],
+    permitted: Duration,
+    measured_at: Time,
+}
+
+impl Distance {
+    /// Returns [`PeerCause::Far`] if both round trips are too long.
+    fn excess(&self) -> Option<PeerCause> {
+        let round_trip = self.round_trips[0].min(self.round_trips[1]);
+        let permitted = self.permitted;
+        (round_trip > permitted).then_some(PeerCause::Far { round_trip, permitted })
+    }
+}
+
+impl Peer {
+    /// Returns the outcome of the latest call. A timeout counts as `Far` if replies arrive late.
+    pub(super) fn outcome(&self) -> PeerCause {
+        let Some(contact) = &self.contact else { return PeerCause::Untried };
+        let far = self.excess().filter(|_| contact.cause == PeerCause::Silent);
+        far.unwrap_or_else(|| contact.cause.clone())
+    }
+
+    fn excess(&self) -> Option<PeerCause> {
+        self.contact.as_ref()?.distance?.excess()
+    }
+}
+
+impl Peers {
+    /// Replaces the addresses, and forgets the contact with each node whose address has changed.
+    pub(crate) fn set_addresses(&mut self, addresses: &Arc<BTreeMap<NodeId, Arc<str>>>) {
+        let former = std::mem::replace(&mut self.addresses, addresses.clone());
+        for peer in &mut self.rows {
+            peer.contact.take_if(|_| former.get(&peer.node) != addresses.get(&peer.node));
+        }
+    }
+
+    /// Records the outcome of a call.
+    pub(crate) fn record_outcome(&mut self, now: Time, name: &NodeId, cause: PeerCause) {
+        self.record_reach(now, name, &cause);
+        let has_answered = cause == PeerCause::Answers;
+        if let Some(contact) = self.row_mut(name).and_then(|peer| peer.contact.as_mut()) {
+            let is_first_answer = has_answered && !contact.has_answered;
+            contact.has_answered |= has_answered;
+            // A reconnect in progress does not replace the last outcome.
+            if cause != PeerCause::Untried && contact.cause != cause {
+                contact.cause = cause;
+            }
+            self.contact_changed |= is_first_answer;
+        } else if self.contact_count() <= MEMBERS_MAX * 2 {
+            // Bounded, since anybody can reply under any name.
+            self.row_or_insert(name).contact =
+                Some(Contact { cause, has_answered, distance: None });
+            self.contact_changed = true;
+        }
+    }
+
+    /// Records that another node replied in place of `asked`.
+    pub(crate) fn record_stray(&mut self, now: Time, asked: &NodeId, cause: PeerCause) {
+        // Only nodes that were called get here, so a flood of names cannot.
+        self.contact_changed |= self.cause_of(asked) != cause;
+        self.record_outcome(now, asked, cause);
+    }
+
+    /// Records the round trip of a pre-vote, and the longest one that the timing permits.
+    pub(crate) fn record_distance(
+        &mut self,
+        now: Time,
+        name: &NodeId,
+        round_trip: Duration,
+        permitted: Duration,
+    ) {
+        let Some(peer) = self.row_mut(name) else { return };
+        if let Some(reach) = &mut peer.reach {
+            reach.add_round_trip(round_trip);
+        }
+        let was_far = peer.excess().is_some();
+        let Some(contact) = &mut peer.contact else { return };
+        let before = contact.distance.map_or(Duration::ZERO, |distance| distance.round_trips[1]);
+        let distance = Distance { round_trips: [before, round_trip], permitted, measured_at: now };
+        contact.distance = Some(distance);
+        self.contact_changed |= distance.excess().is_some() != was_far;
+    }
+
+    pub(crate) fn expire_distances(&mut self, now: Time) {
+        for contact in self.rows.iter_mut().filter_map(|peer| peer.contact.as_mut()) {
+            contact.distance.take_if(|distance| now >= distance.measured_at + DISTANCE_TTL);
+        }
+    }
+
+    /// Returns whether readiness or conditions may have changed since the last call.
+    pub(crate) fn take_contact_changed(&mut self) -> bool {
+        std::mem::take(&mut self.contact_changed)
+    }
+
+    /// When the next excessive distance expires.
+    pub(crate) fn distance_expires_at(&self) -> Time {
+        let distances = self.rows.iter().filter_map(|peer| peer.contact.as_ref()?.distance);
+        let far = distances.filter(|distance| distance.excess().is_some());
+        far.map(|distance| distance.measured_at + DISTANCE_TTL).min().unwrap_or(Time::NEVER)
+    }
+
+    /// Returns the members that are too far away, if the others are not a quorum.
+    pub(crate) fn too_far(&self, node: &Node) -> Vec<PeerState> {
+        let if_far = |name| Some(self.state_with(name, self.row(name)?.excess()?));
+        let far: Vec<PeerState> = other_members(node).filter_map(if_far).collect();
+        let count = other_members(node).count() + 1;
+        if count - far.len() < quorum(count) { far } else { Vec::new() }
+    }
+
+    /// Returns the nodes that have an address and are not in the configured member list.
+    pub(crate) fn unlisted<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = &'a NodeId> {
+        self.addresses.keys().filter(|other| !node.config().members.contains(other))
+    }
+
+    pub(crate) fn has_answered(&self, name: &NodeId) -> bool {
+        self.contact(name).is_some_and(|contact| contact.has_answered)
+    }
+
+    /// Returns the outcome of the latest call, without regard to the distance.
+    pub(crate) fn cause_of(&self, name: &NodeId) -> PeerCause {
+        self.contact(name).map_or(PeerCause::Untried, |contact| contact.cause.clone())
+    }
+
+    /// Returns a node's address, and the outcome of the latest call to it.
+    pub(crate) fn state_of(&self, name: &NodeId) -> PeerState {
+        self.state_with(name, self.row(name).map_or(PeerCause::Untried, Peer::outcome))
+    }
+
+    pub(crate) fn state_with(&self, name: &NodeId, cause: PeerCause) -> PeerState {
+        PeerState { node: name.clone(), address: self.addresses.get(name).cloned(), cause }
+    }
+
+    /// Returns the other members that do not answer, or all of them if all do.
+    pub(crate) fn unresponsive_or_all(&self, node: &Node) -> Vec<PeerState> {
+        let mut peers: Vec<_> = other_members(node).map(|name| self.state_of(name)).collect();
+        if peers.iter().any(|peer| peer.cause != PeerCause::Answers) {
+            peers.retain(|peer| peer.cause != PeerCause::Answers);
+        }
+        peers
+    }
+
+    pub(crate) fn contact_count(&self) -> usize {
+        self.rows.iter().filter(|peer| peer.contact.is_some()).count()
+    }
+
+    fn contact(&self, name: &NodeId) -> Option<&Contact> {
+        self.row(name)?.contact.as_ref()
+    }
+}

@@ -1,0 +1,105 @@
+//! A leader's data on its followers: their gauges, and how long each has been healthy.
+
+use std::time::Duration;
+
+use super::{Peers, is_member, members};
+use crate::event::{Event, EventKind, Role};
+use crate::message::{Reply, ReplyBody, Request};
+use crate::node::{Node, Output};
+use crate::observer::{ClockOffset, Gauges};
+use crate::types::{Incarnation, NodeId, Term, Time};
+
+/// An unbroken run of acknowledgements from a follower that is willing to lead.
+#[derive(Debug)]
+pub(crate) struct Streak {
+    term: Term,
+    incarnation: Incarnation,
+    pub(crate) priority: u8,
+    pub(crate) since: Time,
+    pub(crate) latest: Time,
+}
+
+impl Streak {
+    fn is_unbroken(&self, now: Time, node: &Node) -> bool {
+        now.since(self.latest) < node.timing().election_timeout_min
+    }
+}
+
+impl Peers {
+    /// Returns the follower's streak, if it is unbroken and of the current term.
+    pub(crate) fn streak(&self, now: Time, node: &Node, name: &NodeId) -> Option<&Streak> {
+        let streak = self.row(name)?.streak.as_ref()?;
+        (streak.term == node.term() && streak.is_unbroken(now, node)).then_some(streak)
+    }
+
+    /// Starts, extends or ends the sender's streak, if `reply` answers an `AppendEntries`.
+    pub(crate) fn record_streak(&mut self, now: Time, node: &Node, reply: &Reply) {
+        let ReplyBody::Append { willingness, .. } = reply.body else { return };
+        let from = &reply.from;
+        let is_fit = willingness.is_willing() && !from.amnesiac;
+        if !is_fit || !reply.verdict.is_granted() || !is_member(node, &from.node) {
+            self.row_mut(&from.node).into_iter().for_each(|peer| peer.streak = None);
+            return;
+        }
+        let (term, incarnation, priority) = (reply.term, from.incarnation, from.priority);
+        let streak = &mut self.row_or_insert(&from.node).streak;
+        if let Some(streak) = streak
+            && (streak.term, streak.incarnation) == (term, incarnation)
+            && streak.is_unbroken(now, node)
+        {
+            streak.latest = now;
+            return;
+        }
+        *streak = Some(Streak { term, incarnation, priority, since: now, latest: now });
+        for former in self.rows.iter_mut().filter(|peer| !is_member(node, &peer.node)) {
+            former.streak = None;
+        }
+    }
+
+    /// Updates the sender's gauges, if `reply` answers an `AppendEntries`. Returns the length of
+    /// its silence, if that exceeded `gap_min`.
+    pub(crate) fn record_append_reply(
+        &mut self,
+        now: Time,
+        reply: &Reply,
+        clock_offset: Option<ClockOffset>,
+        gap_min: Duration,
+    ) -> Option<Duration> {
+        let ReplyBody::Append { .. } = reply.body else { return None };
+        let gauges = self.row(&reply.from.node)?.gauges.as_ref()?;
+        if let Some(offset) = clock_offset {
+            gauges.set_clock_offset(offset);
+        }
+        let silence = now.since(gauges.hear(now));
+        (silence > gap_min).then_some(silence).inspect(|_| gauges.count_gap())
+    }
+
+    /// Keeps gauges for each follower, from a term's first round of heartbeats until leadership
+    /// ends. A new follower's silence is counted from `now`. Call after each step.
+    pub(crate) fn sync_followers(&mut self, now: Time, node: &Node, out: &Output, gauges: &Gauges) {
+        let leads = node.role() == Role::Leader;
+        let is_first_round = leads
+            && self.led_term != Some(node.term())
+            && out.requests.iter().any(Request::is_heartbeat)
+            && (self.led_term.is_none() || node.heartbeats_sent_at() == Some(now));
+        if (!leads || is_first_round) && self.led_term.take().is_some() {
+            self.drop_gauges(|_| true);
+        }
+        let changes_members =
+            |event: &Event| matches!(event.kind, EventKind::MembersChanged { .. });
+        if is_first_round {
+            self.led_term = Some(node.term());
+        } else if self.led_term.is_none() || !out.events.iter().any(changes_members) {
+            return;
+        }
+        self.drop_gauges(|name| !is_member(node, name));
+        for (name, votes) in members(node).filter(|(name, _)| **name != node.config().node) {
+            self.row_or_insert(name).gauges.insert(gauges.peers().get(name)).follow(now, votes);
+        }
+    }
+
+    fn drop_gauges(&mut self, applies: impl Fn(&NodeId) -> bool) {
+        let rows = self.rows.iter_mut().filter(|peer| applies(&peer.node));
+        rows.filter_map(|peer| peer.gauges.take()).for_each(|gauges| gauges.forget());
+    }
+}

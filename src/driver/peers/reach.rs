@@ -1,0 +1,251 @@
+//! Detects lost and regained members, and measures round trips for signs of life.
+
+use std::time::Duration;
+
+use super::{Peer, Peers, is_member, members};
+use crate::event::Role;
+use crate::message::{Reply, Request, RequestId};
+use crate::node::Node;
+use crate::observer::report::ALIVE_INTERVAL;
+use crate::observer::{PeerCause, PeerContact, ReportKind};
+use crate::types::{NodeId, Time, whole_millis};
+
+/// How many round trips to a peer are measured between two signs of life.
+pub(crate) const ROUND_TRIPS_MAX: u32 = 9;
+/// The rate limit for reports that a peer is lost: the burst size, and the interval after a burst.
+const LOSSES_BURST: u32 = 10;
+const LOSSES_EVERY: Duration = Duration::from_secs(10);
+
+/// The reachability of another member.
+#[derive(Debug, Default)]
+pub(super) struct Reach {
+    votes: bool,
+    last_contact: Option<Time>,
+    /// When the first request after its last reply was sent.
+    unanswered_since: Option<Time>,
+    /// The cause and time of the latest failed call, if the cause needs no timeout to confirm it.
+    failure: Option<(PeerCause, Time)>,
+    /// Why the peer is lost. Cleared when it replies, or when this node follows a leader.
+    lost: Option<PeerCause>,
+    /// The code of the reported loss, until the peer is reported as regained. Empty once this node
+    /// has followed a leader, so that the next loss is reported again.
+    reported: Option<&'static str>,
+    /// When the rate limit permits a full burst again.
+    refilled_at: Time,
+    /// The heartbeat whose round trip is being measured, and when it was sent.
+    timed: Option<(RequestId, Time)>,
+    round_trips_us: Vec<u32>,
+}
+
+impl Peers {
+    pub(super) fn record_reach(&mut self, now: Time, name: &NodeId, cause: &PeerCause) {
+        let Some(reach) = self.reach_mut(name) else { return };
+        self.needs_review |= match cause {
+            PeerCause::Answers => {
+                (reach.last_contact, reach.unanswered_since) = (Some(now), None);
+                (reach.failure, reach.lost) = (None, None);
+                reach.reported.is_some()
+            }
+            PeerCause::Untried => false,
+            // These also occur between calls that show a precise cause, and after a stall of this
+            // node. They count once the peer has been silent for an election timeout.
+            PeerCause::Silent | PeerCause::Closed | PeerCause::Unreachable(_) => {
+                reach.failure.take_if(|(_, at)| now.since(*at) >= ALIVE_INTERVAL);
+                true
+            }
+            _ => {
+                reach.failure = Some((cause.clone(), now));
+                true
+            }
+        };
+    }
+
+    /// Counts an `AppendEntries` as contact if it is from the leader that this node follows.
+    pub(crate) fn record_leader_request(&mut self, now: Time, from: &NodeId) {
+        if self.leader.as_ref() == Some(from) {
+            self.record_reach(now, from, &PeerCause::Answers);
+        }
+    }
+
+    /// Records outgoing requests. If `is_timed`, measures the round trips of the heartbeats.
+    pub(crate) fn record_sent(&mut self, now: Time, requests: &[Request], is_timed: bool) {
+        for request in requests {
+            let Some(reach) = self.reach_mut(&request.to) else { continue };
+            let was_waiting = reach.unanswered_since.is_some();
+            reach.unanswered_since.get_or_insert(now);
+            if is_timed && request.is_heartbeat() {
+                reach.timed = Some((request.id, now));
+            }
+            self.needs_review |= was_waiting;
+        }
+    }
+
+    /// Records the round trip, if `reply` answers the heartbeat that is being timed.
+    pub(crate) fn record_round_trip(&mut self, now: Time, reply: &Reply) {
+        let Some(reach) = self.reach_mut(&reply.from.node) else { return };
+        if let Some((_, sent)) = reach.timed.take_if(|(id, _)| *id == reply.id) {
+            reach.add_round_trip(now.since(sent).saturating_sub(reply.processing_time));
+        }
+    }
+
+    /// Discards the measurements after a stall of this node: its peers may have replied in time.
+    pub(crate) fn record_stall(&mut self, now: Time) {
+        self.resumed_at = now;
+        for reach in self.rows.iter_mut().filter_map(|peer| peer.reach.as_mut()) {
+            (reach.unanswered_since, reach.timed) = (None, None);
+            reach.round_trips_us.clear();
+        }
+    }
+
+    /// Adopts the core's members and leader. Call after a step with events.
+    pub(crate) fn sync_members(&mut self, now: Time, node: &Node) {
+        let me = &node.config().node;
+        for former in self.rows.iter_mut().filter(|peer| !is_member(node, &peer.node)) {
+            former.reach = None;
+        }
+        for (name, votes) in members(node).filter(|(name, _)| *name != me) {
+            let at = self.index_or_insert(name);
+            if let Some(reach) = &mut self.rows[at].reach {
+                reach.votes = votes;
+            } else {
+                self.rows[at].reach = Some(Reach { votes, ..Reach::default() });
+                // A new member goes last.
+                self.rows[at..].rotate_left(1);
+            }
+        }
+        let leader = node.leader().filter(|leader| *leader != me);
+        if self.leader.as_ref() != leader {
+            self.leader = leader.cloned();
+            leader.inspect(|leader| self.record_leader_request(now, leader));
+        }
+        self.needs_review = true;
+    }
+
+    pub(crate) fn needs_review(&self) -> bool {
+        self.needs_review
+    }
+
+    /// Returns a report for each peer that was lost or regained since the last review.
+    pub(crate) fn review(&mut self, now: Time, node: &Node) -> Vec<ReportKind> {
+        self.needs_review = false;
+        let mut reports = Vec::new();
+        for peer in &mut self.rows {
+            if let (Some(leader), Some(reach)) = (&self.leader, &mut peer.reach) {
+                // A follower does not call its peers, so it cannot lose them.
+                (reach.unanswered_since, reach.failure, reach.lost) = (None, None, None);
+                if *leader != peer.node {
+                    reach.reported = reach.reported.map(|_| "");
+                    continue;
+                }
+            }
+            let loss = peer.loss(now, silence_max(node));
+            let Some(reach) = &mut peer.reach else { continue };
+            reach.lost = loss.or(reach.lost.take());
+            reports.extend(reach.report_change(now, &peer.node));
+        }
+        reports
+    }
+
+    /// Returns the peers for a sign of life, the leader first, and clears their round trips.
+    pub(crate) fn take_contacts(&mut self, now: Time, node: &Node) -> Vec<PeerContact> {
+        let (leads, limit) = (node.role() == Role::Leader, silence_max(node));
+        let mut contacts = Vec::with_capacity(self.rows.len());
+        for Peer { node: name, reach, .. } in &mut self.rows {
+            let is_leader = self.leader.as_ref() == Some(name);
+            let Some(reach) = reach.as_mut().filter(|reach| leads || reach.votes || is_leader)
+            else {
+                continue;
+            };
+            let seen_within = |limit| reach.last_contact.is_some_and(|at| now.since(at) < limit);
+            let awaits_reply = reach.unanswered_since.is_some();
+            let cause = match (&reach.lost, &self.leader) {
+                (Some(cause), _) => cause.clone(),
+                (None, Some(_)) if !is_leader => PeerCause::Untried,
+                _ if seen_within(limit) => PeerCause::Answers,
+                _ if reach.last_contact < Some(self.resumed_at) => PeerCause::Untried,
+                (None, Some(_)) => PeerCause::Silent,
+                // Without a leader, calls are an election timeout or more apart.
+                _ if !leads && !awaits_reply && seen_within(limit * 4) => PeerCause::Answers,
+                _ => PeerCause::Untried,
+            };
+            let is_called = self.leader.is_none() && cause != PeerCause::Untried;
+            let round_trip = reach.take_median().filter(|_| is_called);
+            let at = if is_leader { 0 } else { contacts.len() };
+            let (node, votes) = (name.clone(), reach.votes);
+            contacts.insert(at, PeerContact { node, votes, cause, round_trip });
+        }
+        // This node's record may be too old to list the leader.
+        if let Some(leader) = &self.leader
+            && !contacts.iter().any(|contact| contact.node == *leader)
+        {
+            let (node, cause) = (leader.clone(), PeerCause::Answers);
+            contacts.insert(0, PeerContact { node, votes: true, cause, round_trip: None });
+        }
+        contacts
+    }
+
+    fn reach_mut(&mut self, name: &NodeId) -> Option<&mut Reach> {
+        self.row_mut(name)?.reach.as_mut()
+    }
+}
+
+impl Peer {
+    /// Returns the cause of the peer's loss, if a call has failed or gone unanswered for `timeout`.
+    fn loss(&self, now: Time, timeout: Duration) -> Option<PeerCause> {
+        let reach = self.reach.as_ref()?;
+        if let Some((cause, _)) = &reach.failure {
+            return Some(cause.clone());
+        }
+        (now.since(reach.unanswered_since?) >= timeout).then(|| match self.outcome() {
+            cause @ (PeerCause::Far { .. } | PeerCause::Closed | PeerCause::Unreachable(_)) => {
+                cause
+            }
+            _ => PeerCause::Silent,
+        })
+    }
+}
+
+impl Reach {
+    fn report_change(&mut self, now: Time, name: &NodeId) -> Option<ReportKind> {
+        let Some(cause) = &self.lost else {
+            // Following a leader also clears a loss. Only contact counts as regaining the peer.
+            self.reported.take_if(|_| self.last_contact == Some(now))?;
+            return Some(ReportKind::PeerRegained { peer: name.clone() });
+        };
+        let is_known = self.reported.is_some_and(|code| is_equivalent(code, cause.code()));
+        if is_known || self.refilled_at.since(now) > LOSSES_EVERY * (LOSSES_BURST - 1) {
+            return None;
+        }
+        self.reported = Some(cause.code());
+        self.refilled_at = self.refilled_at.max(now) + LOSSES_EVERY;
+        let silent_for = self.last_contact.map(|at| whole_millis(now.since(at)));
+        Some(ReportKind::PeerLost { peer: name.clone(), cause: cause.clone(), silent_for })
+    }
+
+    pub(super) fn add_round_trip(&mut self, round_trip: Duration) {
+        if self.round_trips_us.len() >= ROUND_TRIPS_MAX as usize {
+            self.round_trips_us.remove(0);
+        }
+        self.round_trips_us.push(u32::try_from(round_trip.as_micros()).unwrap_or(u32::MAX));
+    }
+
+    fn take_median(&mut self) -> Option<Duration> {
+        self.round_trips_us.sort_unstable();
+        let median = self.round_trips_us.get(self.round_trips_us.len() / 2).copied();
+        self.round_trips_us.clear();
+        median.map(|micros| Duration::from_micros(micros.into()))
+    }
+}
+
+/// How long a peer may be silent: the election timeout. A timeout that adaptive heartbeats have
+/// shortened is ignored, since a busy machine exceeds it without harm.
+fn silence_max(node: &Node) -> Duration {
+    node.timing().election_timeout_min.max(node.config().timing.election_timeout_min)
+}
+
+/// Whether two cause codes describe the same loss. A transport that drops a silent connection and
+/// reconnects alternates between the vague ones.
+fn is_equivalent(one: &str, other: &str) -> bool {
+    let is_vague = |code| matches!(code, "silent" | "connection_closed" | "unreachable");
+    one == other || (is_vague(one) && is_vague(other))
+}

@@ -1,0 +1,164 @@
+//! Each member's role, term, disk and status, according to its latest messages.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Peers, is_member, other_members};
+use crate::event::Role;
+use crate::message::{
+    Identity, Reason, Reply, ReplyBody, Request, RequestBody, RequestKind, Verdict, Willingness,
+};
+use crate::node::{Input, Node};
+use crate::observer::DiskState;
+use crate::record::{MEMBERS_MAX, RecordId};
+use crate::types::{Incarnation, NodeId, Term, Time};
+
+#[derive(Debug)]
+pub(crate) struct LastState {
+    pub(crate) received_at: Time,
+    incarnation: Incarnation,
+    pub(crate) priority: u8,
+    pub(crate) term: Term,
+    pub(crate) role: Option<Role>,
+    /// The member has sent a request, which proves that it has this node's address.
+    has_called: bool,
+    pub(crate) durable: Option<RecordId>,
+    pub(crate) disk: DiskState,
+    pub(crate) disk_latency: Option<Duration>,
+    /// The status text of its application.
+    pub(crate) status: Option<Arc<str>>,
+}
+
+impl Peers {
+    pub(crate) fn last_state(&self, name: &NodeId) -> Option<&LastState> {
+        self.row(name)?.state.as_ref()
+    }
+
+    /// Whether every other member has sent this node a request since it started.
+    pub(crate) fn all_have_called(&self, node: &Node) -> bool {
+        other_members(node).all(|name| self.last_state(name).is_some_and(|state| state.has_called))
+    }
+
+    /// On a leader: whether the member would accept leadership now.
+    pub(crate) fn can_lead(&self, node: &Node, name: &NodeId) -> bool {
+        self.last_state(name).is_some_and(|state| state.disk == DiskState::Good)
+            && node.willingness_of(name) != Some(Willingness::Quarantined)
+            && node.reaches(name)
+    }
+
+    /// Updates the state of the member that sent `input`. Call before the step.
+    pub(crate) fn record_sender(&mut self, now: Time, node: &Node, input: &Input) {
+        match input {
+            Input::Request { request, peer, .. }
+                if peer.as_ref().is_none_or(|peer| *peer == request.from.node) =>
+            {
+                self.record_request(now, node, request);
+            }
+            Input::Reply(reply) => self.record_reply(now, node, reply),
+            _ => {}
+        }
+    }
+
+    fn record_request(&mut self, now: Time, node: &Node, request: &Request) {
+        // A pre-vote carries a term that its sender has not entered.
+        let (role, term) = match request.body {
+            // From a node without a record, or a probe.
+            RequestBody::PreVote { last: None } => (Role::Follower, None),
+            RequestBody::PreVote { .. } => (Role::PreCandidate, None),
+            RequestBody::RequestVote { .. } => (Role::Candidate, Some(request.term)),
+            RequestBody::AppendEntries { .. } => (Role::Leader, Some(request.term)),
+            RequestBody::TimeoutNow | RequestBody::Resign => (Role::Follower, Some(request.term)),
+        };
+        let Some(state) = self.record_identity(now, node, &request.from) else { return };
+        (state.role, state.has_called) = (Some(role), true);
+        state.term = term.unwrap_or(state.term);
+    }
+
+    fn record_reply(&mut self, now: Time, node: &Node, reply: &Reply) {
+        let row = self.row_mut(&reply.from.node);
+        let append = row.and_then(|peer| peer.pending_append.take_if(|id| *id == reply.id));
+        let Some(state) = self.record_identity(now, node, &reply.from) else { return };
+        // A granted pre-vote echoes the term that was asked for.
+        if reply.kind != RequestKind::PreVote || !reply.verdict.is_granted() {
+            state.term = reply.term;
+        }
+        match (&reply.verdict, reply.kind) {
+            (Verdict::Granted, RequestKind::AppendEntries | RequestKind::RequestVote) => {
+                state.role = Some(Role::Follower);
+                state.disk =
+                    if reply.from.amnesiac { DiskState::Amnesiac } else { DiskState::Good };
+            }
+            (Verdict::Refused(Reason::Stopping), _) => state.role = Some(Role::Stopped),
+            (Verdict::Refused(Reason::StorageError), _) => state.disk = DiskState::Failed,
+            _ => {}
+        }
+        if let ReplyBody::Append { durable, status, .. } = &reply.body {
+            state.durable = durable.or(state.durable);
+            if let Some(status) = status {
+                state.status = Some(status.clone()).filter(|status| !status.is_empty());
+            }
+        }
+        if append.is_some() {
+            state.disk_latency = Some(reply.processing_time);
+        }
+    }
+
+    /// Returns the sender's updated state. Ignores non-members, since anybody can claim any name.
+    fn record_identity(
+        &mut self,
+        now: Time,
+        node: &Node,
+        from: &Identity,
+    ) -> Option<&mut LastState> {
+        let own = node.identity();
+        if from.cluster != own.cluster || from.group != own.group || from.node == own.node {
+            return None;
+        }
+        if self.last_state(&from.node).is_none() {
+            if !is_member(node, &from.node) {
+                return None;
+            }
+            for former in self.rows.iter_mut().filter(|peer| !is_member(node, &peer.node)) {
+                former.state = None;
+            }
+        }
+        let state = self.row_or_insert(&from.node).state.get_or_insert(LastState {
+            received_at: now,
+            incarnation: from.incarnation,
+            priority: from.priority,
+            term: Term::default(),
+            role: None,
+            has_called: false,
+            durable: None,
+            disk: DiskState::Unknown,
+            disk_latency: None,
+            status: None,
+        });
+        // Only a grant or a restart shows that a failed disk has recovered.
+        let failed = state.disk == DiskState::Failed && state.incarnation == from.incarnation;
+        state.disk = match from.amnesiac {
+            _ if failed => DiskState::Failed,
+            true => DiskState::Amnesiac,
+            false => DiskState::Good,
+        };
+        if state.incarnation != from.incarnation {
+            state.status = None;
+        }
+        (state.received_at, state.priority) = (now, from.priority);
+        state.incarnation = from.incarnation;
+        Some(state)
+    }
+
+    /// Records the outgoing requests that carry a record.
+    pub(crate) fn record_appends(&mut self, requests: &[Request]) {
+        for request in requests {
+            if let RequestBody::AppendEntries { record: Some(_), .. } = request.body {
+                if self.rows.iter().filter_map(|peer| peer.pending_append).count() > MEMBERS_MAX {
+                    // Left by members that were removed before they replied.
+                    self.rows.iter_mut().for_each(|peer| peer.pending_append = None);
+                }
+                self.row_or_insert(&request.to).pending_append = Some(request.id);
+            }
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Chooses the member that a leader hands over to.
+
+use std::cmp::Reverse;
+
+use super::standby::Standby;
+use crate::driver::peers::{Peers, members};
+use crate::message::Willingness;
+use crate::node::Node;
+use crate::types::NodeId;
+
+/// How likely a member is to run the work, from least to most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Suitability {
+    Idle,
+    /// Runs the work if no other member does.
+    Unfit,
+    Failed,
+    Willing,
+}
+
+/// Returns the most suitable successor. Among equals, the core's choice wins.
+pub(crate) fn best(node: &Node, peers: &Peers) -> Option<NodeId> {
+    let by_core = node.can_transfer(None).ok()?;
+    let able = voters_in_rotation(node)
+        .filter_map(|name| Some(((suitability(node, peers, name)?, *name == by_core), name)));
+    able.max().map(|(_, name)| name.clone())
+}
+
+/// Returns the successor after failed work, or this member if no other can run the work.
+///
+/// Members rotate in the order of the member list, so that each is tried before any is tried twice,
+/// even if the previous failure was forgotten during a long run. Priority counts only if this
+/// failure `is_first`: later it would pass the work back and forth between the top two.
+pub(crate) fn after_failure(node: &Node, peers: &Peers, is_first: bool) -> Option<NodeId> {
+    let able = voters_in_rotation(node).enumerate().filter_map(|(position, name)| {
+        let rank = suitability(node, peers, name).filter(|rank| *rank > Suitability::Idle)?;
+        let priority = is_first.then(|| peers.last_state(name).map_or(0, |state| state.priority));
+        Some(((rank, priority, Reverse(position)), name))
+    });
+    // Through a member on standby, leadership can reach a replica that this one cannot.
+    let itself = || all_are_reachable(node).then_some(&node.config().node);
+    able.max().map(|(_, name)| name).or_else(itself).cloned()
+}
+
+/// Returns a reachable voter that is in its restart quarantine.
+pub(crate) fn quarantined(node: &Node) -> Option<NodeId> {
+    let is_quarantined = |name: &&NodeId| {
+        node.willingness_of(name) == Some(Willingness::Quarantined) && node.reaches(name)
+    };
+    voters_in_rotation(node).find(is_quarantined).cloned()
+}
+
+pub(crate) fn is_willing(node: &Node, peers: &Peers, name: &NodeId) -> bool {
+    suitability(node, peers, name) == Some(Suitability::Willing)
+}
+
+/// Whether the member has reported that it is drained or a witness.
+pub(crate) fn is_on_standby(node: &Node, peers: &Peers, name: &NodeId) -> bool {
+    let state = peers.last_state(name);
+    state
+        .and_then(|state| Standby::read(node.willingness_of(name), state.status.as_deref()))
+        .is_some()
+}
+
+/// Returns `None` if the member cannot take over, or is on standby.
+fn suitability(node: &Node, peers: &Peers, name: &NodeId) -> Option<Suitability> {
+    let can_succeed = peers.can_lead(node, name) && !is_on_standby(node, peers, name);
+    can_succeed.then(|| match node.willingness_of(name) {
+        Some(Willingness::Willing) => Suitability::Willing,
+        Some(Willingness::WorkFailed) => Suitability::Failed,
+        Some(Willingness::Unfit) => Suitability::Unfit,
+        _ => Suitability::Idle,
+    })
+}
+
+/// Returns the other voters: those after this member in the member list, then those before it.
+pub(crate) fn voters_in_rotation(node: &Node) -> impl Iterator<Item = &NodeId> {
+    let me = &node.config().node;
+    let voters = members(node).filter(|(_, votes)| *votes).map(|(name, _)| name);
+    let after = voters.clone().skip_while(move |name| *name != me).skip(1);
+    after.chain(voters.take_while(move |name| *name != me))
+}
+
+pub(crate) fn all_are_reachable(node: &Node) -> bool {
+    voters_in_rotation(node).all(|name| node.reaches(name))
+}

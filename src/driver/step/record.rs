@@ -1,0 +1,174 @@
+//! Writes each input and output to the peer table, passes it to the policies and monitors, and
+//! publishes the diagnosis.
+
+use std::time::Duration;
+
+use super::GroupMut;
+use crate::driver::group::Group;
+use crate::driver::monitor::diagnosis::report;
+use crate::driver::monitor::heartbeats::gap_min;
+use crate::driver::peers::is_member;
+use crate::event::EventKind;
+use crate::message::{Identity, Reply, RequestBody};
+use crate::node::{Input, Output};
+use crate::observer::condition::PeerCause;
+use crate::types::{ClusterHash, NodeId, Time};
+
+impl GroupMut<'_> {
+    /// Call before the step, which consumes the input.
+    pub(super) fn record_input(&mut self, now: Time, input: &Input) {
+        let Group { node, peers, heartbeats, diagnosis, .. } = &mut *self.group;
+        let clock = heartbeats.record_input(now, &self.io.clock, node, input);
+        peers.record_sender(now, node, input);
+        diagnosis.record_input(now, node, input);
+        match input {
+            Input::Reply(reply) => {
+                let (offset, gap_min) = (clock.map(|clock| clock.offset), gap_min(node));
+                heartbeats.record_gap(peers.record_append_reply(now, reply, offset, gap_min));
+                if !node.is_outdated_refusal(reply) {
+                    self.record_reply_outcome(now, reply);
+                }
+                let Group { node, peers, diagnosis, maintenance, .. } = &mut *self.group;
+                if let Some(clock) = clock.filter(|clock| clock.is_significant()) {
+                    diagnosis.record_clock(now, &reply.from.node, clock.offset);
+                }
+                if maintenance.has_failback() {
+                    peers.record_streak(now, node, reply);
+                }
+                self.group.advertisement.record_reply(reply);
+            }
+            // Other requests do not count as contact: anybody can send one under any name.
+            Input::Request { request, .. }
+                if matches!(request.body, RequestBody::AppendEntries { .. })
+                    && request.term == node.term()
+                    && request.from.cluster_hash == node.identity().cluster_hash =>
+            {
+                peers.record_leader_request(now, &request.from.node);
+            }
+            Input::CallFailed { to, error, .. } => {
+                peers.record_outcome(now, to, PeerCause::of(error));
+            }
+            Input::PeerLost { peer, refused: true } => {
+                peers.record_outcome(now, peer, PeerCause::Refused);
+            }
+            _ => {}
+        }
+        let Group { node, applicants, maintenance, pace, .. } = &mut *self.group;
+        applicants.record_input(now, node, input);
+        maintenance.record_input(node, input);
+        if let Some(pace) = pace {
+            pace.record_input(now, input);
+        }
+    }
+
+    fn record_reply_outcome(&mut self, now: Time, reply: &Reply) {
+        let Group { node, peers, diagnosis, .. } = &mut *self.group;
+        let Some(cause) = diagnosis.check_reply(now, node, reply) else { return };
+        if matches!(cause, PeerCause::Answers | PeerCause::Refuses(_)) {
+            peers.record_round_trip(now, reply);
+        }
+        peers.record_outcome(now, &reply.from.node, cause);
+    }
+
+    /// Call after the step, before its messages are sent.
+    pub(super) fn record_output(&mut self, now: Time, out: &Output) {
+        let Group { node, peers, heartbeats, diagnosis, pace, stalls, .. } = &mut *self.group;
+        peers.record_appends(&out.requests);
+        peers.sync_followers(now, node, out, heartbeats.gauges());
+        for event in &out.events {
+            let EventKind::RoundEnded { unanswered, .. } = &event.kind else { continue };
+            for name in unanswered {
+                if matches!(peers.cause_of(name), PeerCause::Untried | PeerCause::Answers) {
+                    peers.record_outcome(now, name, PeerCause::Silent);
+                }
+            }
+        }
+        if !out.events.is_empty() {
+            peers.sync_members(now, node);
+        }
+        diagnosis.record_output(now, node, out);
+        let is_timed = diagnosis.reports.starts_timing(now, node, &out.requests);
+        peers.record_sent(now, &out.requests, is_timed);
+        if let Some(pace) = pace {
+            pace.record_output(now, node, &out.events);
+        }
+        if let Some(warn) = stalls.record_output(now, node, &out.events) {
+            self.io.observers.log(warn);
+        }
+    }
+
+    /// Publishes readiness, conditions and reports, and sends the probes that are due.
+    pub(in crate::driver) fn drive_diagnosis(&mut self, now: Time) {
+        let GroupMut { group, io } = self;
+        group.diagnosis.is_stale |= group.peers.take_contact_changed();
+        if group.diagnosis.may_change_readiness() {
+            let lacks = group.diagnosis.unready(now, &group.node, &group.peers);
+            io.inbox.condition().waive(group.index, group.diagnosis.awaits_rollout());
+            io.inbox.condition().lack(group.index, lacks);
+        }
+        let leads_idly = group.leads_idly();
+        group.update_lifecycle(now);
+        let Group { index, node, peers, diagnosis, lifecycle, heartbeats, .. } = &mut **group;
+        diagnosis.record_failing(lifecycle.failing());
+        diagnosis.record_work(heartbeats.gauges().running_work().stalled_since());
+        diagnosis.record_certificates(&io.gauges);
+        if diagnosis.is_due(now) {
+            peers.expire_distances(now);
+        }
+        let updates = diagnosis.update_conditions(now, node, peers, leads_idly);
+        let lag = now.since(io.deadlines.get(*index));
+        diagnosis.reports.record_lag(lag);
+        if lag > node.timing().heartbeat {
+            peers.record_stall(now);
+        }
+        if !updates.is_empty() || peers.needs_review() || now >= diagnosis.reports.alive_at() {
+            for kind in diagnosis.report_changes(now, peers.review(now, node), &updates) {
+                io.observers.show_report(report(now, node, kind));
+            }
+        }
+        if now >= diagnosis.reports.alive_at() {
+            let contacts = peers.take_contacts(now, node);
+            io.observers.show_report(diagnosis.reports.sign_of_life(now, node, contacts));
+        }
+        for update in updates {
+            io.observers.show_condition(update);
+        }
+        for name in diagnosis.probes(now, node, peers) {
+            self.probe(&name);
+        }
+    }
+
+    pub(in crate::driver) fn receive_probe_reply(&mut self, reply: &Reply) {
+        let now = self.io.clock.now();
+        if reply.to == self.group.node.identity().instance() {
+            self.group.diagnosis.record_probe_reply(&self.group.node, reply);
+            // A peer withholds its cluster hash from a node that asked without a record.
+            if reply.from.cluster_hash != ClusterHash::WITHHELD {
+                self.record_reply_outcome(now, reply);
+            }
+        }
+        self.drive_diagnosis(now);
+        self.schedule(now);
+    }
+
+    /// Records the round trip of a pre-vote, whose reply may have come too late to count.
+    pub(in crate::driver) fn receive_distance(&mut self, to: &NodeId, round_trip: Duration) {
+        let permitted = self.group.node.timing().round_trip_limit();
+        self.group.peers.record_distance(self.io.clock.now(), to, round_trip, permitted);
+    }
+
+    /// Records that `who` replied to a request for `asked`.
+    pub(in crate::driver) fn receive_stray(&mut self, asked: &NodeId, who: &Identity) {
+        let now = self.io.clock.now();
+        let Group { node, peers, diagnosis, .. } = &mut *self.group;
+        // The address of a non-member may have been reassigned.
+        let is_wanted = is_member(node, asked) || node.changing_member() == Some(asked);
+        let counts = |cause: &PeerCause| *cause == PeerCause::OtherBootstrap || is_wanted;
+        if let Some(cause) = PeerCause::of_stranger(node.identity(), asked, who).filter(counts) {
+            peers.record_stray(now, asked, cause.clone());
+            diagnosis.record_stray(now, asked, cause);
+        }
+        self.drive_diagnosis(now);
+        self.schedule(now);
+    }
+}
