@@ -137,9 +137,9 @@ impl Handle {
     }
 
     /// Asks the driver something; `None` once it has ended.
-    pub(crate) async fn ask<T>(&self, question: impl FnOnce(Caller<T>) -> Command) -> Option<T> {
+    pub(crate) async fn ask<T>(&self, command: impl FnOnce(Caller<T>) -> Command) -> Option<T> {
         let (caller, answer) = Caller::new();
-        self.send(question(caller));
+        self.send(command(caller));
         answer.await.ok()
     }
 
@@ -151,9 +151,9 @@ impl Handle {
         address: Option<String>,
     ) -> Result<(), MembershipError> {
         let (address, check) = (address.map(|text| text.trim().to_owned()), AddressCheck::Open);
-        let question =
+        let command =
             |caller| Command::ChangeMembers(MemberChange { change, node, address, check, caller });
-        self.ask(question).await.unwrap_or(Err(MembershipError::Stopped))
+        self.ask(command).await.unwrap_or(Err(MembershipError::Stopped))
     }
 }
 
@@ -176,9 +176,9 @@ impl Drop for Started {
 }
 
 /// Says that the member has stopped, also when the driver panicked.
-struct Stopped(Arc<transport::Condition>);
+struct StopGuard(Arc<transport::Condition>);
 
-impl Drop for Stopped {
+impl Drop for StopGuard {
     fn drop(&mut self) {
         self.0.worsen(Health::Stopped);
     }
@@ -199,7 +199,7 @@ pub(crate) async fn start(setup: Setup) -> Result<Vec<Handle>, StartError> {
     if on_current_runtime {
         clock.spawn(driver);
     } else {
-        clock.runtime("hustings", driver).map_err(|error| StartError::of_thread(&error))?;
+        clock.runtime("hustings", driver).map_err(|error| StartError::from_spawn_error(&error))?;
     }
     let panicked = |_| StartError::Driver("it exited during startup".into());
     handles.await.map_err(panicked)?.map(Started::accept)

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use super::monitor::heartbeats::{HeartbeatSampler, gap_min};
-use super::monitor::members::Members;
+use super::monitor::members::MemberMonitor;
 use super::peers::Peers;
 use crate::clock::Clock;
 use crate::node::{Input, Node, Output};
@@ -16,7 +16,7 @@ use crate::types::{GroupId, Time, TraceContext};
 #[derive(Debug)]
 pub struct Watch {
     heartbeats: Option<HeartbeatSampler>,
-    members: Members,
+    members: MemberMonitor,
     peers: Peers,
     every: u64,
     telemetry: Option<Telemetry>,
@@ -40,7 +40,7 @@ impl Watch {
     pub fn counting() -> Watch {
         Watch {
             heartbeats: None,
-            members: Members::new(Arc::default()),
+            members: MemberMonitor::new(Arc::default()),
             peers: Peers::default(),
             every: u64::MAX,
             telemetry: None,
@@ -96,8 +96,8 @@ impl Watch {
         }
         std::hint::black_box(
             match out.requests.iter().any(crate::message::Request::is_heartbeat) {
-                true => self.members.news(now, node, &self.peers),
-                false => self.members.news_of_status(now, node, &self.peers),
+                true => self.members.take_change(now, node, &self.peers),
+                false => self.members.take_status_change(now, node, &self.peers),
             },
         );
         let Some(telemetry) = &mut self.telemetry else { return };
@@ -107,7 +107,7 @@ impl Watch {
                 let election =
                     election.get_or_insert_with(|| telemetry.propagator.election(&self.group));
                 std::hint::black_box(election);
-                match request.is_heartbeat() && !heartbeats.is_picked(request.id) {
+                match request.is_heartbeat() && !heartbeats.is_sampled(request.id) {
                     true => TraceContext::NONE,
                     false => telemetry.propagator.request(&self.group, request.id),
                 }

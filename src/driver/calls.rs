@@ -10,7 +10,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::by_node::ByNode;
 use super::mailbox::{Mail, MailSender};
-use super::monitor::observers::{Awaited, context_max};
+use super::monitor::observers::{PendingContexts, context_max};
 use crate::clock::Clock;
 use crate::config::Timing;
 use crate::event::Ballot;
@@ -26,10 +26,10 @@ use crate::types::{NodeId, Time, TraceContext};
 const OUTSTANDING_MAX: usize = 32;
 /// While so many groups wait for a first answer of a voter, no further campaign begins: they have one
 /// within some milliseconds.
-const QUESTIONS_MAX: usize = 128;
+const UNANSWERED_MAX: usize = 128;
 /// How much longer a question to a voter is listened for than its answer is of use: how far a member
 /// is tells more than that it is silent.
-const LISTENS: u32 = 4;
+const LATE_REPLY_FACTOR: u32 = 4;
 /// How long a call may outlast its deadline before it counts as timed out, whatever the transport
 /// does.
 const GRACE: Duration = Duration::from_millis(20);
@@ -43,12 +43,12 @@ pub(super) struct Calls {
     /// their number.
     tokens: Vec<ByNode<Arc<()>>>,
     /// For each group its question to the voters, while calls carry it.
-    questions: Vec<Weak<Question>>,
+    polls: Vec<Weak<Poll>>,
     /// Held by each of those that is unanswered.
     unanswered: Arc<()>,
     /// For each group its newest resignation: every call that carries it holds the guard, and the
     /// last one cancels the token.
-    farewells: Vec<(CancellationToken, Weak<DropGuard>)>,
+    resignations: Vec<(CancellationToken, Weak<DropGuard>)>,
 }
 
 impl Calls {
@@ -58,23 +58,23 @@ impl Calls {
         mail: MailSender,
         clock: Clock,
     ) -> Calls {
-        let farewells = (0..groups).map(|_| (CancellationToken::new(), Weak::new())).collect();
+        let resignations = (0..groups).map(|_| (CancellationToken::new(), Weak::new())).collect();
         let tokens = vec![ByNode::new(); groups];
-        let questions = (0..groups).map(|_| Weak::new()).collect();
-        Calls { transport, mail, clock, tokens, questions, unanswered: Arc::default(), farewells }
+        let polls = (0..groups).map(|_| Weak::new()).collect();
+        Calls { transport, mail, clock, tokens, polls, unanswered: Arc::default(), resignations }
     }
 
     /// Whether so many questions are unanswered that further campaigns had better wait.
-    pub(super) fn are_many(&self) -> bool {
-        Arc::strong_count(&self.unanswered) > QUESTIONS_MAX
+    pub(super) fn is_saturated(&self) -> bool {
+        Arc::strong_count(&self.unanswered) > UNANSWERED_MAX
     }
 
     /// Sends a request, once its trace contexts are known if it has any.
     pub(super) fn send(
         &mut self,
-        asker: &Arc<Asker>,
+        route: &Arc<ReplyRoute>,
         request: Request,
-        contexts: Option<Awaited>,
+        contexts: Option<PendingContexts>,
         now: Time,
         timing: &Timing,
     ) {
@@ -82,21 +82,21 @@ impl Calls {
         if is_heartbeat && contexts.is_none() {
             // A transport may be the user's: a panic has the heartbeat sent again, as does one that
             // knows no such heartbeats.
-            let heartbeat = PendingHeartbeat::new(request, now + deadline, asker.clone());
+            let heartbeat = PendingHeartbeat::new(request, now + deadline, route.clone());
             let send = || self.transport.send_heartbeat(heartbeat, deadline);
             let _ = catch_unwind(AssertUnwindSafe(send));
         } else {
-            let contexts = contexts.map(|awaited| (awaited, context_max(is_heartbeat, timing)));
-            self.call(asker, request, contexts, deadline);
+            let contexts = contexts.map(|contexts| (contexts, context_max(is_heartbeat, timing)));
+            self.call(route, request, contexts, deadline);
         }
     }
 
     /// Sends a heartbeat as a call of its own, unless its time is over: its sender may have stepped
     /// down since, and be silent (V5).
-    pub(super) fn resend(&mut self, asker: &Arc<Asker>, request: Request, until: Time) {
+    pub(super) fn resend(&mut self, route: &Arc<ReplyRoute>, request: Request, until: Time) {
         match until.since(self.clock.now()) {
-            Duration::ZERO => asker.hear(&request, Err(CallError::Timeout)),
-            deadline => self.call(asker, request, None, deadline),
+            Duration::ZERO => route.hear(&request, Err(CallError::Timeout)),
+            deadline => self.call(route, request, None, deadline),
         }
     }
 
@@ -104,51 +104,51 @@ impl Calls {
     /// waits for them for at most so long.
     fn call(
         &mut self,
-        asker: &Arc<Asker>,
+        route: &Arc<ReplyRoute>,
         mut request: Request,
-        contexts: Option<(Awaited, Duration)>,
+        contexts: Option<(PendingContexts, Duration)>,
         deadline: Duration,
     ) {
-        let group = asker.group;
-        let answer = Answer { asker: asker.clone(), request: Some(request.clone()) };
+        let group = route.group;
+        let pending = PendingCall { route: route.clone(), request: Some(request.clone()) };
         let Some(token) = self.token(group, &request.to) else {
             let error = CallError::Unreachable("too many calls to it are under way".into());
-            return answer.settle(Err(error));
+            return pending.settle(Err(error));
         };
         let ends_leadership = matches!(request.body, RequestBody::Resign | RequestBody::TimeoutNow);
-        let farewell = ends_leadership.then(|| self.farewell(group));
-        let question = Ballot::of(request.body.kind()).map(|_| self.question(group));
+        let resignation_guard = ends_leadership.then(|| self.resignation_guard(group));
+        let poll = Ballot::of(request.body.kind()).map(|_| self.poll(group));
         let (transport, clock) = (self.transport.clone(), self.clock.clone());
-        let distance = matches!(request.body, RequestBody::PreVote { .. }).then(|| {
+        let timer = matches!(request.body, RequestBody::PreVote { .. }).then(|| {
             let (mail, to, since) = (self.mail.clone(), request.to.clone(), self.clock.now());
-            Distance { mail, group, to, since }
+            RoundTripTimer { mail, group, to, since }
         });
         self.clock.spawn(async move {
-            let held = (token, farewell);
+            let held = (token, resignation_guard);
             let mut context = TraceContext::NONE;
-            if let Some((contexts, patience)) = contexts {
-                let contexts = contexts.get(&clock, patience).await;
+            if let Some((contexts, wait_max)) = contexts {
+                let contexts = contexts.get(&clock, wait_max).await;
                 context = contexts.request;
                 if let RequestBody::AppendEntries { election, .. } = &mut request.body {
                     *election = contexts.election;
                 }
             }
-            let limit = if distance.is_some() { deadline * LISTENS } else { deadline };
+            let limit = if timer.is_some() { deadline * LATE_REPLY_FACTOR } else { deadline };
             let mut call = pin!(transport.call(request, context, limit));
             let result = clock.timeout(deadline + GRACE, call.as_mut()).await;
             let is_late = result.is_none();
-            if let (Some(question), Some(Ok(_))) = (question, &result) {
-                question.note_answer();
+            if let (Some(poll), Some(Ok(_))) = (poll, &result) {
+                poll.mark_answered();
             }
-            if let (Some(distance), Some(Ok(reply))) = (&distance, &result) {
-                distance.report(clock.now(), reply);
+            if let (Some(timer), Some(Ok(reply))) = (&timer, &result) {
+                timer.report(clock.now(), reply);
             }
-            answer.settle(result.unwrap_or(Err(CallError::Timeout)));
+            pending.settle(result.unwrap_or(Err(CallError::Timeout)));
             drop(held);
-            if let Some(distance) = distance.filter(|_| is_late)
+            if let Some(timer) = timer.filter(|_| is_late)
                 && let Some(Ok(reply)) = clock.timeout(limit, call).await
             {
-                distance.report(clock.now(), &reply);
+                timer.report(clock.now(), &reply);
             }
         });
     }
@@ -159,13 +159,13 @@ impl Calls {
         let deadline = deadline(&request.body, timing);
         let (transport, mail, clock) =
             (self.transport.clone(), self.mail.clone(), self.clock.clone());
-        let question = self.question(group);
+        let poll = self.poll(group);
         self.clock.spawn(async move {
             let _token = token;
             let (asked, me) = (request.to.clone(), request.from.clone());
             let call = transport.call(request, TraceContext::NONE, deadline);
             let Some(Ok(reply)) = clock.timeout(deadline + GRACE, call).await else { return };
-            question.note_answer();
+            poll.mark_answered();
             mail.send(match PeerCause::of_stranger(&me, &asked, &reply.from) {
                 Some(_) => Mail::Stray { group, asked, who: reply.from },
                 None => Mail::ProbeReply(group, Box::new(reply)),
@@ -173,15 +173,15 @@ impl Calls {
         });
     }
 
-    fn question(&mut self, group: usize) -> Arc<Question> {
-        let question = self.questions[group].upgrade().unwrap_or_default();
-        self.questions[group] = Arc::downgrade(&question);
-        *question.lock() = Some(self.unanswered.clone());
-        question
+    fn poll(&mut self, group: usize) -> Arc<Poll> {
+        let poll = self.polls[group].upgrade().unwrap_or_default();
+        self.polls[group] = Arc::downgrade(&poll);
+        *poll.lock() = Some(self.unanswered.clone());
+        poll
     }
 
-    fn farewell(&mut self, group: usize) -> Option<Arc<DropGuard>> {
-        let (token, guard) = self.farewells.get_mut(group)?;
+    fn resignation_guard(&mut self, group: usize) -> Option<Arc<DropGuard>> {
+        let (token, guard) = self.resignations.get_mut(group)?;
         if let Some(guard) = guard.upgrade() {
             return Some(guard);
         }
@@ -194,7 +194,7 @@ impl Calls {
     /// A token that is cancelled once every member has answered the group's resignation, or cannot
     /// any more. `None` if none is on its way.
     pub(super) fn resignation(&self, group: usize) -> Option<CancellationToken> {
-        let (token, guard) = self.farewells.get(group)?;
+        let (token, guard) = self.resignations.get(group)?;
         (guard.strong_count() > 0).then(|| token.clone())
     }
 
@@ -262,10 +262,10 @@ fn deadline(body: &RequestBody, timing: &Timing) -> Duration {
 /// What a group asks its voters. It counts until one has answered or all calls have ended, so that a
 /// silent member holds up nobody.
 #[derive(Default)]
-struct Question(Mutex<Option<Arc<()>>>);
+struct Poll(Mutex<Option<Arc<()>>>);
 
-impl Question {
-    fn note_answer(&self) {
+impl Poll {
+    fn mark_answered(&self) {
         *self.lock() = None;
     }
 
@@ -275,14 +275,14 @@ impl Question {
 }
 
 /// Measures how far a voter is, by a question whose answer waits for no disk.
-struct Distance {
+struct RoundTripTimer {
     mail: MailSender,
     group: usize,
     to: NodeId,
     since: Time,
 }
 
-impl Distance {
+impl RoundTripTimer {
     fn report(&self, now: Time, reply: &Reply) {
         if reply.from.node == self.to {
             let round_trip = now.since(self.since).saturating_sub(reply.processing_time);
@@ -294,20 +294,20 @@ impl Distance {
 
 /// Brings what becomes of the requests of one group back to it.
 #[derive(Debug)]
-pub(super) struct Asker {
+pub(super) struct ReplyRoute {
     pub(super) mail: MailSender,
     pub(super) group: usize,
     /// Counts the heartbeats that fail.
     pub(super) gauges: Arc<Gauges>,
 }
 
-impl HeartbeatSender for Asker {
+impl HeartbeatSender for ReplyRoute {
     fn hear(&self, request: &Request, outcome: Result<Reply, CallError>) {
         let (group, me, to) = (self.group, &request.from, &request.to);
         let error = match outcome {
             // The core judges a cluster hash that differs: its own may be the older one.
             Ok(reply) if reply.from.node != *to || reply.from.cluster != me.cluster => {
-                let error = CallError::Unreachable(stray(me, &reply.from));
+                let error = CallError::Unreachable(describe_stray(me, &reply.from));
                 self.mail.send(Mail::Stray { group, asked: to.clone(), who: reply.from });
                 error
             }
@@ -337,30 +337,30 @@ impl HeartbeatSender for Asker {
 }
 
 /// Reports the failure of a call when it is dropped, a panic of the transport included.
-struct Answer {
-    asker: Arc<Asker>,
+struct PendingCall {
+    route: Arc<ReplyRoute>,
     /// `None` once it is settled.
     request: Option<Request>,
 }
 
-impl Answer {
+impl PendingCall {
     fn settle(mut self, outcome: Result<Reply, CallError>) {
         if let Some(request) = self.request.take() {
-            self.asker.hear(&request, outcome);
+            self.route.hear(&request, outcome);
         }
     }
 }
 
-impl Drop for Answer {
+impl Drop for PendingCall {
     fn drop(&mut self) {
         if let Some(request) = &self.request {
-            self.asker.hear(request, Err(CallError::Closed));
+            self.route.hear(request, Err(CallError::Closed));
         }
     }
 }
 
 /// Describes the node that answered in place of the one that was asked.
-fn stray(me: &Identity, who: &Identity) -> String {
+fn describe_stray(me: &Identity, who: &Identity) -> String {
     match who.cluster == me.cluster {
         true => format!("answered by {}", who.node),
         false => format!("answered by {} of the cluster {:?}", who.node, who.cluster.as_str()),

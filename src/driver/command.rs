@@ -92,7 +92,7 @@ pub(crate) enum Command {
     /// Work has panicked.
     WorkPanicked,
     /// A guard has lapsed while the core still leads, or work has become stalled, or is no longer.
-    Look,
+    Recheck,
     /// Campaign at once. The context is the caller's.
     Campaign { context: TraceContext },
     /// Ask a quorum whether this node still leads in this term.

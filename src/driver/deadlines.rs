@@ -10,23 +10,23 @@ use crate::types::Time;
 
 #[derive(Debug)]
 pub(super) struct Deadlines {
-    by_group: Vec<Place>,
+    by_group: Vec<Slot>,
     by_time: BTreeSet<(Time, usize)>,
     /// Among them some that have nothing to do any more.
-    line: VecDeque<usize>,
+    queue: VecDeque<usize>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Place {
+struct Slot {
     /// [`Time::NEVER`] while it waits for its turn: that is no lateness of the loop.
     at: Time,
-    is_in_line: bool,
+    is_queued: bool,
 }
 
 impl Deadlines {
     pub(super) fn of(groups: usize) -> Deadlines {
-        let by_group = vec![Place { at: Time::NEVER, is_in_line: false }; groups];
-        Deadlines { by_group, by_time: BTreeSet::new(), line: VecDeque::new() }
+        let by_group = vec![Slot { at: Time::NEVER, is_queued: false }; groups];
+        Deadlines { by_group, by_time: BTreeSet::new(), queue: VecDeque::new() }
     }
 
     pub(super) fn get(&self, group: usize) -> Time {
@@ -53,22 +53,22 @@ impl Deadlines {
     }
 
     /// Has a group wait for its turn in place of its deadline.
-    pub(super) fn put_in_line(&mut self, group: usize) {
+    pub(super) fn enqueue(&mut self, group: usize) {
         self.set(group, Time::NEVER);
-        if !std::mem::replace(&mut self.by_group[group].is_in_line, true) {
-            self.line.push_back(group);
+        if !std::mem::replace(&mut self.by_group[group].is_queued, true) {
+            self.queue.push_back(group);
         }
     }
 
-    pub(super) fn is_in_line(&self, group: usize) -> bool {
-        self.by_group[group].is_in_line
+    pub(super) fn is_queued(&self, group: usize) -> bool {
+        self.by_group[group].is_queued
     }
 
-    pub(super) fn has_line(&self) -> bool {
-        !self.line.is_empty()
+    pub(super) fn has_queued(&self) -> bool {
+        !self.queue.is_empty()
     }
 
-    pub(super) fn next_in_line(&mut self) -> Option<usize> {
-        self.line.pop_front().inspect(|group| self.by_group[*group].is_in_line = false)
+    pub(super) fn dequeue(&mut self) -> Option<usize> {
+        self.queue.pop_front().inspect(|group| self.by_group[*group].is_queued = false)
     }
 }

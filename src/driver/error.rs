@@ -11,7 +11,7 @@ use crate::transport::TransportError;
 use crate::types::{GroupId, NameError, NodeId};
 
 /// A `main` that returns an error prints its `Debug`: here that is the sentence, with advice.
-macro_rules! debug_is_the_sentence {
+macro_rules! debug_as_display {
     ($($error:ident)*) => {$(
         impl std::fmt::Debug for $error {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -21,13 +21,13 @@ macro_rules! debug_is_the_sentence {
     )*};
 }
 
-debug_is_the_sentence!(StartError LeadError ResignError StatusError TransferError ProclaimError MembershipError);
+debug_as_display!(StartError LeadError ResignError StatusError TransferError ProclaimError MembershipError);
 
 /// An error of the user's own work.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The end of a sentence: where to ask instead.
-fn who_leads(leader: &Option<NodeId>) -> String {
+fn leader_hint(leader: &Option<NodeId>) -> String {
     match leader {
         Some(leader) => format!(": the leader is {leader}"),
         None => ", and no leader is known".to_owned(),
@@ -123,7 +123,7 @@ codes! {
 }
 
 impl StartError {
-    pub(super) fn of_thread(error: &std::io::Error) -> StartError {
+    pub(super) fn from_spawn_error(error: &std::io::Error) -> StartError {
         StartError::Driver(error.to_string())
     }
 }
@@ -262,7 +262,7 @@ impl std::error::Error for LossCause {}
 #[non_exhaustive]
 pub enum ResignError {
     /// This node does not lead. Nothing was changed.
-    #[error("this node does not lead{}", who_leads(leader))]
+    #[error("this node does not lead{}", leader_hint(leader))]
     NotLeader {
         /// The leader, as far as this node knows.
         leader: Option<NodeId>,
@@ -313,7 +313,7 @@ codes! {
 #[non_exhaustive]
 pub enum TransferError {
     /// This node does not lead, or is not established. Nothing was changed.
-    #[error("this node does not lead{}", who_leads(leader))]
+    #[error("this node does not lead{}", leader_hint(leader))]
     NotLeader {
         /// The leader, as far as this node knows.
         leader: Option<NodeId>,
@@ -385,7 +385,7 @@ impl TransferError {
 #[non_exhaustive]
 pub enum ProclaimError {
     /// This node does not lead. Nothing was changed.
-    #[error("this node does not lead{}", who_leads(leader))]
+    #[error("this node does not lead{}", leader_hint(leader))]
     NotLeader {
         /// The leader, as far as this node knows.
         leader: Option<NodeId>,
@@ -432,7 +432,7 @@ pub enum MembershipError {
     #[error("the new member did not catch up in time: {0}")]
     TimedOut(PeerState),
     /// This node does not lead. Nothing was changed.
-    #[error("this node does not lead{}", who_leads(leader))]
+    #[error("this node does not lead{}", leader_hint(leader))]
     NotLeader {
         /// The leader, as far as this node knows.
         leader: Option<NodeId>,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use super::calls::Asker;
+use super::calls::ReplyRoute;
 use super::error::LossCause;
 use super::lease::guard::Guard;
 use super::lease::lease_cell::LeaseCell;
@@ -18,7 +18,7 @@ use super::lease::waiter::Waiter;
 use super::monitor::diagnosis::Diagnosis;
 use super::monitor::handovers::Handovers;
 use super::monitor::heartbeats::HeartbeatSampler;
-use super::monitor::members::Members;
+use super::monitor::members::MemberMonitor;
 use super::monitor::observers::{Observed, Observers};
 use super::monitor::stalls::Stalls;
 use super::monitor::view::{self, Cause, EventSender, View};
@@ -76,9 +76,9 @@ pub(super) struct Group {
     pub(super) id: GroupId,
     pub(super) node: Node,
     pub(super) peers: Peers,
-    pub(super) asker: Arc<Asker>,
+    pub(super) route: Arc<ReplyRoute>,
     pub(super) heartbeats: HeartbeatSampler,
-    pub(super) members: Members,
+    pub(super) members: MemberMonitor,
     pub(super) diagnosis: Diagnosis,
     pub(super) advertisement: Advertisement,
     pub(super) applicants: Applicants,
@@ -90,11 +90,11 @@ pub(super) struct Group {
     /// Work has panicked, and no call has waited for leadership since.
     pub(super) has_panicked: bool,
     /// The core has heard of the current pause.
-    pub(super) pause_told: bool,
+    pub(super) pause_reported: bool,
     /// Until then a follower does not act on its deadline: see [`Group::notice_pause`].
-    listens_until: Time,
+    listen_until: Time,
     /// When the driver looks at this group though nothing is due, to notice a stall of its own.
-    watch_at: Time,
+    stall_check_at: Time,
     published: Published,
     committed: Option<RecordId>,
     /// The record on the disk at the start was written by a leader.
@@ -111,17 +111,17 @@ pub(super) struct Group {
     /// It was told to leave.
     is_leaving: bool,
     /// When a shutdown no longer waits for work.
-    pub(super) leave_at: Time,
+    pub(super) shutdown_deadline: Time,
     /// Until then a shutdown waits for the admission of a disk.
-    shutdown_waits: Option<Time>,
+    admission_wait_until: Option<Time>,
     waiters: Vec<Waiter>,
     willingness: WillingnessTracker,
 }
 
 impl Group {
     /// `is_new`: the disk holds records of other groups, and none of this one.
-    pub(super) fn new(asker: Asker, node: Node, is_new: bool, setup: &GroupSetup) -> Group {
-        let heartbeats = HeartbeatSampler::new(asker.gauges.clone(), setup.sample_every);
+    pub(super) fn new(route: ReplyRoute, node: Node, is_new: bool, setup: &GroupSetup) -> Group {
+        let heartbeats = HeartbeatSampler::new(route.gauges.clone(), setup.sample_every);
         let published = Published {
             view: watch::Sender::new(view::of(&node, Cause::Started)),
             events: Arc::default(),
@@ -132,15 +132,15 @@ impl Group {
         let listed =
             record.map(|record| record.members.iter().map(|member| member.node.clone()).collect());
         Group {
-            index: asker.group,
-            asker: Arc::new(asker),
+            index: route.group,
+            route: Arc::new(route),
             id: node.config().group.clone(),
             listed: listed.unwrap_or_else(|| node.config().members.clone()),
             had_leader_at_start: record.is_some_and(|record| record.id.term.0 > 0),
             pace: Pace::of(&node),
             stalls: Stalls::default(),
             node,
-            members: Members::new(heartbeats.gauges().running_work().clone()),
+            members: MemberMonitor::new(heartbeats.gauges().running_work().clone()),
             lifecycle: Lifecycle::new(heartbeats.gauges().running_work().clone()),
             handovers: Handovers::default(),
             heartbeats,
@@ -150,9 +150,9 @@ impl Group {
             applicants: Applicants::default(),
             maintenance: Maintenance::new(setup.is_witness, setup.failback),
             has_panicked: false,
-            pause_told: false,
-            listens_until: Time::ZERO,
-            watch_at: Time::NEVER,
+            pause_reported: false,
+            listen_until: Time::ZERO,
+            stall_check_at: Time::NEVER,
             published,
             committed: None,
             published_members: None,
@@ -161,8 +161,8 @@ impl Group {
             drain_limit: setup.drain_limit,
             clock: setup.clock.clone(),
             is_leaving: false,
-            leave_at: Time::NEVER,
-            shutdown_waits: None,
+            shutdown_deadline: Time::NEVER,
+            admission_wait_until: None,
             waiters: Vec::new(),
             willingness: WillingnessTracker::new(),
         }
@@ -197,7 +197,7 @@ impl Group {
         let (term, lease) = (self.node.term(), self.node.lease());
         if let Some(former) = self.lease.take_if(|former| lease.is_none() || former.term != term) {
             // F2: the old term is lost before the new one can be handed out.
-            former.lose(ending(events).unwrap_or(LossCause::Stopped));
+            former.lose(loss_cause(events).unwrap_or(LossCause::Stopped));
         }
         let Some(lease) = lease else { return };
         let (timing, limit) = (self.node.timing(), self.drain_limit);
@@ -205,7 +205,7 @@ impl Group {
             Arc::new(LeaseCell::new(term, timing, limit, self.clock.clone()))
         });
         if lease.revoked && !cell.is_over() {
-            cell.revoke(revoked_for(events).unwrap_or(LossCause::Stopped));
+            cell.revoke(revocation_cause(events).unwrap_or(LossCause::Stopped));
         }
         cell.takeover.observe(events, self.had_leader_at_start);
         cell.publish(lease, timing.margin());
@@ -226,11 +226,12 @@ impl Group {
     pub(super) fn deadline(&self, now: Time) -> Time {
         let mut deadline = self
             .node_deadline()
-            .min(self.leave_at)
+            .min(self.shutdown_deadline)
             .min(self.diagnosis.next_at(&self.node, &self.peers));
-        deadline =
-            deadline.min(self.shutdown_waits.unwrap_or(Time::NEVER)).min(self.willingness.due());
-        deadline = deadline.min(self.diagnosis.reports.alive_at()).min(self.watch_at);
+        deadline = deadline
+            .min(self.admission_wait_until.unwrap_or(Time::NEVER))
+            .min(self.willingness.due());
+        deadline = deadline.min(self.diagnosis.reports.alive_at()).min(self.stall_check_at);
         if let Some(work) = &self.work {
             deadline = deadline.min(work.lease.wake_at()).min(self.drained_at());
             if !work.overrun_reported {
@@ -247,7 +248,7 @@ impl Group {
     }
 
     /// The timing in force, or the configured one if that is slower: for what waits for disks or work.
-    pub(super) fn unhurried_timing(&self) -> &Timing {
+    pub(super) fn slowest_timing(&self) -> &Timing {
         let (in_force, configured) = (self.node.timing(), &self.node.config().timing);
         if in_force.heartbeat < configured.heartbeat { configured } else { in_force }
     }
@@ -255,14 +256,14 @@ impl Group {
     /// When the core wants its next tick. After a pause a follower listens first.
     pub(super) fn node_deadline(&self) -> Time {
         match self.node.role() {
-            Role::Follower => self.node.deadline().max(self.listens_until),
+            Role::Follower => self.node.deadline().max(self.listen_until),
             _ => self.node.deadline(),
         }
     }
 
     /// Whether this is a follower that still waits for a heartbeat after a pause.
     pub(super) fn is_listening(&self, now: Time) -> bool {
-        now < self.listens_until && self.node.role() == Role::Follower
+        now < self.listen_until && self.node.role() == Role::Follower
     }
 
     /// Tells the core, once, that the driver stood still. Returns whether it did.
@@ -271,24 +272,24 @@ impl Group {
     /// timed out meanwhile, and its connection may be closed. So a follower waits for the next
     /// heartbeat before it acts on a deadline that has passed.
     pub(super) fn notice_pause(&mut self, now: Time, deadline: Time, out: &mut Output) -> bool {
-        self.watch(now);
-        if !self.is_late(now, deadline) || std::mem::replace(&mut self.pause_told, true) {
+        self.schedule_stall_check(now);
+        if !self.is_late(now, deadline) || std::mem::replace(&mut self.pause_reported, true) {
             return false;
         }
         self.node.step(now, Input::Paused(now.since(deadline)), out);
         let timing = self.node.timing();
-        self.listens_until = now + timing.heartbeat + timing.round_trip_max;
+        self.listen_until = now + timing.heartbeat + timing.round_trip_max;
         true
     }
 
     /// A follower's own deadline is up to two election timeouts away, and would hide a stall of that
     /// length. With this one every stall longer than an election timeout is noticed. Each heartbeat
     /// moves it on, so that it wakes no idle member.
-    fn watch(&mut self, now: Time) {
+    fn schedule_stall_check(&mut self, now: Time) {
         if self.index < WATCHED_GROUPS_MAX {
             let timing = self.node.timing();
             let silence = timing.election_timeout_min.saturating_sub(timing.promise / 2);
-            self.watch_at = now + silence.max(timing.heartbeat + timing.heartbeat / 4);
+            self.stall_check_at = now + silence.max(timing.heartbeat + timing.heartbeat / 4);
         }
     }
 
@@ -334,7 +335,7 @@ impl Group {
     fn drained_at(&self) -> Time {
         let (Some(work), Some(lease)) = (&self.work, &self.lease) else { return Time::NEVER };
         match Arc::ptr_eq(&work.lease, lease) && !self.node.is_handing_over() {
-            true => lease.drained_at(self.unhurried_timing().election_timeout_min),
+            true => lease.drained_at(self.slowest_timing().election_timeout_min),
             false => Time::NEVER,
         }
     }
@@ -353,10 +354,10 @@ impl Group {
     }
 
     /// This member's willingness as an input of the core, if that is new.
-    pub(super) fn willingness_news(&mut self, now: Time) -> Option<Input> {
+    pub(super) fn willingness_input(&mut self, now: Time) -> Option<Input> {
         let wanted = self.is_wanted();
         self.willingness.has_failed = self.lifecycle.has_failed_recently();
-        self.willingness.news(now, wanted, self.node.timing().heartbeat)
+        self.willingness.next_input(now, wanted, self.node.timing().heartbeat)
     }
 
     /// Nodes that need not be reached any more: removed, or not added after all.
@@ -382,11 +383,10 @@ impl Group {
 
     /// Sets the latest end of a shutdown: it waits for work until the drain limit, and for the
     /// protocol a little longer.
-    pub(super) fn leave_by(&mut self, now: Time) {
-        let patience =
-            self.drain_limit.saturating_add(self.unhurried_timing().election_timeout_max * 2);
+    pub(super) fn begin_shutdown(&mut self, now: Time) {
+        let limit = self.drain_limit.saturating_add(self.slowest_timing().election_timeout_max * 2);
         self.is_leaving = true;
-        self.leave_at = self.leave_at.min(now + patience);
+        self.shutdown_deadline = self.shutdown_deadline.min(now + limit);
     }
 
     /// Whether a shutdown must wait for a member's new disk to be admitted: a leader that leaves
@@ -394,15 +394,15 @@ impl Group {
     /// the drain limit remains for the work.
     pub(super) fn shutdown_must_wait(&mut self, now: Time) -> bool {
         if self.node.is_admitting_disk() {
-            self.shutdown_waits.get_or_insert(now + self.drain_limit / 2);
+            self.admission_wait_until.get_or_insert(now + self.drain_limit / 2);
         }
-        self.shutdown_waits.is_some()
+        self.admission_wait_until.is_some()
     }
 
     /// Whether a shutdown that waits goes on now.
     pub(super) fn resumes_shutdown(&mut self, now: Time) -> bool {
         let done = |until: &mut Time| now >= *until || !self.node.is_admitting_disk();
-        self.shutdown_waits.take_if(done).is_some()
+        self.admission_wait_until.take_if(done).is_some()
     }
 
     pub(super) fn holds_lease(&self, lease: &Arc<LeaseCell>) -> bool {
@@ -451,7 +451,7 @@ impl Drop for Group {
     }
 }
 
-fn ending(events: &[Event]) -> Option<LossCause> {
+fn loss_cause(events: &[Event]) -> Option<LossCause> {
     events.iter().rev().find_map(|event| match event.kind {
         EventKind::LeadershipEnded { cause, .. } => Some(LossCause::Ended(cause)),
         _ => None,
@@ -459,7 +459,7 @@ fn ending(events: &[Event]) -> Option<LossCause> {
 }
 
 /// Why the guard was revoked, if it was.
-fn revoked_for(events: &[Event]) -> Option<LossCause> {
+fn revocation_cause(events: &[Event]) -> Option<LossCause> {
     events.iter().find_map(|event| match event.kind {
         EventKind::GuardRevoked { cause, .. } => Some(LossCause::of(cause)),
         _ => None,

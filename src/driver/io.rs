@@ -35,7 +35,7 @@ pub(super) struct Io {
     pub(super) open_requests: BTreeMap<CallId, OpenRequest>,
     next_call: CallId,
     /// Groups that were not told to leave.
-    staying: BTreeSet<usize>,
+    active_groups: BTreeSet<usize>,
     /// Groups whose newest write failed.
     storage_failed: BTreeSet<usize>,
     /// A pause was noticed, and what arrived in it has not been read yet.
@@ -83,7 +83,7 @@ impl Io {
             addresses_are_new: false,
             open_requests: BTreeMap::new(),
             next_call: CallId(0),
-            staying: (0..groups).collect(),
+            active_groups: (0..groups).collect(),
             storage_failed: BTreeSet::new(),
             has_paused: false,
             out: Output::default(),
@@ -100,8 +100,8 @@ impl Io {
 
     /// A group was told to leave. The member leaves once all of its groups do.
     pub(super) fn note_leaving(&mut self, group: usize) {
-        self.staying.remove(&group);
-        if self.staying.is_empty() {
+        self.active_groups.remove(&group);
+        if self.active_groups.is_empty() {
             self.inbox.condition().worsen(Health::Stopping);
         }
     }
@@ -137,9 +137,9 @@ impl Io {
 
     /// Takes the addresses that a member's request carries: only those of members, or any member
     /// could have this node connect anywhere.
-    pub(super) fn hear_addresses(&mut self, from: &NodeId, told: &Arc<str>) {
+    pub(super) fn receive_addresses(&mut self, from: &NodeId, encoded: &Arc<str>) {
         let mut has_changed = false;
-        for update in self.addresses.hear(from, told) {
+        for update in self.addresses.receive(from, encoded) {
             let node = update.node.clone();
             if !self.inbox.admission().lists(&node) {
                 continue;
@@ -176,11 +176,11 @@ impl Io {
         self.address_store.save(&self.addresses);
         self.writer.verify_now();
         self.addresses_are_new = true;
-        self.tell_addresses();
+        self.attach_addresses();
     }
 
-    pub(super) fn tell_addresses(&mut self) {
-        let (text, left_out) = self.addresses.to_tell(|node| self.inbox.admission().lists(node));
+    pub(super) fn attach_addresses(&mut self) {
+        let (text, left_out) = self.addresses.encode(|node| self.inbox.admission().lists(node));
         self.inbox.tell_addresses(text);
         if !left_out.is_empty() {
             self.observers.log(move || {

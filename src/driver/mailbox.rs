@@ -111,11 +111,11 @@ pub(super) struct Quota {
 }
 
 impl Quota {
-    pub(super) const TURN: Quota = Quota { commands: 32, members: 128, strangers: 4 };
+    pub(super) const PER_ITERATION: Quota = Quota { commands: 32, members: 128, strangers: 4 };
 
     /// What members have sent by now, and nothing of anybody else: it tells whether the leader
     /// lives.
-    pub(super) fn all_of_members(mailbox: &Mailbox) -> Quota {
+    pub(super) fn queued_from_members(mailbox: &Mailbox) -> Quota {
         Quota { commands: 0, members: mailbox.arrivals.members.len(), strangers: 0 }
     }
 
@@ -209,7 +209,7 @@ mod tests {
     /// What a lease waits for is taken first, however much waits elsewhere; and each lane that
     /// others can fill has its share.
     #[test]
-    fn a_flood_in_one_lane_is_in_nobodys_way() {
+    fn a_flood_in_one_lane_does_not_starve_the_others() {
         let lane = || {
             let (sender, receiver) = mpsc::channel(200);
             (0..200).for_each(|_| sender.try_send(request()).expect("room"));
@@ -218,7 +218,7 @@ mod tests {
         let connections = mpsc::channel(1).1;
         let arrivals = Arrivals { members: lane(), strangers: lane(), connections };
         let (sender, mut mailbox) = Mailbox::new(arrivals);
-        let mut quota = Quota::TURN;
+        let mut quota = Quota::PER_ITERATION;
         let (mut members, mut strangers) = (0, 0);
         for number in 0..150 {
             sender.send(Mail::Input(0, Input::Persisted(WriteId(number))));
@@ -230,7 +230,10 @@ mod tests {
                 other => assert!(other.is_none(), "nothing else was sent"),
             }
         }
-        assert_eq!((members, strangers), (Quota::TURN.members, Quota::TURN.strangers));
+        assert_eq!(
+            (members, strangers),
+            (Quota::PER_ITERATION.members, Quota::PER_ITERATION.strangers)
+        );
         assert!(quota.is_spent());
     }
 }

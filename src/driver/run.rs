@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::calls::{Asker, Calls};
+use super::calls::{Calls, ReplyRoute};
 use super::command::DrainChange;
 use super::error::StartError;
 use super::group::{Group, GroupSetup};
@@ -20,7 +20,7 @@ use super::policy::bootstrap::Bootstrap;
 use super::policy::reconnect::Reconnect;
 use super::step::{GroupMut, HasLeft};
 use super::writer::Writer;
-use super::{Handle, Setup, Started, Stopped};
+use super::{Handle, Setup, Started, StopGuard};
 use crate::clock::{Clock, Timer};
 use crate::config::Config;
 use crate::message::Identity;
@@ -32,12 +32,12 @@ use crate::types::{GroupId, NodeId, Time};
 
 /// How many turns of the other tasks a message takes to its socket: its own task, and that of its
 /// connection.
-const LEAVING_TURNS: usize = 2;
+const SEND_YIELDS: usize = 2;
 /// How often the other tasks get a turn after a pause, so that what arrived meanwhile is read
 /// before anybody campaigns.
-const CATCH_UP_TURNS: usize = 16;
+const CATCH_UP_YIELDS: usize = 16;
 /// How often it is looked whether groups that wait in line can go on: not every call ends with mail.
-const LINE_LOOK: Duration = Duration::from_millis(5);
+const QUEUE_POLL: Duration = Duration::from_millis(5);
 /// How often it is logged that requests are refused, while they are.
 const REFUSALS_LOGGED_EVERY: Duration = Duration::from_secs(60);
 /// How long the last messages have to leave.
@@ -53,7 +53,7 @@ pub(super) async fn run(setup: Setup, started: oneshot::Sender<Result<Started, S
     // Declared first and so dropped last, also in a panic: whoever waits for the end sees
     // everything released.
     let _end = ended.clone().drop_guard();
-    let _stopped = Stopped(inbox.condition().clone());
+    let _stopped = StopGuard(inbox.condition().clone());
     match Driver::build(setup, inbox, arrivals).await {
         Err(error) => drop(started.send(Err(error))),
         Ok(mut driver) => {
@@ -92,7 +92,7 @@ impl Driver {
         let names = configs.iter().map(|config| config.group.clone());
         let gauges = inbox.driver_gauges();
         let observers = Observers::start(setup.observers, setup.propagator, names, gauges, &clock)
-            .map_err(|error| StartError::of_thread(&error))?;
+            .map_err(|error| StartError::from_spawn_error(&error))?;
         let has_rule = setup.rule.is_some();
         let mut addresses = Addresses::new(configs[0].node.clone(), setup.addresses, setup.rule);
         let is_drained = storage.load_drained()?;
@@ -155,8 +155,8 @@ impl Driver {
         gauges.set_leader_contact(now);
         io.observers.attach(&gauges);
         io.inbox.admission().serve(node.identity());
-        let asker = Asker { mail: io.mail.clone(), group: index, gauges };
-        let mut group = Group::new(asker, node, is_new, setup);
+        let route = ReplyRoute { mail: io.mail.clone(), group: index, gauges };
+        let mut group = Group::new(route, node, is_new, setup);
         group.set_drained(self.is_drained.load(Ordering::Relaxed));
         self.groups.push(Some(group));
         self.with_group(index, |group| {
@@ -187,11 +187,11 @@ impl Driver {
 
     async fn serve(mut self) {
         while self.groups.iter().any(Option::is_some) {
-            self.show_observers().await;
+            self.flush_observers().await;
             let mut deadline = self.io.deadlines.first().min(self.reconnect.deadline());
             deadline = deadline.min(self.io.observers.deadline());
-            if self.io.deadlines.has_line() {
-                deadline = deadline.min(self.io.clock.now() + LINE_LOOK);
+            if self.io.deadlines.has_queued() {
+                deadline = deadline.min(self.io.clock.now() + QUEUE_POLL);
             }
             self.io.inbox.condition().due(deadline);
             let mail = self.mailbox.next(&mut self.timer, deadline).await;
@@ -199,7 +199,7 @@ impl Driver {
             if let Some(mail) = mail {
                 self.receive(mail);
             }
-            if self.receive_waiting(Quota::TURN).is_spent() {
+            if self.receive_waiting(Quota::PER_ITERATION).is_spent() {
                 // The tasks that carry the messages out get their turn in a flood, too.
                 tokio::task::yield_now().await;
             }
@@ -218,13 +218,13 @@ impl Driver {
 
     /// Hands the observers what there is to show. To wake them may cost this thread its turn: what
     /// is on its way leaves first.
-    async fn show_observers(&mut self) {
+    async fn flush_observers(&mut self) {
         let deadline = self.io.observers.deadline();
         if deadline != Time::NEVER && deadline <= self.io.clock.now() {
-            for _ in 0..LEAVING_TURNS {
+            for _ in 0..SEND_YIELDS {
                 tokio::task::yield_now().await;
             }
-            self.io.observers.hand_over();
+            self.io.observers.flush();
         }
     }
 
@@ -266,7 +266,7 @@ impl Driver {
                 Ok(())
             }),
             Mail::Undelivered { group, request, until } => self.with_group(group, |group| {
-                group.io.calls.resend(&group.group.asker, request, until);
+                group.io.calls.resend(&group.group.route, request, until);
                 Ok(())
             }),
             Mail::Forget(node) => self.forget(&node),
@@ -275,7 +275,7 @@ impl Driver {
                 for at in 0..self.groups.len() {
                     self.with_group(at, |group| {
                         if let Input::PeerConnected(peer) = &input {
-                            group.greet(peer);
+                            group.probe_if_added(peer);
                         }
                         group.receive(input.clone())
                     });
@@ -343,10 +343,10 @@ impl Driver {
     fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
         let InboundRequest { request, context, peer, addresses, reply } = inbound;
         self.with_group(at, |group| {
-            if let Some(told) = &addresses
+            if let Some(encoded) = &addresses
                 && is_of_this_cluster(&group.group.node, &request.from)
             {
-                group.io.hear_addresses(&request.from.node, told);
+                group.io.receive_addresses(&request.from.node, encoded);
             }
             let (group_index, is_traced) = (group.group.index, context.is_valid());
             let call = group.io.open_request(OpenRequest { group: group_index, reply, is_traced });
@@ -358,15 +358,15 @@ impl Driver {
     fn with_group(
         &mut self,
         at: usize,
-        happens: impl FnOnce(&mut GroupMut<'_>) -> Result<(), HasLeft>,
+        action: impl FnOnce(&mut GroupMut<'_>) -> Result<(), HasLeft>,
     ) {
-        let Some(place) = self.groups.get_mut(at) else { return };
-        let Some(group) = place else { return };
-        if let Err(HasLeft) = happens(&mut GroupMut { group, io: &mut self.io }) {
+        let Some(slot) = self.groups.get_mut(at) else { return };
+        let Some(group) = slot else { return };
+        if let Err(HasLeft) = action(&mut GroupMut { group, io: &mut self.io }) {
             self.by_name.remove(&group.id);
             self.io.inbox.admission().leave(&group.id);
             self.io.remove(at);
-            *place = None;
+            *slot = None;
             if self.groups.iter().any(Option::is_some)
                 && let Some(ended) = self.ended.get(at)
             {
@@ -447,15 +447,15 @@ impl Driver {
     /// After a pause: reads what had arrived, so that nobody campaigns against a leader whose
     /// heartbeats wait in a queue.
     async fn catch_up(&mut self) {
-        for _ in 0..CATCH_UP_TURNS {
+        for _ in 0..CATCH_UP_YIELDS {
             tokio::task::yield_now().await;
-            self.receive_waiting(Quota::all_of_members(&self.mailbox));
+            self.receive_waiting(Quota::queued_from_members(&self.mailbox));
         }
     }
 
     fn drive_deadlines(&mut self) {
-        while !self.io.calls.are_many()
-            && let Some(at) = self.io.deadlines.next_in_line()
+        while !self.io.calls.is_saturated()
+            && let Some(at) = self.io.deadlines.dequeue()
         {
             self.with_group(at, |group| group.drive_deadline());
         }

@@ -1,7 +1,7 @@
 //! One step of a group: an input for its core, and everything that the core asks for.
 
 mod commands;
-mod duties;
+mod drive;
 mod maintenance;
 mod membership;
 mod record;
@@ -34,7 +34,7 @@ pub(super) struct HasLeft;
 impl GroupMut<'_> {
     /// Gives the core an input, and leadership to whoever may have it now.
     pub(super) fn receive(&mut self, input: Input) -> Result<(), HasLeft> {
-        if let Some(leader) = self.group.maintenance.leader_to_alert(&self.group.node, &input) {
+        if let Some(leader) = self.group.maintenance.leader_to_notify(&self.group.node, &input) {
             self.probe(&leader);
         }
         self.step(input)?;
@@ -81,12 +81,12 @@ impl GroupMut<'_> {
         self.record_input(now, &input);
         self.update_consent(now);
         let GroupMut { group, io } = self;
-        let said = Advertisement::said(&input);
+        let announcement = Advertisement::announced_in(&input);
         // A command that waited during a pause asks for its tick before the pause is noticed.
         if !(matches!(input, Input::Tick) && group.is_listening(now)) {
             group.node.step(now, input, &mut io.out);
         }
-        group.advertisement.hear(&group.node, said);
+        group.advertisement.accept(&group.node, announcement);
         self.process_output(now)
     }
 
@@ -111,7 +111,7 @@ impl GroupMut<'_> {
         self.io.bootstrap.is_stale |=
             !out.events.is_empty() || self.group.node.hard_state().record.is_none();
         self.publish_health(&out.events);
-        self.io.observers.show_output(now, &mut self.group.observed(), &out);
+        self.io.observers.push_output(now, &mut self.group.observed(), &out);
         self.report_handover(&out.events);
         self.record_output(now, &out);
         self.group.publish_events(&out.events);
@@ -156,17 +156,21 @@ impl GroupMut<'_> {
             }
             group.advertisement.attach(&mut request);
             // A heartbeat that nobody looks at has no context, and waits for none.
-            let is_unseen = is_heartbeat && !group.heartbeats.is_picked(request.id);
-            let contexts = match is_unseen {
+            let is_unsampled = is_heartbeat && !group.heartbeats.is_sampled(request.id);
+            let contexts = match is_unsampled {
                 true => None,
                 false => io.observers.reserved(group.index, &request, &out.events).or_else(|| {
-                    io.observers.ask(group.index, request.id, begins_trace(&request, &out.events))
+                    io.observers.query_contexts(
+                        group.index,
+                        request.id,
+                        begins_trace(&request, &out.events),
+                    )
                 }),
             };
-            let timing = if is_heartbeat { group.node.timing() } else { group.unhurried_timing() };
-            io.calls.send(&group.asker, request, contexts, now, timing);
+            let timing = if is_heartbeat { group.node.timing() } else { group.slowest_timing() };
+            io.calls.send(&group.route, request, contexts, now, timing);
         }
-        io.observers.hand_over_questions();
+        io.observers.flush_if_awaited();
     }
 
     fn transmit_replies(&mut self, now: Time, out: &mut Output) {
@@ -177,7 +181,7 @@ impl GroupMut<'_> {
             let Some(request) = self.io.open_requests.remove(&call) else { continue };
             if let ReplyBody::Append { clock, status, .. } = &mut reply.body {
                 *status = self.group.members.status_to_send(now);
-                if self.group.heartbeats.tells_clock(now) || request.is_traced {
+                if self.group.heartbeats.take_clock_due(now) || request.is_traced {
                     *clock = self.io.clock.comparable_wall();
                 }
             }
@@ -192,10 +196,10 @@ impl GroupMut<'_> {
     /// connection.
     fn forget_departed(&mut self, events: &[Event]) {
         for node in self.group.departed(events) {
-            let patience = self.group.unhurried_timing().election_timeout_max;
+            let delay = self.group.slowest_timing().election_timeout_max;
             let (mail, clock) = (self.io.mail.clone(), self.io.clock.clone());
             self.io.clock.spawn(async move {
-                clock.sleep(patience).await;
+                clock.sleep(delay).await;
                 mail.send(Mail::Forget(node));
             });
         }
@@ -213,8 +217,8 @@ impl GroupMut<'_> {
     pub(super) fn list_members(&mut self) {
         let members = members(&self.group.node).map(|(name, _)| name);
         if self.io.inbox.admission().list(&self.group.id, members) {
-            self.io.addresses.hear_again();
-            self.io.tell_addresses();
+            self.io.addresses.reset_received();
+            self.io.attach_addresses();
         }
     }
 
@@ -223,13 +227,13 @@ impl GroupMut<'_> {
         let GroupMut { group, io } = self;
         let deadline = group.deadline(now).min(io.bootstrap.deadline(now, &group.node));
         // Caught up: the next lateness is another pause.
-        group.pause_told &= deadline <= now;
+        group.pause_reported &= deadline <= now;
         let before = io.deadlines.get(group.index);
         // Whatever came first after a pause serves the deadline that passed in it.
         if before != deadline && before <= now {
             io.gauges.record_lag(now, now.since(before));
         }
-        let waits = deadline <= now && io.deadlines.is_in_line(group.index) && group.can_wait();
+        let waits = deadline <= now && io.deadlines.is_queued(group.index) && group.can_wait();
         io.deadlines.set(group.index, if waits { Time::NEVER } else { deadline });
     }
 }

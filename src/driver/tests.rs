@@ -4,7 +4,7 @@ use std::sync::mpsc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::calls::{Asker, Calls};
+use super::calls::{Calls, ReplyRoute};
 use super::mailbox::Mailbox;
 use super::writer::{Job, Writer};
 use super::{Command, Handle, Mail, Setup, StartWhen};
@@ -21,7 +21,7 @@ use crate::transport::memory::MemoryNetwork;
 use crate::transport::{Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::types::{ClusterId, DiskId, GroupId, NodeId, StartId, Term, Time, TraceContext};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn config(group: &str, node: &str, members: &[&str]) -> Config {
     let name = |name: &str| NodeId::new(name).expect("a name");
@@ -86,16 +86,16 @@ async fn a_driver_serves_many_groups() {
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, leads).await.expect("each group has a leader");
+        tokio::time::timeout(TIMEOUT, leads).await.expect("each group has a leader");
     }
     for (at, handle) in nodes[0].iter().enumerate() {
         assert!(!handle.ended.is_cancelled(), "it ends with its last group, not with number {at}");
         handle.send(Command::Shutdown);
         let mut view = handle.view.clone();
         let stopped = view.wait_for(|view| view.role == crate::event::Role::Stopped);
-        tokio::time::timeout(PATIENCE, stopped).await.expect("it stops").expect("it says so");
+        tokio::time::timeout(TIMEOUT, stopped).await.expect("it stops").expect("it says so");
     }
-    tokio::time::timeout(PATIENCE, nodes[0][0].ended.cancelled())
+    tokio::time::timeout(TIMEOUT, nodes[0][0].ended.cancelled())
         .await
         .expect("it ends with its last group");
 }
@@ -103,7 +103,7 @@ async fn a_driver_serves_many_groups() {
 async fn next(mailbox: &mut Mailbox) -> Option<Mail> {
     let mut timer = Clock::default().timer();
     let mail = mailbox.next(&mut timer, Time::NEVER);
-    tokio::time::timeout(PATIENCE, mail).await.expect("mail")
+    tokio::time::timeout(TIMEOUT, mail).await.expect("mail")
 }
 
 /// Reports how many states each save holds, and waits for a permission before it saves.
@@ -147,7 +147,7 @@ async fn waiting_writes_share_one_sync() {
     )
     .await;
     let (writer, _) = started.expect("it starts");
-    assert_eq!(saved.recv_timeout(PATIENCE), Ok(1), "the raised incarnation");
+    assert_eq!(saved.recv_timeout(TIMEOUT), Ok(1), "the raised incarnation");
     let job = |write| Job {
         group: 0,
         id: GroupId::default(),
@@ -156,14 +156,14 @@ async fn waiting_writes_share_one_sync() {
         afresh: false,
     };
     writer.write(job(1), &mail);
-    assert_eq!(saved.recv_timeout(PATIENCE), Ok(1));
+    assert_eq!(saved.recv_timeout(TIMEOUT), Ok(1));
     for write in 2..=4 {
         writer.write(job(write), &mail);
     }
     for _ in 0..2 {
         open.send(()).expect("the writer waits");
     }
-    assert_eq!(saved.recv_timeout(PATIENCE), Ok(3), "what waited shares a sync");
+    assert_eq!(saved.recv_timeout(TIMEOUT), Ok(3), "what waited shares a sync");
     for write in 1..=4 {
         let mail = next(&mut mailbox).await;
         let Some(Mail::Input(0, Input::Persisted(WriteId(durable)))) = mail else {
@@ -174,11 +174,11 @@ async fn waiting_writes_share_one_sync() {
     // Groups that start over are written one by one, unless many do.
     for (groups, expected) in [(2, vec![1, 1]), (9, vec![9])] {
         writer.write(job(4), &mail);
-        assert_eq!(saved.recv_timeout(PATIENCE), Ok(1));
+        assert_eq!(saved.recv_timeout(TIMEOUT), Ok(1));
         (0..groups).for_each(|group| writer.write(Job { group, afresh: true, ..job(4) }, &mail));
         open.send(()).expect("the writer waits");
         for states in expected {
-            assert_eq!(saved.recv_timeout(PATIENCE), Ok(states));
+            assert_eq!(saved.recv_timeout(TIMEOUT), Ok(states));
             open.send(()).expect("the writer waits");
         }
         for _ in 0..=groups {
@@ -195,10 +195,10 @@ async fn waiting_writes_share_one_sync() {
 
 /// A storage that has lost its place, and says so when it is looked after.
 #[cfg(feature = "sim")]
-struct Lost(bool);
+struct LostStorage(bool);
 
 #[cfg(feature = "sim")]
-impl Storage for Lost {
+impl Storage for LostStorage {
     fn load(&mut self, _: &GroupId) -> Result<Option<HardState>, StorageError> {
         Ok(None)
     }
@@ -218,10 +218,10 @@ impl Storage for Lost {
 /// Time that flies: every wait is over at once.
 #[cfg(feature = "sim")]
 #[derive(Debug)]
-struct Flies;
+struct NoWaits;
 
 #[cfg(feature = "sim")]
-impl crate::clock::Simulated for Flies {
+impl crate::clock::Simulated for NoWaits {
     fn now(&self) -> crate::types::Time {
         crate::clock::now()
     }
@@ -250,28 +250,28 @@ impl crate::clock::Simulated for Flies {
 /// wrong with it.
 #[cfg(feature = "sim")]
 #[tokio::test]
-async fn an_idle_storage_is_looked_after() {
+async fn a_failed_check_of_idle_storage_reaches_every_group() {
     let (mail, mut mailbox) = Mailbox::new(Inbox::of_driver(Clock::default()).1);
     let configs = ["g", "h"].map(|group| config(group, "a", &["a"])).to_vec();
-    let clock = Clock::simulated(Arc::new(Flies));
-    let (writer, _) = Writer::start(Box::new(Lost(false)), configs, mail.clone(), clock)
+    let clock = Clock::simulated(Arc::new(NoWaits));
+    let (writer, _) = Writer::start(Box::new(LostStorage(false)), configs, mail.clone(), clock)
         .await
         .expect("it starts");
     for group in 0..2 {
         let mail = next(&mut mailbox).await;
-        let Some(Mail::Input(told, Input::PersistFailed(_, error))) = mail else {
+        let Some(Mail::Input(failed, Input::PersistFailed(_, error))) = mail else {
             panic!("{mail:?}")
         };
-        assert!(told == group && error.contains("/data was deleted"), "{error}");
+        assert!(failed == group && error.contains("/data was deleted"), "{error}");
     }
     drop(writer);
 }
 
 /// Keeps heartbeats, and refuses calls.
 #[derive(Default)]
-struct Keeper(Mutex<Vec<PendingHeartbeat>>);
+struct HoldingTransport(Mutex<Vec<PendingHeartbeat>>);
 
-impl Transport for Keeper {
+impl Transport for HoldingTransport {
     async fn start(&self, _: Inbox) -> Result<(), TransportError> {
         Ok(())
     }
@@ -286,16 +286,15 @@ impl Transport for Keeper {
 
 /// V5: a leader that has stepped down is silent, also where a connection ends much later.
 #[tokio::test]
-async fn a_heartbeat_whose_time_is_over_is_not_sent_again() {
-    for (promise, expected) in
-        [(PATIENCE, CallError::Refused), (Duration::ZERO, CallError::Timeout)]
+async fn an_expired_heartbeat_is_not_resent() {
+    for (promise, expected) in [(TIMEOUT, CallError::Refused), (Duration::ZERO, CallError::Timeout)]
     {
         let (inbox, arrivals) = Inbox::of_driver(Clock::default());
         let (mail, mut mailbox) = Mailbox::new(arrivals);
-        let transport = Arc::new(Keeper::default());
+        let transport = Arc::new(HoldingTransport::default());
         let mut calls = Calls::new(transport.clone(), 1, mail.clone(), Clock::default());
         let config = config("main", "a", &["a", "b"]);
-        let state = HardState::new(DiskId(1), PATIENCE);
+        let state = HardState::new(DiskId(1), TIMEOUT);
         let from = Arc::new(Identity::of(&config, &state, StartId(1)));
         let gauges = Arc::new(Gauges::new(from.clone(), inbox.driver_gauges().clone()));
         let body = RequestBody::heartbeat(promise);
@@ -303,14 +302,14 @@ async fn a_heartbeat_whose_time_is_over_is_not_sent_again() {
         let id = RequestId(1);
         let request = Request { from, to, id, term: Term(1), body, newer_start: None };
         let timing = Timing { promise, ..Timing::default() };
-        let asker = Arc::new(Asker { mail, group: 0, gauges });
-        calls.send(&asker, request, None, crate::clock::now(), &timing);
+        let route = Arc::new(ReplyRoute { mail, group: 0, gauges });
+        calls.send(&route, request, None, crate::clock::now(), &timing);
         // Its connection ends.
         transport.0.lock().expect("unpoisoned").clear();
         let Some(Mail::Undelivered { request, until, .. }) = next(&mut mailbox).await else {
             panic!("it comes back")
         };
-        calls.resend(&asker, request, until);
+        calls.resend(&route, request, until);
         match next(&mut mailbox).await {
             Some(Mail::Input(0, Input::CallFailed { error, .. })) => assert_eq!(error, expected),
             other => panic!("{other:?}"),

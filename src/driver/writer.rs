@@ -30,7 +30,7 @@ const COPY_DELAY_MIN: Duration = Duration::from_millis(5);
 
 /// After a save of many groups the next one begins no sooner than this: more are on their way, and
 /// share its sync.
-const GATHERING: Duration = Duration::from_millis(8);
+const BATCH_DELAY: Duration = Duration::from_millis(8);
 
 /// After how long without a write [`Storage::verify`] is called.
 const IDLE_MAX: Duration = Duration::from_secs(10);
@@ -60,18 +60,18 @@ struct Queued {
     id: GroupId,
     state: HardState,
     afresh: bool,
-    ticket: Ticket,
+    completion: Completion,
 }
 
 #[derive(Debug)]
-struct Ticket {
+struct Completion {
     group: usize,
     write: WriteId,
     mail: MailSender,
     answered: bool,
 }
 
-impl Ticket {
+impl Completion {
     fn answer(&mut self, error: Option<&str>) {
         let input = match error {
             None => Input::Persisted(self.write),
@@ -82,7 +82,7 @@ impl Ticket {
     }
 }
 
-impl Drop for Ticket {
+impl Drop for Completion {
     fn drop(&mut self) {
         if !self.answered {
             self.answer(Some("the writer thread has ended"));
@@ -112,7 +112,7 @@ impl Queue {
         while let Ok(change) = self.drains.try_recv() {
             let mut is_durable = false;
             let save = || storage.save_drained(change.drained).map(|kept| is_durable = kept);
-            let saved = attempt(save).map_or(Ok(is_durable), Err);
+            let saved = catch_error(save).map_or(Ok(is_durable), Err);
             mail.send(Mail::DrainSaved(change, saved));
         }
     }
@@ -132,9 +132,9 @@ impl Writer {
         let queue = Queue { waiting, drains: unsaved, wake: wake.clone() };
         let (recovered, states) = oneshot::channel();
         let (end, ended) = oneshot::channel();
-        let on = clock.clone();
+        let thread_clock = clock.clone();
         let body = async move {
-            serve(storage, &configs, recovered, queue, &mail, &on).await;
+            serve(storage, &configs, recovered, queue, &mail, &thread_clock).await;
             // The storage is dropped, and its lock with it.
             let _ = end.send(());
         };
@@ -151,9 +151,9 @@ impl Writer {
     /// Queues a state. The answer comes as [`Input::Persisted`] or [`Input::PersistFailed`].
     pub(super) fn write(&self, job: Job, mail: &MailSender) {
         let Job { group, id, write, state, afresh } = job;
-        let ticket = Ticket { group, write, mail: mail.clone(), answered: false };
+        let completion = Completion { group, write, mail: mail.clone(), answered: false };
         // A job that cannot be queued is dropped, and its ticket answers.
-        let _ = self.jobs.send(Queued { id, state, afresh, ticket });
+        let _ = self.jobs.send(Queued { id, state, afresh, completion });
     }
 
     /// Queues a drain or an undrain. The answer comes as [`Mail::DrainSaved`].
@@ -199,22 +199,22 @@ async fn serve(
         return;
     }
     // Recovery has written, before any write had a number.
-    let mut newest = Newest {
+    let mut latest = LatestWrites {
         writes: Arc::new((0..configs.len()).map(|group| (group, WriteId(0))).collect()),
         hang_max: configs.iter().map(|config| config.storage_stall).fold(HANG_MAX, Duration::max),
     };
-    newest.check(|| storage.settle(), SETTLE, mail, clock).await;
-    let mut waiting = next(&mut *storage, &mut queue, &newest, mail, clock).await;
+    latest.check(|| storage.settle(), SETTLE, mail, clock).await;
+    let mut waiting = next_job(&mut *storage, &mut queue, &latest, mail, clock).await;
     let mut unsettled = 0;
     while let Some(first) = waiting {
         let others = std::iter::from_fn(|| queue.waiting.try_recv().ok());
         let begun = clock.now();
         let saved = save(&mut *storage, std::iter::once(first).chain(others), clock).await;
         let took = clock.now().since(begun);
-        Arc::make_mut(&mut newest.writes)
-            .extend(saved.iter().map(|ticket| (ticket.group, ticket.write)));
+        Arc::make_mut(&mut latest.writes)
+            .extend(saved.iter().map(|completion| (completion.group, completion.write)));
         if saved.len() > FEW_GROUPS {
-            clock.timeout_on_thread(GATHERING.saturating_sub(took), pending::<()>()).await;
+            clock.timeout_on_thread(BATCH_DELAY.saturating_sub(took), pending::<()>()).await;
         }
         queue.save_drains(&mut *storage, mail);
         unsettled += 1;
@@ -224,10 +224,10 @@ async fn serve(
             waiting = clock.timeout_on_thread(delay, queue.waiting.recv()).await.flatten();
         }
         if waiting.is_none() || unsettled >= UNSETTLED_MAX {
-            newest.check(|| storage.settle(), SETTLE, mail, clock).await;
+            latest.check(|| storage.settle(), SETTLE, mail, clock).await;
             unsettled = 0;
             if waiting.is_none() {
-                waiting = next(&mut *storage, &mut queue, &newest, mail, clock).await;
+                waiting = next_job(&mut *storage, &mut queue, &latest, mail, clock).await;
             }
         }
     }
@@ -236,10 +236,10 @@ async fn serve(
 }
 
 /// Waits for something to write, and verifies the storage meanwhile.
-async fn next(
+async fn next_job(
     storage: &mut dyn Storage,
     queue: &mut Queue,
-    newest: &Newest,
+    latest: &LatestWrites,
     mail: &MailSender,
     clock: &Clock,
 ) -> Option<Queued> {
@@ -255,7 +255,7 @@ async fn next(
             Some(waiting) => return waiting,
             None => {
                 queue.save_drains(storage, mail);
-                newest.check(|| storage.verify(), VERIFY, mail, clock).await;
+                latest.check(|| storage.verify(), VERIFY, mail, clock).await;
             }
         }
     }
@@ -267,7 +267,7 @@ async fn save(
     storage: &mut dyn Storage,
     jobs: impl Iterator<Item = Queued>,
     clock: &Clock,
-) -> Vec<Ticket> {
+) -> Vec<Completion> {
     let mut answered = Vec::new();
     let (afresh, together): (Vec<Queued>, Vec<Queued>) = jobs.partition(|job| job.afresh);
     let afresh = match afresh.len() {
@@ -276,15 +276,17 @@ async fn save(
     };
     for batch in afresh.into_iter().chain([together]).filter(|batch| !batch.is_empty()) {
         let afresh = batch.iter().any(|job| job.afresh);
-        let (mut tickets, states): (Vec<_>, Vec<_>) =
-            batch.into_iter().map(|job| (job.ticket, (job.id, job.state))).unzip();
+        let (mut completions, states): (Vec<_>, Vec<_>) =
+            batch.into_iter().map(|job| (job.completion, (job.id, job.state))).unzip();
         let error =
-            attempt(|| if afresh { storage.start_over(&states) } else { storage.save(&states) });
+            catch_error(
+                || if afresh { storage.start_over(&states) } else { storage.save(&states) },
+            );
         clock.caught_up().await;
-        for ticket in &mut tickets {
-            ticket.answer(error.as_deref());
+        for completion in &mut completions {
+            completion.answer(error.as_deref());
         }
-        answered.extend(tickets);
+        answered.extend(completions);
     }
     answered
 }
@@ -294,30 +296,31 @@ const VERIFY: &str = "the periodic storage check failed";
 
 /// The newest write of each group.
 #[derive(Clone)]
-struct Newest {
+struct LatestWrites {
     writes: Arc<BTreeMap<usize, WriteId>>,
     /// [`HANG_MAX`], or more where longer pauses are tolerated.
     hang_max: Duration,
 }
 
-impl Newest {
+impl LatestWrites {
     /// Makes a call that no core has asked for. Its failure concerns every state that the storage
     /// holds. Each core hears of it at once: otherwise it would go on to promise what its disk may
     /// not keep.
     async fn check(
         &self,
         call: impl FnOnce() -> Result<(), StorageError>,
-        what: &'static str,
+        operation: &'static str,
         mail: &MailSender,
         clock: &Clock,
     ) {
-        let running = Arc::new(Call { newest: self.clone(), what, mail: mail.clone() });
+        let running =
+            Arc::new(RunningCheck { latest: self.clone(), operation, mail: mail.clone() });
         // A simulated call returns at once.
         if clock.is_real() {
-            let watched: Weak<Call> = Arc::downgrade(&running);
+            let watched: Weak<RunningCheck> = Arc::downgrade(&running);
             watchdog::watch(watched, clock.now() + self.hang_max, clock);
         }
-        let error = attempt(call);
+        let error = catch_error(call);
         clock.caught_up().await;
         if let Some(error) = error {
             running.fail(&error);
@@ -325,33 +328,33 @@ impl Newest {
     }
 }
 
-/// A call of [`Newest::check`], while it runs. One that hangs blocks the writer's thread, so that
+/// A call of [`LatestWrites::check`], while it runs. One that hangs blocks the writer's thread, so that
 /// the watchdog has to report it.
-struct Call {
-    newest: Newest,
-    what: &'static str,
+struct RunningCheck {
+    latest: LatestWrites,
+    operation: &'static str,
     mail: MailSender,
 }
 
-impl Call {
+impl RunningCheck {
     fn fail(&self, error: &str) {
-        for (group, write) in self.newest.writes.iter() {
-            let failed = Input::PersistFailed(*write, format!("{}: {error}", self.what));
+        for (group, write) in self.latest.writes.iter() {
+            let failed = Input::PersistFailed(*write, format!("{}: {error}", self.operation));
             self.mail.send(Mail::Input(*group, failed));
         }
     }
 }
 
-impl Watched for Call {
-    fn look(&self, _: Time) -> Time {
-        self.fail(&format!("the disk has not answered for {:?}", self.newest.hang_max));
+impl Watched for RunningCheck {
+    fn check(&self, _: Time) -> Time {
+        self.fail(&format!("the disk has not answered for {:?}", self.latest.hang_max));
         Time::NEVER
     }
 }
 
 /// The error of a call of the storage, a panic included.
-fn attempt(what: impl FnOnce() -> Result<(), StorageError>) -> Option<String> {
-    match catch_unwind(AssertUnwindSafe(what)) {
+fn catch_error(operation: impl FnOnce() -> Result<(), StorageError>) -> Option<String> {
+    match catch_unwind(AssertUnwindSafe(operation)) {
         Ok(Ok(())) => None,
         Ok(Err(error)) => Some(error.to_string()),
         Err(_) => Some("the storage panicked".into()),
@@ -367,19 +370,23 @@ mod tests {
 
     /// Whatever happens to the thread, the core hears that the write failed.
     #[test]
-    fn a_job_that_is_lost_is_answered() {
+    fn a_dropped_job_is_reported_as_failed() {
         let (mail, mut mailbox) = Mailbox::new(Inbox::of_driver(Clock::default()).1);
-        let mut quota = Quota::TURN;
-        let ticket =
-            |write| Ticket { group: 3, write: WriteId(write), mail: mail.clone(), answered: false };
+        let mut quota = Quota::PER_ITERATION;
+        let completion = |write| Completion {
+            group: 3,
+            write: WriteId(write),
+            mail: mail.clone(),
+            answered: false,
+        };
         let state = HardState::new(DiskId(1), Duration::ZERO);
-        drop(Queued { id: GroupId::default(), state, afresh: false, ticket: ticket(7) });
+        drop(Queued { id: GroupId::default(), state, afresh: false, completion: completion(7) });
         let answer = mailbox.try_next(&mut quota);
         assert!(
             matches!(answer, Some(Mail::Input(3, Input::PersistFailed(WriteId(7), _)))),
             "{answer:?}"
         );
-        let mut answered = ticket(8);
+        let mut answered = completion(8);
         answered.answer(None);
         drop(answered);
         let answer = mailbox.try_next(&mut quota);

@@ -18,27 +18,26 @@ impl Waiter {
             // Answered when leadership is handed out.
             Waiter::Lead { .. } => false,
             Waiter::Verify { since, lease, caller } => {
-                caller.answer_if_decided(verified(group, lease, *since))
+                caller.answer_if_decided(verify_outcome(group, lease, *since))
             }
             Waiter::Resign { lease, caller } => {
                 caller.answer_if_decided((!group.holds_lease(lease)).then_some(Ok(())))
             }
             Waiter::Transfer { lease, caller } => {
-                caller.answer_if_decided(transferred(group, lease.as_ref(), events))
+                caller.answer_if_decided(transfer_outcome(group, lease.as_ref(), events))
             }
-            Waiter::Change { lease, change, node, caller } => {
-                caller.answer_if_decided(changed(group, lease.as_ref(), *change, node, events))
-            }
+            Waiter::Change { lease, change, node, caller } => caller
+                .answer_if_decided(change_outcome(group, lease.as_ref(), *change, node, events)),
             Waiter::Move { lease, index, caller } => {
                 *index = index.or_else(|| proclaimed_at(events));
                 let ended = |_| MembershipError::LeadershipEnded;
                 caller.answer_if_decided(
-                    proclaimed(group, lease, *index).map(|done| done.map_err(ended)),
+                    proclaim_outcome(group, lease, *index).map(|done| done.map_err(ended)),
                 )
             }
             Waiter::Proclaim { lease, index, caller } => {
                 *index = index.or_else(|| proclaimed_at(events));
-                caller.answer_if_decided(proclaimed(group, lease, *index))
+                caller.answer_if_decided(proclaim_outcome(group, lease, *index))
             }
         }
     }
@@ -56,7 +55,11 @@ impl Waiter {
     }
 }
 
-fn verified(group: &Group, lease: &Arc<LeaseCell>, since: Time) -> Option<Result<(), LossCause>> {
+fn verify_outcome(
+    group: &Group,
+    lease: &Arc<LeaseCell>,
+    since: Time,
+) -> Option<Result<(), LossCause>> {
     if let Some(cause) = lease.cause() {
         return Some(Err(cause));
     }
@@ -65,7 +68,7 @@ fn verified(group: &Group, lease: &Arc<LeaseCell>, since: Time) -> Option<Result
 }
 
 /// Without an outcome the call ends with the leadership.
-fn transferred(
+fn transfer_outcome(
     group: &Group,
     lease: Option<&Arc<LeaseCell>>,
     events: &[Event],
@@ -89,15 +92,15 @@ fn transferred(
     }
 }
 
-fn changed(
+fn change_outcome(
     group: &Group,
     lease: Option<&Arc<LeaseCell>>,
     wanted: Change,
-    about: &NodeId,
+    member: &NodeId,
     events: &[Event],
 ) -> Option<Result<(), MembershipError>> {
     let ended = events.iter().find_map(|event| match &event.kind {
-        EventKind::ChangeEnded { change, node, outcome } if *change == wanted && node == about => {
+        EventKind::ChangeEnded { change, node, outcome } if *change == wanted && node == member => {
             Some(outcome)
         }
         _ => None,
@@ -108,12 +111,12 @@ fn changed(
             Some(Err(MembershipError::Refused(MembershipRefused::WouldLoseQuorum)))
         }
         Some(ChangeOutcome::TimedOut) => {
-            Some(Err(MembershipError::TimedOut(group.peers.state_of(about))))
+            Some(Err(MembershipError::TimedOut(group.peers.state_of(member))))
         }
         Some(ChangeOutcome::LeadershipEnded) => Some(Err(MembershipError::LeadershipEnded)),
         None if group.node.is_changing_members() => None,
         None if lease.is_some_and(|lease| group.holds_lease(lease)) => {
-            let refused = group.node.can_change(wanted, about).err();
+            let refused = group.node.can_change(wanted, member).err();
             let refused = refused.unwrap_or(MembershipRefused::NotExclusive);
             Some(Err(MembershipError::refused(refused, group.other_leader())))
         }
@@ -121,7 +124,7 @@ fn changed(
     }
 }
 
-fn proclaimed(
+fn proclaim_outcome(
     group: &Group,
     lease: &Arc<LeaseCell>,
     index: Option<u64>,

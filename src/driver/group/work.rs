@@ -37,7 +37,7 @@ impl Group {
 
     /// When the lifecycle lets work start in this term, whatever the lease says.
     fn work_starts_at(&self) -> Time {
-        let is_barred = self.maintenance.standby().is_some() || self.must_pass_on_failure();
+        let is_barred = self.maintenance.standby().is_some() || self.has_unhandled_failure();
         match self.node.lease() {
             Some(lease) if !is_barred => {
                 self.lifecycle.starts_at(self.node.term(), lease.committed_at)
@@ -47,14 +47,14 @@ impl Group {
     }
 
     /// Whether the work of this term has failed, and the handover has not begun.
-    pub(in crate::driver) fn must_pass_on_failure(&self) -> bool {
+    pub(in crate::driver) fn has_unhandled_failure(&self) -> bool {
         self.lifecycle.has_failed_in(self.node.term())
             && self.work.is_none()
             && self.node.lease().is_some_and(|lease| !lease.revoked)
     }
 
     /// When every member in contact has answered a new leader.
-    pub(in crate::driver) fn all_heard_by(&self) -> Time {
+    pub(in crate::driver) fn replies_due_at(&self) -> Time {
         let established = self.node.lease().map_or(Time::NEVER, |lease| lease.committed_at);
         established + self.node.timing().round_timeout()
     }
@@ -68,14 +68,14 @@ impl Group {
             consider(lease.begin());
             consider(self.work_starts_at());
         }
-        if self.must_pass_on_failure() || self.maintenance.standby().is_some() {
-            consider(self.all_heard_by());
+        if self.has_unhandled_failure() || self.maintenance.standby().is_some() {
+            consider(self.replies_due_at());
         }
         due
     }
 
     /// Gives the guard of the term to those who wait, after the core has accepted the work.
-    pub(in crate::driver) fn hand_out(&mut self, now: Time, mail: &MailSender) {
+    pub(in crate::driver) fn deliver_guard(&mut self, now: Time, mail: &MailSender) {
         let Some(lease) = &self.lease else { return };
         let guard = match &self.work {
             Some(work) if !Arc::ptr_eq(&work.lease, lease) => return,
@@ -128,7 +128,7 @@ impl Group {
     }
 
     /// Why this leader runs no work and will start none, if that is so.
-    pub(in crate::driver) fn leads_idly(&self) -> Option<NoWork> {
+    pub(in crate::driver) fn idle_reason(&self) -> Option<NoWork> {
         let established = self.node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
         if !established || self.is_leaving || self.work.is_some() {
             return None;
@@ -147,7 +147,7 @@ impl Group {
             Some(work) if work.lease.cause().is_some() => Activity::Stopping,
             Some(_) => Activity::Running,
             None if self.maintenance.standby().is_some() => Activity::Standby,
-            None => Activity::Resting {
+            None => Activity::NotRunning {
                 leads: self.node.lease().map(|_| term),
                 is_wanted: self.is_wanted(),
             },

@@ -26,7 +26,7 @@ pub(crate) struct Guard {
     /// Somebody has held it.
     claimed: AtomicBool,
     /// It ends nothing any more.
-    void: bool,
+    is_disarmed: bool,
 }
 
 impl Guard {
@@ -36,19 +36,26 @@ impl Guard {
         issuer: Arc<dyn Issuer>,
         running_work: Arc<RunningWork>,
     ) -> Guard {
-        Guard { who, lease, issuer, running_work, claimed: AtomicBool::new(false), void: false }
+        Guard {
+            who,
+            lease,
+            issuer,
+            running_work,
+            claimed: AtomicBool::new(false),
+            is_disarmed: false,
+        }
     }
 
     /// Ends it without ending the leadership, if nobody ever held it. Returns whether that is so.
     pub(crate) fn take_back(mut self) -> bool {
-        self.void = !self.claimed.load(Ordering::Acquire);
-        self.void
+        self.is_disarmed = !self.claimed.load(Ordering::Acquire);
+        self.is_disarmed
     }
 }
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        if self.void {
+        if self.is_disarmed {
             return;
         }
         // Its sessions are over, so that nobody acts; an order that was given before this comes

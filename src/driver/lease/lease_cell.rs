@@ -17,7 +17,7 @@ use crate::types::{Term, Time, TraceContext, nanos};
 
 /// How long work waits for the trace context of its election. It covers two of the 100 ms periods in
 /// which a container's CPU limit can stop the observers' thread.
-const INTRODUCTION_MAX: Duration = Duration::from_millis(250);
+const ELECTION_CONTEXT_WAIT: Duration = Duration::from_millis(250);
 
 /// How far the end of a leadership is, for the work that runs under it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ pub(crate) struct LeaseCell {
     /// that was given before comes first.
     resigned: AtomicBool,
     /// How many orders to give up leadership the work has given without learning of a refusal.
-    orders: AtomicUsize,
+    pending_commands: AtomicUsize,
     cause: OnceLock<LossCause>,
     token: CancellationToken,
     /// Why the lease cannot be relied on any more. A request to stop leaves this empty: the leader
@@ -87,7 +87,7 @@ impl LeaseCell {
             end: AtomicU64::new(0),
             over: AtomicBool::new(false),
             resigned: AtomicBool::new(false),
-            orders: AtomicUsize::new(0),
+            pending_commands: AtomicUsize::new(0),
             cause: OnceLock::new(),
             token: CancellationToken::new(),
             loss: OnceLock::new(),
@@ -187,17 +187,17 @@ impl LeaseCell {
 
     /// The work has ordered a transfer or a resignation, which revokes the lease unless it is refused.
     pub(crate) fn note_order(&self) {
-        self.orders.fetch_add(1, Ordering::AcqRel);
+        self.pending_commands.fetch_add(1, Ordering::AcqRel);
     }
 
     /// The work has learned the outcome of such an order.
     pub(crate) fn note_answer(&self) {
-        self.orders.fetch_sub(1, Ordering::AcqRel);
+        self.pending_commands.fetch_sub(1, Ordering::AcqRel);
     }
 
     /// Whether the work must assume that it has given up leadership.
     pub(crate) fn has_open_order(&self) -> bool {
-        self.orders.load(Ordering::Acquire) > 0
+        self.pending_commands.load(Ordering::Acquire) > 0
     }
 
     fn begin_drain(&self, now: Time, cause: LossCause) {
@@ -268,7 +268,7 @@ impl LeaseCell {
 
     /// When the watchdog should look next. It is not notified of a revocation, so that it looks at
     /// least once in the length of a lease.
-    pub(super) fn look_at(&self, now: Time) -> Time {
+    pub(super) fn next_check_at(&self, now: Time) -> Time {
         match self.wake_at() {
             Time::NEVER => Time::NEVER,
             at => at.min(now + self.lease_max),
@@ -276,7 +276,7 @@ impl LeaseCell {
     }
 
     /// Sets the trace context of the election. The first one is kept.
-    pub(crate) fn introduce(&self, election: TraceContext) {
+    pub(crate) fn set_election(&self, election: TraceContext) {
         let _ = self.election.set(election);
     }
 
@@ -289,7 +289,7 @@ impl LeaseCell {
     /// blocked.
     pub(super) async fn introduced(&self) {
         if self.election.get().is_none() {
-            self.clock.timeout(INTRODUCTION_MAX, self.election.wait()).await;
+            self.clock.timeout(ELECTION_CONTEXT_WAIT, self.election.wait()).await;
         }
     }
 
@@ -435,7 +435,7 @@ mod tests {
             let lease = lease(1000);
             let observers = async {
                 tokio::time::sleep(Duration::from_millis(delay)).await;
-                lease.introduce(election);
+                lease.set_election(election);
             };
             let work = async {
                 lease.introduced().await;
@@ -447,7 +447,7 @@ mod tests {
 
     /// The first short lease that ends later than an old, long one comes shortly before that ends.
     #[test]
-    fn with_shorter_leases_the_margin_is_shorter_at_once() {
+    fn a_shorter_margin_applies_before_the_lease_is_renewed() {
         let lease = lease(1000);
         let same = Lease { barrier: at(0), end: at(1000), committed_at: at(1), revoked: false };
         lease.publish(&same, Duration::from_millis(1));

@@ -23,10 +23,10 @@ use crate::observer::{Liveness, ReportKind, RunningWork, WorkFailure};
 use crate::types::{Millis, Time, whole_millis};
 
 /// How long work may delay the end of a leadership before the log says so.
-const WAIT_SAID: Duration = Duration::from_secs(1);
+const SLOW_DRAIN_LOG_AFTER: Duration = Duration::from_secs(1);
 
 /// How often stalled work is checked for a sign of life.
-const STALLED_LOOK: Duration = Duration::from_secs(1);
+const STALL_POLL: Duration = Duration::from_secs(1);
 
 /// One call's work under a leadership.
 #[derive(Debug)]
@@ -51,9 +51,9 @@ pub(crate) struct Session {
     loss: OnceLock<LossCause>,
     loss_token: CancellationToken,
     /// The work was polled after it was asked to end.
-    heard: AtomicBool,
+    was_polled: AtomicBool,
     /// The log has said that the end of the leadership waits for this.
-    said: AtomicBool,
+    slow_drain_logged: AtomicBool,
     running_work: Arc<RunningWork>,
     liveness: Arc<Liveness>,
     /// How long the work may go without a sign of life, and what happens then.
@@ -139,8 +139,8 @@ impl Session {
             carried: OnceLock::new(),
             #[cfg(feature = "telemetry")]
             open_spans: super::open_spans::OpenSpans::default(),
-            heard: AtomicBool::new(false),
-            said: AtomicBool::new(false),
+            was_polled: AtomicBool::new(false),
+            slow_drain_logged: AtomicBool::new(false),
             guard: Mutex::new(Some(guard)),
             handles,
         }
@@ -151,7 +151,7 @@ impl Session {
         let now = self.lease.now();
         watchdog::watch(
             watched,
-            self.lease.look_at(now).min(self.silent_until()),
+            self.lease.next_check_at(now).min(self.stalls_at()),
             self.lease.clock(),
         );
     }
@@ -207,33 +207,33 @@ impl Session {
     }
 
     /// When the work is stalled, unless it gives another sign of life.
-    fn silent_until(&self) -> Time {
+    fn stalls_at(&self) -> Time {
         self.timeout.map_or(Time::NEVER, |(limit, _)| self.liveness.alive_at() + limit)
     }
 
     /// Checks whether the work is stalled, and returns when to check again.
     fn check_liveness(&self, now: Time) -> Time {
-        let Some((limit, then)) = self.timeout.filter(|_| !self.over.load(Ordering::Acquire))
+        let Some((limit, on_stall)) = self.timeout.filter(|_| !self.over.load(Ordering::Acquire))
         else {
             return Time::NEVER;
         };
-        let until = self.silent_until();
+        let until = self.stalls_at();
         let stalled = now >= until;
         if self.running_work.set_stalled(&self.liveness, stalled) {
             // Work that was already asked to stop, or was paused past its lease, has not stalled.
             if self.lease.may_begin(now) {
-                self.report_stall(now, stalled, then);
+                self.report_stall(now, stalled, on_stall);
             }
-            self.send(Command::Look);
+            self.send(Command::Recheck);
         }
-        if stalled { now + limit.min(STALLED_LOOK) } else { until }
+        if stalled { now + limit.min(STALL_POLL) } else { until }
     }
 
-    fn report_stall(&self, now: Time, holds: bool, then: OnStall) {
+    fn report_stall(&self, now: Time, holds: bool, on_stall: OnStall) {
         let silent_for = whole_millis(now.since(self.liveness.alive_at()));
         let work_term = self.lease.term;
         self.send(Command::Report(ReportKind::WorkStalled { work_term, silent_for, holds }));
-        if holds && then == OnStall::HandOver {
+        if holds && on_stall == OnStall::HandOver {
             self.set_work_end(WorkEnd::Failed(WorkFailure::Stalled));
             self.lease.revoke(LossCause::WorkStalled);
         }
@@ -246,20 +246,20 @@ impl Session {
 
     /// The work was polled after it was asked to end.
     pub(crate) fn hear(&self) {
-        self.heard.store(true, Ordering::Relaxed);
+        self.was_polled.store(true, Ordering::Relaxed);
     }
 
     /// Logs, once, that the end of the leadership waits for this work, and why.
-    fn say_what_waits(&self, cause: LossCause) {
+    fn log_slow_drain(&self, cause: LossCause) {
         let is_over = self.over.load(Ordering::Acquire);
         // Work that has lost its lease does not drain.
         let is_lost = self.lease.loss().is_some_and(|loss| loss != LossCause::DrainLimit);
-        if is_over || is_lost || self.said.swap(true, Ordering::Relaxed) {
+        if is_over || is_lost || self.slow_drain_logged.swap(true, Ordering::Relaxed) {
             return;
         }
         let waits_for = match &self.handles {
             Some(_) => Some("the leaderships that campaign() returned to be dropped"),
-            None => self.heard.load(Ordering::Relaxed).then_some("the work to finish"),
+            None => self.was_polled.load(Ordering::Relaxed).then_some("the work to finish"),
         };
         let (who, term) = (self.who.clone(), self.lease.term.0);
         let limit = Millis(self.lease.drain_limit());
@@ -294,7 +294,7 @@ impl Session {
         self.token.cancel();
         self.loss_token.cancel();
         if self.running_work.end(&self.liveness) {
-            self.send(Command::Look);
+            self.send(Command::Recheck);
         }
         let guard = self.guard.lock().unwrap_or_else(PoisonError::into_inner).take();
         if guard.is_some() {
@@ -329,19 +329,20 @@ impl Session {
 }
 
 impl Watched for Session {
-    fn look(&self, now: Time) -> Time {
+    fn check(&self, now: Time) -> Time {
         let stalls_at = self.check_liveness(now);
         let was_open = self.lease.phase() == Phase::Open;
         self.lease.tick(now);
         if was_open && self.lease.phase() != Phase::Open {
             // E11: the leadership ends with its lease, whatever was acknowledged meanwhile.
-            self.send(Command::Look);
+            self.send(Command::Recheck);
         }
-        if let Some(cause) = self.lease.cause().filter(|_| self.lease.revoked_for(now) >= WAIT_SAID)
+        if let Some(cause) =
+            self.lease.cause().filter(|_| self.lease.revoked_for(now) >= SLOW_DRAIN_LOG_AFTER)
         {
-            self.say_what_waits(cause);
+            self.log_slow_drain(cause);
         }
-        let next = self.lease.look_at(now).min(stalls_at);
+        let next = self.lease.next_check_at(now).min(stalls_at);
         match &self.handles {
             Some(handles) if now >= self.lease.abandoned_at() => {
                 if handles.strong_count() > 0 {

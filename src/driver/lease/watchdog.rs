@@ -20,13 +20,13 @@ const AFTER_PANIC: Duration = Duration::from_millis(1);
 /// Something that ends by the clock.
 pub(crate) trait Watched: Send + Sync {
     /// Ends what has had its time, and returns when to look again: [`Time::NEVER`] for never.
-    fn look(&self, now: Time) -> Time;
+    fn check(&self, now: Time) -> Time;
 }
 
 /// Looks at `watched` whenever it asks to be, until it is dropped.
 pub(crate) fn watch(watched: Weak<dyn Watched>, first: Time, clock: &Clock) {
     if clock.is_real() {
-        Watch::of_the_process().enter(first, watched);
+        Watchdog::global().insert(first, watched);
     } else {
         // A simulation schedules each as a thread of its own.
         let (mut timer, now) = (clock.timer(), clock.clone());
@@ -34,7 +34,7 @@ pub(crate) fn watch(watched: Weak<dyn Watched>, first: Time, clock: &Clock) {
             let mut next = first;
             while next != Time::NEVER {
                 timer.until(next).await;
-                next = watched.upgrade().map_or(Time::NEVER, |watched| watched.look(now.now()));
+                next = watched.upgrade().map_or(Time::NEVER, |watched| watched.check(now.now()));
             }
         };
         let _ = clock.thread("hustings-watch", body);
@@ -47,10 +47,10 @@ pub(crate) async fn until(at: Time, clock: &Clock) {
     if !clock.is_real() {
         return clock.sleep(at.since(clock.now())).await;
     }
-    let bell = Arc::new(Bell { at, rung: CancellationToken::new() });
-    let watched: Weak<Bell> = Arc::downgrade(&bell);
-    let _entry = Entry(Watch::of_the_process().enter(at, watched));
-    bell.rung.cancelled().await;
+    let sleeper = Arc::new(Sleeper { at, elapsed: CancellationToken::new() });
+    let watched: Weak<Sleeper> = Arc::downgrade(&sleeper);
+    let _entry = Entry(Watchdog::global().insert(at, watched));
+    sleeper.elapsed.cancelled().await;
 }
 
 /// Leaves the book when it is dropped, so that long sleeps that are cancelled do not pile up.
@@ -58,44 +58,45 @@ struct Entry((Time, u64));
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        Watch::of_the_process().book().entries.remove(&self.0);
+        Watchdog::global().schedule().entries.remove(&self.0);
     }
 }
 
-struct Bell {
+struct Sleeper {
     at: Time,
-    rung: CancellationToken,
+    elapsed: CancellationToken,
 }
 
-impl Watched for Bell {
-    fn look(&self, now: Time) -> Time {
+impl Watched for Sleeper {
+    fn check(&self, now: Time) -> Time {
         if now < self.at {
             return self.at;
         }
-        self.rung.cancel();
+        self.elapsed.cancel();
         Time::NEVER
     }
 }
 
-struct Watch {
-    book: Mutex<Book>,
+struct Watchdog {
+    schedule: Mutex<Schedule>,
     alarm: Alarm,
 }
 
 #[derive(Default)]
-struct Book {
+struct Schedule {
     entries: BTreeMap<(Time, u64), Weak<dyn Watched>>,
     next: u64,
 }
 
-impl Watch {
-    fn of_the_process() -> &'static Watch {
-        static WATCH: OnceLock<Watch> = OnceLock::new();
+impl Watchdog {
+    fn global() -> &'static Watchdog {
+        static WATCHDOG: OnceLock<Watchdog> = OnceLock::new();
         static THREAD: OnceLock<()> = OnceLock::new();
-        let watch = WATCH.get_or_init(|| Watch { book: Mutex::default(), alarm: Alarm::new() });
+        let watch =
+            WATCHDOG.get_or_init(|| Watchdog { schedule: Mutex::default(), alarm: Alarm::new() });
         THREAD.get_or_init(|| {
             let thread =
-                std::thread::Builder::new().name("hustings-watch".into()).spawn(|| watch.keep());
+                std::thread::Builder::new().name("hustings-watch".into()).spawn(|| watch.run());
             if let Err(error) = thread {
                 tracing::error!(
                     target: "hustings::driver", %error,
@@ -106,50 +107,50 @@ impl Watch {
         watch
     }
 
-    fn enter(&self, at: Time, watched: Weak<dyn Watched>) -> (Time, u64) {
-        let mut book = self.book();
-        let entry = book.enter(at, watched);
-        if book.first() == Some(entry) {
+    fn insert(&self, at: Time, watched: Weak<dyn Watched>) -> (Time, u64) {
+        let mut schedule = self.schedule();
+        let entry = schedule.insert(at, watched);
+        if schedule.first() == Some(entry) {
             self.alarm.set(at);
         }
         entry
     }
 
-    fn keep(&self) {
+    fn run(&self) {
         loop {
             self.alarm.wait();
-            while let Some(watched) = self.due() {
+            while let Some(watched) = self.pop_due() {
                 let Some(watched) = watched.upgrade() else { continue };
                 // A waker is the user's code: one that panics ends neither this thread nor
                 // another's work.
-                let next = catch_unwind(AssertUnwindSafe(|| watched.look(clock::now())));
+                let next = catch_unwind(AssertUnwindSafe(|| watched.check(clock::now())));
                 match next.unwrap_or_else(|_| clock::now() + AFTER_PANIC) {
                     Time::NEVER => {}
                     // The alarm is set once nothing is due any more.
-                    next => _ = self.book().enter(next, Arc::downgrade(&watched)),
+                    next => _ = self.schedule().insert(next, Arc::downgrade(&watched)),
                 }
             }
         }
     }
 
     /// Takes out what is due. If nothing is, sets the alarm for what is next.
-    fn due(&self) -> Option<Weak<dyn Watched>> {
-        let mut book = self.book();
-        let (at, number) = book.first()?;
+    fn pop_due(&self) -> Option<Weak<dyn Watched>> {
+        let mut schedule = self.schedule();
+        let (at, number) = schedule.first()?;
         if at > clock::now() {
             self.alarm.set(at);
             return None;
         }
-        book.entries.remove(&(at, number))
+        schedule.entries.remove(&(at, number))
     }
 
-    fn book(&self) -> MutexGuard<'_, Book> {
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+    fn schedule(&self) -> MutexGuard<'_, Schedule> {
+        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Book {
-    fn enter(&mut self, at: Time, watched: Weak<dyn Watched>) -> (Time, u64) {
+impl Schedule {
+    fn insert(&mut self, at: Time, watched: Weak<dyn Watched>) -> (Time, u64) {
         self.next += 1;
         self.entries.insert((at, self.next), watched);
         (at, self.next)

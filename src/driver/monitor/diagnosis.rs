@@ -1,10 +1,10 @@
-//! What this node lacks to be ready, and which conditions last here that should not: found from
+//! What this node reason to be ready, and which conditions last here that should not: found from
 //! the inputs and outputs of its core.
 
 mod anomalies;
 mod certificates;
 mod conditions;
-mod outsiders;
+mod discovery;
 mod readiness;
 mod reports;
 mod symptoms;
@@ -29,7 +29,7 @@ use crate::types::{NodeId, StartId, Time};
 use anomalies::Anomalies;
 use certificates::Certificates;
 use conditions::Conditions;
-use outsiders::Outsiders;
+use discovery::Discovery;
 use readiness::Readiness;
 use reports::Reports;
 pub(crate) use reports::report;
@@ -42,7 +42,7 @@ const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(crate) struct Diagnosis {
     anomalies: Anomalies,
-    outsiders: Outsiders,
+    discovery: Discovery,
     symptoms: Symptoms,
     certificates: Certificates,
     readiness: Readiness,
@@ -60,7 +60,7 @@ impl Diagnosis {
     pub(crate) fn new(groups: usize, is_new: bool) -> Diagnosis {
         Diagnosis {
             anomalies: Anomalies::default(),
-            outsiders: Outsiders::default(),
+            discovery: Discovery::default(),
             symptoms: Symptoms::default(),
             certificates: Certificates::default(),
             readiness: Readiness::new(is_new),
@@ -77,25 +77,25 @@ impl Diagnosis {
 
     /// When it must be asked again though nothing happens.
     pub(crate) fn next_at(&self, node: &Node, peers: &Peers) -> Time {
-        let probe_at = self.outsiders.next_probe_at(node, peers);
+        let probe_at = self.discovery.next_probe_at(node, peers);
         self.next_at.min(self.readiness.next_at(node)).min(probe_at)
     }
 
     /// The nodes that have shown a record while this one had none.
     pub(crate) fn record_holders(&self) -> &[NodeId] {
-        self.outsiders.holders()
+        self.discovery.holders()
     }
 
     /// Before a step: what its input says of others. Costs a heartbeat some comparisons.
     pub(crate) fn record_input(&mut self, now: Time, node: &Node, input: &Input) {
-        self.is_stale |= self.outsiders.record_input(node, input);
+        self.is_stale |= self.discovery.record_input(node, input);
         if let Input::Request { request, .. } = input {
             self.is_stale |= self.anomalies.check_request(now, node, request);
         }
     }
 
     pub(crate) fn record_probe_reply(&mut self, node: &Node, reply: &Reply) {
-        self.is_stale |= self.outsiders.record_reply(node, &reply.from, &reply.verdict);
+        self.is_stale |= self.discovery.record_reply(node, &reply.from, &reply.verdict);
     }
 
     /// Records the reply's anomalies, and returns the outcome of the call. `None` if the reply is
@@ -117,7 +117,7 @@ impl Diagnosis {
         }
         // A refusal at the admission check names no start, and no timing either.
         if from.timing != me.timing && from.start_id != StartId(0) {
-            let seen = self.anomalies.look_into_timing(from.timing, &node.config().timing);
+            let seen = self.anomalies.identify_timing(from.timing, &node.config().timing);
             let cause = PeerCause::OtherTiming(seen);
             self.record_anomaly(now, ConditionKind::OtherTiming, &from.node, cause.clone());
             if node.config().volatile {
@@ -200,14 +200,14 @@ impl Diagnosis {
         self.is_stale || !self.readiness.is_ready()
     }
 
-    /// What this node lacks to be ready; `None` if nothing.
+    /// What this node reason to be ready; `None` if nothing.
     pub(crate) fn unready(&mut self, now: Time, node: &Node, peers: &Peers) -> Option<Unready> {
         let other_timing = node.config().volatile && self.anomalies.has(ConditionKind::OtherTiming);
-        let is_disowned = self.symptoms.is_disowned();
-        let lacks = self.readiness.update(now, node, peers, is_disowned, other_timing);
+        let is_rejected = self.symptoms.is_rejected();
+        let reason = self.readiness.update(now, node, peers, is_rejected, other_timing);
         let exists = !self.record_holders().is_empty();
-        self.readiness.update_rollout(node, peers, is_disowned, exists);
-        lacks
+        self.readiness.update_rollout(node, peers, is_rejected, exists);
+        reason
     }
 
     /// Whether the group cannot be ready before a rollout has reached other members.
@@ -218,7 +218,7 @@ impl Diagnosis {
     /// The nodes to ask now: whether this node reaches them, or what they hold.
     pub(crate) fn probes(&mut self, now: Time, node: &Node, peers: &Peers) -> Vec<NodeId> {
         let mut probes = self.readiness.probes(now, node, peers);
-        probes.extend(self.outsiders.probes(now, node, peers));
+        probes.extend(self.discovery.probes(now, node, peers));
         probes
     }
 
@@ -228,23 +228,23 @@ impl Diagnosis {
     }
 
     /// The conditions to report: what began, what lasts long enough to be reported again, and what
-    /// ended. `leads_idly`: why this node leads without work, if it does.
+    /// ended. `idle_reason`: why this node leads without work, if it does.
     pub(crate) fn update_conditions(
         &mut self,
         now: Time,
         node: &Node,
         peers: &Peers,
-        leads_idly: Option<NoWork>,
+        idle_reason: Option<NoWork>,
     ) -> Vec<ConditionNews> {
         if !self.is_due(now) {
             return Vec::new();
         }
         self.is_stale = false;
         self.anomalies.expire(now);
-        self.symptoms.record_idleness(now, leads_idly);
-        self.reports.has_finished = leads_idly == Some(NoWork::Finished);
+        self.symptoms.record_idleness(now, idle_reason);
+        self.reports.has_finished = idle_reason == Some(NoWork::Finished);
         let mut findings =
-            self.symptoms.findings(node, peers, &self.anomalies, self.outsiders.holders());
+            self.symptoms.findings(node, peers, &self.anomalies, self.discovery.holders());
         findings.extend(self.certificates.findings());
         let reports = self.conditions.update(now, node.identity(), findings);
         let expires_at = self.anomalies.expires_at().min(peers.distance_expires_at());
@@ -259,6 +259,6 @@ impl Diagnosis {
         changes: Vec<ReportKind>,
         updates: &[ConditionNews],
     ) -> Vec<ReportKind> {
-        self.reports.add_conditions(now, changes, updates, &self.conditions.holding())
+        self.reports.add_conditions(now, changes, updates, &self.conditions.active())
     }
 }

@@ -14,11 +14,11 @@ use crate::types::{NodeId, Term, Time, TraceContext};
 const GAP: u32 = 2;
 
 /// How many requests of sampled rounds may be unanswered.
-const PICKED_MAX: usize = 64;
+const SAMPLED_MAX: usize = 64;
 
 /// How often a follower tells its wall clock unasked: twice while `clocks_differ` lasts. Not in every
 /// answer, since one that repeats the last is sent in a short form.
-const CLOCK_TOLD_EVERY: Duration = Duration::from_secs(4);
+const SEND_CLOCK_EVERY: Duration = Duration::from_secs(4);
 
 /// Samples the heartbeats of one group.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub(crate) struct HeartbeatSampler {
     /// The heartbeat that the current step takes.
     inbound: Option<Inbound>,
     /// Requests of sampled rounds that are not answered yet.
-    picked: Vec<(RequestId, Time)>,
+    sampled: Vec<(RequestId, Time)>,
     /// Samples that the observers have not seen yet.
     samples: Vec<HeartbeatSample>,
     /// When an answer is next to carry the wall clock.
@@ -95,7 +95,7 @@ impl HeartbeatSampler {
             leading: None,
             following: None,
             inbound: None,
-            picked: Vec::new(),
+            sampled: Vec::new(),
             samples: Vec::new(),
             clock_due: Time::ZERO,
         }
@@ -106,15 +106,15 @@ impl HeartbeatSampler {
     }
 
     /// Whether that request is a heartbeat of a sampled round.
-    pub(crate) fn is_picked(&self, id: RequestId) -> bool {
-        self.picked.iter().any(|(picked, _)| *picked == id)
+    pub(crate) fn is_sampled(&self, id: RequestId) -> bool {
+        self.sampled.iter().any(|(sampled, _)| *sampled == id)
     }
 
     /// Whether the answer that leaves now is to carry the wall clock, even if nobody traces.
-    pub(crate) fn tells_clock(&mut self, now: Time) -> bool {
+    pub(crate) fn take_clock_due(&mut self, now: Time) -> bool {
         let is_due = now >= self.clock_due;
         if is_due {
-            self.clock_due = now + CLOCK_TOLD_EVERY;
+            self.clock_due = now + SEND_CLOCK_EVERY;
         }
         is_due
     }
@@ -141,7 +141,7 @@ impl HeartbeatSampler {
                 });
             }
             Input::Reply(reply) => return self.record_reply(now, clock, node, reply),
-            Input::CallFailed { id, to, error } if self.unpick(*id).is_some() => {
+            Input::CallFailed { id, to, error } if self.take_sampled(*id).is_some() => {
                 let kind = SampleKind::Failed { id: *id, to: to.clone(), error: error.clone() };
                 self.report(now, node, kind);
             }
@@ -157,18 +157,18 @@ impl HeartbeatSampler {
         node: &Node,
         reply: &Reply,
     ) -> Option<ClockReading> {
-        let ReplyBody::Append { clock: shown, .. } = reply.body else { return None };
+        let ReplyBody::Append { clock: peer_clock, .. } = reply.body else { return None };
         let mut reading = None;
-        let picked = self.unpick(reply.id);
-        if let Some(shown) = shown
-            && let Some(sent) = picked.or_else(|| self.sent_since(reply.id))
+        let sampled = self.take_sampled(reply.id);
+        if let Some(peer_clock) = peer_clock
+            && let Some(sent) = sampled.or_else(|| self.sent_since(reply.id))
             && let Some(own) = clock.comparable_wall()
         {
-            let way_back = now.since(sent).saturating_sub(reply.processing_time) / 2;
-            let offset = ClockOffset::between(own, shown + way_back);
-            reading = Some(ClockReading { offset, error: way_back });
+            let one_way = now.since(sent).saturating_sub(reply.processing_time) / 2;
+            let offset = ClockOffset::between(own, peer_clock + one_way);
+            reading = Some(ClockReading { offset, error: one_way });
         }
-        if let Some(sent) = picked {
+        if let Some(sent) = sampled {
             let round_trip = now.since(sent);
             let kind = SampleKind::Answered {
                 id: reply.id,
@@ -246,10 +246,10 @@ impl HeartbeatSampler {
             return;
         }
         // Answers to a former sampled round would come too late.
-        self.picked.clear();
+        self.sampled.clear();
         self.report(now, node, SampleKind::Round { number, gap });
-        for request in heartbeats.take(PICKED_MAX) {
-            self.picked.push((request.id, now));
+        for request in heartbeats.take(SAMPLED_MAX) {
+            self.sampled.push((request.id, now));
             self.report(now, node, SampleKind::Sent { id: request.id, to: request.to.clone() });
         }
     }
@@ -296,9 +296,9 @@ impl HeartbeatSampler {
         std::mem::take(&mut self.samples).into_iter()
     }
 
-    fn unpick(&mut self, id: RequestId) -> Option<Time> {
-        let at = self.picked.iter().position(|(picked, _)| *picked == id)?;
-        Some(self.picked.swap_remove(at).1)
+    fn take_sampled(&mut self, id: RequestId) -> Option<Time> {
+        let at = self.sampled.iter().position(|(sampled, _)| *sampled == id)?;
+        Some(self.sampled.swap_remove(at).1)
     }
 
     fn report(&mut self, at: Time, node: &Node, kind: SampleKind) {

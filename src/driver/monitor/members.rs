@@ -12,15 +12,15 @@ use crate::record::RecordId;
 use crate::types::{NodeId, Time};
 
 /// Changes are published no faster than this, so that a member that flaps floods nobody.
-const TELL_MIN: Duration = Duration::from_secs(1);
+const PUBLISH_EVERY: Duration = Duration::from_secs(1);
 
 /// What this node knows of the members beside what its core holds.
 #[derive(Debug)]
-pub(crate) struct Members {
-    own: Own,
+pub(crate) struct MemberMonitor {
+    own: OwnState,
     /// What was published last, and when.
-    told: Vec<Shown>,
-    told_at: Option<Time>,
+    published: Vec<Summary>,
+    published_at: Option<Time>,
     /// The application's status has changed since.
     status_is_new: bool,
     running_work: Arc<RunningWork>,
@@ -28,13 +28,13 @@ pub(crate) struct Members {
 
 /// This node's own disk, and its application.
 #[derive(Debug, Default)]
-struct Own {
+struct OwnState {
     disk_latency: Option<Duration>,
     failed: bool,
     /// What the application has said.
-    said: Option<Arc<str>>,
-    /// Replaces `said` until the work that set it ends.
-    said_by_work: Option<Option<Arc<str>>>,
+    app_status: Option<Arc<str>>,
+    /// Replaces `app_status` until the work that set it ends.
+    work_status: Option<Option<Arc<str>>>,
     standby: Option<Standby>,
     /// Both of those in one text. Empty once there was something to say, and is no longer.
     status: Option<Arc<str>>,
@@ -45,7 +45,7 @@ struct Own {
 /// The part of a member's state whose change is published. Not its lag, which each record raises
 /// for a moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Shown {
+struct Summary {
     node: NodeId,
     voter: bool,
     role: Option<Role>,
@@ -53,16 +53,16 @@ struct Shown {
     disk: DiskState,
 }
 
-impl Own {
+impl OwnState {
     fn status(&self) -> Option<&Arc<str>> {
         self.status.as_ref().filter(|status| !status.is_empty())
     }
 }
 
-impl Shown {
-    fn of(member: &MemberState) -> Shown {
+impl Summary {
+    fn of(member: &MemberState) -> Summary {
         let MemberState { node, voter, role, in_contact, disk, .. } = member;
-        Shown {
+        Summary {
             node: node.clone(),
             voter: *voter,
             role: *role,
@@ -72,12 +72,12 @@ impl Shown {
     }
 }
 
-impl Members {
-    pub(crate) fn new(running_work: Arc<RunningWork>) -> Members {
-        Members {
-            own: Own::default(),
-            told: Vec::new(),
-            told_at: None,
+impl MemberMonitor {
+    pub(crate) fn new(running_work: Arc<RunningWork>) -> MemberMonitor {
+        MemberMonitor {
+            own: OwnState::default(),
+            published: Vec::new(),
+            published_at: None,
             status_is_new: false,
             running_work,
         }
@@ -94,13 +94,13 @@ impl Members {
 
     /// Sets the application's status.
     pub(crate) fn set_status(&mut self, status: Option<Arc<str>>) {
-        self.own.said = status;
+        self.own.app_status = status;
         self.set_work_status(None);
     }
 
     /// Sets the status for as long as the work runs; `None` restores the application's.
     pub(crate) fn set_work_status(&mut self, status: Option<Option<Arc<str>>>) {
-        self.own.said_by_work = status;
+        self.own.work_status = status;
         self.set_standby(self.own.standby);
     }
 
@@ -109,7 +109,7 @@ impl Members {
         self.own.standby = standby;
         let status = Standby::status(
             standby,
-            self.own.said_by_work.as_ref().unwrap_or(&self.own.said).as_ref(),
+            self.own.work_status.as_ref().unwrap_or(&self.own.app_status).as_ref(),
         );
         if self.own.status() == status.as_ref() {
             return;
@@ -123,8 +123,8 @@ impl Members {
     /// since a new leader of release b7a8ccd knows it by nothing else.
     pub(crate) fn status_to_send(&mut self, now: Time) -> Option<Arc<str>> {
         let status = self.own.status.as_ref()?;
-        let is_told = self.own.status_sent.is_some_and(|sent| now.since(sent) < TELL_MIN);
-        if is_told && self.own.standby.is_none() {
+        let was_sent = self.own.status_sent.is_some_and(|sent| now.since(sent) < PUBLISH_EVERY);
+        if was_sent && self.own.standby.is_none() {
             return None;
         }
         self.own.status_sent = Some(now);
@@ -133,7 +133,7 @@ impl Members {
 
     /// The state to publish, if the application's status has changed, or if this node leads and a
     /// member has changed.
-    pub(crate) fn news(
+    pub(crate) fn take_change(
         &mut self,
         now: Time,
         node: &Node,
@@ -142,28 +142,28 @@ impl Members {
         let leads = node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
         let is_due =
             self.is_due(now) && (self.status_is_new || leads && self.has_changed(now, node, peers));
-        is_due.then(|| self.tell(now, node, peers))
+        is_due.then(|| self.take_state(now, node, peers))
     }
 
     /// The state to publish, if the application's status has changed.
-    pub(crate) fn news_of_status(
+    pub(crate) fn take_status_change(
         &mut self,
         now: Time,
         node: &Node,
         peers: &Peers,
     ) -> Option<CollectiveState> {
-        (self.is_due(now) && self.status_is_new).then(|| self.tell(now, node, peers))
+        (self.is_due(now) && self.status_is_new).then(|| self.take_state(now, node, peers))
     }
 
     fn is_due(&self, now: Time) -> bool {
-        self.told_at.is_none_or(|told| now.since(told) >= TELL_MIN)
+        self.published_at.is_none_or(|published| now.since(published) >= PUBLISH_EVERY)
     }
 
     /// The state, which counts as published.
-    pub(crate) fn tell(&mut self, now: Time, node: &Node, peers: &Peers) -> CollectiveState {
+    pub(crate) fn take_state(&mut self, now: Time, node: &Node, peers: &Peers) -> CollectiveState {
         let state = self.state(now, node, peers);
-        self.told = state.members.iter().map(Shown::of).collect();
-        (self.told_at, self.status_is_new) = (Some(now), false);
+        self.published = state.members.iter().map(Summary::of).collect();
+        (self.published_at, self.status_is_new) = (Some(now), false);
         state
     }
 
@@ -171,11 +171,12 @@ impl Members {
     fn has_changed(&self, now: Time, node: &Node, peers: &Peers) -> bool {
         let members = members(node);
         let count = members.clone().count();
-        count != self.told.len()
-            || members.zip(&self.told).any(|((name, voter), told)| {
-                let (role, in_contact, disk) = self.condition(now, node, peers, name);
-                let same = (*name == told.node, voter, role) == (true, told.voter, told.role);
-                !same || (in_contact, disk) != (told.in_contact, told.disk)
+        count != self.published.len()
+            || members.zip(&self.published).any(|((name, voter), published)| {
+                let (role, in_contact, disk) = self.summary_of(now, node, peers, name);
+                let same = (*name == published.node, voter, role)
+                    == (true, published.voter, published.role);
+                !same || (in_contact, disk) != (published.in_contact, published.disk)
             })
     }
 
@@ -205,10 +206,10 @@ impl Members {
         voter: bool,
         newest: Option<RecordId>,
     ) -> MemberState {
-        let seen = peers.last_state(name);
+        let last = peers.last_state(name);
         let own = *name == node.config().node;
-        let (role, in_contact, disk) = self.condition(now, node, peers, name);
-        let durable = if own { node.durable() } else { seen.and_then(|seen| seen.durable) };
+        let (role, in_contact, disk) = self.summary_of(now, node, peers, name);
+        let durable = if own { node.durable() } else { last.and_then(|last| last.durable) };
         let lag =
             newest.zip(durable).map(|(newest, durable)| newest.index.saturating_sub(durable.index));
         MemberState {
@@ -216,11 +217,11 @@ impl Members {
             address: None,
             voter,
             role,
-            term: if own { Some(node.term()) } else { seen.map(|seen| seen.term) },
+            term: if own { Some(node.term()) } else { last.map(|last| last.term) },
             contact_age: if own {
                 Some(Duration::ZERO)
             } else {
-                seen.map(|seen| now.since(seen.received_at))
+                last.map(|last| now.since(last.received_at))
             },
             in_contact,
             durable,
@@ -229,7 +230,7 @@ impl Members {
             disk_latency: if own {
                 self.own.disk_latency
             } else {
-                seen.and_then(|seen| seen.disk_latency)
+                last.and_then(|last| last.disk_latency)
             },
             willingness: node.willingness_of(name),
             works: own.then(|| node.role() == Role::Leader && node.working() == Some(node.term())),
@@ -241,13 +242,13 @@ impl Members {
             status: if own {
                 self.own.status().cloned()
             } else {
-                seen.and_then(|seen| seen.status.clone())
+                last.and_then(|last| last.status.clone())
             },
         }
     }
 
     /// The parts whose change is published.
-    fn condition(
+    fn summary_of(
         &self,
         now: Time,
         node: &Node,
@@ -262,17 +263,17 @@ impl Members {
             };
             return (Some(node.role()), Some(true), disk);
         }
-        let seen = peers.last_state(name);
+        let last = peers.last_state(name);
         let leads = node.leader() == Some(name);
         // The role of a former leader is unknown until it is heard again.
-        let role = match seen.and_then(|seen| seen.role) {
+        let role = match last.and_then(|last| last.role) {
             _ if leads => Some(Role::Leader),
             Some(Role::Leader) => None,
             role => role,
         };
-        let spoken_to = leads || node.role() == Role::Leader;
-        let recent = seen
-            .is_some_and(|seen| now.since(seen.received_at) < node.timing().election_timeout_min);
-        (role, spoken_to.then_some(recent), seen.map_or(DiskState::Unknown, |seen| seen.disk))
+        let expects_contact = leads || node.role() == Role::Leader;
+        let recent = last
+            .is_some_and(|last| now.since(last.received_at) < node.timing().election_timeout_min);
+        (role, expects_contact.then_some(recent), last.map_or(DiskState::Unknown, |last| last.disk))
     }
 }

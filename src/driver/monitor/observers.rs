@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 use super::heartbeats::HeartbeatSampler;
-use super::members::Members;
+use super::members::MemberMonitor;
 use crate::clock::Clock;
 use crate::config::Timing;
 use crate::driver::lease::lease_cell::LeaseCell;
@@ -77,7 +77,7 @@ pub(crate) struct Observed<'a> {
     pub(crate) node: &'a Node,
     pub(crate) peers: &'a Peers,
     pub(crate) lease: Option<&'a Arc<LeaseCell>>,
-    pub(crate) members: &'a mut Members,
+    pub(crate) members: &'a mut MemberMonitor,
     pub(crate) heartbeats: &'a mut HeartbeatSampler,
 }
 
@@ -86,8 +86,8 @@ enum Item {
     Event(Event),
     Notice(Notice),
     /// Sets the trace context of the election that led to this lease.
-    Introduce(usize, Arc<LeaseCell>),
-    Ask(Ask),
+    SetElection(usize, Arc<LeaseCell>),
+    ContextQuery(ContextQuery),
     /// Asks whether the propagator has begun to trace that group, and for the ids of its next election.
     Refresh(usize),
     /// A log line that belongs to no event.
@@ -95,7 +95,7 @@ enum Item {
 }
 
 /// A question for the propagator, asked once the observers have seen everything before it.
-pub(crate) struct Ask {
+pub(crate) struct ContextQuery {
     pub(crate) group: usize,
     pub(crate) request: RequestId,
     pub(crate) answer: oneshot::Sender<Contexts>,
@@ -110,22 +110,22 @@ pub(crate) struct Contexts {
 }
 
 /// The contexts of a request, which the propagator has yet to supply.
-pub(crate) struct Awaited {
+pub(crate) struct PendingContexts {
     /// `None` if they were reserved.
     answer: Option<oneshot::Receiver<Contexts>>,
-    otherwise: Contexts,
+    fallback: Contexts,
     driver_gauges: Arc<DriverGauges>,
 }
 
-impl Awaited {
+impl PendingContexts {
     /// Waits for the contexts. Returns those that were known before if the observers are too slow.
     pub(crate) async fn get(self, clock: &Clock, limit: Duration) -> Contexts {
-        let Some(answer) = self.answer else { return self.otherwise };
+        let Some(answer) = self.answer else { return self.fallback };
         match clock.timeout(limit, answer).await {
-            Some(answer) => answer.unwrap_or(self.otherwise),
+            Some(answer) => answer.unwrap_or(self.fallback),
             None => {
                 self.driver_gauges.observers().miss();
-                self.otherwise
+                self.fallback
             }
         }
     }
@@ -133,7 +133,7 @@ impl Awaited {
 
 /// The loop's handle of the observers' thread.
 pub(crate) struct Observers {
-    feed: mpsc::UnboundedSender<Vec<Item>>,
+    sender: mpsc::UnboundedSender<Vec<Item>>,
     /// What has not been handed over yet.
     items: Vec<Item>,
     driver_gauges: Arc<DriverGauges>,
@@ -160,7 +160,7 @@ impl Observers {
         driver_gauges: &Arc<DriverGauges>,
         clock: &Clock,
     ) -> std::io::Result<Observers> {
-        let (feed, queue) = mpsc::unbounded_channel();
+        let (sender, queue) = mpsc::unbounded_channel();
         let (end, ended) = oneshot::channel();
         let groups: Vec<_> = groups.map(|group| (group, Arc::new(Published::default()))).collect();
         let tracing = groups.iter().map(|(_, cell)| (cell.clone(), Tracing::default())).collect();
@@ -174,7 +174,7 @@ impl Observers {
         clock.thread("hustings-observers", body)?;
         let (driver_gauges, clock) = (driver_gauges.clone(), clock.clone());
         Ok(Observers {
-            feed,
+            sender,
             items: Vec::new(),
             driver_gauges,
             has_propagator,
@@ -192,31 +192,31 @@ impl Observers {
     }
 
     /// Shows the events, samples and states that a step has produced.
-    pub(crate) fn show_output(&mut self, now: Time, group: &mut Observed<'_>, out: &Output) {
+    pub(crate) fn push_output(&mut self, now: Time, group: &mut Observed<'_>, out: &Output) {
         out.events.iter().for_each(|event| group.members.record_event(event));
         for event in &out.events {
-            self.show(|| Item::Event(event.clone()));
+            self.push(|| Item::Event(event.clone()));
             self.oldest.get_or_insert(now);
             self.is_held = self.has_propagator && is_of_election(event);
             self.follow_reservation(group.index, event);
             if let EventKind::Established { .. } = event.kind {
-                let state = group.members.tell(now, group.node, group.peers);
-                self.show(|| Item::Notice(Notice::Collective(Box::new(state))));
+                let state = group.members.take_state(now, group.node, group.peers);
+                self.push(|| Item::Notice(Notice::Collective(Box::new(state))));
             }
             if let (EventKind::Elected { .. }, Some(lease)) = (&event.kind, group.lease) {
-                self.show_lease(group.index, lease);
+                self.request_election_context(group.index, lease);
             }
         }
         group.heartbeats.record_output(now, group.node, out);
         for sample in group.heartbeats.take_samples() {
-            self.show_sample(|| Item::Notice(Notice::Heartbeat(sample)));
+            self.push_sample(|| Item::Notice(Notice::Heartbeat(sample)));
         }
         // The members are compared with every round of heartbeats.
-        let news = match out.requests.iter().any(Request::is_heartbeat) {
-            true => group.members.news(now, group.node, group.peers),
-            false => group.members.news_of_status(now, group.node, group.peers),
+        let change = match out.requests.iter().any(Request::is_heartbeat) {
+            true => group.members.take_change(now, group.node, group.peers),
+            false => group.members.take_status_change(now, group.node, group.peers),
         };
-        self.show_collective(news);
+        self.push_collective(change);
     }
 
     /// An election takes the ids that were reserved for it. Once there is a leader, the propagator is
@@ -231,7 +231,7 @@ impl Observers {
                 }
             }
             EventKind::LeaderChanged { .. } if self.has_propagator => {
-                self.show_sample(|| Item::Refresh(group));
+                self.push_sample(|| Item::Refresh(group));
             }
             _ => {}
         }
@@ -244,67 +244,67 @@ impl Observers {
         group: usize,
         request: &Request,
         events: &[Event],
-    ) -> Option<Awaited> {
+    ) -> Option<PendingContexts> {
         let ids = self.elections.get(group)?.1?;
         let begins_round = |event: &Event| matches!(event.kind, EventKind::RoundStarted { .. });
         (Ballot::of(request.body.kind()).is_some() && events.iter().any(begins_round)).then(|| {
-            Awaited {
+            PendingContexts {
                 answer: None,
-                otherwise: Contexts { request: ids.request(request.id), election: ids.election() },
+                fallback: Contexts { request: ids.request(request.id), election: ids.election() },
                 driver_gauges: self.driver_gauges.clone(),
             }
         })
     }
 
     /// Shows the whole group if the application's status is new.
-    pub(crate) fn show_status(&mut self, now: Time, group: &mut Observed<'_>) {
-        self.show_collective(group.members.news_of_status(now, group.node, group.peers));
+    pub(crate) fn push_status(&mut self, now: Time, group: &mut Observed<'_>) {
+        self.push_collective(group.members.take_status_change(now, group.node, group.peers));
     }
 
-    fn show_collective(&mut self, state: Option<CollectiveState>) {
+    fn push_collective(&mut self, state: Option<CollectiveState>) {
         if let Some(state) = state {
-            self.show_sample(|| Item::Notice(Notice::Collective(Box::new(state))));
+            self.push_sample(|| Item::Notice(Notice::Collective(Box::new(state))));
         }
     }
 
-    pub(crate) fn show_command(&mut self, command: UserCommand) {
-        self.show(|| Item::Notice(Notice::Command(command)));
+    pub(crate) fn push_command(&mut self, command: UserCommand) {
+        self.push(|| Item::Notice(Notice::Command(command)));
     }
 
-    pub(crate) fn show_condition(&mut self, news: ConditionNews) {
-        self.show(|| Item::Notice(Notice::Condition(Box::new(news))));
+    pub(crate) fn push_condition(&mut self, change: ConditionNews) {
+        self.push(|| Item::Notice(Notice::Condition(Box::new(change))));
     }
 
-    pub(crate) fn show_report(&mut self, report: MemberReport) {
-        self.show(|| Item::Notice(Notice::Report(Box::new(report))));
+    pub(crate) fn push_report(&mut self, report: MemberReport) {
+        self.push(|| Item::Notice(Notice::Report(Box::new(report))));
     }
 
     /// Writes a log line that belongs to no event.
     pub(crate) fn log(&mut self, line: impl FnOnce() + Send + 'static) {
-        self.show(|| Item::Log(Box::new(line)));
+        self.push(|| Item::Log(Box::new(line)));
     }
 
     /// Has the trace context of an election set: at once if the observers are late, since work
     /// waits for it.
-    fn show_lease(&mut self, at: usize, lease: &Arc<LeaseCell>) {
+    fn request_election_context(&mut self, at: usize, lease: &Arc<LeaseCell>) {
         if self.has_propagator && !self.driver_gauges.observers().is_late() {
-            self.items.push(Item::Introduce(at, lease.clone()));
+            self.items.push(Item::SetElection(at, lease.clone()));
         } else {
-            lease.introduce(self.election(at));
+            lease.set_election(self.election(at));
         }
     }
 
-    fn show(&mut self, what: impl FnOnce() -> Item) {
+    fn push(&mut self, item: impl FnOnce() -> Item) {
         if self.waiting() < EVENTS_WAITING_MAX {
-            self.items.push(what());
+            self.items.push(item());
         } else {
             self.driver_gauges.observers().leave_out_event();
         }
     }
 
-    fn show_sample(&mut self, what: impl FnOnce() -> Item) {
+    fn push_sample(&mut self, item: impl FnOnce() -> Item) {
         if self.waiting() < SAMPLES_WAITING_MAX {
-            self.items.push(what());
+            self.items.push(item());
         } else {
             self.driver_gauges.observers().leave_out_sample();
         }
@@ -318,17 +318,17 @@ impl Observers {
     /// far. `None` without a propagator, while it records nothing unless the request
     /// [begins a trace](begins_trace), or while the observers are late: then the request leaves
     /// without.
-    pub(crate) fn ask(
+    pub(crate) fn query_contexts(
         &mut self,
         group: usize,
         request: RequestId,
         begins_trace: bool,
-    ) -> Option<Awaited> {
+    ) -> Option<PendingContexts> {
         if !self.has_propagator {
             return None;
         }
         if !begins_trace && self.tracing(group).is_off {
-            self.show_sample(|| Item::Refresh(group));
+            self.push_sample(|| Item::Refresh(group));
             return None;
         }
         if self.driver_gauges.observers().is_late() {
@@ -336,11 +336,11 @@ impl Observers {
             return None;
         }
         let (answer, awaited) = oneshot::channel();
-        self.items.push(Item::Ask(Ask { group, request, answer }));
-        let otherwise = Contexts { request: TraceContext::NONE, election: self.election(group) };
-        Some(Awaited {
+        self.items.push(Item::ContextQuery(ContextQuery { group, request, answer }));
+        let fallback = Contexts { request: TraceContext::NONE, election: self.election(group) };
+        Some(PendingContexts {
             answer: Some(awaited),
-            otherwise,
+            fallback,
             driver_gauges: self.driver_gauges.clone(),
         })
     }
@@ -362,9 +362,9 @@ impl Observers {
     }
 
     /// Hands over at once if a request waits for its contexts.
-    pub(crate) fn hand_over_questions(&mut self) {
-        if matches!(self.items.last(), Some(Item::Ask(_))) {
-            self.hand_over();
+    pub(crate) fn flush_if_awaited(&mut self) {
+        if matches!(self.items.last(), Some(Item::ContextQuery(_))) {
+            self.flush();
         }
     }
 
@@ -378,22 +378,22 @@ impl Observers {
     }
 
     /// Hands everything over to the observers' thread.
-    pub(crate) fn hand_over(&mut self) {
+    pub(crate) fn flush(&mut self) {
         (self.oldest, self.is_held) = (None, false);
         if self.items.is_empty() {
             return;
         }
         self.driver_gauges.observers().hand_over(self.items.len());
         // The thread lives as long as this does.
-        let _ = self.feed.send(std::mem::take(&mut self.items));
+        let _ = self.sender.send(std::mem::take(&mut self.items));
     }
 
     /// Waits until the observers have seen the rest. If that takes too long, a log line says so,
     /// and the thread is abandoned.
     pub(crate) async fn finish(mut self) {
-        self.hand_over();
-        let Observers { feed, ended, driver_gauges, clock, .. } = self;
-        drop(feed);
+        self.flush();
+        let Observers { sender, ended, driver_gauges, clock, .. } = self;
+        drop(sender);
         if clock.timeout(FINISH_MAX, ended).await.is_none() {
             let waiting = driver_gauges.observers().waiting();
             crate::logging::defer(move || {

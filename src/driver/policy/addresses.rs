@@ -23,7 +23,7 @@ use crate::types::NodeId;
 
 /// How long a member listens before it bootstraps where nodes join by themselves: it takes a name
 /// server to find them.
-pub(crate) const LISTENING_WITH_RULE: Duration = Duration::from_secs(2);
+pub(crate) const LISTEN_TIME_WITH_RULE: Duration = Duration::from_secs(2);
 
 pub(crate) use stored::AddressStore;
 
@@ -37,7 +37,7 @@ pub(crate) struct Addresses {
     rule: Option<AddressRule>,
     learned: BTreeMap<NodeId, Learned>,
     /// What each member told last. Most requests repeat it.
-    heard: ByNode<Arc<str>>,
+    last_received: ByNode<Arc<str>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,7 +63,7 @@ impl Addresses {
         listed: BTreeMap<NodeId, Arc<str>>,
         rule: Option<AddressRule>,
     ) -> Addresses {
-        Addresses { me, listed, rule, learned: BTreeMap::new(), heard: ByNode::new() }
+        Addresses { me, listed, rule, learned: BTreeMap::new(), last_received: ByNode::new() }
     }
 
     /// Where that node is reached.
@@ -88,7 +88,7 @@ impl Addresses {
     }
 
     /// The update for an address that an operator gives, unless it is in force already.
-    pub(crate) fn order(&self, node: &NodeId, address: &str, now_ms: u64) -> Option<Update> {
+    pub(crate) fn update_for(&self, node: &NodeId, address: &str, now_ms: u64) -> Option<Update> {
         if self.in_force(node).is_some_and(|known| known.address == address && known.version > 0) {
             return None;
         }
@@ -98,11 +98,11 @@ impl Addresses {
     }
 
     /// The updates in what a member tells with a request.
-    pub(crate) fn hear(&mut self, from: &NodeId, told: &Arc<str>) -> Vec<Update> {
-        if self.heard.get(from) == Some(told) {
+    pub(crate) fn receive(&mut self, from: &NodeId, encoded: &Arc<str>) -> Vec<Update> {
+        if self.last_received.get(from) == Some(encoded) {
             return Vec::new();
         }
-        self.heard.insert(from, told.clone());
+        self.last_received.insert(from, encoded.clone());
         let is_newer = |update: &Update| match self.learned.get(&update.node) {
             Some(known) => {
                 (update.version, &update.address) > (known.version, &known.address)
@@ -110,12 +110,12 @@ impl Addresses {
             }
             None => update.version > 0 || self.configured(&update.node).is_none(),
         };
-        parse(told).into_iter().take(MEMBERS_MAX * 2).filter(is_newer).collect()
+        parse(encoded).into_iter().take(MEMBERS_MAX * 2).filter(is_newer).collect()
     }
 
     /// The members have changed: addresses that were passed over may count now.
-    pub(crate) fn hear_again(&mut self) {
-        self.heard = ByNode::new();
+    pub(crate) fn reset_received(&mut self) {
+        self.last_received = ByNode::new();
     }
 
     pub(crate) fn apply(&mut self, Update { node, address, version }: Update) {
@@ -168,7 +168,7 @@ impl Addresses {
 
     /// What requests carry: `d=host:port,@version,b=host:port`, the newest first. Releases that know
     /// no versions skip them. Empty while nothing was learned. Also returns who did not fit.
-    pub(crate) fn to_tell(&self, is_member: impl Fn(&NodeId) -> bool) -> (String, Vec<NodeId>) {
+    pub(crate) fn encode(&self, is_member: impl Fn(&NodeId) -> bool) -> (String, Vec<NodeId>) {
         let (mut text, mut left_out) = (String::new(), Vec::new());
         if self.learned.is_empty() {
             return (text, left_out);
@@ -223,9 +223,9 @@ fn is_local(address: &str) -> bool {
     }
 }
 
-fn parse(told: &str) -> Vec<Update> {
+fn parse(encoded: &str) -> Vec<Update> {
     let mut updates = Vec::new();
-    let mut parts = told.split(',').peekable();
+    let mut parts = encoded.split(',').peekable();
     while let Some(part) = parts.next() {
         let Some((node, address)) = part.split_once('=') else { continue };
         let version = parts.peek().and_then(|next| next.strip_prefix('@')?.parse().ok());
@@ -254,12 +254,12 @@ mod tests {
     }
 
     fn set(addresses: &mut Addresses, node: &str, address: &str, now_ms: u64) {
-        let update = addresses.order(&name(node), address, now_ms).expect("a new address");
+        let update = addresses.update_for(&name(node), address, now_ms).expect("a new address");
         addresses.apply(update);
     }
 
-    fn tell(from: &Addresses, to: &mut Addresses) {
-        for update in to.hear(&from.me, &from.to_tell(|_| true).0.into()) {
+    fn gossip(from: &Addresses, to: &mut Addresses) {
+        for update in to.receive(&from.me, &from.encode(|_| true).0.into()) {
             to.apply(update);
         }
     }
@@ -273,28 +273,28 @@ mod tests {
     const LIST: &[(&str, &str)] = &[("a", "0.0.0.0:1"), ("b", "b:1"), ("c", "c:1")];
 
     #[test]
-    fn an_unchanged_cluster_tells_nothing() {
-        assert_eq!(member("a", LIST).to_tell(|_| true).0, "");
+    fn nothing_is_sent_until_an_address_is_learned() {
+        assert_eq!(member("a", LIST).encode(|_| true).0, "");
     }
 
     #[test]
     fn a_newcomer_learns_the_members_that_its_list_lacks() {
         let (mut a, mut d) = (member("a", LIST), member("d", &[("a", "a:1"), ("b", "proxy:1")]));
         set(&mut a, "d", "d:1", 7);
-        assert_eq!(a.to_tell(|_| true).0, "d=d:1,@7,b=b:1,c=c:1");
-        tell(&a, &mut d);
+        assert_eq!(a.encode(|_| true).0, "d=d:1,@7,b=b:1,c=c:1");
+        gossip(&a, &mut d);
         let known = ["a", "b", "c", "d"].map(|node| d.of(&name(node)).expect("known"));
         assert_eq!(known, ["a:1", "proxy:1", "c:1", "d:1"]);
     }
 
     #[test]
-    fn the_later_order_wins_also_if_the_clock_went_back() {
+    fn the_later_change_wins_even_if_the_clock_went_back() {
         let (mut a, mut b) = (member("a", LIST), member("b", LIST));
         set(&mut a, "c", "z:1", 100);
-        tell(&a, &mut b);
+        gossip(&a, &mut b);
         set(&mut b, "c", "y:1", 5);
-        tell(&a, &mut b);
-        tell(&b, &mut a);
+        gossip(&a, &mut b);
+        gossip(&b, &mut a);
         assert_eq!([a.of(&name("c")), b.of(&name("c"))], [(); 2].map(|()| Some("y:1".into())));
     }
 
@@ -307,16 +307,12 @@ mod tests {
             assert_eq!(restarted(&a, &[("c", listed)]).of(&name("c")).as_deref(), Some(used));
         }
         let mut edited = restarted(&a, &[("c", "c:4")]);
-        tell(&a, &mut edited);
-        assert_eq!(
-            edited.to_tell(|_| true).0,
-            "b=b:1,c=c:4",
-            "the old order is not taken up again"
-        );
+        gossip(&a, &mut edited);
+        assert_eq!(edited.encode(|_| true).0, "b=b:1,c=c:4", "the old order is not taken up again");
     }
 
     #[test]
-    fn a_list_that_has_caught_up_can_go_back() {
+    fn an_updated_list_still_wins_after_a_rollback() {
         let mut a = member("a", LIST);
         set(&mut a, "c", "c:2", 1);
         for updated in ["c:2", "c:3"] {
@@ -354,12 +350,12 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_into_a_request_is_named() {
+    fn addresses_over_the_size_limit_are_reported() {
         let mut a = member("a", &[]);
         for at in 0..40 {
             set(&mut a, &format!("n{at}"), &format!("{}:1", "h".repeat(200)), at + 1);
         }
-        let (text, left_out) = a.to_tell(|_| true);
+        let (text, left_out) = a.encode(|_| true);
         assert!(text.len() <= ADDRESSES_LEN_MAX && text.starts_with("n39="));
         assert_eq!(parse(&text).len() + left_out.len(), 40);
     }

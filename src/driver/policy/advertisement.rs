@@ -12,10 +12,10 @@ use crate::types::{NodeId, StartId, Term};
 pub(crate) struct Advertisement {
     own: Option<Arc<str>>,
     /// What the leader of this term says.
-    heard: Option<Announcement>,
+    received: Option<Announcement>,
     /// The term that `deliveries` is for.
     term: Term,
-    deliveries: BTreeMap<NodeId, Told>,
+    deliveries: BTreeMap<NodeId, DeliveryState>,
 }
 
 /// A value that another node advertised as leader.
@@ -27,11 +27,11 @@ pub(crate) struct Announcement {
 }
 
 #[derive(Debug, Default)]
-struct Told {
+struct DeliveryState {
     /// The first request that carried it.
-    since: Option<RequestId>,
+    first_request: Option<RequestId>,
     /// The start of the member that has it.
-    knows: Option<StartId>,
+    confirmed_by: Option<StartId>,
 }
 
 impl Advertisement {
@@ -47,17 +47,17 @@ impl Advertisement {
             (self.term, self.deliveries) = (request.term, BTreeMap::new());
         }
         if !self.deliveries.contains_key(&request.to) {
-            self.deliveries.insert(request.to.clone(), Told::default());
+            self.deliveries.insert(request.to.clone(), DeliveryState::default());
         }
-        let Some(told) = self.deliveries.get_mut(&request.to) else { return };
-        if told.knows.is_none() {
-            told.since.get_or_insert(request.id);
+        let Some(delivery) = self.deliveries.get_mut(&request.to) else { return };
+        if delivery.confirmed_by.is_none() {
+            delivery.first_request.get_or_insert(request.id);
             *advertised = Some(own.clone());
         }
     }
 
     /// What another leader says in that input. Before a step, which takes the input.
-    pub(crate) fn said(input: &Input) -> Option<Announcement> {
+    pub(crate) fn announced_in(input: &Input) -> Option<Announcement> {
         let Input::Request { request, .. } = input else { return None };
         let RequestBody::AppendEntries { advertised: Some(text), .. } = &request.body else {
             return None;
@@ -70,11 +70,11 @@ impl Advertisement {
     }
 
     /// After the step: it counts if its sender is the leader.
-    pub(crate) fn hear(&mut self, node: &Node, said: Option<Announcement>) {
-        if let Some(said) = said
-            && (node.leader(), node.term()) == (Some(&said.from), said.term)
+    pub(crate) fn accept(&mut self, node: &Node, announcement: Option<Announcement>) {
+        if let Some(announcement) = announcement
+            && (node.leader(), node.term()) == (Some(&announcement.from), announcement.term)
         {
-            self.heard = Some(said);
+            self.received = Some(announcement);
         }
     }
 
@@ -85,11 +85,14 @@ impl Advertisement {
         }
         let start = reply.from.start_id;
         match self.deliveries.get_mut(&reply.from.node) {
-            Some(told) if told.knows == Some(start) => {}
-            Some(told) if told.knows.is_some() => *told = Told::default(),
-            Some(told) if reply.verdict.is_granted() => {
-                let carried = told.since.is_some_and(|since| reply.id >= since);
-                told.knows = carried.then_some(start);
+            Some(delivery) if delivery.confirmed_by == Some(start) => {}
+            Some(delivery) if delivery.confirmed_by.is_some() => {
+                *delivery = DeliveryState::default();
+            }
+            Some(delivery) if reply.verdict.is_granted() => {
+                let carried =
+                    delivery.first_request.is_some_and(|first_request| reply.id >= first_request);
+                delivery.confirmed_by = carried.then_some(start);
             }
             _ => {}
         }
@@ -101,7 +104,7 @@ impl Advertisement {
         if *leader == node.config().node {
             return self.own.as_ref();
         }
-        let heard = self.heard.as_ref()?;
-        ((&heard.from, heard.term) == (leader, node.term())).then_some(&heard.text)
+        let received = self.received.as_ref()?;
+        ((&received.from, received.term) == (leader, node.term())).then_some(&received.text)
     }
 }

@@ -9,7 +9,7 @@ use crate::observer::condition::same_founding;
 use crate::types::{NodeId, Time};
 
 /// For how long a question counts: whoever wants to join asks once a second at least.
-const LASTS: Duration = Duration::from_secs(3);
+const APPLICANT_TTL: Duration = Duration::from_secs(3);
 /// How many are remembered, the newest: anybody may ask under any name.
 const APPLICANTS_MAX: usize = 16;
 
@@ -20,14 +20,14 @@ pub(crate) struct Applicant {
     pub(crate) node: NodeId,
     /// Whether the transport knows that it is that node.
     pub(crate) is_authenticated: bool,
-    asked: Time,
+    asked_at: Time,
 }
 
 #[cfg(test)]
 impl Applicant {
     /// One that nobody has authenticated.
     pub(crate) fn unproven(node: NodeId) -> Applicant {
-        Applicant { node, is_authenticated: false, asked: Time::ZERO }
+        Applicant { node, is_authenticated: false, asked_at: Time::ZERO }
     }
 }
 
@@ -39,22 +39,24 @@ impl Applicants {
     /// Before a step: takes note of a node that could join, since it is of this cluster or of none.
     pub(crate) fn record_input(&mut self, now: Time, node: &Node, input: &Input) {
         let Input::Request { request, peer, .. } = input else { return };
-        let asks = matches!(request.body, RequestBody::PreVote { last: None });
-        if !asks || !could_join(node, request, peer.as_ref()) {
+        let is_probe = matches!(request.body, RequestBody::PreVote { last: None });
+        if !is_probe || !could_join(node, request, peer.as_ref()) {
             return;
         }
         let name = &request.from.node;
-        self.0.retain(|other| other.node != *name && now.since(other.asked) < LASTS);
+        self.0.retain(|other| other.node != *name && now.since(other.asked_at) < APPLICANT_TTL);
         if self.0.len() >= APPLICANTS_MAX {
             self.0.remove(0);
         }
         let is_authenticated = peer.is_some();
-        self.0.push(Applicant { node: name.clone(), is_authenticated, asked: now });
+        self.0.push(Applicant { node: name.clone(), is_authenticated, asked_at: now });
     }
 
     /// Those that have asked lately, and are still no members.
     pub(crate) fn newest(&self, now: Time, node: &Node) -> Vec<Applicant> {
-        let waits = |one: &&Applicant| now.since(one.asked) < LASTS && !is_member(node, &one.node);
+        let waits = |one: &&Applicant| {
+            now.since(one.asked_at) < APPLICANT_TTL && !is_member(node, &one.node)
+        };
         self.0.iter().filter(waits).cloned().collect()
     }
 }
@@ -86,14 +88,14 @@ mod tests {
     }
 
     /// A cluster of one, which is founded at once.
-    fn founded() -> Node {
+    fn single_member() -> Node {
         let config =
             Config::new(ClusterId::new("test").expect("a name"), name("a"), vec![name("a")]);
         let state = HardState::new(DiskId(1), config.timing.promise_max);
         Node::new(config, state, 1, NOW, &mut Output::default())
     }
 
-    fn question(node: &Node, from: &str) -> Request {
+    fn join_request(node: &Node, from: &str) -> Request {
         let from = Identity {
             node: name(from),
             cluster_hash: ClusterHash(0),
@@ -110,41 +112,41 @@ mod tests {
         }
     }
 
-    fn asks(applicants: &mut Applicants, node: &Node, request: Request, peer: Option<&str>) {
+    fn send(applicants: &mut Applicants, node: &Node, request: Request, peer: Option<&str>) {
         let (call, context) = (CallId(1), TraceContext::NONE);
         let input = Input::Request { call, request, context, peer: peer.map(name) };
         applicants.record_input(NOW, node, &input);
     }
 
     #[test]
-    fn who_is_of_another_cluster_or_poses_as_another_asks_in_vain() {
-        let (node, mut applicants) = (founded(), Applicants::default());
+    fn foreign_and_impersonating_nodes_are_not_applicants() {
+        let (node, mut applicants) = (single_member(), Applicants::default());
         let with = |change: fn(&mut Identity)| {
-            let mut request = question(&node, "d");
+            let mut request = join_request(&node, "d");
             change(Arc::make_mut(&mut request.from));
             request
         };
         let foreign = with(|from| from.cluster = ClusterId::new("other").expect("a name"));
         let founded_apart = with(|from| from.cluster_hash = ClusterHash(7));
-        for request in [foreign, founded_apart, question(&node, "a")] {
-            asks(&mut applicants, &node, request, None);
+        for request in [foreign, founded_apart, join_request(&node, "a")] {
+            send(&mut applicants, &node, request, None);
         }
-        asks(&mut applicants, &node, question(&node, "d"), Some("x"));
+        send(&mut applicants, &node, join_request(&node, "d"), Some("x"));
         assert_eq!(applicants.newest(NOW, &node), []);
 
-        asks(&mut applicants, &node, question(&node, "d"), Some("d"));
-        asks(&mut applicants, &node, question(&node, "e"), None);
+        send(&mut applicants, &node, join_request(&node, "d"), Some("d"));
+        send(&mut applicants, &node, join_request(&node, "e"), None);
         let newest = applicants.newest(NOW, &node);
         let seen: Vec<_> = newest.iter().map(|a| (a.node.as_str(), a.is_authenticated)).collect();
         assert_eq!(seen, [("d", true), ("e", false)]);
-        assert_eq!(applicants.newest(NOW + LASTS, &node), [], "it has gone away");
+        assert_eq!(applicants.newest(NOW + APPLICANT_TTL, &node), [], "it has gone away");
     }
 
     #[test]
-    fn a_flood_of_names_costs_no_memory() {
-        let (node, mut applicants) = (founded(), Applicants::default());
+    fn a_flood_of_names_is_capped() {
+        let (node, mut applicants) = (single_member(), Applicants::default());
         for at in 0..1000 {
-            asks(&mut applicants, &node, question(&node, &format!("n{at}")), None);
+            send(&mut applicants, &node, join_request(&node, &format!("n{at}")), None);
         }
         assert_eq!(applicants.newest(NOW, &node).len(), APPLICANTS_MAX);
     }

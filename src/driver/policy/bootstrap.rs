@@ -6,19 +6,19 @@
 
 use std::time::Duration;
 
-use super::addresses::{Addresses, LISTENING_WITH_RULE};
+use super::addresses::{Addresses, LISTEN_TIME_WITH_RULE};
 use crate::config::Timing;
 use crate::node::{Consent, Node};
 use crate::record::Record;
 use crate::types::{NodeId, Time};
 
 /// A running member redials a peer within 0.4 election timeouts, and within half a second.
-const LISTENING_MAX: Duration = Duration::from_secs(1);
+const LISTEN_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// What the groups of a member share about bootstrapping.
 #[derive(Debug)]
 pub(crate) struct Bootstrap {
-    listens_until: Time,
+    listen_until: Time,
     /// Nodes may join by themselves.
     has_rule: bool,
     /// The voters of a group here that has a record.
@@ -42,11 +42,11 @@ impl Bootstrap {
     /// For a member whose transport has just started.
     pub(crate) fn new(now: Time, timing: &Timing, has_rule: bool) -> Bootstrap {
         let listening = match has_rule {
-            true => LISTENING_WITH_RULE,
-            false => timing.election_timeout_min.min(LISTENING_MAX),
+            true => LISTEN_TIME_WITH_RULE,
+            false => timing.election_timeout_min.min(LISTEN_TIME_MAX),
         };
         Bootstrap {
-            listens_until: now + listening,
+            listen_until: now + listening,
             has_rule,
             sibling: None,
             has_holder: false,
@@ -57,8 +57,8 @@ impl Bootstrap {
 
     /// When the consent of that node changes though nothing happens.
     pub(crate) fn deadline(&self, now: Time, node: &Node) -> Time {
-        let listens = now < self.listens_until && node.hard_state().record.is_none();
-        if listens { self.listens_until } else { Time::NEVER }
+        let listens = now < self.listen_until && node.hard_state().record.is_none();
+        if listens { self.listen_until } else { Time::NEVER }
     }
 
     /// Returns whether a node without a record may bootstrap. `holders`: the nodes that have shown
@@ -71,7 +71,7 @@ impl Bootstrap {
         addresses: &Addresses,
     ) -> Consent {
         let config = node.config();
-        if now < self.listens_until || self.has_holder || !holders.is_empty() {
+        if now < self.listen_until || self.has_holder || !holders.is_empty() {
             let is_known =
                 |node: &&NodeId| !config.members.contains(node) && addresses.of(node).is_some();
             return Consent::Withheld(holders.iter().filter(is_known).cloned().collect());

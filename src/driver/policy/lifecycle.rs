@@ -69,7 +69,7 @@ pub(crate) enum Activity {
     /// The member is drained or a witness.
     Standby,
     /// Nothing runs.
-    Resting {
+    NotRunning {
         /// The term that this member leads.
         leads: Option<Term>,
         /// A call waits for leadership.
@@ -160,7 +160,7 @@ impl Lifecycle {
             Activity::Running => return WorkState::Running,
             Activity::Stopping => return WorkState::Stopping,
             Activity::Standby => return WorkState::Idle,
-            Activity::Resting { leads, is_wanted } => (leads, is_wanted),
+            Activity::NotRunning { leads, is_wanted } => (leads, is_wanted),
         };
         let backs_off = self.streak.as_ref().is_some_and(|streak| !streak.wait().is_zero());
         let has_run = self.last_run.as_ref().is_some_and(|run| leads == Some(run.term));

@@ -86,7 +86,7 @@ impl Maintenance {
 
     /// The leader, if this follower is on standby and the input is another member's campaign. That
     /// member does not hear the leader, and a probe tells the leader so.
-    pub(crate) fn leader_to_alert(&self, node: &Node, input: &Input) -> Option<NodeId> {
+    pub(crate) fn leader_to_notify(&self, node: &Node, input: &Input) -> Option<NodeId> {
         let (Some(_), Input::Request { request, .. }) = (self.standby(), input) else {
             return None;
         };
@@ -105,9 +105,9 @@ impl Maintenance {
             _ => ROTATION_MIN,
         };
         let is_due = now.since(node.lease()?.committed_at) >= wait;
-        let (_, asker) = self.asked_by.take_if(|(term, _)| is_due && *term == node.term())?;
+        let (_, notifier) = self.asked_by.take_if(|(term, _)| is_due && *term == node.term())?;
         self.rotated = Some((now, wait));
-        Some(asker)
+        Some(notifier)
     }
 
     /// The member that this leader fails back to now, if any. That counts as an attempt.

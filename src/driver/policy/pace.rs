@@ -16,32 +16,32 @@ use crate::message::RequestKind;
 use crate::node::{Input, Node};
 use crate::types::Time;
 
-const PATIENCE_MIN: Duration = Duration::from_secs(10);
+const STABLE_PERIOD_MIN: Duration = Duration::from_secs(10);
 /// For how long such a successor watches its own heartbeats.
-const PATIENCE_OF_SUCCESSOR: Duration = Duration::from_secs(1);
-const PATIENCE_MAX: Duration = Duration::from_secs(3600);
+const SUCCESSOR_STABLE_PERIOD: Duration = Duration::from_secs(1);
+const STABLE_PERIOD_MAX: Duration = Duration::from_secs(3600);
 /// An interval is at least so many times as long as anything was late.
-const ROOM: u32 = 5;
+const DELAY_FACTOR: u32 = 5;
 
 /// What one group has seen of its heartbeats.
 #[derive(Debug)]
 pub(crate) struct Pace {
     fastest: Duration,
-    patience: Patience,
-    even_since: Time,
+    stable_period: StablePeriod,
+    stable_since: Time,
     /// The latest that a heartbeat or its answer was since then.
-    latest: Duration,
+    delay_max: Duration,
     /// When the newest round of this leadership was sent.
     round: Option<Time>,
     /// The leader goes faster than configured.
-    is_hurried: bool,
+    is_shortened: bool,
     /// When that was so last.
-    hurried_at: Option<Time>,
+    shortened_at: Option<Time>,
 }
 
 /// For how long nothing must have been late before heartbeats become faster.
 #[derive(Debug)]
-struct Patience {
+struct StablePeriod {
     length: Duration,
     /// When it changed last.
     since: Time,
@@ -52,12 +52,12 @@ impl Pace {
     pub(crate) fn of(node: &Node) -> Option<Pace> {
         Some(Pace {
             fastest: node.config().fastest_heartbeat?,
-            patience: Patience { length: PATIENCE_MIN, since: Time::ZERO },
-            even_since: Time::ZERO,
-            latest: Duration::ZERO,
+            stable_period: StablePeriod { length: STABLE_PERIOD_MIN, since: Time::ZERO },
+            stable_since: Time::ZERO,
+            delay_max: Duration::ZERO,
             round: None,
-            is_hurried: false,
-            hurried_at: None,
+            is_shortened: false,
+            shortened_at: None,
         })
     }
 
@@ -67,13 +67,14 @@ impl Pace {
             && reply.kind == RequestKind::AppendEntries
         {
             // The answer to a record waits for a disk.
-            self.latest = self.latest.max(now.since(sent).saturating_sub(reply.processing_time));
+            self.delay_max =
+                self.delay_max.max(now.since(sent).saturating_sub(reply.processing_time));
         }
     }
 
     /// After a step: whether a round of heartbeats left in time, and what a short promise has cost.
     pub(crate) fn record_output(&mut self, now: Time, node: &Node, events: &[Event]) {
-        let is_stumble = |event: &Event| {
+        let is_setback = |event: &Event| {
             matches!(
                 event.kind,
                 EventKind::ElectionStarted { trigger: Trigger::ElectionTimeout, .. }
@@ -81,78 +82,78 @@ impl Pace {
             )
         };
         let (timing, sent) = (node.timing(), node.heartbeats_sent_at());
-        let is_hurried = timing.heartbeat < node.config().timing.heartbeat;
+        let is_shortened = timing.heartbeat < node.config().timing.heartbeat;
         // Nothing has happened to a follower but a heartbeat: the same leader has stumbled.
-        let has_slowed = !is_hurried && sent.is_none() && events.is_empty();
-        if self.is_hurried && (has_slowed || events.iter().any(is_stumble)) {
-            self.stumble(now);
+        let has_slowed = !is_shortened && sent.is_none() && events.is_empty();
+        if self.is_shortened && (has_slowed || events.iter().any(is_setback)) {
+            self.record_setback(now);
         }
         match (self.round, sent) {
             (Some(before), Some(sent)) if sent > before => {
                 let pause = sent.since(before);
                 let is_answered = node.quorum_contact() >= Some(before);
                 let late = if is_answered { pause.saturating_sub(timing.heartbeat) } else { pause };
-                self.latest = self.latest.max(late);
+                self.delay_max = self.delay_max.max(late);
             }
             (None, Some(_)) => self.begin_to_lead(now),
             _ => {}
         }
         self.round = sent;
-        self.is_hurried = is_hurried;
-        if is_hurried {
-            self.hurried_at = Some(now);
+        self.is_shortened = is_shortened;
+        if is_shortened {
+            self.shortened_at = Some(now);
         }
     }
 
     fn begin_to_lead(&mut self, now: Time) {
-        let succeeds = self.hurried_at.is_some_and(|at| now.since(at) < PATIENCE_OF_SUCCESSOR);
-        self.even_since = match succeeds && !self.patience.remembers_stumble() {
-            true => now.before(PATIENCE_MIN - PATIENCE_OF_SUCCESSOR),
+        let succeeds = self.shortened_at.is_some_and(|at| now.since(at) < SUCCESSOR_STABLE_PERIOD);
+        self.stable_since = match succeeds && !self.stable_period.is_extended() {
+            true => now.before(STABLE_PERIOD_MIN - SUCCESSOR_STABLE_PERIOD),
             false => now,
         };
-        self.latest = Duration::ZERO;
+        self.delay_max = Duration::ZERO;
     }
 
-    fn stumble(&mut self, now: Time) {
-        self.patience.grow(now);
-        (self.even_since, self.latest) = (now, Duration::ZERO);
+    fn record_setback(&mut self, now: Time) {
+        self.stable_period.grow(now);
+        (self.stable_since, self.delay_max) = (now, Duration::ZERO);
     }
 
     /// The interval that the leader should go to.
     pub(crate) fn change(&mut self, now: Time, node: &Node) -> Option<Input> {
         self.round?;
         let (configured, current) = (node.config().timing.heartbeat, node.timing().heartbeat);
-        if self.is_hurried && self.latest > current / 2 {
-            self.stumble(now);
+        if self.is_shortened && self.delay_max > current / 2 {
+            self.record_setback(now);
             return Some(Input::Pace(configured));
         }
-        self.patience.shrink(now);
-        if now.since(self.even_since) < self.patience.length {
+        self.stable_period.shrink(now);
+        if now.since(self.stable_since) < self.stable_period.length {
             return None;
         }
-        let caution =
-            if self.patience.remembers_stumble() { self.fastest / 2 } else { Duration::ZERO };
-        let interval = (self.latest * ROOM).max(self.fastest + caution).min(configured);
-        (self.even_since, self.latest) = (now, Duration::ZERO);
+        let penalty =
+            if self.stable_period.is_extended() { self.fastest / 2 } else { Duration::ZERO };
+        let interval = (self.delay_max * DELAY_FACTOR).max(self.fastest + penalty).min(configured);
+        (self.stable_since, self.delay_max) = (now, Duration::ZERO);
         let is_worth_it = interval < current * 3 / 4 || interval > current * 5 / 4;
         is_worth_it.then_some(Input::Pace(interval))
     }
 }
 
-impl Patience {
-    fn remembers_stumble(&self) -> bool {
-        self.length > PATIENCE_MIN
+impl StablePeriod {
+    fn is_extended(&self) -> bool {
+        self.length > STABLE_PERIOD_MIN
     }
 
     /// Something stumbled.
     fn grow(&mut self, now: Time) {
-        *self = Patience { length: (self.length * 2).min(PATIENCE_MAX), since: now };
+        *self = StablePeriod { length: (self.length * 2).min(STABLE_PERIOD_MAX), since: now };
     }
 
     /// Does nothing unless all went well for an hour.
     fn shrink(&mut self, now: Time) {
-        if now.since(self.since) >= PATIENCE_MAX {
-            *self = Patience { length: (self.length / 2).max(PATIENCE_MIN), since: now };
+        if now.since(self.since) >= STABLE_PERIOD_MAX {
+            *self = StablePeriod { length: (self.length / 2).max(STABLE_PERIOD_MIN), since: now };
         }
     }
 }
@@ -164,22 +165,22 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     #[test]
-    fn stumbles_come_once_an_hour_at_most_and_are_forgiven() {
-        let mut patience = Patience { length: PATIENCE_MIN, since: Time::ZERO };
-        let (mut now, mut stumbles) = (Time::ZERO, 0);
+    fn the_stable_period_limits_setbacks_to_one_an_hour_and_recovers() {
+        let mut stable_period = StablePeriod { length: STABLE_PERIOD_MIN, since: Time::ZERO };
+        let (mut now, mut setbacks) = (Time::ZERO, 0);
         // The worst machine stumbles whenever heartbeats have just become faster.
         while now.since(Time::ZERO) < 24 * HOUR {
-            now = now + patience.length;
-            patience.shrink(now);
-            patience.grow(now);
-            stumbles += 1;
+            now = now + stable_period.length;
+            stable_period.shrink(now);
+            stable_period.grow(now);
+            setbacks += 1;
         }
-        assert!(stumbles <= 24 + 9, "{stumbles} in a day");
-        assert_eq!(patience.length, HOUR);
+        assert!(setbacks <= 24 + 9, "{setbacks} in a day");
+        assert_eq!(stable_period.length, HOUR);
         for _ in 0..9 {
             now = now + HOUR;
-            patience.shrink(now);
+            stable_period.shrink(now);
         }
-        assert_eq!(patience.length, PATIENCE_MIN);
+        assert_eq!(stable_period.length, STABLE_PERIOD_MIN);
     }
 }

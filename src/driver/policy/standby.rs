@@ -48,11 +48,11 @@ impl Standby {
 
     /// The status text to send: with the mark of a member on standby, and otherwise such that the
     /// application's text cannot pass for a mark.
-    pub(crate) fn status(standby: Option<Standby>, said: Option<&Arc<str>>) -> Option<Arc<str>> {
-        let text = match (standby, said) {
-            (Some(standby), _) => format!("[{}] {}", standby.code(), said.map_or("", |said| said)),
-            (None, Some(said)) if Standby::marked_in(said).is_some() => format!(" {said}"),
-            (None, _) => return said.cloned(),
+    pub(crate) fn status(standby: Option<Standby>, own: Option<&Arc<str>>) -> Option<Arc<str>> {
+        let text = match (standby, own) {
+            (Some(standby), _) => format!("[{}] {}", standby.code(), own.map_or("", |own| own)),
+            (None, Some(own)) if Standby::marked_in(own).is_some() => format!(" {own}"),
+            (None, _) => return own.cloned(),
         };
         Some(truncated(&text, STATUS_LEN_MAX).trim_end().into())
     }

@@ -11,7 +11,7 @@ use crate::types::Time;
 /// What the core knows of it, and when it hears more.
 #[derive(Debug)]
 pub(crate) struct WillingnessTracker {
-    told: Willingness,
+    reported: Willingness,
     /// Why the application is not fit, unless it is.
     unfit: Option<String>,
     standby: Option<Standby>,
@@ -25,7 +25,7 @@ pub(crate) struct WillingnessTracker {
 impl WillingnessTracker {
     pub(crate) fn new() -> WillingnessTracker {
         WillingnessTracker {
-            told: Willingness::Willing,
+            reported: Willingness::Willing,
             unfit: None,
             standby: None,
             has_failed: false,
@@ -47,22 +47,27 @@ impl WillingnessTracker {
         self.idle_at = now;
     }
 
-    /// When [`WillingnessTracker::news`] may have something to say. At a start it is asked in any
+    /// When [`WillingnessTracker::next_input`] may have something to say. At a start it is asked in any
     /// case.
     pub(crate) fn due(&self) -> Time {
-        match (self.told, self.idle_at) {
-            (told, at) if told.is_willing() && at > Time::ZERO => at,
+        match (self.reported, self.idle_at) {
+            (reported, at) if reported.is_willing() && at > Time::ZERO => at,
             _ => Time::NEVER,
         }
     }
 
     /// The input that the core needs, if its knowledge is out of date. `wanted`: a call waits for
     /// leadership, or works under it.
-    pub(crate) fn news(&mut self, now: Time, wanted: bool, patience: Duration) -> Option<Input> {
+    pub(crate) fn next_input(
+        &mut self,
+        now: Time,
+        wanted: bool,
+        idle_delay: Duration,
+    ) -> Option<Input> {
         if let Some(standby) = self.standby {
             let willingness = standby.willingness();
             self.idle_at = Time::NEVER;
-            let is_new = std::mem::replace(&mut self.told, willingness) != willingness;
+            let is_new = std::mem::replace(&mut self.reported, willingness) != willingness;
             return is_new.then_some(Input::SetWillingness(willingness, None));
         }
         let willingness = match (&self.unfit, wanted) {
@@ -71,17 +76,17 @@ impl WillingnessTracker {
             (None, true) => Willingness::Willing,
             (None, false) => Willingness::Idle,
         };
-        if willingness != Willingness::Idle || self.told == Willingness::Idle {
+        if willingness != Willingness::Idle || self.reported == Willingness::Idle {
             self.idle_at = Time::NEVER;
         } else if self.idle_at == Time::NEVER {
-            self.idle_at = now + patience;
+            self.idle_at = now + idle_delay;
         }
         let waits =
-            willingness == Willingness::Idle && now < self.idle_at && self.told.is_willing();
-        if willingness == self.told || waits {
+            willingness == Willingness::Idle && now < self.idle_at && self.reported.is_willing();
+        if willingness == self.reported || waits {
             return None;
         }
-        (self.told, self.idle_at) = (willingness, Time::NEVER);
+        (self.reported, self.idle_at) = (willingness, Time::NEVER);
         let why = self.unfit.clone().filter(|why| !why.is_empty());
         Some(Input::SetWillingness(willingness, why))
     }
@@ -91,66 +96,70 @@ impl WillingnessTracker {
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_nanos(50);
+    const IDLE_DELAY: Duration = Duration::from_nanos(50);
 
-    fn told(willingness: &mut WillingnessTracker, now: u64, wanted: bool) -> Option<Willingness> {
-        match willingness.news(Time(now), wanted, PATIENCE) {
+    fn reported(
+        willingness: &mut WillingnessTracker,
+        now: u64,
+        wanted: bool,
+    ) -> Option<Willingness> {
+        match willingness.next_input(Time(now), wanted, IDLE_DELAY) {
             Some(Input::SetWillingness(willingness, _)) => Some(willingness),
             _ => None,
         }
     }
 
     #[test]
-    fn a_member_contends_from_when_somebody_waits() {
+    fn a_member_is_willing_once_a_call_waits() {
         let mut willingness = WillingnessTracker::new();
         assert_eq!(willingness.due(), Time::NEVER, "a driver that begins is not late");
         assert_eq!(
-            told(&mut willingness, 1, false),
+            reported(&mut willingness, 1, false),
             Some(Willingness::Idle),
             "a start waits for nothing"
         );
-        assert_eq!((told(&mut willingness, 2, false), willingness.due()), (None, Time::NEVER));
-        assert_eq!(told(&mut willingness, 3, true), Some(Willingness::Willing));
+        assert_eq!((reported(&mut willingness, 2, false), willingness.due()), (None, Time::NEVER));
+        assert_eq!(reported(&mut willingness, 3, true), Some(Willingness::Willing));
     }
 
     #[test]
-    fn between_two_rounds_nobody_stands_back() {
+    fn a_short_gap_between_calls_does_not_make_a_member_idle() {
         let mut willingness = WillingnessTracker::new();
-        assert_eq!(told(&mut willingness, 1, true), None);
-        assert_eq!((told(&mut willingness, 100, false), willingness.due()), (None, Time(150)));
-        assert_eq!((told(&mut willingness, 149, true), willingness.due()), (None, Time::NEVER));
-        assert_eq!((told(&mut willingness, 200, false), willingness.due()), (None, Time(250)));
+        assert_eq!(reported(&mut willingness, 1, true), None);
+        assert_eq!((reported(&mut willingness, 100, false), willingness.due()), (None, Time(150)));
+        assert_eq!((reported(&mut willingness, 149, true), willingness.due()), (None, Time::NEVER));
+        assert_eq!((reported(&mut willingness, 200, false), willingness.due()), (None, Time(250)));
         assert_eq!(
-            (told(&mut willingness, 250, false), willingness.due()),
+            (reported(&mut willingness, 250, false), willingness.due()),
             (Some(Willingness::Idle), Time::NEVER)
         );
     }
 
     #[test]
-    fn who_takes_no_work_is_not_waited_for() {
+    fn declined_leadership_makes_a_member_idle_at_once() {
         let mut willingness = WillingnessTracker::new();
-        assert_eq!(told(&mut willingness, 1, true), None);
+        assert_eq!(reported(&mut willingness, 1, true), None);
         willingness.decline(Time(100));
-        assert_eq!(told(&mut willingness, 100, false), Some(Willingness::Idle));
-        assert_eq!(told(&mut willingness, 110, true), Some(Willingness::Willing));
+        assert_eq!(reported(&mut willingness, 100, false), Some(Willingness::Idle));
+        assert_eq!(reported(&mut willingness, 110, true), Some(Willingness::Willing));
         willingness.decline(Time(120));
         assert_eq!(
-            (told(&mut willingness, 120, true), willingness.due()),
+            (reported(&mut willingness, 120, true), willingness.due()),
             (None, Time::NEVER),
             "another one waits"
         );
     }
 
     #[test]
-    fn who_is_not_fit_stands_back_whoever_waits() {
+    fn an_unfit_member_is_unfit_even_if_a_call_waits() {
         let mut willingness = WillingnessTracker::new();
-        assert_eq!(told(&mut willingness, 1, true), None);
+        assert_eq!(reported(&mut willingness, 1, true), None);
         willingness.set_fit(false, "warming up".to_owned());
-        let told_why = willingness.news(Time(2), true, PATIENCE);
+        let input = willingness.next_input(Time(2), true, IDLE_DELAY);
         assert!(
-            matches!(told_why, Some(Input::SetWillingness(Willingness::Unfit, Some(why))) if why == "warming up")
+            matches!(input, Some(Input::SetWillingness(Willingness::Unfit, Some(why))) if why == "warming up")
         );
         willingness.set_fit(true, String::new());
-        assert_eq!(told(&mut willingness, 3, true), Some(Willingness::Willing));
+        assert_eq!(reported(&mut willingness, 3, true), Some(Willingness::Willing));
     }
 }

@@ -39,13 +39,13 @@ impl GroupMut<'_> {
             Command::Shutdown => self.shut_down(),
             Command::RunEnded(run) => self.end_run(run),
             Command::WorkEnded { term } => self.end_work(term),
-            Command::Report(kind) => self.report_of_work(kind),
+            Command::Report(kind) => self.report_work(kind),
             Command::WorkPanicked => {
                 self.group.has_panicked = true;
                 self.note_panic();
                 Ok(())
             }
-            Command::Unclaimed { guard } => self.offer_again(guard),
+            Command::Unclaimed { guard } => self.redeliver_guard(guard),
             Command::WaiterGone => self.drive_willingness(),
             Command::SetFit { fit, why } => {
                 self.group.set_fit(fit, why);
@@ -57,7 +57,7 @@ impl GroupMut<'_> {
             }
             // A leadership that is over ends in every step, and conditions are looked at after it:
             // nothing else is called for.
-            Command::Look => self.receive(Input::Tick),
+            Command::Recheck => self.receive(Input::Tick),
             Command::SetStatus { status, of_work } => {
                 self.set_status(status, of_work);
                 Ok(())
@@ -76,8 +76,8 @@ impl GroupMut<'_> {
                 Ok(())
             }
             Command::Farewell { mut caller } => {
-                if let Some(heard) = self.io.calls.resignation(self.group.index) {
-                    caller.answer(heard);
+                if let Some(delivered) = self.io.calls.resignation(self.group.index) {
+                    caller.answer(delivered);
                 }
                 Ok(())
             }
@@ -93,7 +93,7 @@ impl GroupMut<'_> {
             }
             Some(_) => {}
         }
-        self.io.observers.show_status(self.io.clock.now(), &mut self.group.observed());
+        self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
     }
 
     fn collective_state(&self) -> CollectiveState {
@@ -148,7 +148,7 @@ impl GroupMut<'_> {
         if !self.group.node.can_campaign() || self.group.maintenance.standby().is_some() {
             return Ok(());
         }
-        self.show_command(UserCommandKind::Campaign, context);
+        self.push_command(UserCommandKind::Campaign, context);
         self.receive(Input::Campaign)
     }
 
@@ -165,7 +165,7 @@ impl GroupMut<'_> {
                 Ok(())
             }
             Ok(successor) => {
-                self.show_command(UserCommandKind::Transfer, context);
+                self.push_command(UserCommandKind::Transfer, context);
                 let lease = self.group.lease_in(None);
                 self.group.wait(Waiter::Transfer { lease, caller });
                 self.step_for(Input::Transfer(Some(successor)), reason)
@@ -176,14 +176,14 @@ impl GroupMut<'_> {
     /// Begins to leave; a disk that is being named is named first.
     fn shut_down(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
-        self.group.leave_by(now);
+        self.group.begin_shutdown(now);
         let waits = self.group.shutdown_must_wait(now);
         self.io.note_leaving(self.group.index);
         if waits { Ok(()) } else { self.receive(Input::Shutdown) }
     }
 
-    fn show_command(&mut self, kind: UserCommandKind, context: TraceContext) {
+    fn push_command(&mut self, kind: UserCommandKind, context: TraceContext) {
         let who = self.group.node.identity().clone();
-        self.io.observers.show_command(UserCommand { who, kind, context });
+        self.io.observers.push_command(UserCommand { who, kind, context });
     }
 }

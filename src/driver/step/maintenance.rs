@@ -18,14 +18,14 @@ impl GroupMut<'_> {
     pub(in crate::driver) fn change_drained(&mut self, drained: bool) -> Result<(), HasLeft> {
         self.group.set_drained(drained);
         self.group.maintenance.handed_over = None;
-        self.io.observers.show_status(self.io.clock.now(), &mut self.group.observed());
+        self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
         self.drive_willingness()?;
         self.receive(Input::Tick)
     }
 
     pub(super) fn drive_maintenance(&mut self) -> Result<(), HasLeft> {
-        if self.group.must_pass_on_failure() {
-            return self.pass_on_failure();
+        if self.group.has_unhandled_failure() {
+            return self.hand_over_after_failure();
         }
         let Group { node, peers, maintenance, lifecycle, .. } = &*self.group;
         let Some(lease) = node.lease().filter(|lease| !lease.revoked && !node.is_transferring())
@@ -33,7 +33,7 @@ impl GroupMut<'_> {
             return Ok(());
         };
         if let Some(standby) = maintenance.standby() {
-            return self.make_way(standby);
+            return self.hand_over_from_standby(standby);
         }
         let now = self.io.clock.now();
         if node.working().is_none()
@@ -51,7 +51,7 @@ impl GroupMut<'_> {
     }
 
     /// Ends a leadership whose work has failed, once the successor is known.
-    fn pass_on_failure(&mut self) -> Result<(), HasLeft> {
+    fn hand_over_after_failure(&mut self) -> Result<(), HasLeft> {
         let successor = self.successor_after_failure();
         if !self.is_final_choice(successor.as_ref()) {
             return Ok(());
@@ -69,7 +69,7 @@ impl GroupMut<'_> {
     }
 
     /// Hands over if a member can succeed. If none can, the work ends all the same.
-    fn make_way(&mut self, standby: Standby) -> Result<(), HasLeft> {
+    fn hand_over_from_standby(&mut self, standby: Standby) -> Result<(), HasLeft> {
         let (now, node) = (self.io.clock.now(), &self.group.node);
         let (term, works, timing) = (node.term(), node.working().is_some(), node.timing());
         let may_try = self.group.maintenance.handed_over.is_none_or(|(tried_in, at)| {
@@ -98,8 +98,8 @@ impl GroupMut<'_> {
         if all_are_reachable(node) || node.is_changing_members() {
             return None;
         }
-        let asker = maintenance.take_rotation(self.io.clock.now(), node)?;
-        let mut choices = std::iter::once(&asker).chain(voters_in_rotation(node));
+        let route = maintenance.take_rotation(self.io.clock.now(), node)?;
+        let mut choices = std::iter::once(&route).chain(voters_in_rotation(node));
         choices.find(|name| peers.can_lead(node, name)).cloned()
     }
 
@@ -107,7 +107,7 @@ impl GroupMut<'_> {
     fn is_final_choice(&self, successor: Option<&NodeId>) -> bool {
         let node = &self.group.node;
         successor.is_some_and(|to| succession::is_willing(node, &self.group.peers, to))
-            || self.io.clock.now() >= self.group.all_heard_by()
+            || self.io.clock.now() >= self.group.replies_due_at()
             || all_are_reachable(node)
     }
 

@@ -12,34 +12,34 @@ use crate::observer::PeerCause;
 use crate::types::NodeId;
 
 impl GroupMut<'_> {
-    pub(super) fn change_members(&mut self, mut order: MemberChange) -> Result<(), HasLeft> {
-        let permitted = self.group.node.can_change(order.change, &order.node);
+    pub(super) fn change_members(&mut self, mut request: MemberChange) -> Result<(), HasLeft> {
+        let permitted = self.group.node.can_change(request.change, &request.node);
         let is_voter = permitted == Err(MembershipRefused::AlreadyMember);
-        if let Some(address) = order.address.as_ref().filter(|_| permitted.is_ok() || is_voter)
-            && let Err(why) = self.io.addresses.check_reachable(&order.node, address)
+        if let Some(address) = request.address.as_ref().filter(|_| permitted.is_ok() || is_voter)
+            && let Err(why) = self.io.addresses.check_reachable(&request.node, address)
         {
-            order.caller.answer(Err(MembershipError::Address(why)));
+            request.caller.answer(Err(MembershipError::Address(why)));
             return Ok(());
         }
-        if order.check == AddressCheck::Open
+        if request.check == AddressCheck::Open
             && (permitted.is_ok() || is_voter)
-            && self.moves(&order)
+            && self.changes_address(&request)
         {
-            self.check_address(order);
+            self.check_address(request);
             return Ok(());
         }
-        let is_move = is_voter && order.check == AddressCheck::Passed;
+        let is_move = is_voter && request.check == AddressCheck::Passed;
         let begun = match permitted {
             Err(refused) if !is_move => {
                 Err(MembershipError::refused(refused, self.group.other_leader()))
             }
-            _ => self.set_address(&order),
+            _ => self.set_address(&request),
         };
         if let Err(error) = begun {
-            order.caller.answer(Err(error));
+            request.caller.answer(Err(error));
             return Ok(());
         }
-        let MemberChange { change, node, caller, .. } = order;
+        let MemberChange { change, node, caller, .. } = request;
         let lease = self.group.lease_in(None);
         if let (true, Some(lease)) = (is_move, &lease) {
             // Members store an address before a record that comes with it. So a quorum has the
@@ -56,48 +56,49 @@ impl GroupMut<'_> {
     }
 
     /// Whether the order gives a new address for a node that some group here depends on.
-    fn moves(&self, order: &MemberChange) -> bool {
-        let (Some(address), node) = (&order.address, &self.group.node) else { return false };
+    fn changes_address(&self, request: &MemberChange) -> bool {
+        let (Some(address), node) = (&request.address, &self.group.node) else { return false };
         // A member that has moved may lead. Then only its own list has its new address.
-        let is_untold = order.node == node.config().node
+        let is_unannounced = request.node == node.config().node
             && !self.group.peers.all_have_called(node)
-            && self.io.addresses.order(&order.node, address, 0).is_some();
-        let is_new = self.io.addresses.of(&order.node).as_ref() != Some(address);
-        self.io.inbox.admission().lists(&order.node) && (is_new || is_untold)
+            && self.io.addresses.update_for(&request.node, address, 0).is_some();
+        let is_new = self.io.addresses.of(&request.node).as_ref() != Some(address);
+        self.io.inbox.admission().lists(&request.node) && (is_new || is_unannounced)
     }
 
     /// Asks who is at the new address, and gives the order again if it is that member: a mistyped
     /// address must not cut off a member that works.
-    fn check_address(&mut self, mut order: MemberChange) {
-        let (Some(address), Some(request)) = (order.address.clone(), self.probe_of(&order.node))
+    fn check_address(&mut self, mut request: MemberChange) {
+        let (Some(address), Some(probe)) =
+            (request.address.clone(), self.probe_request(&request.node))
         else {
-            return order.caller.answer(Err(MembershipError::Stopped));
+            return request.caller.answer(Err(MembershipError::Stopped));
         };
         let (me, limit) =
-            (request.from.clone(), self.group.node.config().timing.election_timeout_max * 4);
-        let call = self.io.calls.call_at(address.clone(), request, limit);
+            (probe.from.clone(), self.group.node.config().timing.election_timeout_max * 4);
+        let call = self.io.calls.call_at(address.clone(), probe, limit);
         let (mail, group) = (self.io.mail.clone(), self.group.index);
         self.io.clock.spawn(async move {
-            order.check = match call.await.map(|answer| fault(&me, &order.node, answer)) {
+            request.check = match call.await.map(|answer| failure(&me, &request.node, answer)) {
                 None => AddressCheck::Impossible,
                 Some(None) => AddressCheck::Passed,
-                Some(Some(fault)) => {
-                    let node = &order.node;
+                Some(Some(failure)) => {
+                    let node = &request.node;
                     let why = format!(
-                        "{node} was not found at {}: {fault}. Start it there first",
+                        "{node} was not found at {}: {failure}. Start it there first",
                         address.escape_debug()
                     );
-                    return order.caller.answer(Err(MembershipError::Address(why)));
+                    return request.caller.answer(Err(MembershipError::Address(why)));
                 }
             };
-            mail.send(Mail::Command(group, Command::ChangeMembers(order)));
+            mail.send(Mail::Command(group, Command::ChangeMembers(request)));
         });
     }
 
-    fn set_address(&mut self, order: &MemberChange) -> Result<(), MembershipError> {
-        let Some(address) = &order.address else { return Ok(()) };
+    fn set_address(&mut self, request: &MemberChange) -> Result<(), MembershipError> {
+        let Some(address) = &request.address else { return Ok(()) };
         let now_ms = u64::try_from(self.io.clock.since_epoch().as_millis()).unwrap_or(u64::MAX);
-        let Some(update) = self.io.addresses.order(&order.node, address, now_ms) else {
+        let Some(update) = self.io.addresses.update_for(&request.node, address, now_ms) else {
             return Ok(());
         };
         self.io.update_address(update).map_err(MembershipError::Address)?;
@@ -107,7 +108,7 @@ impl GroupMut<'_> {
 }
 
 /// Why that is no answer of `node`; `None` if it is one.
-fn fault(me: &Identity, node: &NodeId, answer: Result<Reply, CallError>) -> Option<PeerCause> {
+fn failure(me: &Identity, node: &NodeId, answer: Result<Reply, CallError>) -> Option<PeerCause> {
     match answer {
         Ok(reply) => PeerCause::of_stranger(me, node, &reply.from),
         Err(error) => Some(PeerCause::of(&error)),

@@ -102,11 +102,11 @@ impl GroupMut<'_> {
         let GroupMut { group, io } = self;
         group.diagnosis.is_stale |= group.peers.take_contact_changed();
         if group.diagnosis.may_change_readiness() {
-            let lacks = group.diagnosis.unready(now, &group.node, &group.peers);
+            let reason = group.diagnosis.unready(now, &group.node, &group.peers);
             io.inbox.condition().waive(group.index, group.diagnosis.awaits_rollout());
-            io.inbox.condition().lack(group.index, lacks);
+            io.inbox.condition().lack(group.index, reason);
         }
-        let leads_idly = group.leads_idly();
+        let idle_reason = group.idle_reason();
         group.update_lifecycle(now);
         let Group { index, node, peers, diagnosis, lifecycle, heartbeats, .. } = &mut **group;
         diagnosis.record_failing(lifecycle.failing());
@@ -115,7 +115,7 @@ impl GroupMut<'_> {
         if diagnosis.is_due(now) {
             peers.expire_distances(now);
         }
-        let updates = diagnosis.update_conditions(now, node, peers, leads_idly);
+        let updates = diagnosis.update_conditions(now, node, peers, idle_reason);
         let lag = now.since(io.deadlines.get(*index));
         diagnosis.reports.record_lag(lag);
         if lag > node.timing().heartbeat {
@@ -123,15 +123,15 @@ impl GroupMut<'_> {
         }
         if !updates.is_empty() || peers.needs_review() || now >= diagnosis.reports.alive_at() {
             for kind in diagnosis.report_changes(now, peers.review(now, node), &updates) {
-                io.observers.show_report(report(now, node, kind));
+                io.observers.push_report(report(now, node, kind));
             }
         }
         if now >= diagnosis.reports.alive_at() {
             let contacts = peers.take_contacts(now, node);
-            io.observers.show_report(diagnosis.reports.sign_of_life(now, node, contacts));
+            io.observers.push_report(diagnosis.reports.sign_of_life(now, node, contacts));
         }
         for update in updates {
-            io.observers.show_condition(update);
+            io.observers.push_condition(update);
         }
         for name in diagnosis.probes(now, node, peers) {
             self.probe(&name);

@@ -50,7 +50,7 @@ impl GroupMut<'_> {
             return Ok(());
         }
         self.group.members.set_work_status(None);
-        self.io.observers.show_status(self.io.clock.now(), &mut self.group.observed());
+        self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
         let (has_finished, resigns) = match self.group.lifecycle.end_in(term) {
             Some((WorkEnd::FinishedUntilNextTerm | WorkEnd::FinishedToRepeat, ran)) => {
                 (Some(ran), false)
@@ -89,7 +89,7 @@ impl GroupMut<'_> {
     /// Whoever was to get this guard has gone. The next one who waits gets it; if nobody does,
     /// nothing was worked on, and leadership is kept: for whoever asks next, or until a member that
     /// contends takes over (E12).
-    pub(super) fn offer_again(&mut self, guard: Arc<Guard>) -> Result<(), HasLeft> {
+    pub(super) fn redeliver_guard(&mut self, guard: Arc<Guard>) -> Result<(), HasLeft> {
         self.drive_work()?;
         let term = guard.lease.term;
         let is_unclaimed = Arc::into_inner(guard).is_some_and(Guard::take_back);
@@ -108,7 +108,7 @@ impl GroupMut<'_> {
     }
 
     /// Reports stalled or dropped work, and tells the core if the lease has lapsed.
-    pub(super) fn report_of_work(&mut self, kind: ReportKind) -> Result<(), HasLeft> {
+    pub(super) fn report_work(&mut self, kind: ReportKind) -> Result<(), HasLeft> {
         self.report(kind);
         self.receive(Input::Tick)
     }
@@ -116,7 +116,7 @@ impl GroupMut<'_> {
     /// Reports the reason, if the events of a step begin a handover.
     pub(super) fn report_handover(&mut self, events: &[Event]) {
         let has_failed =
-            events.first().is_some_and(|it| self.group.lifecycle.has_failed_in(it.term));
+            events.first().is_some_and(|event| self.group.lifecycle.has_failed_in(event.term));
         if let Some(reason) = self.group.handovers.record(events, has_failed) {
             self.report(ReportKind::Handover { reason });
         }
@@ -124,6 +124,6 @@ impl GroupMut<'_> {
 
     fn report(&mut self, kind: ReportKind) {
         let now = self.io.clock.now();
-        self.io.observers.show_report(diagnosis::report(now, &self.group.node, kind));
+        self.io.observers.push_report(diagnosis::report(now, &self.group.node, kind));
     }
 }

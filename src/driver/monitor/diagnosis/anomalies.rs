@@ -9,7 +9,7 @@ use crate::observer::condition::{ConditionKind, PeerCause, TimingSeen, same_foun
 use crate::types::{NodeId, Time};
 
 /// For how long a message that should not have come counts as a condition.
-pub(super) const ANOMALY_LASTS: Duration = Duration::from_secs(10);
+pub(super) const ANOMALY_TTL: Duration = Duration::from_secs(10);
 /// How many senders of such messages are remembered.
 pub(super) const SENDERS_MAX: usize = 16;
 /// How many foreign timings are looked into.
@@ -62,13 +62,13 @@ impl Anomalies {
     /// Records what is wrong with a request, if anything is. Returns what [`Anomalies::record`]
     /// does.
     pub(super) fn check_request(&mut self, now: Time, node: &Node, request: &Request) -> bool {
-        match self.fault_of(node, request) {
+        match self.classify(node, request) {
             Some((kind, cause)) => self.record(now, kind, &request.from.node, cause),
             None => false,
         }
     }
 
-    fn fault_of(&mut self, node: &Node, request: &Request) -> Option<(ConditionKind, PeerCause)> {
+    fn classify(&mut self, node: &Node, request: &Request) -> Option<(ConditionKind, PeerCause)> {
         let (me, from): (&Identity, &Identity) = (node.identity(), &request.from);
         if from.cluster != me.cluster {
             let (cluster, node) = (from.cluster.clone(), from.node.clone());
@@ -84,7 +84,7 @@ impl Anomalies {
             return Some((ConditionKind::OtherBootstrap, PeerCause::OtherBootstrap));
         }
         if from.timing != me.timing {
-            let seen = self.look_into_timing(from.timing, &node.config().timing);
+            let seen = self.identify_timing(from.timing, &node.config().timing);
             return Some((ConditionKind::OtherTiming, PeerCause::OtherTiming(seen)));
         }
         let has_record = node.hard_state().record.is_some();
@@ -93,7 +93,7 @@ impl Anomalies {
     }
 
     /// What a foreign timing is. That takes a search, which nobody can make this node repeat.
-    pub(super) fn look_into_timing(&mut self, theirs: u32, own: &Timing) -> TimingSeen {
+    pub(super) fn identify_timing(&mut self, theirs: u32, own: &Timing) -> TimingSeen {
         if let Some(known) = self.timings.iter().find(|seen| seen.theirs == theirs) {
             return *known;
         }
@@ -122,12 +122,12 @@ impl Anomalies {
 
     /// Forgets what was seen too long ago.
     pub(super) fn expire(&mut self, now: Time) {
-        self.seen.retain(|anomaly| now.since(anomaly.newest) < ANOMALY_LASTS);
+        self.seen.retain(|anomaly| now.since(anomaly.newest) < ANOMALY_TTL);
     }
 
     /// When the next one expires.
     pub(super) fn expires_at(&self) -> Time {
-        let ends = self.seen.iter().map(|anomaly| anomaly.newest + ANOMALY_LASTS);
+        let ends = self.seen.iter().map(|anomaly| anomaly.newest + ANOMALY_TTL);
         ends.min().unwrap_or(Time::NEVER)
     }
 

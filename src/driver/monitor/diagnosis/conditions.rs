@@ -91,7 +91,7 @@ impl Conditions {
     }
 
     /// Those that were reported and have not ended, as they are now.
-    pub(super) fn holding(&self) -> watch::Ref<'_, Vec<Condition>> {
+    pub(super) fn active(&self) -> watch::Ref<'_, Vec<Condition>> {
         self.published.borrow()
     }
 
@@ -107,7 +107,7 @@ impl Conditions {
         who: &Arc<Identity>,
         findings: Vec<Finding>,
     ) -> Vec<ConditionNews> {
-        let news = |condition: &Condition, stage| ConditionNews {
+        let update_of = |condition: &Condition, stage| ConditionNews {
             who: who.clone(),
             at: now,
             condition: condition.clone(),
@@ -118,7 +118,7 @@ impl Conditions {
         let ended = self.open.extract_if(.., has_ended);
         let mut reports: Vec<ConditionNews> = ended
             .filter(|open| open.reported_at.is_some())
-            .map(|open| news(&open.condition, ConditionStage::Ended))
+            .map(|open| update_of(&open.condition, ConditionStage::Ended))
             .collect();
         self.next_at = Time::NEVER;
         for finding in findings {
@@ -134,7 +134,7 @@ impl Conditions {
                     None => ConditionStage::Began,
                     Some(_) => ConditionStage::Lasts,
                 };
-                reports.push(news(&open.condition, stage));
+                reports.push(update_of(&open.condition, stage));
                 now + every
             } else {
                 due

@@ -11,7 +11,7 @@ use crate::types::{NodeId, Time};
 #[derive(Debug, Default)]
 pub(super) struct Readiness {
     /// A leader with this node's timing was heard since the start, this node itself included.
-    leader_heard: bool,
+    leader_seen: bool,
     /// A quorum was reached since the start.
     quorum_reached: bool,
     is_ready: bool,
@@ -32,7 +32,7 @@ impl Readiness {
     /// After a step: whether a leader was heard, and whether this node leads, which takes a quorum.
     pub(super) fn record_step(&mut self, node: &Node) {
         let leads = node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
-        self.leader_heard |= leads || (node.role() == Role::Follower && node.leader().is_some());
+        self.leader_seen |= leads || (node.role() == Role::Follower && node.leader().is_some());
         self.quorum_reached |= leads;
     }
 
@@ -40,24 +40,24 @@ impl Readiness {
         self.is_ready
     }
 
-    /// What the node lacks now. `is_disowned`: the members say that it is none of them.
+    /// What the node lacks now. `is_rejected`: the members say that it is none of them.
     /// `other_timing`: a member refuses this node's timing.
     pub(super) fn update(
         &mut self,
         now: Time,
         node: &Node,
         peers: &Peers,
-        is_disowned: bool,
+        is_rejected: bool,
         other_timing: bool,
     ) -> Option<Unready> {
         self.quorum_reached |= reaches_quorum(node, peers);
-        let lacks = self.lacks(node, is_disowned, other_timing && !self.leader_heard);
+        let reason = self.unready_reason(node, is_rejected, other_timing && !self.leader_seen);
         // A leader that stops next would hand over to a member that neither campaigns nor votes.
         let quarantine = node.promises().quarantine_until();
-        self.votes_at = (lacks.is_none() && now < quarantine).then_some(quarantine);
-        let lacks = lacks.or(self.votes_at.map(|_| Unready::RestartQuarantine));
-        self.is_ready = lacks.is_none();
-        lacks
+        self.votes_at = (reason.is_none() && now < quarantine).then_some(quarantine);
+        let reason = reason.or(self.votes_at.map(|_| Unready::RestartQuarantine));
+        self.is_ready = reason.is_none();
+        reason
     }
 
     pub(super) fn awaits_rollout(&self) -> bool {
@@ -71,13 +71,13 @@ impl Readiness {
         &mut self,
         node: &Node,
         peers: &Peers,
-        is_disowned: bool,
+        is_rejected: bool,
         exists: bool,
     ) {
         let lacks_group = |name: &NodeId| peers.cause_of(name) == PeerCause::NoSuchGroup;
         let config = node.config();
         self.awaits_rollout = match &node.hard_state().record {
-            _ if self.is_ready || is_disowned => false,
+            _ if self.is_ready || is_rejected => false,
             None => {
                 let is_new = self.is_new || config.members.iter().any(lacks_group);
                 self.awaits_rollout || (is_new && !exists)
@@ -91,7 +91,12 @@ impl Readiness {
         };
     }
 
-    fn lacks(&self, node: &Node, is_disowned: bool, other_timing: bool) -> Option<Unready> {
+    fn unready_reason(
+        &self,
+        node: &Node,
+        is_rejected: bool,
+        other_timing: bool,
+    ) -> Option<Unready> {
         let config = node.config();
         let (me, disk) = (&config.node, node.identity().disk);
         let Some(record) = &node.hard_state().record else {
@@ -101,7 +106,7 @@ impl Readiness {
                 false => Unready::WaitsForMembers,
             });
         };
-        let Some(member) = record.member(me).filter(|_| !is_disowned) else {
+        let Some(member) = record.member(me).filter(|_| !is_rejected) else {
             return Some(Unready::NotAMember);
         };
         if other_timing {
@@ -113,7 +118,7 @@ impl Readiness {
         if !member.voter {
             return Some(Unready::NotAVoter);
         }
-        if !self.leader_heard {
+        if !self.leader_seen {
             return Some(Unready::NoLeaderHeard);
         }
         match node.committed() {

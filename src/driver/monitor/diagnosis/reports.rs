@@ -72,13 +72,13 @@ impl Reports {
     }
 
     /// Appends the conditions that began or ended to `kinds`, the changes of peers. Before a sign
-    /// of life, also appends those in `holding` that differ from their last report.
+    /// of life, also appends those in `active` that differ from their last report.
     pub(super) fn add_conditions(
         &mut self,
         now: Time,
         mut kinds: Vec<ReportKind>,
         updates: &[ConditionNews],
-        holding: &[Condition],
+        active: &[Condition],
     ) -> Vec<ReportKind> {
         if !kinds.is_empty() {
             self.alive_at = self.alive_at.min(now + SETTLING);
@@ -87,7 +87,7 @@ impl Reports {
             kinds.push(self.condition(&update.condition, update.stage == ConditionStage::Began));
         }
         let is_alive_due = now >= self.alive_at;
-        for condition in holding.iter().filter(|_| is_alive_due) {
+        for condition in active.iter().filter(|_| is_alive_due) {
             if !self.conditions.iter().any(|reported| is_same(reported, condition)) {
                 kinds.push(self.condition(condition, true));
             }

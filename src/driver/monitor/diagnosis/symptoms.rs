@@ -7,7 +7,7 @@ use super::conditions::Finding;
 use super::readiness::is_listed;
 use crate::config::Timing;
 use crate::driver::peers::Peers;
-use crate::driver::policy::addresses::LISTENING_WITH_RULE;
+use crate::driver::policy::addresses::LISTEN_TIME_WITH_RULE;
 use crate::driver::policy::standby::NoWork;
 use crate::event::{Alarm, Event, EventKind, Outcome};
 use crate::node::Node;
@@ -21,7 +21,7 @@ pub(super) struct Symptoms {
     disk_admission_impossible: bool,
     terms_exhausted: bool,
     /// The members say that this node is none of them.
-    is_disowned: bool,
+    is_rejected: bool,
     storage_error: Option<String>,
     /// How long the two newest writes took.
     writes: [Duration; 2],
@@ -50,7 +50,7 @@ impl Symptoms {
                 self.disk_admission_impossible = true;
             }
             EventKind::Alarmed { alarm: Alarm::TermExhausted, .. } => self.terms_exhausted = true,
-            EventKind::Alarmed { alarm: Alarm::NotAMember, .. } => self.is_disowned = true,
+            EventKind::Alarmed { alarm: Alarm::NotAMember, .. } => self.is_rejected = true,
             _ => {}
         }
     }
@@ -66,7 +66,7 @@ impl Symptoms {
         }
         // Its own record may be the one of before it was removed: a leader knows better.
         if is_listed(node) && node.leader().is_some() {
-            self.is_disowned = false;
+            self.is_rejected = false;
         }
     }
 
@@ -77,13 +77,13 @@ impl Symptoms {
         is_new
     }
 
-    pub(super) fn record_idleness(&mut self, now: Time, leads_idly: Option<NoWork>) {
+    pub(super) fn record_idleness(&mut self, now: Time, idle_reason: Option<NoWork>) {
         let since = self.idle.map_or(now, |(since, _)| since);
-        self.idle = leads_idly.map(|why| (since, why));
+        self.idle = idle_reason.map(|why| (since, why));
     }
 
-    pub(super) fn is_disowned(&self) -> bool {
-        self.is_disowned
+    pub(super) fn is_rejected(&self) -> bool {
+        self.is_rejected
     }
 
     /// Everything that holds now and should not last.
@@ -152,7 +152,7 @@ impl Symptoms {
     fn membership(&self, node: &Node, peers: &Peers, holders: &[NodeId]) -> Option<Finding> {
         let timing = node.timing();
         match &node.hard_state().record {
-            None if node.config().join_existing || self.is_disowned => Some(
+            None if node.config().join_existing || self.is_rejected => Some(
                 Finding::new(ConditionKind::NotAMember)
                     .after(timing.election_timeout_max)
                     .about(peers.unresponsive_or_all(node)),
@@ -168,12 +168,12 @@ impl Symptoms {
                 // While all answer, they only listen for a cluster that exists.
                 let states = peers.unresponsive_or_all(node);
                 let grace = match states.iter().all(|peer| peer.cause == PeerCause::Answers) {
-                    true => LISTENING_WITH_RULE + timing.election_timeout_max,
+                    true => LISTEN_TIME_WITH_RULE + timing.election_timeout_max,
                     false => timing.election_timeout_min / 2,
                 };
                 Some(Finding::new(ConditionKind::WaitsForMembers).after(grace).about(states))
             }
-            Some(_) if !is_listed(node) || self.is_disowned => {
+            Some(_) if !is_listed(node) || self.is_rejected => {
                 Some(Finding::new(ConditionKind::NotAMember))
             }
             Some(_) if node.is_amnesiac() => {

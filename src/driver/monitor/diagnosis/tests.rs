@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::anomalies::{ANOMALY_LASTS, SENDERS_MAX, TIMINGS_MAX};
+use super::anomalies::{ANOMALY_TTL, SENDERS_MAX, TIMINGS_MAX};
 use super::conditions::REPORT_EVERY;
 use super::*;
 use crate::config::{Config, Timing};
@@ -27,12 +27,12 @@ fn ms(ms: u64) -> Time {
     Time(ms * 1_000_000)
 }
 
-fn told(news: &[ConditionNews]) -> Vec<(ConditionKind, ConditionStage)> {
-    news.iter().map(|news| (news.condition.kind, news.stage)).collect()
+fn stages(updates: &[ConditionNews]) -> Vec<(ConditionKind, ConditionStage)> {
+    updates.iter().map(|update| (update.condition.kind, update.stage)).collect()
 }
 
 #[test]
-fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
+fn a_condition_is_reported_when_it_begins_every_ten_seconds_and_when_it_ends() {
     use ConditionKind::{LeadsWithoutWork as Idle, WaitsForMembers as Waits};
     use ConditionStage::{Began, Ended, Lasts};
     let mut out = Output::default();
@@ -51,12 +51,12 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
     );
     let due = diagnosis.next_at(&node, &peers);
     assert!(diagnosis.update_conditions(Time(due.0 - 1), &node, &peers, None).is_empty());
-    let news = diagnosis.update_conditions(due, &node, &peers, None);
-    assert_eq!(told(&news), [(Waits, Began)]);
-    let text = news[0].condition.to_string();
+    let updates = diagnosis.update_conditions(due, &node, &peers, None);
+    assert_eq!(stages(&updates), [(Waits, Began)]);
+    let text = updates[0].condition.to_string();
     let wanted = "b (127.0.0.1:7301): connection refused; c: the name does not resolve";
     assert!(text.contains(wanted), "{text}");
-    assert_eq!(*diagnosis.conditions().borrow(), [news[0].condition.clone()]);
+    assert_eq!(*diagnosis.conditions().borrow(), [updates[0].condition.clone()]);
 
     // Failures that repeat are no news: the next look is ten seconds away.
     peers.record_outcome(due, &name("b"), PeerCause::Refused);
@@ -68,7 +68,7 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
     );
     assert_eq!(diagnosis.next_at(&node, &peers), due + REPORT_EVERY);
     assert_eq!(
-        told(&diagnosis.update_conditions(
+        stages(&diagnosis.update_conditions(
             due + REPORT_EVERY,
             &node,
             &peers,
@@ -80,11 +80,11 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
     let idle = due + REPORT_EVERY + Duration::from_secs(1);
     assert_eq!(diagnosis.next_at(&node, &peers), idle);
     assert_eq!(
-        told(&diagnosis.update_conditions(idle, &node, &peers, Some(NoWork::Unwanted))),
+        stages(&diagnosis.update_conditions(idle, &node, &peers, Some(NoWork::Unwanted))),
         [(Idle, Began)]
     );
     assert_eq!(
-        told(&diagnosis.update_conditions(
+        stages(&diagnosis.update_conditions(
             due + REPORT_EVERY * 2,
             &node,
             &peers,
@@ -94,7 +94,7 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
     );
     diagnosis.is_stale = true;
     assert_eq!(
-        told(&diagnosis.update_conditions(due + REPORT_EVERY * 2, &node, &peers, None)),
+        stages(&diagnosis.update_conditions(due + REPORT_EVERY * 2, &node, &peers, None)),
         [(Idle, Ended)]
     );
     assert_eq!(diagnosis.conditions().borrow().len(), 1);
@@ -103,12 +103,12 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
 /// Whoever can reach the port can send requests in any name: that neither fills what is kept,
 /// nor makes a node ready or busy.
 #[test]
-fn strangers_cost_no_memory_and_no_readiness() {
+fn requests_from_non_members_use_bounded_memory_and_are_not_contact() {
     let mut out = Output::default();
     let node = first_start(&mut out);
     let (mut diagnosis, mut peers) = (Diagnosis::new(1, false), Peers::default());
-    let news = diagnosis.update_conditions(ms(1), &node, &peers, None);
-    assert!(news.is_empty());
+    let updates = diagnosis.update_conditions(ms(1), &node, &peers, None);
+    assert!(updates.is_empty());
     for at in 0..500_u32 {
         let from =
             Identity { node: name(&format!("x{at}")), timing: at, ..(**node.identity()).clone() };
@@ -129,7 +129,7 @@ fn strangers_cost_no_memory_and_no_readiness() {
 }
 
 #[test]
-fn what_should_not_have_come_is_told_by_what_it_is() {
+fn each_kind_of_anomaly_raises_its_own_condition() {
     let mut out = Output::default();
     let node = first_start(&mut out);
     let (mut diagnosis, peers) = (Diagnosis::new(1, false), Peers::default());
@@ -154,26 +154,26 @@ fn what_should_not_have_come_is_told_by_what_it_is() {
     for (from, to) in [(foreign, "a"), (b.clone(), "c"), (timed, "a"), (b, "a")] {
         diagnosis.record_input(ms(1), &node, &request(from, to));
     }
-    let told: Vec<String> = diagnosis
+    let texts: Vec<String> = diagnosis
         .update_conditions(ms(1), &node, &peers, None)
         .iter()
         .map(|n| n.condition.to_string())
         .collect();
     assert_eq!(
-        told,
+        texts,
         [
             "member addresses are mixed up, or several replicas have the same id: b: sends requests for c to this node: correct the address of c in its peer list",
             "a node of another cluster answers at a member's address, or sends requests to this node: b: is b of the cluster \"other\"",
             "members are configured with different timing, and use the leader's: b: has a heartbeat of 80ms, this node has 50ms",
         ]
     );
-    let news = diagnosis.update_conditions(ms(1) + ANOMALY_LASTS, &node, &peers, None);
-    let ended = news.iter().filter(|news| news.stage == ConditionStage::Ended).count();
+    let updates = diagnosis.update_conditions(ms(1) + ANOMALY_TTL, &node, &peers, None);
+    let ended = updates.iter().filter(|update| update.stage == ConditionStage::Ended).count();
     assert_eq!(ended, 3, "nothing more of the kind has come");
 }
 
 #[test]
-fn a_refusal_that_names_no_timing_is_no_other_timing() {
+fn a_refusal_without_a_start_id_is_not_a_timing_mismatch() {
     use crate::message::ReplyBody;
     let node = first_start(&mut Output::default());
     for (start_id, differs) in [(StartId(0), false), (StartId(7), true)] {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::mpsc;
 
-use super::{Ask, Contexts, Item};
+use super::{ContextQuery, Contexts, Item};
 use crate::observer::{DriverGauges, Observer, Propagator, Reservation};
 use crate::types::{GroupId, TraceContext};
 
@@ -35,13 +35,13 @@ pub(super) struct ObserverThread {
 impl ObserverThread {
     /// Takes items until the driver is gone, and then drops the observers.
     pub(super) async fn run(mut self, mut queue: mpsc::UnboundedReceiver<Vec<Item>>) {
-        let mut told = (0, 0);
+        let mut logged = (0, 0);
         while let Some(items) = queue.recv().await {
             for item in items {
                 self.take(item);
                 self.driver_gauges.observers().note_shown();
             }
-            self.tell_losses(&mut told);
+            self.log_drops(&mut logged);
         }
         for observer in self.observers.drain(..) {
             // The destructor may be the user's as well.
@@ -52,10 +52,10 @@ impl ObserverThread {
 
     fn take(&mut self, item: Item) {
         match item {
-            Item::Event(event) => self.show(|observer| observer.observe(&event)),
-            Item::Notice(notice) => self.show(|observer| observer.notice(&notice)),
-            Item::Introduce(group, lease) => lease.introduce(self.publish_election(group)),
-            Item::Ask(ask) => self.answer(ask),
+            Item::Event(event) => self.notify_all(|observer| observer.observe(&event)),
+            Item::Notice(notice) => self.notify_all(|observer| observer.notice(&notice)),
+            Item::SetElection(group, lease) => lease.set_election(self.publish_election(group)),
+            Item::ContextQuery(query) => self.answer(query),
             Item::Refresh(group) => {
                 self.publish_election(group);
             }
@@ -65,21 +65,23 @@ impl ObserverThread {
     }
 
     /// Shows something to each observer. One that panics is dropped.
-    fn show(&mut self, what: impl Fn(&mut dyn Observer)) {
+    fn notify_all(&mut self, notify: impl Fn(&mut dyn Observer)) {
         self.observers.retain_mut(|observer| {
-            let shown = catch_unwind(AssertUnwindSafe(|| what(&mut **observer)));
-            if shown.is_err() {
-                dismissed("an observer panicked, and gets no more events");
+            let result = catch_unwind(AssertUnwindSafe(|| notify(&mut **observer)));
+            if result.is_err() {
+                log_panic("an observer panicked, and gets no more events");
             }
-            shown.is_ok()
+            result.is_ok()
         });
     }
 
-    fn answer(&mut self, ask: Ask) {
-        let Ask { group, request, answer } = ask;
+    fn answer(&mut self, query: ContextQuery) {
+        let ContextQuery { group, request, answer } = query;
         let election = self.publish_election(group);
         let request = match self.groups.get(group) {
-            Some((name, _)) => question(&mut self.propagator, |by| by.request(name, request)),
+            Some((name, _)) => {
+                ask_propagator(&mut self.propagator, |propagator| propagator.request(name, request))
+            }
             None => TraceContext::NONE,
         };
         // The request may have left without.
@@ -90,49 +92,51 @@ impl ObserverThread {
     /// publishes both to the loop.
     fn publish_election(&mut self, group: usize) -> TraceContext {
         let Some((name, cell)) = self.groups.get(group) else { return TraceContext::NONE };
-        let election = question(&mut self.propagator, |propagator| propagator.election(name));
-        let is_off = !question(&mut self.propagator, |propagator| propagator.is_tracing(name));
-        let next_election = question(&mut self.propagator, |propagator| propagator.reserve(name));
+        let election = ask_propagator(&mut self.propagator, |propagator| propagator.election(name));
+        let is_off =
+            !ask_propagator(&mut self.propagator, |propagator| propagator.is_tracing(name));
+        let next_election =
+            ask_propagator(&mut self.propagator, |propagator| propagator.reserve(name));
         *cell.lock().unwrap_or_else(PoisonError::into_inner) =
             Tracing { election, is_off, next_election };
         election
     }
 
     /// Logs what was dropped, once the observers have caught up.
-    fn tell_losses(&self, told: &mut (u64, u64)) {
+    fn log_drops(&self, logged: &mut (u64, u64)) {
         let backlog = self.driver_gauges.observers();
         let lost = (backlog.samples_left_out(), backlog.events_left_out());
-        if backlog.waiting() > 0 || lost == *told {
+        if backlog.waiting() > 0 || lost == *logged {
             return;
         }
-        let (samples, events) = (lost.0 - told.0, lost.1 - told.1);
-        *told = lost;
-        let tell = || {
+        let (samples, events) = (lost.0 - logged.0, lost.1 - logged.1);
+        *logged = lost;
+        let log = || {
             tracing::warn!(
                 target: "hustings::driver", samples, events,
                 "the observers fell behind: heartbeat samples and events were dropped"
             );
         };
-        let _ = catch_unwind(AssertUnwindSafe(tell));
+        let _ = catch_unwind(AssertUnwindSafe(log));
     }
 }
 
 /// Asks the propagator. One that panics is dropped.
-fn question<T: Default>(
+fn ask_propagator<T: Default>(
     propagator: &mut Option<Box<dyn Propagator>>,
-    about: impl FnOnce(&mut dyn Propagator) -> T,
+    query: impl FnOnce(&mut dyn Propagator) -> T,
 ) -> T {
-    let Some(asked) = propagator else { return T::default() };
-    match catch_unwind(AssertUnwindSafe(|| about(&mut **asked))) {
+    let Some(inner) = propagator else { return T::default() };
+    match catch_unwind(AssertUnwindSafe(|| query(&mut **inner))) {
         Ok(answer) => answer,
         Err(_) => {
-            dismissed("the trace context propagator panicked and is disabled");
+            log_panic("the trace context propagator panicked and is disabled");
             *propagator = None;
             T::default()
         }
     }
 }
 
-fn dismissed(words: &'static str) {
-    let _ = catch_unwind(|| tracing::error!(target: "hustings::driver", "{words}"));
+fn log_panic(message: &'static str) {
+    let _ = catch_unwind(|| tracing::error!(target: "hustings::driver", "{message}"));
 }

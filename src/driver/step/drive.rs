@@ -14,7 +14,7 @@ impl GroupMut<'_> {
     pub(in crate::driver) fn drive_deadline(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         self.group.tick(now, &mut self.io.observers);
-        if self.group.leave_at <= now {
+        if self.group.shutdown_deadline <= now {
             let group = self.group.id.clone();
             self.io.observers.log(move || {
                 tracing::error!(target: "hustings::election", %group, "the work did not end in time: shutting down anyway");
@@ -26,8 +26,8 @@ impl GroupMut<'_> {
             self.io.has_paused = true;
             self.process_output(now)?;
         }
-        if self.group.can_wait() && self.io.calls.are_many() {
-            self.io.deadlines.put_in_line(self.group.index);
+        if self.group.can_wait() && self.io.calls.is_saturated() {
+            self.io.deadlines.enqueue(self.group.index);
             return Ok(());
         }
         if self.group.drain_expired(now) {
@@ -59,7 +59,7 @@ impl GroupMut<'_> {
         if starts {
             self.step(Input::WorkStarted)?;
         }
-        self.group.hand_out(now, &self.io.mail);
+        self.group.deliver_guard(now, &self.io.mail);
         self.schedule(now);
         Ok(())
     }
@@ -67,7 +67,7 @@ impl GroupMut<'_> {
     /// Tells the core whether this member contends, if that is new.
     pub(in crate::driver) fn drive_willingness(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
-        match self.group.willingness_news(now) {
+        match self.group.willingness_input(now) {
             Some(input) => self.step(input),
             None => {
                 self.group.update_lifecycle(now);
@@ -87,7 +87,7 @@ impl GroupMut<'_> {
 
     /// A member that older lists lack shows its record to a peer as soon as it reaches it: the peer
     /// may have lost its disk, and be about to bootstrap. Under a leader, the leader does that.
-    pub(in crate::driver) fn greet(&mut self, peer: &NodeId) {
+    pub(in crate::driver) fn probe_if_added(&mut self, peer: &NodeId) {
         let node = &self.group.node;
         let is_added = node.config().join_existing || self.io.addresses.has_own();
         let lists_peer =
@@ -102,12 +102,12 @@ impl GroupMut<'_> {
     }
 
     pub(super) fn probe(&mut self, to: &NodeId) {
-        if let Some(request) = self.probe_of(to) {
+        if let Some(request) = self.probe_request(to) {
             self.io.calls.probe(self.group.index, request, self.group.node.timing());
         }
     }
 
-    pub(super) fn probe_of(&self, to: &NodeId) -> Option<Request> {
+    pub(super) fn probe_request(&self, to: &NodeId) -> Option<Request> {
         let term = self.group.node.term().next()?;
         // It changes nothing where it is answered, is no part of an election, and older releases
         // know it.

@@ -10,17 +10,17 @@ use crate::record::MEMBERS_MAX;
 use crate::types::{ClusterHash, NodeId, Time};
 
 /// How often the only member of a cluster asks the other nodes on its list.
-const ALONE_ASKS_EVERY: Duration = Duration::from_secs(1);
+const SOLE_MEMBER_PROBE_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
-pub(super) struct Outsiders {
+pub(super) struct Discovery {
     /// Who has shown a record while this node has none. Silence does not end that: only the same
     /// node without a record does, or a restart of this one.
     holders: Vec<NodeId>,
-    asks_at: Time,
+    probe_at: Time,
 }
 
-impl Outsiders {
+impl Discovery {
     pub(super) fn holders(&self) -> &[NodeId] {
         &self.holders
     }
@@ -64,15 +64,15 @@ impl Outsiders {
         true
     }
 
-    /// When [`Outsiders::probes`] has somebody to ask.
+    /// When [`Discovery::probes`] has somebody to ask.
     pub(super) fn next_probe_at(&self, node: &Node, peers: &Peers) -> Time {
-        let asks = match &node.hard_state().record {
+        let wants_probe = match &node.hard_state().record {
             None => !node.config().join_existing && peers.unlisted(node).next().is_some(),
             Some(record) => {
                 record.members.len() == 1 && is_listed(node) && node.config().members.len() > 1
             }
         };
-        if asks { self.asks_at } else { Time::NEVER }
+        if wants_probe { self.probe_at } else { Time::NEVER }
     }
 
     /// Whom to ask now. Before a bootstrap, every node with a known address that is not on the list.
@@ -83,10 +83,11 @@ impl Outsiders {
         }
         let config = node.config();
         if node.hard_state().record.is_none() {
-            self.asks_at = now + (node.timing().round_timeout() / 4).min(ALONE_ASKS_EVERY / 4);
+            self.probe_at =
+                now + (node.timing().round_timeout() / 4).min(SOLE_MEMBER_PROBE_EVERY / 4);
             return peers.unlisted(node).cloned().collect();
         }
-        self.asks_at = now + ALONE_ASKS_EVERY;
+        self.probe_at = now + SOLE_MEMBER_PROBE_EVERY;
         config.members.iter().filter(|other| **other != config.node).cloned().collect()
     }
 }
