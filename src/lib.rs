@@ -137,7 +137,9 @@
 //! Ousterhout, extended version), and "the dissertation" is *Consensus: Bridging Theory and Practice*
 //! (Ongaro).
 
-// Floor 0/1: words and pure parts.
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
+// Layer 1: data types.
 mod codes;
 pub mod config;
 pub mod event;
@@ -147,10 +149,9 @@ pub mod promise;
 pub mod quorum;
 pub mod record;
 pub mod types;
-// Floor 2: the machine.
+// Layer 2: core.
 pub mod node;
-// ---------------------------------------- the purity line ----------------------------------------
-// Floor 3: contracts at the edge.
+// Layer 3: I/O. The layers below do no I/O and read no clock.
 pub mod clock;
 #[doc(hidden)]
 pub mod logging;
@@ -159,20 +160,22 @@ pub mod status;
 pub mod storage;
 pub mod transport;
 pub mod wire;
-// Floor 4: users of the machine.
-#[cfg(feature = "agent")]
-pub mod agent;
+// Layer 4: driver and telemetry.
 mod deprecated;
 pub mod driver;
+#[cfg(feature = "telemetry")]
+pub mod telemetry;
+// Layer 5: elector.
 pub mod elector;
+// Layer 6: extensions. Layer 7, the CLI, is `bin/hustings`.
+#[cfg(feature = "agent")]
+pub mod agent;
 pub mod settings;
 #[cfg(feature = "sim")]
 pub mod sim;
-#[cfg(feature = "telemetry")]
-pub mod telemetry;
 #[cfg(feature = "testing")]
 pub mod testing;
-// What was exported, read back: it imports nothing of the above.
+// The offline checker, which imports none of the other modules.
 #[cfg(feature = "trace")]
 pub mod trace;
 
@@ -185,7 +188,7 @@ pub mod internals {
     pub use crate::transport::grpc::address::check_address;
 }
 
-// Pages, not code.
+// The manual, as rustdoc pages.
 #[cfg(doc)]
 pub mod guide;
 

@@ -1,5 +1,4 @@
-//! The rules of the house that a machine can see. Each says what it found and where; each is shown
-//! to be able to fail.
+//! Lints for the source tree: layering, purity, sizes and paths. Each has a test that makes it fail.
 
 mod documents;
 
@@ -10,61 +9,44 @@ use std::path::{Path, PathBuf};
 const FILE_LINES_MAX: usize = 500;
 /// Code lines of a function.
 const FUNCTION_LINES_MAX: usize = 70;
-/// Above a function that is one long table: its length is its content. Says why after a colon.
+/// Exempts the next function, which is one long table, from the length limit.
 const TABLE: &str = "// tidy: a table";
-/// In the first lines of a file that a tool wrote.
+/// Marks a generated file, in its first lines.
 const GENERATED: &str = "@generated";
 
-/// The floors. A module imports from lower floors, and from its own where siblings may know each
-/// other.
-const FLOORS: &[(&str, u32)] = &[
-    ("codes", 1),
-    ("types", 1),
-    ("config", 1),
-    ("quorum", 1),
-    ("message", 1),
-    ("event", 1),
-    ("record", 1),
-    ("promise", 1),
-    ("node", 2),
-    ("clock", 3),
-    ("logging", 3),
-    ("wire", 3),
-    ("storage", 3),
-    ("transport", 3),
-    ("observer", 3),
-    ("status", 3),
-    // Imports nothing at all: see `ALONE`.
-    ("trace", 3),
-    ("deprecated", 4),
-    ("driver", 4),
-    ("telemetry", 4),
-    ("elector", 5),
-    ("agent", 6),
-    ("settings", 6),
-    ("sim", 6),
-    ("testing", 6),
-    ("bin", 7),
-    // Pages for people: no code.
-    ("guide", 8),
+/// The layers of `docs/architecture.md`, from 1 upward. A module imports only from lower layers.
+const LAYERS: [&[&str]; 7] = [
+    // 1: data types
+    &["codes", "types", "config", "quorum", "message", "event", "record", "promise"],
+    // 2: core
+    &["node"],
+    // 3: I/O. `trace` imports nothing: see `CHECKER`.
+    &["clock", "logging", "wire", "storage", "transport", "observer", "status", "trace"],
+    // 4: driver and telemetry
+    &["deprecated", "driver", "telemetry"],
+    // 5: elector
+    &["elector"],
+    // 6: extensions
+    &["agent", "settings", "sim", "testing"],
+    // 7: CLI. `guide` has no code.
+    &["bin", "guide"],
 ];
-/// Floors whose modules may know each other: the words, and the contracts.
-const KNOW_EACH_OTHER: &[u32] = &[1, 3];
-const PURITY_LINE: u32 = 2;
-/// Reads back what the others export, and judges it: a checker that shared code with the accused
-/// would prove nothing.
-const ALONE: &str = "trace";
-
+/// The layers whose modules may also import each other.
+const MUTUAL_IMPORTS: &[u32] = &[1, 3];
+/// The highest layer that does no I/O and reads no clock.
+const PURE_LAYER_MAX: u32 = 2;
+/// The offline checker. It must not share code, and so bugs, with what it verifies.
+const CHECKER: &str = "trace";
 /// The folders of the driver beside its loop.
 const DRIVER_PARTS: [&str; 3] = ["lease", "policy", "monitor"];
 
 #[test]
-fn nothing_below_the_purity_line_touches_the_world() {
+fn the_pure_layers_do_no_io() {
     none(sources("src").iter().flat_map(impurities));
 }
 
 #[test]
-fn nothing_below_the_purity_line_panics_by_design() {
+fn the_pure_layers_have_no_explicit_panic() {
     none(sources("src").iter().flat_map(panics));
 }
 
@@ -103,8 +85,8 @@ fn only_the_loop_writes_the_peer_table() {
 }
 
 #[test]
-fn the_checker_shares_no_code_with_the_machine() {
-    none(sources("src").iter().flat_map(partial_checkers));
+fn the_checker_imports_no_other_module() {
+    none(sources("src").iter().flat_map(checker_imports));
 }
 
 #[test]
@@ -158,15 +140,15 @@ fn impurities(source: &Source) -> Vec<String> {
     const WORDS: &[(&str, &str)] = &[
         ("Instant", "time is an argument"),
         ("SystemTime", "time is an argument"),
-        ("tokio", "the machine runs under any runtime, or none"),
+        ("tokio", "the core runs under any runtime, or none"),
         ("async", "a step returns at once"),
         ("await", "a step returns at once"),
         ("tracing", "events are the only output"),
-        ("HashMap", "its order is chance: BTreeMap"),
-        ("HashSet", "its order is chance: BTreeSet"),
-        ("RandomState", "chance is an argument"),
-        ("thread_rng", "chance is an argument"),
-        ("ThreadRng", "chance is an argument"),
+        ("HashMap", "its order is random: BTreeMap"),
+        ("HashSet", "its order is random: BTreeSet"),
+        ("RandomState", "randomness is an argument"),
+        ("thread_rng", "randomness is an argument"),
+        ("ThreadRng", "randomness is an argument"),
         ("println", "events are the only output"),
         ("eprintln", "events are the only output"),
     ];
@@ -176,11 +158,11 @@ fn impurities(source: &Source) -> Vec<String> {
         ("std::io", "no I/O"),
         ("std::env", "no I/O"),
         ("std::thread", "no threads"),
-        ("rand::random", "chance is an argument"),
-        ("rand::rng", "chance is an argument"),
+        ("rand::random", "randomness is an argument"),
+        ("rand::rng", "randomness is an argument"),
         ("thread::sleep", "no waiting"),
     ];
-    if source.floor().is_none_or(|floor| floor > PURITY_LINE) {
+    if source.layer().is_none_or(|layer| layer > PURE_LAYER_MAX) {
         return Vec::new();
     }
     let mut found = Vec::new();
@@ -188,62 +170,60 @@ fn impurities(source: &Source) -> Vec<String> {
         let words = WORDS.iter().filter(|(word, _)| has_word(code, word));
         let paths = PATHS.iter().filter(|(path, _)| has_word(code, path));
         found.extend(
-            words.chain(paths).map(|(what, why)| {
-                source.at(line, &format!("`{what}` below the purity line: {why}"))
-            }),
+            words
+                .chain(paths)
+                .map(|(what, why)| source.at(line, &format!("`{what}` in a pure layer: {why}"))),
         );
     }
     found
 }
 
 fn panics(source: &Source) -> Vec<String> {
-    if source.floor().is_none_or(|floor| floor > PURITY_LINE) {
+    if source.layer().is_none_or(|layer| layer > PURE_LAYER_MAX) {
         return Vec::new();
     }
     let forbidden = [".unwrap()", "panic!", "todo!", "unimplemented!"];
-    let in_line =
-        |(line, code): (usize, &str)| {
-            let what = forbidden.iter().find(|what| code.contains(**what))?;
-            Some(source.at(
-                line,
-                &format!("`{what}` below the purity line: no panic is reachable from input"),
-            ))
-        };
+    let in_line = |(line, code): (usize, &str)| {
+        let what = forbidden.iter().find(|what| code.contains(**what))?;
+        Some(
+            source.at(line, &format!("`{what}` in a pure layer: no panic is reachable from input")),
+        )
+    };
     source.production().filter_map(in_line).collect()
 }
 
 fn upward_imports(source: &Source) -> Vec<String> {
-    let Some((own, floor)) = source.module().and_then(|own| Some((own, source.floor()?))) else {
+    let Some((own, layer)) = source.module().and_then(|own| Some((own, source.layer()?))) else {
         return match source.module() {
             Some(own) if own != "lib" => {
-                vec![source.at(1, &format!("module `{own}` stands on no floor: give it one here"))]
+                vec![source.at(1, &format!("module `{own}` is in no layer: add it to `LAYERS`"))]
             }
             _ => Vec::new(),
         };
     };
     let mut found = Vec::new();
     for (line, imported) in source.imports() {
-        let Some(other) = floor_of(&imported) else { continue };
+        let Some(other) = layer_of(&imported) else { continue };
         if imported != own
-            && !(other < floor || (other == floor && KNOW_EACH_OTHER.contains(&floor)))
+            && !(other < layer || (other == layer && MUTUAL_IMPORTS.contains(&layer)))
         {
             found.push(source.at(
                 line,
-                &format!("`{own}` (floor {floor}) imports `{imported}` (floor {other})"),
+                &format!("`{own}` (layer {layer}) imports `{imported}` (layer {other})"),
             ));
         }
     }
     found
 }
 
-fn partial_checkers(source: &Source) -> Vec<String> {
-    if source.module() != Some(ALONE) {
+fn checker_imports(source: &Source) -> Vec<String> {
+    if source.module() != Some(CHECKER) {
         return Vec::new();
     }
-    let accused = source.imports().into_iter().filter(|(_, name)| name != ALONE);
-    accused
+    let checked = source.imports().into_iter().filter(|(_, name)| name != CHECKER);
+    checked
         .map(|(line, name)| {
-            source.at(line, &format!("the checker imports `{name}`, whose work it judges"))
+            source.at(line, &format!("the checker imports `{name}`, which it checks"))
         })
         .collect()
 }
@@ -290,7 +270,7 @@ fn mod_rs(path: &str) -> Option<String> {
 }
 
 fn machine_names(path: &str, text: &str) -> Vec<String> {
-    // Written apart, so that this file does not find itself.
+    // Split, so that this file does not match itself.
     let absolute = [
         concat!("/ro", "ot/"),
         concat!("/ho", "me/"),
@@ -313,16 +293,15 @@ fn machine_names(path: &str, text: &str) -> Vec<String> {
     found
 }
 
-/// Whether `name` begins a path here, and does not go on with one: `a/home/b` is somebody's
-/// relative path.
+/// Whether `name` occurs at the start of a path, and not only within a relative one.
 fn starts_a_path(text: &str, name: &str) -> bool {
-    let goes_on = |at: usize| {
+    let continues = |at: usize| {
         text[..at].chars().next_back().is_some_and(|c| c.is_alphanumeric() || "._-".contains(c))
     };
-    text.match_indices(name).any(|(at, _)| !goes_on(at))
+    text.match_indices(name).any(|(at, _)| !continues(at))
 }
 
-// How sources are read.
+// Source parsing.
 
 /// The units that each unit of the driver imports, such as `group` and `lease/guard`.
 fn driver_imports() -> BTreeMap<String, BTreeSet<String>> {
@@ -352,7 +331,7 @@ fn driver_imports() -> BTreeMap<String, BTreeSet<String>> {
 struct Source {
     path: String,
     raw: Vec<String>,
-    /// The lines without comments, and with the content of text blanked.
+    /// The lines without comments, and with the content of literals blanked.
     code: Vec<String>,
     /// The first line of the tests, from 0.
     tests: usize,
@@ -361,7 +340,7 @@ struct Source {
 impl Source {
     fn new(path: &str, text: &str) -> Source {
         let raw: Vec<String> = text.lines().map(str::to_owned).collect();
-        let mut code: Vec<String> = bare(text).lines().map(str::to_owned).collect();
+        let mut code: Vec<String> = strip_text(text).lines().map(str::to_owned).collect();
         code.resize(raw.len(), String::new());
         let is_tests = |at: &usize| {
             let next = code.get(at + 1).map_or("", |line| line.trim());
@@ -385,19 +364,17 @@ impl Source {
         self.raw.iter().take(5).any(|line| line.contains(GENERATED))
     }
 
-    /// The module at the top of the crate that the file belongs to: `src/node/leader.rs` is of
-    /// `node`.
+    /// The top-level module of the file: `node` for `src/node/leader.rs`.
     fn module(&self) -> Option<&str> {
         let inner = self.path.strip_prefix("src/")?;
         inner.split('/').next().map(|first| first.strip_suffix(".rs").unwrap_or(first))
     }
 
-    fn floor(&self) -> Option<u32> {
-        self.module().and_then(floor_of)
+    fn layer(&self) -> Option<u32> {
+        self.module().and_then(layer_of)
     }
 
-    /// The modules of the crate that are named, with their lines: after `crate::`, or after enough
-    /// `super::`.
+    /// The top-level modules that the file names through `crate::` or `super::`, with their lines.
     fn imports(&self) -> Vec<(usize, String)> {
         let depth = self.path.matches('/').count();
         let to_root = ["super::".repeat(depth), "crate::".to_owned()];
@@ -418,8 +395,8 @@ impl Source {
     }
 }
 
-fn floor_of(module: &str) -> Option<u32> {
-    FLOORS.iter().find(|(name, _)| *name == module).map(|(_, floor)| *floor)
+fn layer_of(module: &str) -> Option<u32> {
+    (1..).zip(LAYERS).find(|(_, names)| names.contains(&module)).map(|(layer, _)| layer)
 }
 
 /// The first names of a path, or of each path in braces: `{a::b, c}` has `a` and `c`.
@@ -491,7 +468,7 @@ fn body_lines(lines: &[(usize, &str)]) -> usize {
 
 /// The text with comments removed and the content of strings and characters blanked; line breaks
 /// stay.
-fn bare(text: &str) -> String {
+fn strip_text(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(c) = rest.chars().next() {
@@ -583,7 +560,7 @@ fn shown(path: &Path) -> String {
     path.strip_prefix(root()).unwrap_or(path).display().to_string().replace('\\', "/")
 }
 
-/// The files below a directory whose names end so, sorted; what was built is left out.
+/// The files below a directory whose names end in `ext`, sorted, without `target` directories.
 fn files(dir: &str, ext: &str) -> Vec<PathBuf> {
     let (mut found, mut open) = (BTreeSet::new(), vec![root().join(dir)]);
     while let Some(dir) = open.pop() {
@@ -631,7 +608,7 @@ fn none(found: impl IntoIterator<Item = String>) {
     assert!(found.is_empty(), "\n{}\n", found.join("\n"));
 }
 
-// The rules can fail.
+// Each rule detects a violation.
 
 fn only(found: impl IntoIterator<Item = String>) -> String {
     let mut found: Vec<String> = found.into_iter().collect();
@@ -644,7 +621,7 @@ fn impurities_are_found() {
     let found = |text| impurities(&Source::new("src/node/leader.rs", text));
     assert_eq!(
         only(found("// fine: tokio\nuse std::time::{Duration, Instant};\n")),
-        "src/node/leader.rs:2: `Instant` below the purity line: time is an argument"
+        "src/node/leader.rs:2: `Instant` in a pure layer: time is an argument"
     );
     for bad in [
         "std::fs::read(x)",
@@ -681,7 +658,7 @@ fn upward_imports_are_found() {
     let found = |path, text| upward_imports(&Source::new(path, text));
     assert_eq!(
         only(found("src/node.rs", "\nuse crate::driver::Driver;")),
-        "src/node.rs:2: `node` (floor 2) imports `driver` (floor 4)"
+        "src/node.rs:2: `node` (layer 2) imports `driver` (layer 4)"
     );
     only(found("src/node.rs", "use crate::{\n    config::{Config, Timing},\n    storage,\n};"));
     only(found("src/node/leader.rs", "fn f(x: super::super::transport::X) {}"));
@@ -699,8 +676,8 @@ fn upward_imports_are_found() {
 }
 
 #[test]
-fn a_partial_checker_is_found() {
-    let found = |text| partial_checkers(&Source::new("src/trace/votes.rs", text));
+fn imports_of_the_checker_are_found() {
+    let found = |text| checker_imports(&Source::new("src/trace/votes.rs", text));
     assert_eq!(found("use crate::{event::Event, quorum};").len(), 2);
     assert!(found("use super::Record; use crate::trace::Fact;").is_empty());
 }
@@ -777,9 +754,9 @@ fn test_only_modules_are_left_out() {
 }
 
 #[test]
-fn code_is_told_from_text() {
+fn comments_and_literals_are_stripped() {
     let text = "a /* b /* c */ d */ e \"f \\\" g\" r#\"h \" i\"# 'j' '\\'' 'k: &'l m // n\no";
-    let words: Vec<String> = bare(text).split_whitespace().map(str::to_owned).collect();
+    let words: Vec<String> = strip_text(text).split_whitespace().map(str::to_owned).collect();
     assert_eq!(words, ["a", "e", "'k:", "&'l", "m", "o"]);
-    assert_eq!(bare("\"two\nlines\"\nx").lines().count(), 3);
+    assert_eq!(strip_text("\"two\nlines\"\nx").lines().count(), 3);
 }
