@@ -1,28 +1,21 @@
-//! The loop that runs the core: receive, step, publish, persist, transmit, wait.
+//! The event loop that runs the core: receive, step, publish, persist, transmit, wait.
 //!
 //! This module is public for compatibility only: import its types from [`crate::elector`].
 //!
-//! One loop serves every group of a process: one queue of deadlines on one precise timer, one
-//! writer thread, one thread for all observers, and a short task for each request of an election.
-//! Nothing is a thread or a task for each group.
+//! All groups of a member share one loop with one timer, one writer thread and one observer thread.
+//! Everything reaches the loop through `mailbox`, awaited replies first (V5).
 //!
-//! Everything reaches the loop through one mailbox, what this node waits for first (V5).
-//! These are the channels that leave it:
-//!
-//! | to | carries |
+//! | part | job |
 //! |---|---|
-//! | `writer` | hard states to save; the answers come back as mail |
-//! | `calls` | requests; so do these answers |
-//! | whoever asked | replies to requests, and answers to users' commands |
-//! | `observers` | events, samples and log lines |
-//! | `guard`, `lease_cell` | leadership, and for how long it lasts |
-//! | `view` | what this node knows of its group |
+//! | the loop: `run`, `step`, `group`, `io` | steps each group's core and executes its output |
+//! | `peers` | the peer table, which only the loop writes |
+//! | `lease` | shows the lease to the work, and ends the work with it |
+//! | `policy` | returns inputs for the core |
+//! | `monitor` | derives readiness, conditions, status and telemetry |
 //!
-//! After every step, in this order: guards see what has changed; the write starts; requests leave,
-//! those that an event announced with a trace context, for which they wait a short while; replies
-//! leave; the observers are handed the events. A guard is therefore revoked before anybody else can
-//! hear of it (E5). No code of a user and no log line runs on the loop, but for the calls of a
-//! transport.
+//! After each step the loop publishes the lease, starts the write, sends requests and then replies,
+//! and passes the events to the observers. So a guard is revoked before any peer can learn of it
+//! (E5). The loop writes no log line, and runs no user code except a custom transport's.
 
 #[cfg(feature = "_internals")]
 pub(crate) mod bench;
@@ -86,23 +79,23 @@ use crate::transport;
 use crate::transport::{AddressRule, AnyTransport, Health, HealthWatch, Inbox};
 use crate::types::NodeId;
 
-/// Everything that a driver is made of.
+/// The arguments of [`start`].
 pub(crate) struct Setup {
-    /// One for each group; all of one node.
+    /// One for each group, all for the same node.
     pub(crate) configs: Vec<Config>,
     pub(crate) storage: Box<dyn Storage>,
     pub(crate) transport: Arc<dyn AnyTransport>,
     pub(crate) observers: Vec<Box<dyn Observer>>,
     pub(crate) propagator: Option<Box<dyn Propagator>>,
-    /// How long work may take to end once leadership is given up.
+    /// The time that work gets to end once leadership is given up.
     pub(crate) drain_limit: Duration,
-    /// One round of heartbeats in so many is shown to the observers.
+    /// One in this many heartbeat rounds is sampled for the observers.
     pub(crate) sample_every: u64,
-    /// What the application wants others to know while this node leads.
+    /// The value that this node advertises while it leads.
     pub(crate) advertised: Option<Arc<str>>,
-    /// The addresses of the members, as far as this node was given them.
+    /// The configured addresses of the members.
     pub(crate) addresses: BTreeMap<NodeId, Arc<str>>,
-    /// Where nodes are that may join by themselves.
+    /// Derives the addresses of nodes that may join by themselves.
     pub(crate) rule: Option<AddressRule>,
     pub(crate) is_witness: bool,
     pub(crate) failback: Option<Failback>,
@@ -111,7 +104,7 @@ pub(crate) struct Setup {
     pub(crate) on_current_runtime: bool,
 }
 
-/// One group of a running driver, for its users.
+/// The elector's handle to one group of a running driver.
 #[derive(Debug, Clone)]
 pub(crate) struct Handle {
     mail: MailSender,
@@ -124,26 +117,26 @@ pub(crate) struct Handle {
     pub(crate) conditions: watch::Receiver<Vec<Condition>>,
     pub(crate) inbox: Inbox,
     pub(crate) health: HealthWatch,
-    /// Cancelled when the group has left, and everything is released if it was the last.
+    /// Cancelled when the group has shut down. For the last group, once all resources are released.
     pub(crate) ended: CancellationToken,
     pub(crate) gauges: Arc<Gauges>,
     pub(crate) is_drained: Arc<AtomicBool>,
 }
 
 impl Handle {
-    /// Gives the driver an order. Returns whether it is there to take it.
+    /// Sends a command. Returns whether the driver is still running.
     pub(crate) fn send(&self, command: Command) -> bool {
         self.mail.send(Mail::Command(self.group, command))
     }
 
-    /// Asks the driver something; `None` once it has ended.
+    /// Sends a command and awaits its result. Returns `None` if the driver has stopped.
     pub(crate) async fn ask<T>(&self, command: impl FnOnce(Caller<T>) -> Command) -> Option<T> {
         let (caller, answer) = Caller::new();
         self.send(command(caller));
         answer.await.ok()
     }
 
-    /// Has this node, if it leads, add a member, or remove one.
+    /// Adds or removes a member. Fails unless this node leads.
     pub(crate) async fn change_members(
         &self,
         change: Change,
@@ -157,8 +150,7 @@ impl Handle {
     }
 }
 
-/// The handles of a driver that runs, on their way to whoever started it. Dropped on the way, it
-/// leaves.
+/// The handles of a started driver. Dropping them before `accept` shuts the driver down.
 struct Started(Vec<Handle>);
 
 impl Started {
@@ -175,7 +167,7 @@ impl Drop for Started {
     }
 }
 
-/// Says that the member has stopped, also when the driver panicked.
+/// Sets the member's health to `Stopped` on drop, also if the driver panicked.
 struct StopGuard(Arc<transport::Condition>);
 
 impl Drop for StopGuard {
@@ -190,8 +182,8 @@ impl fmt::Debug for Setup {
     }
 }
 
-/// Recovers the groups' states, listens, and runs. Returns a handle for each group, in order; never
-/// waits for a peer.
+/// Recovers the hard states and starts the transport and the loop, without waiting for any peer.
+/// Returns a handle for each group, in order.
 pub(crate) async fn start(setup: Setup) -> Result<Vec<Handle>, StartError> {
     let (started, handles) = oneshot::channel::<Result<Started, StartError>>();
     let (clock, on_current_runtime) = (setup.clock.clone(), setup.on_current_runtime);

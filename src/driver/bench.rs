@@ -1,5 +1,4 @@
-//! The bookkeeping of a driver step without its I/O, for benchmarks: heartbeat counts, member states,
-//! observers and the propagator.
+//! The bookkeeping of a driver step without its I/O, for benchmarks.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -12,7 +11,7 @@ use crate::node::{Input, Node, Output};
 use crate::observer::{DriverGauges, Gauges, Notice, Observer, Propagator};
 use crate::types::{GroupId, Time, TraceContext};
 
-/// Who watches a member, and how much of it.
+/// The peer table, monitors and observers of one member.
 #[derive(Debug)]
 pub struct Watch {
     heartbeats: Option<HeartbeatSampler>,
@@ -35,7 +34,7 @@ impl std::fmt::Debug for Telemetry {
 }
 
 impl Watch {
-    /// What the driver does without telemetry: it counts, and remembers what the others said.
+    /// Returns the bookkeeping without telemetry: heartbeat counts and member states.
     #[must_use]
     pub fn counting() -> Watch {
         Watch {
@@ -48,7 +47,7 @@ impl Watch {
         }
     }
 
-    /// With telemetry, and one round of heartbeats picked in so many.
+    /// Returns the bookkeeping with telemetry, which samples one in `every` heartbeat rounds.
     #[must_use]
     pub fn with(telemetry: impl Observer + Propagator + Clone, every: u64) -> Watch {
         let (observer, propagator) = (Box::new(telemetry.clone()), Box::new(telemetry));

@@ -1,5 +1,4 @@
-//! A table with a row for each of a few nodes. Every group has several, and a `BTreeMap` takes the
-//! room of eleven rows for the two that are usual.
+//! A small map by node id. A `BTreeMap` would allocate eleven entries for the usual two.
 
 use crate::types::NodeId;
 
@@ -15,7 +14,6 @@ impl<T> ByNode<T> {
         self.0.iter().find(|(of, _)| of == node).map(|(_, row)| row)
     }
 
-    /// Sets the row of a node.
     pub(super) fn insert(&mut self, node: &NodeId, row: T) {
         self.0.retain(|(other, _)| other != node);
         self.0.reserve_exact(1);

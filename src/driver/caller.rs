@@ -1,19 +1,18 @@
-//! The way back to a user's call.
+//! The channel that returns a command's result to its caller.
 
 use tokio::sync::oneshot;
 
-/// The driver's end of a call. Dropped unanswered, it tells the caller that the driver is gone.
+/// The sending end. If it is dropped unanswered, the caller learns that the driver has stopped.
 #[derive(Debug)]
 pub(crate) struct Caller<T>(Option<oneshot::Sender<T>>);
 
 impl<T> Caller<T> {
-    /// A caller, and where its answer arrives.
     pub(crate) fn new() -> (Caller<T>, oneshot::Receiver<T>) {
         let (sender, answer) = oneshot::channel();
         (Caller(Some(sender)), answer)
     }
 
-    /// Answers the call, unless it was answered before. The caller may have gone away.
+    /// Sends the result, unless one was sent before. The caller may have gone away.
     pub(super) fn answer(&mut self, answer: T) {
         if let Some(sender) = self.0.take() {
             let _ = sender.send(answer);

@@ -1,5 +1,5 @@
-//! Outgoing requests: heartbeats at once, and every other in a short task of its own, so that a dead
-//! peer delays no other.
+//! Sends requests. Untraced heartbeats go straight to the transport. Every other request gets a
+//! short task, so that a dead peer delays no other.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -21,33 +21,27 @@ use crate::observer::{Gauges, PeerCause};
 use crate::transport::{AnyTransport, HeartbeatSender, PendingHeartbeat};
 use crate::types::{NodeId, Time, TraceContext};
 
-/// How many calls of one group to one peer may be under way; three heartbeats and a few votes are
-/// usual.
+/// The limit on a group's calls in flight to one peer. Three heartbeats and a few votes are usual.
 const OUTSTANDING_MAX: usize = 32;
-/// While so many groups wait for a first answer of a voter, no further campaign begins: they have one
-/// within some milliseconds.
+/// No new campaign starts while this many groups await their first reply, which takes milliseconds.
 const UNANSWERED_MAX: usize = 128;
-/// How much longer a question to a voter is listened for than its answer is of use: how far a member
-/// is tells more than that it is silent.
+/// A pre-vote stays open for this multiple of its deadline, to tell a far peer from a silent one.
 const LATE_REPLY_FACTOR: u32 = 4;
-/// How long a call may outlast its deadline before it counts as timed out, whatever the transport
-/// does.
+/// A call times out this long after its deadline, whatever the transport does.
 const GRACE: Duration = Duration::from_millis(20);
 
-/// Sends requests and brings their answers back as inputs.
+/// Sends requests, and posts their replies and failures to the mailbox.
 pub(super) struct Calls {
     transport: Arc<dyn AnyTransport>,
     mail: MailSender,
     clock: Clock,
-    /// For each group and peer a token that every call under way holds: its reference count is
-    /// their number.
+    /// By group and peer. Each call in flight holds a clone, so the reference count counts them.
     tokens: Vec<ByNode<Arc<()>>>,
-    /// For each group its question to the voters, while calls carry it.
+    /// Each group's poll of its voters, while its calls are in flight.
     polls: Vec<Weak<Poll>>,
-    /// Held by each of those that is unanswered.
+    /// Each unanswered poll holds a clone.
     unanswered: Arc<()>,
-    /// For each group its newest resignation: every call that carries it holds the guard, and the
-    /// last one cancels the token.
+    /// Each group's latest resignation. Its calls share the guard, so the last cancels the token.
     resignations: Vec<(CancellationToken, Weak<DropGuard>)>,
 }
 
@@ -64,12 +58,12 @@ impl Calls {
         Calls { transport, mail, clock, tokens, polls, unanswered: Arc::default(), resignations }
     }
 
-    /// Whether so many questions are unanswered that further campaigns had better wait.
+    /// Whether so many polls are unanswered that new campaigns should wait.
     pub(super) fn is_saturated(&self) -> bool {
         Arc::strong_count(&self.unanswered) > UNANSWERED_MAX
     }
 
-    /// Sends a request, once its trace contexts are known if it has any.
+    /// Sends a request, after waiting for its trace contexts, if any.
     pub(super) fn send(
         &mut self,
         route: &Arc<ReplyRoute>,
@@ -80,8 +74,7 @@ impl Calls {
     ) {
         let (is_heartbeat, deadline) = (request.is_heartbeat(), deadline(&request.body, timing));
         if is_heartbeat && contexts.is_none() {
-            // A transport may be the user's: a panic has the heartbeat sent again, as does one that
-            // knows no such heartbeats.
+            // If a custom transport panics or lacks this method, the dropped heartbeat is resent.
             let heartbeat = PendingHeartbeat::new(request, now + deadline, route.clone());
             let send = || self.transport.send_heartbeat(heartbeat, deadline);
             let _ = catch_unwind(AssertUnwindSafe(send));
@@ -91,8 +84,8 @@ impl Calls {
         }
     }
 
-    /// Sends a heartbeat as a call of its own, unless its time is over: its sender may have stepped
-    /// down since, and be silent (V5).
+    /// Resends a heartbeat as an ordinary call, unless it has expired: its sender may have stepped
+    /// down since, and must then be silent (V5).
     pub(super) fn resend(&mut self, route: &Arc<ReplyRoute>, request: Request, until: Time) {
         match until.since(self.clock.now()) {
             Duration::ZERO => route.hear(&request, Err(CallError::Timeout)),
@@ -100,8 +93,7 @@ impl Calls {
         }
     }
 
-    /// Sends a request in a task of its own, once its trace contexts are known if it has any: it
-    /// waits for them for at most so long.
+    /// Sends a request in its own task. `contexts` includes the longest time to wait for them.
     fn call(
         &mut self,
         route: &Arc<ReplyRoute>,
@@ -153,7 +145,7 @@ impl Calls {
         });
     }
 
-    /// Sends a request of the driver's own: the core sees neither its answer nor its failure.
+    /// Sends a request that the core did not ask for. The core sees neither reply nor failure.
     pub(super) fn probe(&mut self, group: usize, request: Request, timing: &Timing) {
         let Some(token) = self.token(group, &request.to) else { return };
         let deadline = deadline(&request.body, timing);
@@ -191,15 +183,14 @@ impl Calls {
         Some(held)
     }
 
-    /// A token that is cancelled once every member has answered the group's resignation, or cannot
-    /// any more. `None` if none is on its way.
+    /// Returns a token that is cancelled when the calls that carry the group's resignation have all
+    /// ended. `None` if none is in flight.
     pub(super) fn resignation(&self, group: usize) -> Option<CancellationToken> {
         let (token, guard) = self.resignations.get(group)?;
         (guard.strong_count() > 0).then(|| token.clone())
     }
 
-    /// Gives the transport the address of a node. The transport may be the user's: a panic refuses
-    /// the address, and the election goes on.
+    /// Gives the transport a node's address. A panic in a custom transport counts as a refusal.
     pub(super) fn reach(&self, node: &NodeId, address: &str) -> Result<(), String> {
         match catch_unwind(AssertUnwindSafe(|| self.transport.reach(node, address))) {
             Ok(reached) => reached.map_err(|error| error.to_string()),
@@ -207,7 +198,7 @@ impl Calls {
         }
     }
 
-    /// Asks at that address; `None` if the transport cannot.
+    /// Sends a request to an explicit address. Yields `None` if the transport does not support it.
     pub(super) fn call_at(
         &self,
         address: String,
@@ -221,7 +212,7 @@ impl Calls {
         }
     }
 
-    /// Has the transport forget a node. Returns `false` if it panicked.
+    /// Removes a node from the transport. Returns `false` if the transport panicked.
     pub(super) fn forget(&self, node: &NodeId) -> bool {
         catch_unwind(AssertUnwindSafe(|| self.transport.forget(node))).is_ok()
     }
@@ -246,21 +237,21 @@ impl Calls {
     }
 }
 
-/// How long an answer is of use.
+/// Returns how long a reply to this request is useful.
 fn deadline(body: &RequestBody, timing: &Timing) -> Duration {
     match body {
         // The answer to a request that carries a record waits for the disk.
         RequestBody::AppendEntries { record: None, .. } => {
-            // Under a long promise, lost heartbeats and their repeats would reach `OUTSTANDING_MAX`,
-            // and no new one could leave when the network is back.
+            // Under a long lease grant, lost and resent heartbeats would reach `OUTSTANDING_MAX`,
+            // and block new ones when the network is back.
             timing.promise.min((timing.heartbeat * 6).max(timing.round_timeout()))
         }
         _ => timing.election_timeout_min,
     }
 }
 
-/// What a group asks its voters. It counts until one has answered or all calls have ended, so that a
-/// silent member holds up nobody.
+/// A group's vote requests or probes. They count as unanswered until one voter replies or all calls
+/// end, so that one silent member delays no campaign.
 #[derive(Default)]
 struct Poll(Mutex<Option<Arc<()>>>);
 
@@ -274,7 +265,7 @@ impl Poll {
     }
 }
 
-/// Measures how far a voter is, by a question whose answer waits for no disk.
+/// Measures the round trip of a pre-vote, whose reply does not wait for a disk.
 struct RoundTripTimer {
     mail: MailSender,
     group: usize,
@@ -292,7 +283,7 @@ impl RoundTripTimer {
     }
 }
 
-/// Brings what becomes of the requests of one group back to it.
+/// Posts the outcomes of one group's requests to the mailbox.
 #[derive(Debug)]
 pub(super) struct ReplyRoute {
     pub(super) mail: MailSender,
@@ -305,13 +296,13 @@ impl HeartbeatSender for ReplyRoute {
     fn hear(&self, request: &Request, outcome: Result<Reply, CallError>) {
         let (group, me, to) = (self.group, &request.from, &request.to);
         let error = match outcome {
-            // The core judges a cluster hash that differs: its own may be the older one.
+            // A different cluster hash is left to the core: its own may be the outdated one.
             Ok(reply) if reply.from.node != *to || reply.from.cluster != me.cluster => {
                 let error = CallError::Unreachable(describe_stray(me, &reply.from));
                 self.mail.send(Mail::Stray { group, asked: to.clone(), who: reply.from });
                 error
             }
-            // Another group answers for one that is not there.
+            // The peer does not run this group, so another of its groups has replied.
             Ok(reply)
                 if reply.from.group != me.group
                     && reply.verdict != Verdict::Refused(Reason::Overloaded) =>
@@ -336,10 +327,9 @@ impl HeartbeatSender for ReplyRoute {
     }
 }
 
-/// Reports the failure of a call when it is dropped, a panic of the transport included.
+/// Reports the call as failed if it is dropped unsettled, as in a panic of the transport.
 struct PendingCall {
     route: Arc<ReplyRoute>,
-    /// `None` once it is settled.
     request: Option<Request>,
 }
 

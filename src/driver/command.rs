@@ -1,4 +1,4 @@
-//! What users order, and what whoever works for them reports.
+//! Commands from the elector and from running work to the driver.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,45 +20,44 @@ use crate::types::{NodeId, Term, TraceContext};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum StartWhen {
-    /// Once this node is the only leader: every promise to a former leader is over. The default,
-    /// for work that relies on being alone.
+    /// Once the leases of all former leaders have ended, so that no other node can act as leader.
+    /// The default, for work that needs mutual exclusion.
     #[default]
     Exclusive,
-    /// As soon as this node is elected and its first record is committed: a former leader's lease
-    /// may still run, so every write of the work must carry the fence.
+    /// As soon as this node is elected and its no-op is committed. A former leader's lease may
+    /// still be valid, so every write of the work must carry the fencing token.
     Elected,
 }
 
-/// What becomes of a leadership whose work is stalled: see `ElectorBuilder::work_timeout`.
+/// The response to stalled work. See `ElectorBuilder::work_timeout`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum OnStall {
-    /// The log says so, and the work goes on.
+    /// Log a warning, and let the work continue.
     Warn,
-    /// The log says so, and leadership is given up: the work is asked to end, and dropped at the
-    /// drain limit if it does not; then work begins again on a member that contends.
+    /// Log a warning, and give up leadership. The work is asked to stop, and is dropped at the
+    /// drain limit. It then starts again on a member that is willing to lead.
     HandOver,
 }
 
-/// How one run of work ended. It is public for `hustings run` only, and not part of the API.
+/// The outcome of one run of work. Public only for `hustings run`, and not part of the API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WorkEnd {
-    /// It finished, and the member resigns.
+    /// The work finished, and the member resigns.
     Finished,
-    /// It finished. The member keeps leadership, and starts no more work in this term.
+    /// The work finished. The member keeps leadership, and starts no more work in this term.
     FinishedUntilNextTerm,
-    /// It finished. The member keeps leadership, and starts it again, after a backoff if it was short.
+    /// The work finished. The member keeps leadership and restarts it, with backoff if short.
     FinishedToRepeat,
-    /// It failed, and the member hands over.
+    /// The work failed, and the member hands over.
     Failed(WorkFailure),
-    /// It ended because it was asked to, or its caller cancelled it.
+    /// The work stopped on request, or its caller cancelled it.
     Stopped,
-    /// It was ended by force, at the drain limit or with the lease.
+    /// The work was ended by force, at the drain limit or at the end of the lease.
     Killed,
 }
 
-/// A run of work that has ended.
 #[derive(Debug)]
 pub(crate) struct EndedRun {
     pub(crate) term: Term,
@@ -66,7 +65,7 @@ pub(crate) struct EndedRun {
     pub(crate) end: WorkEnd,
 }
 
-/// A transfer that came about: another node leads.
+/// The result of a completed leadership transfer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TransferDone {
@@ -74,97 +73,121 @@ pub struct TransferDone {
     pub to: NodeId,
 }
 
-/// An order for one group.
 #[derive(Debug)]
 pub(crate) enum Command {
     /// Hand out a guard once work may begin.
-    Lead { when: StartWhen, caller: Caller<Delivery> },
-    /// Nobody waits any more for a guard that was asked for.
+    Lead {
+        when: StartWhen,
+        caller: Caller<Delivery>,
+    },
+    /// A `Lead` call was cancelled.
     WaiterGone,
-    /// Nobody took this guard: it is for the next one who waits.
-    Unclaimed { guard: Arc<Guard> },
+    /// The `Lead` call that was to get this guard was cancelled. Offer it to the next one.
+    Unclaimed {
+        guard: Arc<Guard>,
+    },
     /// One call's work has ended. Other calls may still work in the same term.
     RunEnded(EndedRun),
     /// The last guard of this term was dropped.
-    WorkEnded { term: Term },
-    /// `while_leader` has dropped work: a report for the observers.
+    WorkEnded {
+        term: Term,
+    },
+    /// Report stalled or dropped work to the observers.
     Report(crate::observer::ReportKind),
-    /// Work has panicked.
     WorkPanicked,
-    /// A guard has lapsed while the core still leads, or work has become stalled, or is no longer.
+    /// A guard has lapsed while the core still leads, or work has stalled or recovered.
     Recheck,
-    /// Campaign at once. The context is the caller's.
-    Campaign { context: TraceContext },
+    /// Campaign at once, under the caller's trace context.
+    Campaign {
+        context: TraceContext,
+    },
     /// Ask a quorum whether this node still leads in this term.
-    Verify { term: Term, caller: Caller<Result<(), LossCause>> },
-    /// Give up leadership, of this term only if one is named.
-    Resign { term: Option<Term>, caller: Option<Caller<Result<(), ResignError>>> },
-    /// Hand over leadership.
+    Verify {
+        term: Term,
+        caller: Caller<Result<(), LossCause>>,
+    },
+    /// Give up leadership. If `term` is set, only in that term.
+    Resign {
+        term: Option<Term>,
+        caller: Option<Caller<Result<(), ResignError>>>,
+    },
     Transfer(Transfer),
     /// Replace the proclaimed value.
-    Proclaim { value: Bytes, caller: Caller<Result<(), ProclaimError>> },
-    /// Add a member, or remove one.
+    Proclaim {
+        value: Bytes,
+        caller: Caller<Result<(), ProclaimError>>,
+    },
     ChangeMembers(MemberChange),
-    /// Ask the members that this node knows what they hold, as a node that wants to join does.
+    /// Probe the known members, which tells them that this node wants to join.
     AskToJoin,
-    /// Say who has asked to join.
-    Applicants { caller: Caller<Vec<Applicant>> },
-    /// Say what this node knows of the whole group.
-    CollectiveState { caller: Caller<CollectiveState> },
-    /// Whether the application is fit to lead from now on, and why it is not.
-    SetFit { fit: bool, why: String },
+    /// Return the nodes that have asked to join.
+    Applicants {
+        caller: Caller<Vec<Applicant>>,
+    },
+    /// Return this node's view of all members.
+    CollectiveState {
+        caller: Caller<CollectiveState>,
+    },
+    /// Set whether the application is fit to lead, and if not, why.
+    SetFit {
+        fit: bool,
+        why: String,
+    },
     /// Store whether this member is drained, and then apply that to all of its groups.
     SetDrained(DrainChange),
-    /// The application's status from now on.
-    SetStatus { status: Option<Arc<str>>, of_work: Option<Term> },
-    /// Hand out the token that is cancelled once the others have heard of a resignation. Nobody
-    /// answers if none is on its way.
-    Farewell { caller: Caller<CancellationToken> },
-    /// Drain, hand over, leave.
+    /// Set the application's status text.
+    SetStatus {
+        status: Option<Arc<str>>,
+        of_work: Option<Term>,
+    },
+    /// Return the token of `Calls::resignation`. Unanswered if there is none.
+    Farewell {
+        caller: Caller<CancellationToken>,
+    },
+    /// Drain the work, hand over, and stop the group.
     Shutdown,
 }
 
-/// An order to hand over leadership, of this term only if one is named.
+/// A request to transfer leadership. If `term` is set, only in that term.
 #[derive(Debug)]
 pub(crate) struct Transfer {
     pub(crate) term: Option<Term>,
-    /// The successor; the best one if none is named.
+    /// The successor. `None` selects the best one.
     pub(crate) to: Option<NodeId>,
     pub(crate) reason: HandoverReason,
-    /// The caller's.
+    /// The caller's trace context.
     pub(crate) context: TraceContext,
     pub(crate) caller: Caller<Result<TransferDone, TransferError>>,
 }
 
-/// A drain or an undrain on its way to the disk. The answer says whether it is durable.
+/// A request to drain or undrain this member. The result says whether the change is durable.
 #[derive(Debug)]
 pub(crate) struct DrainChange {
     pub(crate) drained: bool,
     pub(crate) caller: Caller<Result<bool, String>>,
 }
 
-/// An order to add a member, or to remove one.
+/// A request to add, move or remove a member.
 #[derive(Debug)]
 pub(crate) struct MemberChange {
     pub(crate) change: Change,
     pub(crate) node: NodeId,
-    /// Where the member is reached.
     pub(crate) address: Option<String>,
     pub(crate) check: AddressCheck,
     pub(crate) caller: Caller<Result<(), MembershipError>>,
 }
 
-/// Whether a member was looked for at its new address.
+/// The state of the check that a member answers at its new address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AddressCheck {
     Open,
     Passed,
-    /// The transport cannot do it.
+    /// The transport does not support the check.
     Impossible,
 }
 
 impl Command {
-    /// `of_work`: the term of the work with which the status ends.
+    /// `of_work`: if set, the status lasts only as long as the work of that term.
     pub(crate) fn set_status(status: &str, of_work: Option<Term>) -> Result<Command, StatusError> {
         if status.len() > STATUS_LEN_MAX {
             return Err(StatusError::TooLong { len: status.len(), max: STATUS_LEN_MAX });

@@ -1,8 +1,7 @@
-//! When each group has something to do next, and who waits for its turn to do it.
+//! Each group's next deadline, and the queue of groups that wait to campaign.
 //!
-//! A member with many groups may lose the leaders of all at one moment. If all campaigned at once, each
-//! answer would come too late, and each question again. So followers whose deadline has come wait in
-//! line while many questions are unanswered. That is safe: to campaign later always is.
+//! If many groups lost their leaders and all campaigned at once, every reply would come too late.
+//! So due followers queue while many polls are unanswered. Campaigning later is always safe.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,13 +11,13 @@ use crate::types::Time;
 pub(super) struct Deadlines {
     by_group: Vec<Slot>,
     by_time: BTreeSet<(Time, usize)>,
-    /// Among them some that have nothing to do any more.
+    /// May include groups that have nothing to do any more.
     queue: VecDeque<usize>,
 }
 
 #[derive(Debug, Clone, Copy)]
 struct Slot {
-    /// [`Time::NEVER`] while it waits for its turn: that is no lateness of the loop.
+    /// [`Time::NEVER`] while the group is queued, so that the wait does not count as a stall.
     at: Time,
     is_queued: bool,
 }
@@ -47,12 +46,12 @@ impl Deadlines {
         self.by_time.first().map_or(Time::NEVER, |(at, _)| *at)
     }
 
-    /// The groups whose deadline has come, each with it.
+    /// Returns the deadline and the index of each group that is due.
     pub(super) fn due(&self, now: Time) -> impl Iterator<Item = (Time, usize)> {
         self.by_time.iter().copied().take_while(move |(at, _)| *at <= now)
     }
 
-    /// Has a group wait for its turn in place of its deadline.
+    /// Queues a group, and clears its deadline.
     pub(super) fn enqueue(&mut self, group: usize) {
         self.set(group, Time::NEVER);
         if !std::mem::replace(&mut self.by_group[group].is_queued, true) {

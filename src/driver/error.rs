@@ -1,4 +1,4 @@
-//! What can go wrong for users of an elector: one small enum for each call.
+//! The errors of the elector's API: one enum for each operation.
 
 use crate::codes::codes;
 use crate::config::ConfigError;
@@ -10,7 +10,7 @@ use crate::storage::StorageError;
 use crate::transport::TransportError;
 use crate::types::{GroupId, NameError, NodeId};
 
-/// A `main` that returns an error prints its `Debug`: here that is the sentence, with advice.
+/// A `main` that returns an error prints its `Debug`, so that shows the message and its advice.
 macro_rules! debug_as_display {
     ($($error:ident)*) => {$(
         impl std::fmt::Debug for $error {
@@ -26,7 +26,7 @@ debug_as_display!(StartError LeadError ResignError StatusError TransferError Pro
 /// An error of the user's own work.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The end of a sentence: where to ask instead.
+/// Returns the end of a "does not lead" message, which names the leader.
 fn leader_hint(leader: &Option<NodeId>) -> String {
     match leader {
         Some(leader) => format!(": the leader is {leader}"),
@@ -233,7 +233,7 @@ impl LossCause {
         }
     }
 
-    /// The cause that the core hears when a lease was revoked here.
+    /// The cause to pass to the core when the driver has revoked a lease.
     pub(super) fn revocation(self) -> Revocation {
         match self {
             LossCause::WorkEnded => Revocation::WorkEnded,
@@ -368,7 +368,7 @@ codes! {
 }
 
 impl TransferError {
-    /// From the core's refusal. `leader`: the leader, if it is another node.
+    /// Converts the core's refusal. `leader`: the leader, if it is another node.
     pub(super) fn refused(refused: TransferRefused, leader: Option<NodeId>) -> TransferError {
         match refused {
             TransferRefused::NotLeader => TransferError::NotLeader { leader },
@@ -461,7 +461,7 @@ codes! {
 }
 
 impl MembershipError {
-    /// From the core's refusal. `leader`: the leader, if it is another node.
+    /// Converts the core's refusal. `leader`: the leader, if it is another node.
     pub(super) fn refused(refused: MembershipRefused, leader: Option<NodeId>) -> MembershipError {
         match refused {
             MembershipRefused::NotLeader => MembershipError::NotLeader { leader },

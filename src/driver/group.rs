@@ -1,4 +1,4 @@
-//! One group of the driver: its core, what is published of it, and the calls that wait for it.
+//! One election group: its core, its published state, and the calls that wait for it.
 
 mod outcomes;
 mod work;
@@ -36,11 +36,10 @@ use crate::node::{Input, Node, Output};
 use crate::record::{Member, RecordId};
 use crate::types::{GroupId, NodeId, Term, Time};
 
-/// How many groups of a driver watch for its stalls. In an outage each wakes it twice in an election
-/// timeout.
+/// At most this many groups check for stalls: in an outage each wakes the loop twice a timeout.
 const WATCHED_GROUPS_MAX: usize = 16;
 
-/// What users see of a group.
+/// The channels through which the elector watches a group.
 #[derive(Debug)]
 pub(crate) struct Published {
     pub(crate) view: watch::Sender<View>,
@@ -49,7 +48,7 @@ pub(crate) struct Published {
     pub(crate) members: watch::Sender<Vec<Member>>,
 }
 
-/// User work under a term, as far as the core was told.
+/// Running work that the core knows of.
 #[derive(Debug)]
 struct Work {
     lease: Arc<LeaseCell>,
@@ -71,7 +70,7 @@ pub(super) struct GroupSetup {
 
 #[derive(Debug)]
 pub(super) struct Group {
-    /// Its number in this driver.
+    /// The group's index in this driver.
     pub(super) index: usize,
     pub(super) id: GroupId,
     pub(super) node: Node,
@@ -89,30 +88,29 @@ pub(super) struct Group {
     pub(super) stalls: Stalls,
     /// Work has panicked, and no call has waited for leadership since.
     pub(super) has_panicked: bool,
-    /// The core has heard of the current pause.
+    /// The core has been given `Input::Paused` for the current pause.
     pub(super) pause_reported: bool,
-    /// Until then a follower does not act on its deadline: see [`Group::notice_pause`].
+    /// A follower's election timeout is deferred until then: see [`Group::notice_pause`].
     listen_until: Time,
-    /// When the driver looks at this group though nothing is due, to notice a stall of its own.
+    /// An extra deadline, whose only purpose is to detect a stall of the driver.
     stall_check_at: Time,
     published: Published,
     committed: Option<RecordId>,
     /// The record on the disk at the start was written by a leader.
     had_leader_at_start: bool,
-    /// The nodes of the newest record.
+    /// The members of the latest record.
     listed: Vec<NodeId>,
     /// The record whose members the inbox knows.
     pub(super) published_members: Option<RecordId>,
-    /// What guards see of the current leadership.
+    /// The lease of the current leadership, shared with its guards.
     lease: Option<Arc<LeaseCell>>,
     work: Option<Work>,
     drain_limit: Duration,
     clock: Clock,
-    /// It was told to leave.
+    /// A shutdown has begun.
     is_leaving: bool,
-    /// When a shutdown no longer waits for work.
     pub(super) shutdown_deadline: Time,
-    /// Until then a shutdown waits for the admission of a disk.
+    /// A shutdown waits until then for the admission of a disk.
     admission_wait_until: Option<Time>,
     waiters: Vec<Waiter>,
     willingness: WillingnessTracker,
@@ -172,8 +170,7 @@ impl Group {
         &self.published
     }
 
-    /// Publishes the outcome of a step to guards and users: before anything of the same output
-    /// leaves (E5).
+    /// Publishes a step's outcome to guards and users. Call before sending its messages (E5).
     pub(super) fn publish(&mut self, events: &[Event]) {
         self.publish_lease(events);
         let advertised = self.advertisement.of_leader(&self.node);
@@ -192,7 +189,6 @@ impl Group {
         }
     }
 
-    /// Tells the guards how long the core may lead.
     fn publish_lease(&mut self, events: &[Event]) {
         let (term, lease) = (self.node.term(), self.node.lease());
         if let Some(former) = self.lease.take_if(|former| lease.is_none() || former.term != term) {
@@ -222,7 +218,7 @@ impl Group {
         }
     }
 
-    /// When the driver must look at this group again.
+    /// When the group next needs the loop.
     pub(super) fn deadline(&self, now: Time) -> Time {
         let mut deadline = self
             .node_deadline()
@@ -241,13 +237,12 @@ impl Group {
         deadline.min(self.work_due(now))
     }
 
-    /// What the observers are shown of the group.
     pub(super) fn observed(&mut self) -> Observed<'_> {
         let Group { index, node, peers, lease, members, heartbeats, .. } = self;
         Observed { index: *index, node, peers, lease: lease.as_ref(), members, heartbeats }
     }
 
-    /// The timing in force, or the configured one if that is slower: for what waits for disks or work.
+    /// The slower of the current and the configured timing, for waits that involve disks or work.
     pub(super) fn slowest_timing(&self) -> &Timing {
         let (in_force, configured) = (self.node.timing(), &self.node.config().timing);
         if in_force.heartbeat < configured.heartbeat { configured } else { in_force }
@@ -266,11 +261,10 @@ impl Group {
         now < self.listen_until && self.node.role() == Role::Follower
     }
 
-    /// Tells the core, once, that the driver stood still. Returns whether it did.
+    /// Gives the core `Input::Paused`, once per pause. Returns whether it did.
     ///
-    /// A node that stood still cannot know whether its leader was silent: the leader's calls have
-    /// timed out meanwhile, and its connection may be closed. So a follower waits for the next
-    /// heartbeat before it acts on a deadline that has passed.
+    /// A paused node cannot know whether its leader was silent: the leader's calls have timed out,
+    /// and the connection may be closed. So a follower first waits for the next heartbeat.
     pub(super) fn notice_pause(&mut self, now: Time, deadline: Time, out: &mut Output) -> bool {
         self.schedule_stall_check(now);
         if !self.is_late(now, deadline) || std::mem::replace(&mut self.pause_reported, true) {
@@ -282,9 +276,9 @@ impl Group {
         true
     }
 
-    /// A follower's own deadline is up to two election timeouts away, and would hide a stall of that
-    /// length. With this one every stall longer than an election timeout is noticed. Each heartbeat
-    /// moves it on, so that it wakes no idle member.
+    /// A follower's own deadline is up to two election timeouts away, and would hide a stall of
+    /// that length. This one detects every stall longer than an election timeout. Each heartbeat
+    /// postpones it, so it never wakes an idle member.
     fn schedule_stall_check(&mut self, now: Time) {
         if self.index < WATCHED_GROUPS_MAX {
             let timing = self.node.timing();
@@ -293,12 +287,12 @@ impl Group {
         }
     }
 
-    /// Whether its deadline has passed by so much that the driver must have stood still.
+    /// Whether `deadline` is so far past that the driver must have been paused.
     pub(super) fn is_late(&self, now: Time, deadline: Time) -> bool {
         now.since(deadline) > self.node.timing().promise / 2
     }
 
-    /// Whether what is due can wait for its turn: a campaign can, and the end of work cannot.
+    /// Whether the group's deadline may be queued: a campaign can wait, the end of work cannot.
     pub(super) fn can_wait(&self) -> bool {
         self.node.role() == Role::Follower && self.work.is_none() && !self.is_leaving
     }
@@ -340,12 +334,11 @@ impl Group {
         }
     }
 
-    /// Whether the application is fit to lead.
     pub(super) fn set_fit(&mut self, fit: bool, why: String) {
         self.willingness.set_fit(fit, why);
     }
 
-    /// Whether this member is drained. A witness stays on standby either way.
+    /// Sets whether this member is drained. A witness stays on standby either way.
     pub(super) fn set_drained(&mut self, drained: bool) {
         self.maintenance.is_drained = drained;
         let standby = self.maintenance.standby();
@@ -353,14 +346,13 @@ impl Group {
         self.members.set_standby(standby);
     }
 
-    /// This member's willingness as an input of the core, if that is new.
     pub(super) fn willingness_input(&mut self, now: Time) -> Option<Input> {
         let wanted = self.is_wanted();
         self.willingness.has_failed = self.lifecycle.has_failed_recently();
         self.willingness.next_input(now, wanted, self.node.timing().heartbeat)
     }
 
-    /// Nodes that need not be reached any more: removed, or not added after all.
+    /// Returns the nodes that were removed, or whose addition failed.
     pub(super) fn departed(&mut self, events: &[Event]) -> Vec<NodeId> {
         let mut departed = Vec::new();
         for event in events {
@@ -381,17 +373,15 @@ impl Group {
         departed
     }
 
-    /// Sets the latest end of a shutdown: it waits for work until the drain limit, and for the
-    /// protocol a little longer.
+    /// Sets the shutdown deadline: the drain limit for the work, plus time for the handover.
     pub(super) fn begin_shutdown(&mut self, now: Time) {
         let limit = self.drain_limit.saturating_add(self.slowest_timing().election_timeout_max * 2);
         self.is_leaving = true;
         self.shutdown_deadline = self.shutdown_deadline.min(now + limit);
     }
 
-    /// Whether a shutdown must wait for a member's new disk to be admitted: a leader that leaves
-    /// meanwhile leaves a disk without a vote behind, and may take the last quorum with it. Half of
-    /// the drain limit remains for the work.
+    /// Whether a shutdown must wait for a member's new disk to be admitted. Otherwise that disk
+    /// stays without a vote, which may cost the quorum. Half the drain limit remains for the work.
     pub(super) fn shutdown_must_wait(&mut self, now: Time) -> bool {
         if self.node.is_admitting_disk() {
             self.admission_wait_until.get_or_insert(now + self.drain_limit / 2);
@@ -399,7 +389,7 @@ impl Group {
         self.admission_wait_until.is_some()
     }
 
-    /// Whether a shutdown that waits goes on now.
+    /// Returns `true` once, when a shutdown no longer needs to wait for the admission.
     pub(super) fn resumes_shutdown(&mut self, now: Time) -> bool {
         let done = |until: &mut Time| now >= *until || !self.node.is_admitting_disk();
         self.admission_wait_until.take_if(done).is_some()
@@ -409,7 +399,7 @@ impl Group {
         self.lease.as_ref().is_some_and(|current| Arc::ptr_eq(current, lease))
     }
 
-    /// The current leadership, if it is that of `term`, or if no term is named.
+    /// The current lease, if `term` is its term or `None`.
     pub(super) fn lease_in(&self, term: Option<Term>) -> Option<Arc<LeaseCell>> {
         self.lease.clone().filter(|lease| term.is_none_or(|term| term == lease.term))
     }
@@ -439,7 +429,7 @@ impl Group {
     }
 }
 
-/// A driver that is gone keeps no lease alive.
+/// Ends all leases, since nothing renews them any more.
 impl Drop for Group {
     fn drop(&mut self) {
         for lease in self.lease.iter().chain(self.work.iter().map(|work| &work.lease)) {
@@ -458,7 +448,6 @@ fn loss_cause(events: &[Event]) -> Option<LossCause> {
     })
 }
 
-/// Why the guard was revoked, if it was.
 fn revocation_cause(events: &[Event]) -> Option<LossCause> {
     events.iter().find_map(|event| match event.kind {
         EventKind::GuardRevoked { cause, .. } => Some(LossCause::of(cause)),

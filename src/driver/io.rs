@@ -1,4 +1,4 @@
-//! What the groups of a driver share: everything through which a step reaches the world.
+//! The I/O handles and the state that all groups of a driver share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,18 +29,17 @@ pub(super) struct Io {
     pub(super) bootstrap: Bootstrap,
     pub(super) addresses: Addresses,
     address_store: AddressStore,
-    /// The groups have not been told the newest addresses.
+    /// The groups' peer tables do not have the latest addresses yet.
     pub(super) addresses_are_new: bool,
-    /// Requests that wait for this node's reply.
     pub(super) open_requests: BTreeMap<CallId, OpenRequest>,
     next_call: CallId,
-    /// Groups that were not told to leave.
+    /// Groups that have not begun to shut down.
     active_groups: BTreeSet<usize>,
     /// Groups whose newest write failed.
     storage_failed: BTreeSet<usize>,
-    /// A pause was noticed, and what arrived in it has not been read yet.
+    /// A pause was detected, and the messages that arrived during it have not been read yet.
     pub(super) has_paused: bool,
-    /// Emptied after each step, its memory kept.
+    /// The core's output buffer, reused for each step.
     pub(super) out: Output,
 }
 
@@ -49,11 +48,10 @@ pub(super) struct Io {
 pub(super) struct OpenRequest {
     pub(super) group: usize,
     pub(super) reply: Responder,
-    /// Whether the asker traces it, and so compares the clocks.
+    /// The sender traces the request, and so wants this node's wall clock.
     pub(super) is_traced: bool,
 }
 
-/// The started components that an [`Io`] is made of.
 pub(super) struct IoParts {
     pub(super) clock: Clock,
     pub(super) mail: MailSender,
@@ -90,7 +88,7 @@ impl Io {
         }
     }
 
-    /// Gives a request its number, under which the core answers it.
+    /// Registers a request, and returns the id under which the core replies.
     pub(super) fn open_request(&mut self, request: OpenRequest) -> CallId {
         let call = self.next_call;
         self.next_call = CallId(call.0.wrapping_add(1));
@@ -98,7 +96,7 @@ impl Io {
         call
     }
 
-    /// A group was told to leave. The member leaves once all of its groups do.
+    /// Records that a group is shutting down. The member is `Stopping` once all of them are.
     pub(super) fn note_leaving(&mut self, group: usize) {
         self.active_groups.remove(&group);
         if self.active_groups.is_empty() {
@@ -111,7 +109,7 @@ impl Io {
         self.inbox.condition().worsen(Health::StorageFailed);
     }
 
-    /// The member is well again once no write of any group has failed since.
+    /// The member is healthy again once the storage has recovered for every group.
     pub(super) fn note_storage_healed(&mut self, group: usize) {
         self.storage_failed.remove(&group);
         if self.storage_failed.is_empty() {
@@ -119,7 +117,7 @@ impl Io {
         }
     }
 
-    /// Removes what is left of a group that has left. Requests that wait for it go unanswered.
+    /// Removes a stopped group. Its open requests go unanswered.
     pub(super) fn remove(&mut self, group: usize) {
         self.deadlines.set(group, Time::NEVER);
         self.open_requests.retain(|_, request| request.group != group);
@@ -128,15 +126,15 @@ impl Io {
         self.inbox.condition().leave(group);
     }
 
-    /// Has the transport use a newer address. If it refuses, nothing is changed.
+    /// Passes a newer address to the transport. If that refuses it, nothing changes.
     pub(super) fn update_address(&mut self, update: Update) -> Result<(), String> {
         self.calls.reach(&update.node, &update.address)?;
         self.addresses.apply(update);
         Ok(())
     }
 
-    /// Takes the addresses that a member's request carries: only those of members, or any member
-    /// could have this node connect anywhere.
+    /// Applies the addresses in a member's request. Those of non-members are ignored, or any member
+    /// could make this node connect anywhere.
     pub(super) fn receive_addresses(&mut self, from: &NodeId, encoded: &Arc<str>) {
         let mut has_changed = false;
         for update in self.addresses.receive(from, encoded) {
@@ -171,7 +169,7 @@ impl Io {
         });
     }
 
-    /// Stores the addresses, and passes them on.
+    /// Stores the addresses, and attaches them to future requests.
     pub(super) fn publish_addresses(&mut self) {
         self.address_store.save(&self.addresses);
         self.writer.verify_now();

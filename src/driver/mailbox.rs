@@ -1,16 +1,15 @@
-//! Everything that reaches the loop, in one mailbox with a lane for each kind of sender.
+//! The loop's input queues, called lanes, in order of priority (V5).
 //!
 //! | lane | holds | bounded by |
 //! |---|---|---|
-//! | awaited | answers to this node's requests, the end of its writes | what is under way |
+//! | awaited | replies to this node's requests, completed writes | the operations in flight |
 //! | connections | connections to peers that were made or lost | the transport, which waits |
-//! | commands | calls of users, and the end of their work | nothing: users are this process |
-//! | members | requests of members | a share of the lane for each name |
-//! | strangers | requests of everybody else | a few dozen |
+//! | commands | API calls, and the end of work | nothing: they come from this process |
+//! | members | requests from members | a share of the lane for each name |
+//! | strangers | requests from non-members | a few dozen |
 //!
-//! The order is that of urgency (V5). Each lane that others can fill has a quota in each turn of
-//! the loop: a flood in one of them delays no other by more than that, and no deadline by more than
-//! one turn.
+//! The last three have a quota for each iteration of the loop. A flood in one lane delays the
+//! others by at most that quota, and a deadline by at most one iteration.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,43 +24,51 @@ use crate::node::Input;
 use crate::transport::{Arrivals, InboundRequest};
 use crate::types::{NodeId, Term, Time};
 
-/// Something for one group, which is named by its number, or for all of them.
+/// A message to the loop. A `usize` is the index of a group.
 #[derive(Debug)]
 pub(crate) enum Mail {
-    /// An input of the core that this node waits for.
+    /// A reply, a failed call or a completed write.
     Input(usize, Input),
-    /// An order of a user, or the end of work.
     Command(usize, Command),
-    /// The answer to a probe, which the core did not ask.
+    /// The reply to a probe, which the core does not see.
     ProbeReply(usize, Box<Reply>),
-    /// How long a question to that member and its answer were under way.
-    Distance { group: usize, to: NodeId, round_trip: Duration },
-    /// Another node has answered than the one that was asked.
-    Stray { group: usize, asked: NodeId, who: Arc<Identity> },
-    /// A heartbeat that has to be sent again, and until when its answer is of use.
-    Undelivered { group: usize, request: Request, until: Time },
-    /// A node that was removed a while ago need not be reached any more, unless it is a member
-    /// again.
+    /// The round trip of a pre-vote to that member.
+    Distance {
+        group: usize,
+        to: NodeId,
+        round_trip: Duration,
+    },
+    /// `who` replied to a request for `asked`.
+    Stray {
+        group: usize,
+        asked: NodeId,
+        who: Arc<Identity>,
+    },
+    /// A heartbeat to resend, and the time at which it expires.
+    Undelivered {
+        group: usize,
+        request: Request,
+        until: Time,
+    },
+    /// The transport may drop this removed node, unless it is a member again.
     Forget(NodeId),
-    /// The storage has answered a drain or an undrain: whether it is durable, or why it failed.
+    /// The result of storing a drain or an undrain: whether it is durable, or the error.
     DrainSaved(DrainChange, Result<bool, String>),
     /// A connection was made or lost: an input for the cores of all groups.
     Connection(Input),
-    /// A request of a member.
     MemberRequest(InboundRequest),
-    /// A request of anybody else.
     StrangerRequest(InboundRequest),
 }
 
-/// Puts mail into the mailbox, for whoever works for the loop or asks it.
+/// The sending end of the mailbox.
 #[derive(Debug, Clone)]
 pub(crate) struct MailSender {
     awaited: mpsc::UnboundedSender<Mail>,
-    /// One lane for all of them: whoever orders a transfer and then ends the work means that order.
+    /// One lane for all commands, so that a transfer is handled before a later end of the work.
     commands: mpsc::UnboundedSender<Mail>,
 }
 
-/// Sends the news of a group's guards as commands.
+/// Sends the notifications of a group's guards as commands.
 #[derive(Debug)]
 struct GuardMail(MailSender, usize);
 
@@ -80,12 +87,11 @@ impl MailSender {
         Arc::new(GuardMail(self.clone(), group))
     }
 
-    /// Whether both go to one driver.
     pub(crate) fn is_same(&self, other: &MailSender) -> bool {
         self.awaited.same_channel(&other.awaited)
     }
 
-    /// Returns whether the driver still lives.
+    /// Returns whether the driver is still running.
     pub(crate) fn send(&self, mail: Mail) -> bool {
         match &mail {
             Mail::Command(..) => self.commands.send(mail).is_ok(),
@@ -94,7 +100,7 @@ impl MailSender {
     }
 }
 
-/// The loop's end.
+/// The receiving end, which the loop owns.
 #[derive(Debug)]
 pub(super) struct Mailbox {
     awaited: mpsc::UnboundedReceiver<Mail>,
@@ -102,7 +108,7 @@ pub(super) struct Mailbox {
     arrivals: Arrivals,
 }
 
-/// How much of each lane that others can fill one turn of the loop takes.
+/// The number of messages that one iteration of the loop may still take from each limited lane.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Quota {
     commands: usize,
@@ -113,13 +119,11 @@ pub(super) struct Quota {
 impl Quota {
     pub(super) const PER_ITERATION: Quota = Quota { commands: 32, members: 128, strangers: 4 };
 
-    /// What members have sent by now, and nothing of anybody else: it tells whether the leader
-    /// lives.
+    /// A quota for only the queued requests of members, which show whether the leader is alive.
     pub(super) fn queued_from_members(mailbox: &Mailbox) -> Quota {
         Quota { commands: 0, members: mailbox.arrivals.members.len(), strangers: 0 }
     }
 
-    /// Whether a lane may hold more than was taken.
     pub(super) fn is_spent(self) -> bool {
         self.commands == 0 || self.members == 0 || self.strangers == 0
     }
@@ -133,8 +137,8 @@ impl Mailbox {
         (sender, Mailbox { awaited, commands, arrivals })
     }
 
-    /// Drops what others asked, so that they hear that nobody is here. Returns the rest, which
-    /// nobody reads any more: users hear of the end when everything is released.
+    /// Drops the queued requests, so that their senders see a failure. Returns the other lanes, to
+    /// be kept until all resources are released: dropping them tells users that the driver stopped.
     pub(super) fn close_requests(self) -> impl Sized {
         (self.awaited, self.commands)
     }
@@ -153,7 +157,7 @@ impl Mailbox {
         }
     }
 
-    /// The most urgent mail that is here already, within the quota.
+    /// Returns the most urgent queued mail within the quota, without waiting.
     pub(super) fn try_next(&mut self, quota: &mut Quota) -> Option<Mail> {
         let Mailbox { awaited, commands, arrivals } = self;
         if let Ok(mail) = awaited.try_recv() {
@@ -206,8 +210,7 @@ mod tests {
         InboundRequest { request, context: TraceContext::NONE, peer: None, addresses: None, reply }
     }
 
-    /// What a lease waits for is taken first, however much waits elsewhere; and each lane that
-    /// others can fill has its share.
+    /// Input that a lease depends on comes first, and each limited lane gets its quota.
     #[test]
     fn a_flood_in_one_lane_does_not_starve_the_others() {
         let lane = || {

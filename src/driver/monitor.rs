@@ -1,5 +1,4 @@
-//! Readiness, conditions, status and telemetry. Monitors read the core and the peer table, and
-//! change neither.
+//! Readiness, conditions, status and telemetry. Monitors only read the core and the peer table.
 
 pub(super) mod diagnosis;
 pub(super) mod handovers;

@@ -1,4 +1,4 @@
-//! The peer table: one row for each other node of a group. Only the loop writes it, in
+//! The peer table: one row for each other node of a group. Only the loop writes it, mostly in
 //! `step/record.rs`. Policies and monitors read it.
 //!
 //! The parts of a row differ in which messages count as contact, and in how long they are kept:

@@ -1,4 +1,4 @@
-//! The loop itself: receive, step, look at the clock, wait.
+//! Starts the driver and runs its loop: receive, step, serve deadlines, wait.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -30,28 +30,23 @@ use crate::record::HardState;
 use crate::transport::{AnyTransport, Arrivals, InboundRequest, Inbox};
 use crate::types::{GroupId, NodeId, Time};
 
-/// How many turns of the other tasks a message takes to its socket: its own task, and that of its
-/// connection.
+/// The yields that a message needs to reach its socket: for its own task and its connection's.
 const SEND_YIELDS: usize = 2;
-/// How often the other tasks get a turn after a pause, so that what arrived meanwhile is read
-/// before anybody campaigns.
+/// The yields after a pause, so that messages that arrived are read before any group campaigns.
 const CATCH_UP_YIELDS: usize = 16;
-/// How often it is looked whether groups that wait in line can go on: not every call ends with mail.
+/// The retry interval for queued groups, since not every call ends with mail.
 const QUEUE_POLL: Duration = Duration::from_millis(5);
-/// How often it is logged that requests are refused, while they are.
 const REFUSALS_LOGGED_EVERY: Duration = Duration::from_secs(60);
-/// How long the last messages have to leave.
+/// The time that the last calls get to finish in a shutdown.
 const CALLS_MAX: Duration = Duration::from_millis(300);
-/// How long the transport may take to close its connections.
+/// The time that the transport gets to close its connections.
 const STOP_MAX: Duration = Duration::from_secs(2);
 
-/// Builds the driver, hands out its handles or its failure, and serves until the last group has
-/// left.
+/// Builds the driver, sends its handles or its error to `started`, and runs until all groups stop.
 pub(super) async fn run(setup: Setup, started: oneshot::Sender<Result<Started, StartError>>) {
     let (inbox, arrivals) = Inbox::of_driver(setup.clock.clone());
     let ended = CancellationToken::new();
-    // Declared first and so dropped last, also in a panic: whoever waits for the end sees
-    // everything released.
+    // Declared first and so dropped last, also in a panic: `ended` fires after all is released.
     let _end = ended.clone().drop_guard();
     let _stopped = StopGuard(inbox.condition().clone());
     match Driver::build(setup, inbox, arrivals).await {
@@ -60,7 +55,7 @@ pub(super) async fn run(setup: Setup, started: oneshot::Sender<Result<Started, S
             driver.ended = driver.groups.iter().map(|_| ended.child_token()).collect();
             let groups = driver.groups.iter().flatten();
             let handles = groups.map(|group| driver.handle(group)).collect();
-            // Whoever does not take them, now or later, lets the driver leave.
+            // If nobody accepts the handles, dropping them shuts the driver down.
             drop(started.send(Ok(Started(handles))));
             driver.serve().await;
         }
@@ -72,15 +67,15 @@ struct Driver {
     timer: Timer,
     transport: Arc<dyn AnyTransport>,
     io: Io,
-    /// `None` once a group has left.
+    /// `None` once a group has stopped.
     groups: Vec<Option<Group>>,
-    /// Cancelled when that group has left; for the last one, when everything is released.
+    /// By group: see [`Handle::ended`].
     ended: Vec<CancellationToken>,
     by_name: HashMap<GroupId, usize>,
     reconnect: Reconnect,
-    /// Emptied after each turn, its memory kept.
+    /// A buffer for the due groups, reused in each iteration.
     due: Vec<usize>,
-    /// How many refused requests the log has counted, and when.
+    /// The count of refused requests at the last log line, and its time.
     refusals_logged: (u64, Option<Time>),
     is_drained: Arc<AtomicBool>,
 }
@@ -200,7 +195,7 @@ impl Driver {
                 self.receive(mail);
             }
             if self.receive_waiting(Quota::PER_ITERATION).is_spent() {
-                // The tasks that carry the messages out get their turn in a flood, too.
+                // Let the sending tasks run, even in a flood.
                 tokio::task::yield_now().await;
             }
             if self.has_paused() {
@@ -216,8 +211,7 @@ impl Driver {
         self.finish().await;
     }
 
-    /// Hands the observers what there is to show. To wake them may cost this thread its turn: what
-    /// is on its way leaves first.
+    /// Flushes to the observers if due. Waking them may preempt this thread, so messages go first.
     async fn flush_observers(&mut self) {
         let deadline = self.io.observers.deadline();
         if deadline != Time::NEVER && deadline <= self.io.clock.now() {
@@ -228,7 +222,7 @@ impl Driver {
         }
     }
 
-    /// Receives what is here already, and returns what is left of the quota.
+    /// Handles the queued mail, and returns the rest of the quota.
     fn receive_waiting(&mut self, mut quota: Quota) -> Quota {
         while let Some(mail) = self.mailbox.try_next(&mut quota) {
             self.receive(mail);
@@ -250,7 +244,7 @@ impl Driver {
         match mail {
             Mail::Input(at, input) => self.with_group(at, |group| group.receive(input)),
             Mail::Command(at, command) => {
-                // Whoever waits for a group that has left learns it from the dropped channel.
+                // If the group has stopped, the caller learns it from the dropped channel.
                 self.with_group(at, |group| group.receive_command(command));
             }
             Mail::ProbeReply(at, reply) => self.with_group(at, |group| {
@@ -315,7 +309,7 @@ impl Driver {
             .log(move || tracing::info!(target: "hustings::election", %node, "{line}"));
     }
 
-    /// A group that is not here is refused, with a reason, by one that is.
+    /// Returns the request's group. If that does not run here, another one, which refuses it.
     fn group_of(&self, inbound: &InboundRequest) -> usize {
         let named = self.by_name.get(&inbound.request.from.group).copied();
         named.or_else(|| self.groups.iter().position(Option::is_some)).unwrap_or(0)
@@ -354,7 +348,7 @@ impl Driver {
         });
     }
 
-    /// Lets something happen to a group, unless it has left; if it leaves with that, it is removed.
+    /// Runs `action` on a group unless it has stopped, and removes the group if it stops.
     fn with_group(
         &mut self,
         at: usize,
@@ -375,8 +369,8 @@ impl Driver {
         }
     }
 
-    /// Logs how many requests were refused before the core saw them: with one that was let in, and
-    /// once a minute at most.
+    /// Logs the number of requests that the inbox refused, at most once a minute. Called when a
+    /// non-member's request is let in.
     fn log_refusals(&mut self) {
         let (count, now) = (self.io.gauges.turned_away(), self.io.clock.now());
         let (logged, at) = self.refusals_logged;
@@ -416,7 +410,7 @@ impl Driver {
         }
     }
 
-    /// While a group has no record, finds out which members it would get.
+    /// While some group has no record, updates the members that it would bootstrap with.
     fn review_bootstrap(&mut self) {
         let bootstrap = &mut self.io.bootstrap;
         if !bootstrap.is_open || !bootstrap.is_stale {
@@ -427,14 +421,14 @@ impl Driver {
         if !bootstrap.is_open
             && let Some(group) = self.groups.iter().flatten().next()
         {
-            // They were asked before the bootstrap, and may not exist.
+            // These nodes were probed before the bootstrap, and may not exist.
             let mut unlisted = self.io.addresses.all();
             unlisted.retain(|node, _| !group.node.config().members.contains(node));
             unlisted.keys().for_each(|node| self.forget(node));
         }
     }
 
-    /// Whether a pause was noticed that no deadline has been served since.
+    /// Whether a step has detected a pause, or a deadline is late enough to show one.
     fn has_paused(&mut self) -> bool {
         let now = self.io.clock.now();
         let is_late = |(deadline, at): (Time, usize)| {
@@ -444,8 +438,7 @@ impl Driver {
         std::mem::take(&mut self.io.has_paused) || self.io.deadlines.due(now).any(is_late)
     }
 
-    /// After a pause: reads what had arrived, so that nobody campaigns against a leader whose
-    /// heartbeats wait in a queue.
+    /// Reads the requests that arrived in a pause, so that nobody campaigns against a live leader.
     async fn catch_up(&mut self) {
         for _ in 0..CATCH_UP_YIELDS {
             tokio::task::yield_now().await;
@@ -478,8 +471,8 @@ impl Driver {
         }
     }
 
-    /// Has every group send its heartbeats now that would before the next round, so that they share
-    /// writes and wake-ups. A new leader falls in with the others, and never hurries them.
+    /// Sends now the heartbeats of all groups that are due before `next_round`, so that they share
+    /// writes and wake-ups. A new leader adopts the others' schedule, and never advances it.
     fn align_heartbeats(&mut self, next_round: Time) {
         for at in 0..self.groups.len() {
             self.with_group(at, |group| {
@@ -496,8 +489,7 @@ impl Driver {
     async fn finish(self) {
         let Driver { mailbox, transport, groups, reconnect, io, .. } = self;
         let Io { clock, calls, writer, open_requests, observers, .. } = io;
-        // Their guards are revoked before the listener closes; who still asks hears that nobody is
-        // here.
+        // Revoke the guards before the listener closes. Delayed and queued requests fail.
         drop((groups, reconnect));
         let _unread = mailbox.close_requests();
         calls.finish(CALLS_MAX).await;
@@ -515,7 +507,7 @@ fn is_of_this_cluster(node: &Node, from: &Identity) -> bool {
         && record.is_some_and(|record| record.member(&from.node).is_some())
 }
 
-/// Stops the transport in a task of its own, since it may be a user's, and may panic.
+/// Stops the transport in its own task, since a custom transport may panic.
 async fn stop(transport: Arc<dyn AnyTransport>, clock: &Clock) {
     let (stopping, stopped) = oneshot::channel::<()>();
     clock.spawn(async move {

@@ -1,4 +1,4 @@
-//! One step of a group: an input for its core, and everything that the core asks for.
+//! One step of a group: passes an input to the core, and executes its output.
 
 mod commands;
 mod drive;
@@ -20,19 +20,18 @@ use crate::node::{Input, Output, Persist};
 use crate::observer::HandoverReason;
 use crate::types::Time;
 
-/// A group together with what it reaches the world through: looked up once for all that happens to
-/// it in one go.
+/// A group together with the driver's shared I/O.
 pub(super) struct GroupMut<'a> {
     pub(super) group: &'a mut Group,
     pub(super) io: &'a mut Io,
 }
 
-/// The group has left for good: nothing more can happen to it.
+/// The group has stopped permanently, and must be removed.
 #[derive(Debug)]
 pub(super) struct HasLeft;
 
 impl GroupMut<'_> {
-    /// Gives the core an input, and leadership to whoever may have it now.
+    /// Steps the core, applies the policies, and starts the work if it may start now.
     pub(super) fn receive(&mut self, input: Input) -> Result<(), HasLeft> {
         if let Some(leader) = self.group.maintenance.leader_to_notify(&self.group.node, &input) {
             self.probe(&leader);
@@ -57,8 +56,7 @@ impl GroupMut<'_> {
 
     fn revoke_lapsed(&mut self) -> Result<(), HasLeft> {
         if let Some(cause) = self.group.lapsed() {
-            // E11: before anything else, since an acknowledgement would renew a lease that work was
-            // told is over.
+            // E11: revoke first, or an acknowledgement would renew a lease that the work saw end.
             self.step_once(Input::Revoke(cause))?;
         }
         Ok(())
@@ -82,7 +80,7 @@ impl GroupMut<'_> {
         self.update_consent(now);
         let GroupMut { group, io } = self;
         let announcement = Advertisement::announced_in(&input);
-        // A command that waited during a pause asks for its tick before the pause is noticed.
+        // A command that was queued during a pause requests its tick before the pause is detected.
         if !(matches!(input, Input::Tick) && group.is_listening(now)) {
             group.node.step(now, input, &mut io.out);
         }
@@ -102,10 +100,10 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Does what the core asks for. The order is the contract of [`Output`].
+    /// Executes the core's output, in the order that [`Output`] requires.
     pub(super) fn process_output(&mut self, now: Time) -> Result<(), HasLeft> {
         let mut out = std::mem::take(&mut self.io.out);
-        // E5: before anything leaves from which others could learn that this node leads no more.
+        // E5: publish before any message can show that this node no longer leads.
         self.group.publish(&out.events);
         self.write(out.persist.take());
         self.io.bootstrap.is_stale |=
@@ -155,7 +153,7 @@ impl GroupMut<'_> {
                 *election = io.observers.election(group.index);
             }
             group.advertisement.attach(&mut request);
-            // A heartbeat that nobody looks at has no context, and waits for none.
+            // An unsampled heartbeat has no trace context, and waits for none.
             let is_unsampled = is_heartbeat && !group.heartbeats.is_sampled(request.id);
             let contexts = match is_unsampled {
                 true => None,
@@ -192,8 +190,7 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Lets go of nodes that were removed: later, since what is on its way to them still needs the
-    /// connection.
+    /// Schedules the removal of former members from the transport, after their last messages.
     fn forget_departed(&mut self, events: &[Event]) {
         for node in self.group.departed(events) {
             let delay = self.group.slowest_timing().election_timeout_max;
@@ -205,7 +202,7 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Tells the inbox whose requests come first, if the record of the members has changed.
+    /// Updates the inbox's member list, which decides priority, if the record has changed.
     fn publish_members(&mut self) {
         let record = self.group.node.hard_state().record.as_ref().map(|record| record.id);
         if self.group.published_members != record {
@@ -222,14 +219,14 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Has the loop come back when this group has something to do next.
+    /// Sets the group's next deadline.
     fn schedule(&mut self, now: Time) {
         let GroupMut { group, io } = self;
         let deadline = group.deadline(now).min(io.bootstrap.deadline(now, &group.node));
-        // Caught up: the next lateness is another pause.
+        // Once the group has caught up, the next late deadline is a new pause.
         group.pause_reported &= deadline <= now;
         let before = io.deadlines.get(group.index);
-        // Whatever came first after a pause serves the deadline that passed in it.
+        // The first step after a pause serves the missed deadline, so record the lag here.
         if before != deadline && before <= now {
             io.gauges.record_lag(now, now.since(before));
         }

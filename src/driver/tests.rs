@@ -1,4 +1,4 @@
-//! What only the inside shows: many groups in one driver, and writes that share a sync.
+//! Tests that need the driver's internals: many groups, batched writes and resent heartbeats.
 
 use std::sync::mpsc;
 use std::sync::{Arc, Mutex};
@@ -61,8 +61,7 @@ async fn lead(handle: &Handle) -> Arc<super::Guard> {
     guard.await.expect("it runs").accept().expect("accepted once")
 }
 
-/// One loop, one timer and one writer serve every group; each elects its own leader, and leaves on
-/// its own.
+/// Each group elects its own leader, and shuts down independently.
 #[tokio::test]
 async fn a_driver_serves_many_groups() {
     let network = MemoryNetwork::new(1);
@@ -131,7 +130,7 @@ impl Storage for Gated {
     }
 }
 
-/// What queues up behind a slow disk is written at once, and each write is answered.
+/// Writes that queue behind a slow disk are saved in one batch, and each is answered.
 #[tokio::test]
 async fn waiting_writes_share_one_sync() {
     let (mail, mut mailbox) = Mailbox::new(Inbox::of_driver(Clock::default()).1);
@@ -185,7 +184,7 @@ async fn waiting_writes_share_one_sync() {
             assert!(matches!(next(&mut mailbox).await, Some(Mail::Input(_, Input::Persisted(_)))));
         }
     }
-    // The gate is closed for good: the disk fails from here on, and says so.
+    // Without the gate's sender, every save fails.
     drop(open);
     writer.write(job(5), &mail);
     let mail = next(&mut mailbox).await;
@@ -193,7 +192,7 @@ async fn waiting_writes_share_one_sync() {
     assert!(writer.finish().await);
 }
 
-/// A storage that has lost its place, and says so when it is looked after.
+/// A storage whose first `verify` reports a deleted directory.
 #[cfg(feature = "sim")]
 struct LostStorage(bool);
 
@@ -215,7 +214,7 @@ impl Storage for LostStorage {
     }
 }
 
-/// Time that flies: every wait is over at once.
+/// A clock on which every wait ends at once.
 #[cfg(feature = "sim")]
 #[derive(Debug)]
 struct NoWaits;
@@ -246,8 +245,6 @@ impl crate::clock::Simulated for NoWaits {
     }
 }
 
-/// Nothing is written for a while: the storage is looked after, and every group hears what is
-/// wrong with it.
 #[cfg(feature = "sim")]
 #[tokio::test]
 async fn a_failed_check_of_idle_storage_reaches_every_group() {
@@ -284,7 +281,7 @@ impl Transport for HoldingTransport {
     }
 }
 
-/// V5: a leader that has stepped down is silent, also where a connection ends much later.
+/// V5: a leader that has stepped down stays silent, even if a connection closes much later.
 #[tokio::test]
 async fn an_expired_heartbeat_is_not_resent() {
     for (promise, expected) in [(TIMEOUT, CallError::Refused), (Duration::ZERO, CallError::Timeout)]
@@ -304,7 +301,7 @@ async fn an_expired_heartbeat_is_not_resent() {
         let timing = Timing { promise, ..Timing::default() };
         let route = Arc::new(ReplyRoute { mail, group: 0, gauges });
         calls.send(&route, request, None, crate::clock::now(), &timing);
-        // Its connection ends.
+        // Dropping the heartbeat simulates a closed connection.
         transport.0.lock().expect("unpoisoned").clear();
         let Some(Mail::Undelivered { request, until, .. }) = next(&mut mailbox).await else {
             panic!("it comes back")

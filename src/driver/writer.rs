@@ -1,5 +1,4 @@
-//! The thread that writes hard states. A write may take a second on a bad disk, and no heartbeat
-//! waits for it.
+//! The thread that writes hard states, so that no heartbeat waits for a slow disk.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -20,30 +19,25 @@ use crate::record::HardState;
 use crate::storage::{FEW_GROUPS, Storage, StorageError, recover_all};
 use crate::types::{GroupId, Time};
 
-/// How many batches may follow each other before [`Storage::settle`] is called although more is
-/// waiting.
+/// After this many batches in a row, [`Storage::settle`] is called even if more writes wait.
 const UNSETTLED_MAX: usize = 16;
 
-/// After a save the copy waits for as long as that took, and at least for this: who has voted or was
-/// elected writes again in a moment, and would wait for the copy, too.
+/// The second copy waits as long as the save took, and at least this long. A node that has voted or
+/// won writes again in a moment, and would otherwise wait for the copy.
 const COPY_DELAY_MIN: Duration = Duration::from_millis(5);
 
-/// After a save of many groups the next one begins no sooner than this: more are on their way, and
-/// share its sync.
+/// The minimum time from the start of a large batch to the next, so that more writes share a sync.
 const BATCH_DELAY: Duration = Duration::from_millis(8);
 
-/// After how long without a write [`Storage::verify`] is called.
+/// The idle time after which [`Storage::verify`] is called.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
-/// After how long [`Storage::settle`] or [`Storage::verify`] counts as failed. The core watches only
-/// the writes that it has asked for.
+/// The timeout of [`Storage::settle`] and [`Storage::verify`]. The core times only its own writes.
 const HANG_MAX: Duration = Duration::from_secs(10);
 
-/// How long a write may still take once the member leaves. After that the thread is abandoned with
-/// its disk.
+/// A shutdown waits this long for a write, and then abandons the thread.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
-/// A state to write.
 #[derive(Debug)]
 pub(super) struct Job {
     pub(super) group: usize,
@@ -54,7 +48,7 @@ pub(super) struct Job {
     pub(super) afresh: bool,
 }
 
-/// A job in the queue. It is always answered, also if the thread dies with it.
+/// A queued job. Its completion is always reported, even if the thread dies.
 #[derive(Debug)]
 struct Queued {
     id: GroupId,
@@ -90,7 +84,7 @@ impl Drop for Completion {
     }
 }
 
-/// Queues jobs for the thread. Dropped, it lets the thread finish them and end.
+/// Queues jobs for the thread. When this is dropped, the thread finishes them and ends.
 #[derive(Debug)]
 pub(super) struct Writer {
     jobs: mpsc::UnboundedSender<Queued>,
@@ -100,7 +94,6 @@ pub(super) struct Writer {
     clock: Clock,
 }
 
-/// The thread's end of a [`Writer`].
 struct Queue {
     waiting: mpsc::UnboundedReceiver<Queued>,
     drains: mpsc::UnboundedReceiver<DrainChange>,
@@ -152,7 +145,7 @@ impl Writer {
     pub(super) fn write(&self, job: Job, mail: &MailSender) {
         let Job { group, id, write, state, afresh } = job;
         let completion = Completion { group, write, mail: mail.clone(), answered: false };
-        // A job that cannot be queued is dropped, and its ticket answers.
+        // If the send fails, the dropped completion reports the failure.
         let _ = self.jobs.send(Queued { id, state, afresh, completion });
     }
 
@@ -162,13 +155,12 @@ impl Writer {
         self.wake.notify_one();
     }
 
-    /// Has [`Storage::verify`] called as soon as nothing waits to be written.
+    /// Requests a [`Storage::verify`] as soon as no write is queued.
     pub(super) fn verify_now(&self) {
         self.wake.notify_one();
     }
 
-    /// Waits until the queue is empty and the storage released, at most for [`FINISH_MAX`]. Returns
-    /// whether it was.
+    /// Waits up to [`FINISH_MAX`] for the thread to release the storage. Returns whether it has.
     pub(super) async fn finish(self) -> bool {
         drop(self.jobs);
         let ended = self.clock.timeout(FINISH_MAX, self.ended).await.is_some();
@@ -198,7 +190,7 @@ async fn serve(
     if recovered.send(states).is_err() || failed {
         return;
     }
-    // Recovery has written, before any write had a number.
+    // The write of the recovery has no id, so 0 stands for it.
     let mut latest = LatestWrites {
         writes: Arc::new((0..configs.len()).map(|group| (group, WriteId(0))).collect()),
         hang_max: configs.iter().map(|config| config.storage_stall).fold(HANG_MAX, Duration::max),
@@ -261,8 +253,8 @@ async fn next_job(
     }
 }
 
-/// Writes all waiting jobs at once, so that many groups share one sync. A group that starts over is
-/// written alone, unless many do. Returns the tickets, which are answered.
+/// Saves all jobs in one batch, so that many groups share a sync, and reports their completions. A
+/// group that starts over is written alone, unless many do.
 async fn save(
     storage: &mut dyn Storage,
     jobs: impl Iterator<Item = Queued>,
@@ -294,7 +286,6 @@ async fn save(
 const SETTLE: &str = "the second copy of the state could not be written";
 const VERIFY: &str = "the periodic storage check failed";
 
-/// The newest write of each group.
 #[derive(Clone)]
 struct LatestWrites {
     writes: Arc<BTreeMap<usize, WriteId>>,
@@ -303,9 +294,8 @@ struct LatestWrites {
 }
 
 impl LatestWrites {
-    /// Makes a call that no core has asked for. Its failure concerns every state that the storage
-    /// holds. Each core hears of it at once: otherwise it would go on to promise what its disk may
-    /// not keep.
+    /// Runs a storage operation that no core has requested. A failure concerns all stored states,
+    /// so every core is told at once, before it makes a commitment that its disk may not keep.
     async fn check(
         &self,
         call: impl FnOnce() -> Result<(), StorageError>,
@@ -328,8 +318,7 @@ impl LatestWrites {
     }
 }
 
-/// A call of [`LatestWrites::check`], while it runs. One that hangs blocks the writer's thread, so that
-/// the watchdog has to report it.
+/// A running [`LatestWrites::check`]. A hang blocks the thread, so the watchdog reports it.
 struct RunningCheck {
     latest: LatestWrites,
     operation: &'static str,
@@ -352,7 +341,7 @@ impl Watched for RunningCheck {
     }
 }
 
-/// The error of a call of the storage, a panic included.
+/// Returns the error of a storage operation, or of its panic.
 fn catch_error(operation: impl FnOnce() -> Result<(), StorageError>) -> Option<String> {
     match catch_unwind(AssertUnwindSafe(operation)) {
         Ok(Ok(())) => None,
@@ -368,7 +357,7 @@ mod tests {
     use crate::transport::Inbox;
     use crate::types::DiskId;
 
-    /// Whatever happens to the thread, the core hears that the write failed.
+    /// The core must learn of the failure even if the thread dies.
     #[test]
     fn a_dropped_job_is_reported_as_failed() {
         let (mail, mut mailbox) = Mailbox::new(Inbox::of_driver(Clock::default()).1);

@@ -1,4 +1,4 @@
-//! Recognises the outcome that a call waits for in a group's state and events.
+//! Derives the results of waiting calls from a group's state and events.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::node::{MembershipRefused, TransferRefused};
 use crate::types::{NodeId, Time};
 
 impl Waiter {
-    /// Answers after a step if the outcome is decided, and returns whether it is.
+    /// Answers the call if the step has decided its outcome. Returns whether it has.
     pub(super) fn answer(&mut self, group: &Group, events: &[Event]) -> bool {
         match self {
             // Answered when leadership is handed out.
@@ -42,7 +42,7 @@ impl Waiter {
         }
     }
 
-    /// Answers where the driver ends: a resignation has come about if leadership is over.
+    /// Answers a resignation when the group stops. It has succeeded if the lease is over.
     pub(super) fn answer_last(&mut self, group: &Group) {
         if let Waiter::Resign { lease, caller } = self {
             let leader = group.other_leader();
@@ -67,7 +67,7 @@ fn verify_outcome(
     contact.is_some_and(|contact| contact >= since).then_some(Ok(()))
 }
 
-/// Without an outcome the call ends with the leadership.
+/// Returns `None` while the transfer is in progress. Fails if leadership ends without an outcome.
 fn transfer_outcome(
     group: &Group,
     lease: Option<&Arc<LeaseCell>>,
@@ -82,7 +82,7 @@ fn transfer_outcome(
         Some((_, TransferOutcome::CalledOff)) => Some(Err(TransferError::CalledOff)),
         Some((_, TransferOutcome::Failed)) => Some(Err(TransferError::Failed)),
         None if group.node.is_transferring() => None,
-        // Time has passed between the question whether it can begin, and the beginning.
+        // The transfer passed its check, but the core refused it a moment later.
         None if lease.is_some_and(|lease| group.holds_lease(lease)) => {
             let refused = group.node.can_transfer(None).err();
             let refused = refused.unwrap_or(TransferRefused::NoSuccessor);
@@ -137,7 +137,7 @@ fn proclaim_outcome(
     (!group.holds_lease(lease)).then(|| Err(ProclaimError::Lost(cause())))
 }
 
-/// The record that a proclaimed value was appended with.
+/// The index of the record that carries the proclaimed value.
 fn proclaimed_at(events: &[Event]) -> Option<u64> {
     events.iter().find_map(|event| match event.kind {
         EventKind::RecordAppended { id, cause: RecordCause::Proclaim, .. } => Some(id.index),

@@ -1,4 +1,4 @@
-//! When a group's work may start, and which calls get its leadership.
+//! Decides when a group's work may start, and which calls get the guard.
 
 use std::sync::Arc;
 
@@ -12,13 +12,13 @@ use crate::driver::policy::standby::NoWork;
 use crate::types::{Term, Time};
 
 impl Group {
-    /// Whether work can begin that the core has to hear of.
+    /// Whether no work runs and a waiting call may start. Drops the cancelled calls.
     pub(in crate::driver) fn can_start_work(&mut self, now: Time) -> bool {
         self.waiters.retain(|waiter| !waiter.is_gone());
         self.work.is_none() && self.waiters.iter().any(|waiter| self.may_lead(waiter, now))
     }
 
-    /// Whether a call that waits can join work that runs.
+    /// Whether a waiting call may share the guard of running work.
     pub(in crate::driver) fn can_join_work(&self, now: Time) -> bool {
         self.work.as_ref().is_some_and(|work| self.holds_lease(&work.lease))
             && self.waiters.iter().any(|waiter| self.may_lead(waiter, now))
@@ -35,7 +35,7 @@ impl Group {
         }
     }
 
-    /// When the lifecycle lets work start in this term, whatever the lease says.
+    /// The earliest start of work in this term, ignoring the lease's validity.
     fn work_starts_at(&self) -> Time {
         let is_barred = self.maintenance.standby().is_some() || self.has_unhandled_failure();
         match self.node.lease() {
@@ -53,7 +53,7 @@ impl Group {
             && self.node.lease().is_some_and(|lease| !lease.revoked)
     }
 
-    /// When every member in contact has answered a new leader.
+    /// When every reachable member should have replied to a new leader.
     pub(in crate::driver) fn replies_due_at(&self) -> Time {
         let established = self.node.lease().map_or(Time::NEVER, |lease| lease.committed_at);
         established + self.node.timing().round_timeout()
@@ -74,7 +74,7 @@ impl Group {
         due
     }
 
-    /// Gives the guard of the term to those who wait, after the core has accepted the work.
+    /// Gives the term's guard to the calls that may start, once the core has accepted the work.
     pub(in crate::driver) fn deliver_guard(&mut self, now: Time, mail: &MailSender) {
         let Some(lease) = &self.lease else { return };
         let guard = match &self.work {
@@ -109,7 +109,7 @@ impl Group {
         self.work.is_some() || self.waiters.iter().any(Waiter::wants_leadership)
     }
 
-    /// Ends the work of `term`. Returns whether the core has to hear of it.
+    /// Ends the work of `term`. Returns whether there was any, so that the core must be informed.
     pub(in crate::driver) fn end_work(&mut self, term: Term) -> bool {
         self.work.take_if(|work| work.lease.term == term).is_some()
     }
@@ -118,7 +118,7 @@ impl Group {
         self.work.as_ref().is_some_and(|work| work.lease.term == term)
     }
 
-    /// Ends the work of `term`, which nobody took. Returns whether the core has to hear of it.
+    /// Like [`Group::end_work`], for work whose guard no call has claimed.
     pub(in crate::driver) fn decline_work(&mut self, term: Term, now: Time) -> bool {
         let ended = self.end_work(term);
         if ended {
@@ -140,7 +140,6 @@ impl Group {
         }
     }
 
-    /// Publishes the state of the work.
     pub(in crate::driver) fn update_lifecycle(&mut self, now: Time) {
         let term = self.node.term();
         let activity = match &self.work {

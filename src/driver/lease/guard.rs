@@ -1,4 +1,4 @@
-//! The guard of a leadership, and its way to the calls that wait for one.
+//! The guard that keeps a leadership alive for its work, and its delivery to waiting calls.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,7 +8,7 @@ use crate::message::Identity;
 use crate::observer::RunningWork;
 use crate::types::Term;
 
-/// The group that has issued a guard, which must hear of its end.
+/// The group that has issued a guard.
 pub(crate) trait Issuer: std::fmt::Debug + Send + Sync {
     /// The last holder has dropped the guard of that term.
     fn end_work(&self, term: Term);
@@ -16,16 +16,16 @@ pub(crate) trait Issuer: std::fmt::Debug + Send + Sync {
     fn take_back(&self, guard: Arc<Guard>);
 }
 
-/// User work under one term: everybody who holds it shares one, and its drop ends the leadership.
+/// Shared by all work of one term. Dropping it tells the driver that the work has ended.
 #[derive(Debug)]
 pub(crate) struct Guard {
     pub(crate) who: Arc<Identity>,
     pub(crate) lease: Arc<LeaseCell>,
     issuer: Arc<dyn Issuer>,
     pub(crate) running_work: Arc<RunningWork>,
-    /// Somebody has held it.
+    /// A call has accepted the guard.
     claimed: AtomicBool,
-    /// It ends nothing any more.
+    /// Dropping the guard has no effect.
     is_disarmed: bool,
 }
 
@@ -46,7 +46,7 @@ impl Guard {
         }
     }
 
-    /// Ends it without ending the leadership, if nobody ever held it. Returns whether that is so.
+    /// Drops the guard. Returns `true`, and keeps the leadership, if no call ever claimed it.
     pub(crate) fn take_back(mut self) -> bool {
         self.is_disarmed = !self.claimed.load(Ordering::Acquire);
         self.is_disarmed
@@ -58,13 +58,12 @@ impl Drop for Guard {
         if self.is_disarmed {
             return;
         }
-        // Its sessions are over, so that nobody acts; an order that was given before this comes
-        // first.
+        // All sessions are over, so no work acts. Earlier commands are handled first.
         self.issuer.end_work(self.lease.term);
     }
 }
 
-/// A guard on its way to whoever waits for it. Dropped on the way, it goes back to the driver.
+/// A guard in transit to a waiting call. If dropped, it returns the guard to the driver.
 #[derive(Debug)]
 pub(crate) struct Delivery(Option<Arc<Guard>>);
 
@@ -73,15 +72,14 @@ impl Delivery {
         Delivery(Some(guard))
     }
 
-    /// Waits a moment until it is known which election led to it. Observers that are up to date
-    /// have told by now.
+    /// Waits briefly for the election's trace context. Returns at once unless the observers lag.
     pub(crate) async fn introduced(&self) {
         if let Some(guard) = &self.0 {
             guard.lease.introduced().await;
         }
     }
 
-    /// Takes it. `None` never comes: a delivery is accepted once.
+    /// Claims the guard. Never returns `None`, since it consumes the delivery.
     pub(crate) fn accept(mut self) -> Option<Arc<Guard>> {
         self.0.take().inspect(|guard| guard.claimed.store(true, Ordering::Release))
     }

@@ -1,5 +1,4 @@
-//! The lease of one leadership as its work sees it: a few atomics that the driver writes and every
-//! guard reads.
+//! One leadership's lease as its work sees it: atomics that the driver writes and guards read.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -15,14 +14,14 @@ use crate::driver::error::LossCause;
 use crate::promise::Lease;
 use crate::types::{Term, Time, TraceContext, nanos};
 
-/// How long work waits for the trace context of its election. It covers two of the 100 ms periods in
-/// which a container's CPU limit can stop the observers' thread.
+/// The longest wait of work for its election's trace context. Covers two of the 100 ms periods for
+/// which a container's CPU limit can stop the observer thread.
 const ELECTION_CONTEXT_WAIT: Duration = Duration::from_millis(250);
 
-/// How far the end of a leadership is, for the work that runs under it.
+/// The stage of a leadership, from the point of view of its work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
-    /// It holds.
+    /// The lease is valid.
     Open,
     /// Lost or being given up: the work is asked to end.
     Cancelled,
@@ -30,8 +29,8 @@ pub(crate) enum Phase {
     Expired,
 }
 
-/// The lease of one term. The driver alone extends it. Its end is latched by whichever sees it
-/// first, a reader, the watchdog or the driver, and never undone.
+/// The lease of one term. Only the driver extends it. A reader, the watchdog or the driver latches
+/// its end, whichever sees it first, and that is never undone.
 #[derive(Debug)]
 pub(crate) struct LeaseCell {
     pub(crate) term: Term,
@@ -39,17 +38,16 @@ pub(crate) struct LeaseCell {
     /// The trace context of the election, once the observers have supplied it.
     election: SetOnce<TraceContext>,
     clock: Clock,
-    /// How long before its end the work must have ended, in nanoseconds. Leaders change how long
-    /// leases are, and their margins with them.
+    /// Nanoseconds between the work's deadline and the lease's end. Varies with the lease length.
     margin: AtomicU64,
     begin: AtomicU64,
     end: AtomicU64,
-    /// Latches the first *no* (E6).
+    /// Latched once the lease is found invalid (E6).
     over: AtomicBool,
-    /// The user has resigned. The core hears of it by a command, and not through `over`: an order
-    /// that was given before comes first.
+    /// The user has resigned. The core learns it from a command and not from `over`, so that
+    /// earlier commands are handled first.
     resigned: AtomicBool,
-    /// How many orders to give up leadership the work has given without learning of a refusal.
+    /// The work's transfer and resign commands whose outcome it has not learned yet.
     pending_commands: AtomicUsize,
     cause: OnceLock<LossCause>,
     token: CancellationToken,
@@ -59,14 +57,13 @@ pub(crate) struct LeaseCell {
     /// Cancelled once `loss` is set.
     loss_token: CancellationToken,
     phase: watch::Sender<Phase>,
-    /// How long work may take to end once it was asked to.
+    /// The time that work gets to end once it was asked to.
     drain_limit: Duration,
-    /// How much longer than that a lease can last. That of a cluster of one, which needs no
-    /// acknowledgement, never ends.
+    /// The longest wait for the lease to end after the drain limit. The lease of a single member
+    /// needs no acknowledgement, and never ends.
     lease_max: Duration,
-    /// When the guard was revoked.
     revoked_at: AtomicU64,
-    /// When the work must have ended after that.
+    /// The work's deadline after a revocation.
     drain_until: AtomicU64,
 }
 
@@ -100,19 +97,19 @@ impl LeaseCell {
         }
     }
 
-    /// Takes the lease that the core claims, and the margin of those that it asks for now. One that
-    /// has lapsed here stays revoked.
+    /// Stores the core's lease, and the current timing's margin. A lapsed lease stays revoked.
     pub(crate) fn publish(&self, lease: &Lease, margin: Duration) {
         if self.over.load(Ordering::Acquire) {
-            // Before the new end is stored: what is left of the time is counted from the old one.
+            // Revoke first, so that the work's deadline derives from the old end.
             self.revoke(LossCause::LeaseLapsed);
         }
-        // Longer leases are asked for some time before there is one. And what comes after an old, long
-        // lease is short, and renews it late.
+        // After a change of timing, a longer lease is requested before it is granted, and a short
+        // one extends the old, long one only just before it ends. So the margin follows the actual
+        // lease.
         let is_renewed = lease.end != self.end();
         let margin =
             if is_renewed { margin.min(margin_of(lease.end.since(self.now()))) } else { margin };
-        // Whoever reads between these lines finds the shorter margin, and does not end work early.
+        // A concurrent reader sees the shorter margin, and so does not end the work early.
         self.margin.fetch_min(nanos(margin), Ordering::AcqRel);
         self.end.store(lease.end.0, Ordering::Release);
         if is_renewed {
@@ -124,8 +121,7 @@ impl LeaseCell {
         );
     }
 
-    /// Revokes the lease for good. The first cause is kept, and so is the first deadline of the
-    /// work.
+    /// Revokes the lease permanently. The first cause and the work's first deadline are kept.
     pub(crate) fn revoke(&self, cause: LossCause) {
         self.revoke_at(self.now(), cause);
     }
@@ -140,7 +136,7 @@ impl LeaseCell {
         }
     }
 
-    /// Revokes the lease, and ends it for work that drains, too.
+    /// Revokes the lease, and withdraws it from draining work, too.
     pub(crate) fn lose(&self, cause: LossCause) {
         self.lose_at(self.now(), cause);
     }
@@ -152,8 +148,7 @@ impl LeaseCell {
 
     fn note_loss(&self, cause: LossCause) {
         if self.loss.set(cause).is_ok() && cause == LossCause::LeaseLapsed {
-            // Little time is left of a lapsed lease, and a late acknowledgement does not extend it
-            // (E11).
+            // A late acknowledgement must not extend the work's deadline after a lapse (E11).
             self.drain_until.fetch_min(self.end().before(self.margin()).0, Ordering::AcqRel);
         }
     }
@@ -167,7 +162,7 @@ impl LeaseCell {
         }
     }
 
-    /// Whether the lease is held at `now`, even if it is being given up. The first *no* is final.
+    /// Whether the lease is held at `now`, even if it is being given up. `false` is final.
     pub(crate) fn is_held(&self, now: Time) -> bool {
         self.check_loss(now, self.end());
         self.loss().is_none()
@@ -185,12 +180,12 @@ impl LeaseCell {
         self.resigned.load(Ordering::Acquire)
     }
 
-    /// The work has ordered a transfer or a resignation, which revokes the lease unless it is refused.
+    /// Records that the work has sent a transfer or resign command, which may revoke the lease.
     pub(crate) fn note_order(&self) {
         self.pending_commands.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// The work has learned the outcome of such an order.
+    /// Records that the work has learned the outcome of such a command.
     pub(crate) fn note_answer(&self) {
         self.pending_commands.fetch_sub(1, Ordering::AcqRel);
     }
@@ -222,8 +217,7 @@ impl LeaseCell {
         }
     }
 
-    /// When work that runs on has had its time and `grace`: counted from its own deadline, which no
-    /// later lease moves.
+    /// The work's deadline plus `grace`. Later renewals of the lease do not move it.
     pub(crate) fn drained_at(&self, grace: Duration) -> Time {
         match Time(self.drain_until.load(Ordering::Acquire)) {
             Time::NEVER => Time::NEVER,
@@ -240,13 +234,11 @@ impl LeaseCell {
         Duration::from_nanos(self.margin.load(Ordering::Acquire))
     }
 
-    /// How long ago the lease was revoked.
     pub(crate) fn revoked_for(&self, now: Time) -> Duration {
         now.since(Time(self.revoked_at.load(Ordering::Acquire)))
     }
 
-    /// When handles that are still held become void: at the drain limit, and not before the lease
-    /// is over.
+    /// When handles still held become invalid: at the drain limit, or at the lease's end if later.
     pub(super) fn abandoned_at(&self) -> Time {
         match Time(self.revoked_at.load(Ordering::Acquire)) {
             Time::NEVER => Time::NEVER,
@@ -266,8 +258,8 @@ impl LeaseCell {
         }
     }
 
-    /// When the watchdog should look next. It is not notified of a revocation, so that it looks at
-    /// least once in the length of a lease.
+    /// When the watchdog must check next. It is not notified of a revocation, so it checks at least
+    /// once per lease length.
     pub(super) fn next_check_at(&self, now: Time) -> Time {
         match self.wake_at() {
             Time::NEVER => Time::NEVER,
@@ -285,8 +277,7 @@ impl LeaseCell {
         self.election.get().copied().unwrap_or_default()
     }
 
-    /// Waits until the election's trace context is known, for a moment only: observers may be
-    /// blocked.
+    /// Waits for the election's trace context, but only briefly: the observers may be blocked.
     pub(super) async fn introduced(&self) {
         if self.election.get().is_none() {
             self.clock.timeout(ELECTION_CONTEXT_WAIT, self.election.wait()).await;
@@ -301,12 +292,11 @@ impl LeaseCell {
         &self.clock
     }
 
-    /// Now, on the clock of the lease.
     pub(crate) fn now(&self) -> Time {
         self.clock.now()
     }
 
-    /// Whether the lease holds at `now`. The first *no* is final.
+    /// Whether the lease is valid at `now`. `false` is final.
     pub(crate) fn holds(&self, now: Time) -> bool {
         if self.has_resigned() {
             return false;
@@ -318,7 +308,7 @@ impl LeaseCell {
         holds
     }
 
-    /// Whether the lease holds, without making a *no* final: it may only be too early.
+    /// Like [`LeaseCell::holds`], but without latching: the lease may not have begun yet.
     pub(crate) fn could_hold(&self, now: Time) -> bool {
         let established = self.begin.load(Ordering::Acquire) != u64::MAX;
         established && now < self.end() && !self.over.load(Ordering::Acquire)
@@ -329,7 +319,7 @@ impl LeaseCell {
         !self.has_resigned() && self.could_hold(now) && now < self.lapses_at()
     }
 
-    /// Whether every promise to a former leader is over at `now`.
+    /// Whether every lease grant to a former leader has expired at `now`.
     pub(crate) fn has_begun(&self, now: Time) -> bool {
         self.begin.load(Ordering::Acquire) <= now.0
     }
@@ -445,7 +435,7 @@ mod tests {
         }
     }
 
-    /// The first short lease that ends later than an old, long one comes shortly before that ends.
+    /// A short lease extends an old, long one only just before that one ends.
     #[test]
     fn a_shorter_margin_applies_before_the_lease_is_renewed() {
         let lease = lease(1000);

@@ -35,7 +35,6 @@ impl OpenSpans {
         });
     }
 
-    /// Visits the spans that are open.
     pub(crate) fn for_each(&self, visit: impl Fn(&Id, &Dispatch)) {
         let spans = lock(&self.0).clone();
         for (id, dispatch) in spans {
@@ -49,7 +48,7 @@ impl OpenSpans {
     }
 }
 
-/// Lies in a span's extensions, and is dropped when the span closes.
+/// Stored in a span's extensions, so that it is dropped when the span closes.
 struct Entry {
     id: Id,
     spans: Weak<Spans>,

@@ -1,9 +1,7 @@
-//! User work under a leadership.
+//! Sessions: one for each call of `while_leader` or `campaign` that leads.
 //!
-//! Each call of `while_leader` or `campaign` that leads has a session of its own; all sessions of a
-//! term share one guard. A session ends when its owner drops it, or when the leadership ends.
-//! Clones of a `Leadership` that do not own their session keep nothing alive, and are invalid once
-//! it has ended.
+//! All sessions of a term share one guard. A session ends when its owner drops it, or when the
+//! leadership ends. `Leadership` clones that do not own it keep nothing alive, and become invalid.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
@@ -22,52 +20,50 @@ use crate::message::Identity;
 use crate::observer::{Liveness, ReportKind, RunningWork, WorkFailure};
 use crate::types::{Millis, Time, whole_millis};
 
-/// How long work may delay the end of a leadership before the log says so.
+/// Work that delays the end of a leadership for this long is logged.
 const SLOW_DRAIN_LOG_AFTER: Duration = Duration::from_secs(1);
 
-/// How often stalled work is checked for a sign of life.
+/// The interval at which stalled work is checked for a sign of life.
 const STALL_POLL: Duration = Duration::from_secs(1);
 
-/// One call's work under a leadership.
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) who: Arc<Identity>,
     pub(crate) lease: Arc<LeaseCell>,
     group: usize,
     mail: MailSender,
-    /// Taken out at the end.
+    /// `None` once the session has ended.
     guard: Mutex<Option<Arc<Guard>>>,
     over: AtomicBool,
     began: Time,
-    /// How the work ended, if that is known before the session ends. The first is kept.
+    /// The work's outcome, if known before the session ends. The first is kept.
     work_end: OnceLock<WorkEnd>,
     cause: OnceLock<LossCause>,
-    /// What messages carry of the leadership, once its election is known.
+    /// The headers that identify the leadership in messages, cached once the election is known.
     pub(crate) carried: OnceLock<Vec<(String, String)>>,
     #[cfg(feature = "telemetry")]
     pub(crate) open_spans: super::open_spans::OpenSpans,
     token: CancellationToken,
-    /// Why the lease was over for this work when it ended.
+    /// The cause of the lease's loss, fixed when the session ends.
     loss: OnceLock<LossCause>,
     loss_token: CancellationToken,
     /// The work was polled after it was asked to end.
     was_polled: AtomicBool,
-    /// The log has said that the end of the leadership waits for this.
     slow_drain_logged: AtomicBool,
     running_work: Arc<RunningWork>,
     liveness: Arc<Liveness>,
-    /// How long the work may go without a sign of life, and what happens then.
+    /// The work timeout, and the response to a stall.
     timeout: Option<(Duration, OnStall)>,
-    /// The owner, where users hold handles that they may forget to drop.
+    /// The owner, if users hold handles that they may forget to drop.
     handles: Option<Weak<OwnedSession>>,
 }
 
-/// Owns a session: dropped, it ends it, and with the last session of a term the leadership.
+/// Ends its session when dropped. The end of a term's last session ends the leadership.
 #[derive(Debug)]
 pub(crate) struct OwnedSession(Arc<Session>);
 
 impl OwnedSession {
-    /// For work that ends before this is dropped, in every way out.
+    /// Starts a session for `while_leader`, whose work always ends before this is dropped.
     pub(crate) fn of_work(
         handle: &Handle,
         guard: Arc<Guard>,
@@ -78,8 +74,8 @@ impl OwnedSession {
         OwnedSession(session)
     }
 
-    /// For handles that users keep. All of them share this, and are void once the leadership has
-    /// been given up for as long as the drain limit.
+    /// Starts a session for `campaign`. The user's handles share it, and become invalid at the
+    /// drain limit after leadership is given up.
     pub(crate) fn of_handles(
         handle: &Handle,
         guard: Arc<Guard>,
@@ -104,7 +100,7 @@ impl OwnedSession {
 
 impl Drop for OwnedSession {
     fn drop(&mut self) {
-        // Here, and not with the guard: the driver's thread may hold the last share of that.
+        // Checked here and not in the guard, whose last reference may be on the driver's thread.
         if std::thread::panicking() {
             self.0.set_work_end(WorkEnd::Failed(WorkFailure::of_error("the work panicked")));
             self.0.send(Command::WorkPanicked);
@@ -156,14 +152,14 @@ impl Session {
         );
     }
 
-    /// Whether the session lasts and the lease holds. The first *no* is final.
+    /// Whether the session is open and the lease is valid. `false` is final.
     pub(crate) fn holds(&self, now: Time) -> bool {
         !self.over.load(Ordering::Acquire) && self.lease.holds(now)
     }
 
-    /// Whether the session lasts and the lease is held, even if it is being given up.
+    /// Whether the session is open and the lease is held, even if it is being given up.
     pub(crate) fn holds_lease(&self) -> bool {
-        // The end of the session is read last: it is what lets the successor begin.
+        // Read `over` last: the end of the session is what lets the successor begin.
         self.lease.is_held(self.lease.now()) && !self.over.load(Ordering::Acquire)
     }
 
@@ -239,12 +235,11 @@ impl Session {
         }
     }
 
-    /// Records how the work has ended, unless that is known already.
     pub(crate) fn set_work_end(&self, end: WorkEnd) {
         let _ = self.work_end.set(end);
     }
 
-    /// The work was polled after it was asked to end.
+    /// Records that the work was polled after it was asked to end.
     pub(crate) fn hear(&self) {
         self.was_polled.store(true, Ordering::Relaxed);
     }
@@ -263,7 +258,7 @@ impl Session {
         };
         let (who, term) = (self.who.clone(), self.lease.term.0);
         let limit = Millis(self.lease.drain_limit());
-        // A log that nobody reads must not block the watchdog, which ends the work of others (E13).
+        // A blocked log must not block the watchdog, which also ends other work (E13).
         crate::logging::defer(move || match waits_for {
             Some(what) => tracing::info!(
                 target: "hustings::election", group = %who.group, node = %who.node, term, %cause,
@@ -277,7 +272,7 @@ impl Session {
         });
     }
 
-    /// Whether it is work of that elector.
+    /// Whether the session belongs to that handle's group and driver.
     pub(crate) fn is_of(&self, handle: &Handle) -> bool {
         self.group == handle.group && self.mail.is_same(&handle.mail)
     }
@@ -317,7 +312,7 @@ impl Session {
     fn abandon(&self, handles: &Weak<OwnedSession>) {
         self.end(LossCause::WorkEnded);
         let (who, term, handles) = (self.who.clone(), self.lease.term.0, handles.strong_count());
-        // The watchdog's thread ends the work of others, too.
+        // A blocked log must not block the watchdog.
         crate::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::election", group = %who.group, term, handles,

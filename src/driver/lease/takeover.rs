@@ -1,4 +1,4 @@
-//! What a leadership knows of the one before it, and of the time between the two.
+//! A leadership's predecessor, and the time between the two.
 
 use std::collections::HashSet;
 use std::sync::{Mutex, OnceLock};
@@ -7,19 +7,18 @@ use std::time::SystemTime;
 use crate::event::{Event, EventKind, LostLeader};
 use crate::types::Time;
 
-/// The leader before this one.
 #[derive(Debug)]
 #[cfg_attr(not(feature = "agent"), allow(dead_code, reason = "only tasks read it"))]
 pub(crate) enum Predecessor {
     /// The group has had none.
     None,
-    /// There was one, but this node has not heard from it since it started.
+    /// There was one, but it has not contacted this node since this node started.
     Unheard,
-    /// This node last heard it, or it gave up, at `until`.
+    /// `until` is its last contact with this node, or its resignation.
     Heard { lost: LostLeader, until: Time },
 }
 
-/// The beginning of a leadership. Each part is set once.
+/// Data about the start of a leadership. Each part is set once.
 #[derive(Debug, Default)]
 pub(crate) struct Takeover {
     pub(crate) predecessor: OnceLock<Predecessor>,

@@ -1,4 +1,4 @@
-//! Calls of users that wait for an outcome in the core.
+//! API calls that wait for an outcome in the core.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::driver::error::{LossCause, MembershipError, ProclaimError, ResignErro
 use crate::event::Change;
 use crate::types::{NodeId, Time};
 
-/// A call that waits, with what it takes to recognise its outcome.
+/// A waiting call, with the data needed to recognise its outcome.
 #[derive(Debug)]
 pub(crate) enum Waiter {
     Lead {
@@ -36,7 +36,7 @@ pub(crate) enum Waiter {
         node: NodeId,
         caller: Caller<Result<(), MembershipError>>,
     },
-    /// A new address of a member waits for a record that is committed after it.
+    /// A change of a member's address. It is complete when a later record is committed.
     Move {
         lease: Arc<LeaseCell>,
         index: Option<u64>,
@@ -51,12 +51,12 @@ pub(crate) enum Waiter {
 }
 
 impl Waiter {
-    /// Whether it waits for leadership, and somebody is still there to take it.
+    /// Whether this is a `Lead` call that has not been cancelled.
     pub(crate) fn wants_leadership(&self) -> bool {
         matches!(self, Waiter::Lead { caller, .. } if !caller.is_gone())
     }
 
-    /// Whether nobody waits any more.
+    /// Whether the call has been cancelled.
     pub(crate) fn is_gone(&self) -> bool {
         match self {
             Waiter::Lead { caller, .. } => caller.is_gone(),

@@ -1,8 +1,8 @@
-//! Ends work with its lease, whatever happens to the driver and to the runtime that it runs on.
+//! Ends work with its lease, even if the driver or its runtime is blocked.
 //!
-//! One thread of the process waits for the next end of a lease, and does nothing else. A driver
-//! that is blocked, has panicked or is gone extends no lease, so that the end that it published
-//! last counts. A lease that is renewed is checked about once in its length.
+//! One thread per process waits for the next lease to end. A blocked or dead driver renews no
+//! lease, so the last published end applies. A renewed lease is checked about once per lease
+//! length.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,21 +14,21 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::{self, Alarm, Clock};
 use crate::types::Time;
 
-/// How soon something is checked again whose waker panicked.
+/// The delay before a check that panicked is repeated.
 const AFTER_PANIC: Duration = Duration::from_millis(1);
 
-/// Something that ends by the clock.
+/// An object with deadlines that the watchdog enforces.
 pub(crate) trait Watched: Send + Sync {
-    /// Ends what has had its time, and returns when to look again: [`Time::NEVER`] for never.
+    /// Acts on the deadlines that have passed. Returns when to check again, or [`Time::NEVER`].
     fn check(&self, now: Time) -> Time;
 }
 
-/// Looks at `watched` whenever it asks to be, until it is dropped.
+/// Checks `watched` at `first`, and then at the times that it returns, until it is dropped.
 pub(crate) fn watch(watched: Weak<dyn Watched>, first: Time, clock: &Clock) {
     if clock.is_real() {
         Watchdog::global().insert(first, watched);
     } else {
-        // A simulation schedules each as a thread of its own.
+        // In a simulation, each watched object gets its own simulated thread.
         let (mut timer, now) = (clock.timer(), clock.clone());
         let body = async move {
             let mut next = first;
@@ -41,8 +41,7 @@ pub(crate) fn watch(watched: Weak<dyn Watched>, first: Time, clock: &Clock) {
     }
 }
 
-/// Waits until `at` on that clock. The watchdog's thread wakes the task, so that users can await
-/// this on any runtime, also on one without a timer.
+/// Sleeps until `at`. The watchdog wakes the task, so this also works on a runtime without timers.
 pub(crate) async fn until(at: Time, clock: &Clock) {
     if !clock.is_real() {
         return clock.sleep(at.since(clock.now())).await;
@@ -53,7 +52,7 @@ pub(crate) async fn until(at: Time, clock: &Clock) {
     sleeper.elapsed.cancelled().await;
 }
 
-/// Leaves the book when it is dropped, so that long sleeps that are cancelled do not pile up.
+/// Removes its entry from the schedule on drop, so that cancelled long sleeps do not pile up.
 struct Entry((Time, u64));
 
 impl Drop for Entry {
@@ -121,8 +120,7 @@ impl Watchdog {
             self.alarm.wait();
             while let Some(watched) = self.pop_due() {
                 let Some(watched) = watched.upgrade() else { continue };
-                // A waker is the user's code: one that panics ends neither this thread nor
-                // another's work.
+                // Wakers are user code. A panic in one must not end this thread or other work.
                 let next = catch_unwind(AssertUnwindSafe(|| watched.check(clock::now())));
                 match next.unwrap_or_else(|_| clock::now() + AFTER_PANIC) {
                     Time::NEVER => {}
@@ -133,7 +131,7 @@ impl Watchdog {
         }
     }
 
-    /// Takes out what is due. If nothing is, sets the alarm for what is next.
+    /// Removes and returns an entry that is due. If none is, sets the alarm for the next.
     fn pop_due(&self) -> Option<Weak<dyn Watched>> {
         let mut schedule = self.schedule();
         let (at, number) = schedule.first()?;

@@ -1,5 +1,4 @@
-//! What this node reason to be ready, and which conditions last here that should not: found from
-//! the inputs and outputs of its core.
+//! Derives a group's readiness and conditions from the peer table and the core's steps.
 
 mod anomalies;
 mod certificates;
@@ -35,8 +34,8 @@ use reports::Reports;
 pub(crate) use reports::report;
 use symptoms::Symptoms;
 
-/// Wall clocks that are further apart than this are reported: an election takes a few milliseconds,
-/// and nobody can order what two of its members did by their own clocks any more.
+/// A larger offset between wall clocks is reported. An election takes a few milliseconds, so
+/// timestamps could no longer order the events of two members.
 const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
@@ -48,15 +47,14 @@ pub(crate) struct Diagnosis {
     readiness: Readiness,
     conditions: Conditions,
     pub(crate) reports: Reports,
-    /// Something may have begun or ended since the conditions were found last.
+    /// A condition may have begun or ended since the last evaluation.
     pub(crate) is_stale: bool,
-    /// When they must be found again though nothing happens.
+    /// When the conditions must be evaluated even without new input.
     next_at: Time,
 }
 
 impl Diagnosis {
-    /// `groups`: how many groups the process runs. `is_new`: the disk holds records of other
-    /// groups, and none of this one.
+    /// `groups`: the process's group count. `is_new`: the disk has records of other groups only.
     pub(crate) fn new(groups: usize, is_new: bool) -> Diagnosis {
         Diagnosis {
             anomalies: Anomalies::default(),
@@ -75,7 +73,7 @@ impl Diagnosis {
         self.conditions.subscribe()
     }
 
-    /// When it must be asked again though nothing happens.
+    /// When the next evaluation or probe is due.
     pub(crate) fn next_at(&self, node: &Node, peers: &Peers) -> Time {
         let probe_at = self.discovery.next_probe_at(node, peers);
         self.next_at.min(self.readiness.next_at(node)).min(probe_at)
@@ -86,7 +84,7 @@ impl Diagnosis {
         self.discovery.holders()
     }
 
-    /// Before a step: what its input says of others. Costs a heartbeat some comparisons.
+    /// Call before each step. Costs a heartbeat only a few comparisons.
     pub(crate) fn record_input(&mut self, now: Time, node: &Node, input: &Input) {
         self.is_stale |= self.discovery.record_input(node, input);
         if let Input::Request { request, .. } = input {
@@ -98,8 +96,7 @@ impl Diagnosis {
         self.is_stale |= self.discovery.record_reply(node, &reply.from, &reply.verdict);
     }
 
-    /// Records the reply's anomalies, and returns the outcome of the call. `None` if the reply is
-    /// from another cluster or group.
+    /// Records the reply's anomalies. Returns the call's outcome, if it is from this group.
     pub(crate) fn check_reply(
         &mut self,
         now: Time,
@@ -115,7 +112,7 @@ impl Diagnosis {
             self.record_anomaly(now, ConditionKind::OtherBootstrap, &from.node, cause.clone());
             return Some(cause);
         }
-        // A refusal at the admission check names no start, and no timing either.
+        // A refusal by the admission check carries neither a start id nor a timing.
         if from.timing != me.timing && from.start_id != StartId(0) {
             let seen = self.anomalies.identify_timing(from.timing, &node.config().timing);
             let cause = PeerCause::OtherTiming(seen);
@@ -132,14 +129,13 @@ impl Diagnosis {
         })
     }
 
-    /// The wall clock of another member was measured.
     pub(crate) fn record_clock(&mut self, now: Time, node: &NodeId, offset: ClockOffset) {
         if offset.size() > CLOCK_OFFSET_MAX {
             self.record_anomaly(now, ConditionKind::ClocksDiffer, node, PeerCause::Clock(offset));
         }
     }
 
-    /// Another node than the one that was asked has answered.
+    /// Records the anomaly that another node replied in place of `asked`.
     pub(crate) fn record_stray(&mut self, now: Time, asked: &NodeId, cause: PeerCause) {
         let kind = match cause {
             PeerCause::OtherCluster { .. } => ConditionKind::OtherCluster,
@@ -153,7 +149,6 @@ impl Diagnosis {
         self.is_stale |= self.anomalies.record(now, kind, node, cause);
     }
 
-    /// After a step: what its output says of this node.
     pub(crate) fn record_output(&mut self, now: Time, node: &Node, out: &Output) {
         for event in &out.events {
             self.symptoms.record_event(event);
@@ -189,18 +184,16 @@ impl Diagnosis {
         }
     }
 
-    /// Records what the transport reports about this node's certificates.
     pub(crate) fn record_certificates(&mut self, gauges: &DriverGauges) {
         self.is_stale |= self.certificates.record(gauges);
     }
 
-    /// Whether [`Diagnosis::unready`] may have another answer than before. A node that was ready
-    /// costs a heartbeat this question alone.
+    /// Whether [`Diagnosis::unready`] may have changed. Spares a ready node's heartbeats that work.
     pub(crate) fn may_change_readiness(&self) -> bool {
         self.is_stale || !self.readiness.is_ready()
     }
 
-    /// What this node reason to be ready; `None` if nothing.
+    /// Returns why this node is not ready, or `None` if it is.
     pub(crate) fn unready(&mut self, now: Time, node: &Node, peers: &Peers) -> Option<Unready> {
         let other_timing = node.config().volatile && self.anomalies.has(ConditionKind::OtherTiming);
         let is_rejected = self.symptoms.is_rejected();
@@ -215,20 +208,18 @@ impl Diagnosis {
         self.readiness.awaits_rollout()
     }
 
-    /// The nodes to ask now: whether this node reaches them, or what they hold.
+    /// Returns the nodes to probe now, to learn whether they are reachable or hold a record.
     pub(crate) fn probes(&mut self, now: Time, node: &Node, peers: &Peers) -> Vec<NodeId> {
         let mut probes = self.readiness.probes(now, node, peers);
         probes.extend(self.discovery.probes(now, node, peers));
         probes
     }
 
-    /// Whether the conditions must be evaluated again.
     pub(crate) fn is_due(&self, now: Time) -> bool {
         self.is_stale || now >= self.next_at
     }
 
-    /// The conditions to report: what began, what lasts long enough to be reported again, and what
-    /// ended. `idle_reason`: why this node leads without work, if it does.
+    /// Evaluates the conditions if due, and returns those that began, ended or are to be repeated.
     pub(crate) fn update_conditions(
         &mut self,
         now: Time,

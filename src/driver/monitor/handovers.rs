@@ -12,7 +12,7 @@ pub(crate) struct Handovers {
 }
 
 impl Handovers {
-    /// Gives the reason for the next step, whose input is a transfer or a resignation.
+    /// Sets the reason for the next step, whose input is a transfer or a resignation.
     pub(crate) fn plan(&mut self, reason: HandoverReason) {
         self.planned = Some(reason);
     }

@@ -10,31 +10,29 @@ use crate::node::{Input, Node, Output};
 use crate::observer::{ClockOffset, Gauges, HeartbeatSample, PeerGauges, SampleKind};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
-/// A peer that is heard again after more than so many heartbeats of silence ends a gap.
+/// A silence longer than this many heartbeat intervals is a gap.
 const GAP: u32 = 2;
 
-/// How many requests of sampled rounds may be unanswered.
+/// The limit on the sampled requests of one round.
 const SAMPLED_MAX: usize = 64;
 
-/// How often a follower tells its wall clock unasked: twice while `clocks_differ` lasts. Not in every
-/// answer, since one that repeats the last is sent in a short form.
+/// A follower sends its wall clock unasked at this interval: twice per lifetime of `clocks_differ`.
+/// Not in every reply, since a repeated reply is sent in a short form.
 const SEND_CLOCK_EVERY: Duration = Duration::from_secs(4);
 
-/// Samples the heartbeats of one group.
 #[derive(Debug)]
 pub(crate) struct HeartbeatSampler {
     gauges: Arc<Gauges>,
-    /// One round in so many is sampled.
+    /// One in this many rounds is sampled.
     every: u64,
     leading: Option<Leading>,
     following: Option<Following>,
-    /// The heartbeat that the current step takes.
+    /// The heartbeat that is the current step's input.
     inbound: Option<Inbound>,
     /// Requests of sampled rounds that are not answered yet.
     sampled: Vec<(RequestId, Time)>,
-    /// Samples that the observers have not seen yet.
     samples: Vec<HeartbeatSample>,
-    /// When an answer is next to carry the wall clock.
+    /// When a reply must next carry the wall clock.
     clock_due: Time,
 }
 
@@ -43,7 +41,7 @@ struct Leading {
     term: Term,
     rounds: u64,
     last_round: Time,
-    /// The first request of that round.
+    /// The first request of the last round.
     first_request: Option<RequestId>,
     /// The longest gap that ended since the last round.
     gap: Option<Duration>,
@@ -82,7 +80,6 @@ impl ClockReading {
     }
 }
 
-/// How long a pause between two heartbeats must be to be told.
 pub(crate) fn gap_min(node: &Node) -> Duration {
     node.timing().heartbeat * GAP
 }
@@ -105,12 +102,11 @@ impl HeartbeatSampler {
         &self.gauges
     }
 
-    /// Whether that request is a heartbeat of a sampled round.
     pub(crate) fn is_sampled(&self, id: RequestId) -> bool {
         self.sampled.iter().any(|(sampled, _)| *sampled == id)
     }
 
-    /// Whether the answer that leaves now is to carry the wall clock, even if nobody traces.
+    /// Returns whether this reply must carry the wall clock, even if it is not traced.
     pub(crate) fn take_clock_due(&mut self, now: Time) -> bool {
         let is_due = now >= self.clock_due;
         if is_due {
@@ -119,8 +115,7 @@ impl HeartbeatSampler {
         is_due
     }
 
-    /// Before a step: takes note of a heartbeat, or of an answer to one. Returns how the clock of
-    /// who answered is off, where that was measured.
+    /// Records a heartbeat or its outcome, before the step. Returns a reply's clock reading.
     pub(crate) fn record_input(
         &mut self,
         now: Time,
@@ -196,7 +191,7 @@ impl HeartbeatSampler {
         (id >= leading.first_request?).then_some(leading.last_round)
     }
 
-    /// After a step, before its messages leave: takes note of the heartbeats among them.
+    /// Updates the gauges and samples the heartbeats. Call before the step's messages are sent.
     pub(crate) fn record_output(&mut self, now: Time, node: &Node, out: &Output) {
         self.gauges.set_state(node.role(), node.term());
         self.record_leadership(node);
@@ -212,7 +207,7 @@ impl HeartbeatSampler {
         } else if out.requests.iter().any(Request::is_heartbeat) {
             let sent = out.requests.iter().filter(|request| request.is_heartbeat()).count();
             self.gauges.count_sent(u64::try_from(sent).unwrap_or(u64::MAX));
-            // Repeated requests belong to the round before.
+            // Resent requests belong to the previous round.
             if node.heartbeats_sent_at() == Some(now) || self.leading.is_none() {
                 self.record_round(now, node, &out.requests);
             }
@@ -291,7 +286,6 @@ impl HeartbeatSampler {
         }
     }
 
-    /// The samples since the last call, in order.
     pub(crate) fn take_samples(&mut self) -> impl Iterator<Item = HeartbeatSample> + use<> {
         std::mem::take(&mut self.samples).into_iter()
     }

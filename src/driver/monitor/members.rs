@@ -1,4 +1,4 @@
-//! What this node has seen of each member, from which it describes the whole group.
+//! Builds the status of all members from the peer table, and decides when to publish it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,39 +11,35 @@ use crate::observer::{CollectiveState, DiskState, MemberState, RunningWork};
 use crate::record::RecordId;
 use crate::types::{NodeId, Time};
 
-/// Changes are published no faster than this, so that a member that flaps floods nobody.
+/// The minimum interval between publications, so that a flapping member causes no flood.
 const PUBLISH_EVERY: Duration = Duration::from_secs(1);
 
-/// What this node knows of the members beside what its core holds.
 #[derive(Debug)]
 pub(crate) struct MemberMonitor {
     own: OwnState,
-    /// What was published last, and when.
     published: Vec<Summary>,
     published_at: Option<Time>,
-    /// The application's status has changed since.
+    /// This node's status text has changed since the last publication.
     status_is_new: bool,
     running_work: Arc<RunningWork>,
 }
 
-/// This node's own disk, and its application.
+/// The state of this node's disk and application.
 #[derive(Debug, Default)]
 struct OwnState {
     disk_latency: Option<Duration>,
     failed: bool,
-    /// What the application has said.
     app_status: Option<Arc<str>>,
     /// Replaces `app_status` until the work that set it ends.
     work_status: Option<Option<Arc<str>>>,
     standby: Option<Standby>,
-    /// Both of those in one text. Empty once there was something to say, and is no longer.
+    /// The text to send, with the standby mark. Empty, and not `None`, after it was cleared.
     status: Option<Arc<str>>,
-    /// When the leader was last told that.
+    /// When `status` was last sent to the leader.
     status_sent: Option<Time>,
 }
 
-/// The part of a member's state whose change is published. Not its lag, which each record raises
-/// for a moment.
+/// The fields whose change causes a publication. Not the lag, which each record raises briefly.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Summary {
     node: NodeId,
@@ -92,7 +88,6 @@ impl MemberMonitor {
         }
     }
 
-    /// Sets the application's status.
     pub(crate) fn set_status(&mut self, status: Option<Arc<str>>) {
         self.own.app_status = status;
         self.set_work_status(None);
@@ -118,9 +113,9 @@ impl MemberMonitor {
         (self.own.status, self.own.status_sent) = (Some(status.unwrap_or_default()), None);
     }
 
-    /// The application's status, if the leader is to be told it now. It is told again each second: an
-    /// acknowledgement may be lost, and leaders change. A member on standby tells it every time,
-    /// since a new leader of release b7a8ccd knows it by nothing else.
+    /// Returns the status text if it is due to be sent to the leader. It is resent each second,
+    /// since replies get lost and leaders change. A member on standby sends it with every reply,
+    /// since a new leader of release b7a8ccd has no other way to recognise it.
     pub(crate) fn status_to_send(&mut self, now: Time) -> Option<Arc<str>> {
         let status = self.own.status.as_ref()?;
         let was_sent = self.own.status_sent.is_some_and(|sent| now.since(sent) < PUBLISH_EVERY);
@@ -131,8 +126,7 @@ impl MemberMonitor {
         Some(status.clone())
     }
 
-    /// The state to publish, if the application's status has changed, or if this node leads and a
-    /// member has changed.
+    /// Returns the state to publish, if the status text or, on a leader, any member has changed.
     pub(crate) fn take_change(
         &mut self,
         now: Time,
@@ -145,7 +139,6 @@ impl MemberMonitor {
         is_due.then(|| self.take_state(now, node, peers))
     }
 
-    /// The state to publish, if the application's status has changed.
     pub(crate) fn take_status_change(
         &mut self,
         now: Time,
@@ -159,7 +152,7 @@ impl MemberMonitor {
         self.published_at.is_none_or(|published| now.since(published) >= PUBLISH_EVERY)
     }
 
-    /// The state, which counts as published.
+    /// Returns the state, and records it as published.
     pub(crate) fn take_state(&mut self, now: Time, node: &Node, peers: &Peers) -> CollectiveState {
         let state = self.state(now, node, peers);
         self.published = state.members.iter().map(Summary::of).collect();
@@ -167,7 +160,7 @@ impl MemberMonitor {
         state
     }
 
-    /// Compared with every round of heartbeats, and so without allocating.
+    /// Runs with every round of heartbeats, and so must not allocate.
     fn has_changed(&self, now: Time, node: &Node, peers: &Peers) -> bool {
         let members = members(node);
         let count = members.clone().count();
@@ -247,7 +240,7 @@ impl MemberMonitor {
         }
     }
 
-    /// The parts whose change is published.
+    /// Returns a member's role, whether it is in contact, and the state of its disk.
     fn summary_of(
         &self,
         now: Time,
@@ -265,7 +258,7 @@ impl MemberMonitor {
         }
         let last = peers.last_state(name);
         let leads = node.leader() == Some(name);
-        // The role of a former leader is unknown until it is heard again.
+        // A former leader's role is unknown until its next message.
         let role = match last.and_then(|last| last.role) {
             _ if leads => Some(Role::Leader),
             Some(Role::Leader) => None,

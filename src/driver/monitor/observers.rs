@@ -1,16 +1,14 @@
-//! What observers see and what the propagator is asked: on a thread of their own, so that no
-//! heartbeat waits for a user's code, or for a log that nobody reads.
+//! Feeds the observers and queries the trace propagator. Both run on their own thread, so that no
+//! heartbeat waits for user code or for a blocked log. The loop flushes its items once per
+//! iteration.
 //!
-//! The loop collects them and hands them over once a turn. A request that an event announced
-//! leaves with the context that the propagator gives it: the request's own task waits for the
-//! observers to get there, and for no longer than [`context_max`]. Then it leaves without a
-//! context, and so do the others until the observers have caught up.
+//! A traced request needs its context from the propagator. Its task waits for that for at most
+//! [`context_max`]. After a timeout, requests leave without a context until the observers have
+//! caught up. Vote requests do not wait if their election's ids were [reserved](Reservation).
 //!
-//! Vote requests do not wait where the ids of their election were [reserved](Reservation).
-//!
-//! Building spans takes CPU time that an election needs, too. So during an election what no request
-//! waits for is held back, for at most [`HOLD_MAX`]. And while the propagator records nothing, only
-//! the requests that begin an election or a hand-over wait, to learn whether that is still so.
+//! Building spans takes CPU time that an election needs. So during an election, items that no
+//! request waits for are held for at most [`HOLD_MAX`]. While the propagator records nothing, only
+//! the first requests of an election or a handover wait, to learn whether that is still so.
 
 mod thread;
 
@@ -35,28 +33,25 @@ use crate::observer::{
 use crate::types::{GroupId, Time, TraceContext};
 use thread::{ObserverThread, Published, Tracing};
 
-/// How long a heartbeat waits for its trace context: its answer holds the lease.
+/// A heartbeat's longest wait for its trace context. Short, since its reply renews the lease.
 const HEARTBEAT_CONTEXT_MAX: Duration = Duration::from_millis(2);
-/// How long the events of an election are held back: longer than an election takes within a
-/// data center.
+/// The longest delay of an election's events: more than an election takes within a data center.
 const HOLD_MAX: Duration = Duration::from_millis(5);
-/// How many items may wait before heartbeat samples and states of the group are dropped, and
-/// counted.
+/// Beyond this backlog, heartbeat samples and member states are dropped, and counted.
 const SAMPLES_WAITING_MAX: usize = 4096;
-/// How many may wait before everything else is dropped, too: an observer that blocks for good must
-/// not fill the memory.
+/// Beyond this backlog everything is dropped, so that a blocked observer cannot fill the memory.
 const EVENTS_WAITING_MAX: usize = 65_536;
-/// How long the observers have for the rest once the driver has ended.
+/// The time that the observers get to finish after the driver has stopped.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
-/// How long a request waits for its trace context. A starved process has its observers late by some
-/// milliseconds, and the trace of just that election must not fall to pieces.
+/// Returns how long a request waits for its trace context. In a CPU-starved process the observers
+/// are milliseconds late, and the trace of such an election should still be complete.
 pub(crate) fn context_max(is_heartbeat: bool, timing: &Timing) -> Duration {
     if is_heartbeat { HEARTBEAT_CONTEXT_MAX } else { timing.election_timeout_min / 10 }
 }
 
-/// Whether that request, of a step with these events, is the first of an election or a hand-over.
-/// Their traces must be whole also if tracing was turned on a moment ago.
+/// Whether the request is the first of an election or a handover. Their traces must be complete
+/// even if tracing was only just turned on.
 pub(crate) fn begins_trace(request: &Request, events: &[Event]) -> bool {
     matches!(request.body.kind(), RequestKind::TimeoutNow | RequestKind::Resign)
         || events.iter().any(|event| matches!(event.kind, EventKind::ElectionStarted { .. }))
@@ -81,31 +76,29 @@ pub(crate) struct Observed<'a> {
     pub(crate) heartbeats: &'a mut HeartbeatSampler,
 }
 
-/// Something for the observers, for the propagator, or for the log.
+/// A unit of work for the observer thread.
 enum Item {
     Event(Event),
     Notice(Notice),
     /// Sets the trace context of the election that led to this lease.
     SetElection(usize, Arc<LeaseCell>),
     ContextQuery(ContextQuery),
-    /// Asks whether the propagator has begun to trace that group, and for the ids of its next election.
+    /// Asks the propagator whether it traces that group now, and for the ids of its next election.
     Refresh(usize),
-    /// A log line that belongs to no event.
     Log(Box<dyn FnOnce() + Send>),
 }
 
-/// A question for the propagator, asked once the observers have seen everything before it.
+/// A query for a request's contexts, answered after the observers have seen all earlier items.
 pub(crate) struct ContextQuery {
     pub(crate) group: usize,
     pub(crate) request: RequestId,
     pub(crate) answer: oneshot::Sender<Contexts>,
 }
 
-/// The trace contexts of a request.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Contexts {
     pub(crate) request: TraceContext,
-    /// Of the newest election.
+    /// The context of the latest election.
     pub(crate) election: TraceContext,
 }
 
@@ -131,22 +124,21 @@ impl PendingContexts {
     }
 }
 
-/// The loop's handle of the observers' thread.
+/// The loop's handle to the observer thread.
 pub(crate) struct Observers {
     sender: mpsc::UnboundedSender<Vec<Item>>,
-    /// What has not been handed over yet.
+    /// The items that have not been flushed yet.
     items: Vec<Item>,
     driver_gauges: Arc<DriverGauges>,
-    /// Without one there are no contexts to ask for.
+    /// Without a propagator there are no contexts to query.
     has_propagator: bool,
-    /// For each group what the observers' thread publishes, and the last copy of it.
+    /// By group: the state that the observer thread publishes, and the last copy read.
     tracing: Vec<(Arc<Published>, Tracing)>,
-    /// For each group the sequence number at which its newest election started, and the ids that
-    /// were reserved for it.
+    /// By group: the sequence number of its latest `ElectionStarted`, and the ids reserved for it.
     elections: Vec<(u64, Option<Reservation>)>,
     /// When the oldest event among the items happened.
     oldest: Option<Time>,
-    /// Whether the newest event among the items is of an election that goes on.
+    /// The latest event among the items belongs to an election in progress.
     is_held: bool,
     clock: Clock,
     ended: oneshot::Receiver<()>,
@@ -191,7 +183,6 @@ impl Observers {
         self.items.push(Item::Notice(Notice::Gauges(gauges.clone())));
     }
 
-    /// Shows the events, samples and states that a step has produced.
     pub(crate) fn push_output(&mut self, now: Time, group: &mut Observed<'_>, out: &Output) {
         out.events.iter().for_each(|event| group.members.record_event(event));
         for event in &out.events {
@@ -219,8 +210,7 @@ impl Observers {
         self.push_collective(change);
     }
 
-    /// An election takes the ids that were reserved for it. Once there is a leader, the propagator is
-    /// asked for the next ones.
+    /// A new election takes the reserved ids. Once there is a leader, the next ones are requested.
     fn follow_reservation(&mut self, group: usize, event: &Event) {
         match event.kind {
             EventKind::ElectionStarted { .. } => {
@@ -237,8 +227,8 @@ impl Observers {
         }
     }
 
-    /// The contexts of a request that a round of votes begins with, if its election's ids were
-    /// reserved. A request that is sent again continues the first one's span.
+    /// Returns the reserved contexts, if the request begins a round of votes. A resent request
+    /// continues the first one's span instead.
     pub(crate) fn reserved(
         &self,
         group: usize,
@@ -256,7 +246,6 @@ impl Observers {
         })
     }
 
-    /// Shows the whole group if the application's status is new.
     pub(crate) fn push_status(&mut self, now: Time, group: &mut Observed<'_>) {
         self.push_collective(group.members.take_status_change(now, group.node, group.peers));
     }
@@ -284,8 +273,7 @@ impl Observers {
         self.push(|| Item::Log(Box::new(line)));
     }
 
-    /// Has the trace context of an election set: at once if the observers are late, since work
-    /// waits for it.
+    /// Gives the lease its election's context: at once if the observers lag, since work waits.
     fn request_election_context(&mut self, at: usize, lease: &Arc<LeaseCell>) {
         if self.has_propagator && !self.driver_gauges.observers().is_late() {
             self.items.push(Item::SetElection(at, lease.clone()));
@@ -314,10 +302,8 @@ impl Observers {
         self.driver_gauges.observers().waiting() + self.items.len()
     }
 
-    /// Asks for the contexts of a request, which follow once the observers have seen everything so
-    /// far. `None` without a propagator, while it records nothing unless the request
-    /// [begins a trace](begins_trace), or while the observers are late: then the request leaves
-    /// without.
+    /// Queries the contexts of a request. Returns `None`, so that it leaves without any, if there
+    /// is no propagator, if the observers lag, or if tracing is off and not [`begins_trace`].
     pub(crate) fn query_contexts(
         &mut self,
         group: usize,
@@ -361,14 +347,13 @@ impl Observers {
         *known
     }
 
-    /// Hands over at once if a request waits for its contexts.
+    /// Flushes at once if a request waits for its contexts.
     pub(crate) fn flush_if_awaited(&mut self) {
         if matches!(self.items.last(), Some(Item::ContextQuery(_))) {
             self.flush();
         }
     }
 
-    /// When the items are to be handed over.
     pub(crate) fn deadline(&self) -> Time {
         match self.oldest {
             _ if self.items.is_empty() => Time::NEVER,
@@ -377,19 +362,17 @@ impl Observers {
         }
     }
 
-    /// Hands everything over to the observers' thread.
     pub(crate) fn flush(&mut self) {
         (self.oldest, self.is_held) = (None, false);
         if self.items.is_empty() {
             return;
         }
         self.driver_gauges.observers().hand_over(self.items.len());
-        // The thread lives as long as this does.
+        // The thread runs as long as `self` exists.
         let _ = self.sender.send(std::mem::take(&mut self.items));
     }
 
-    /// Waits until the observers have seen the rest. If that takes too long, a log line says so,
-    /// and the thread is abandoned.
+    /// Waits for the observers to finish. After [`FINISH_MAX`], logs a warning and abandons them.
     pub(crate) async fn finish(mut self) {
         self.flush();
         let Observers { sender, ended, driver_gauges, clock, .. } = self;

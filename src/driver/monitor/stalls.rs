@@ -1,4 +1,4 @@
-//! Logs how long the stall was that cost a lease, and which tolerance would have borne it.
+//! Logs the length of a stall that cost a lease, and the pause tolerance that would cover it.
 
 use std::time::Duration;
 
@@ -7,19 +7,18 @@ use crate::event::{Event, EventKind, LeadershipEnd, Revocation};
 use crate::node::Node;
 use crate::types::{Millis, Term, Time};
 
-/// What one group knows of its last stall.
 #[derive(Debug, Default)]
 pub(crate) struct Stalls {
     /// When the driver last resumed after a stall, and how late it was.
     resumed: Option<(Time, Duration)>,
     /// The last term whose lease lapsed.
     lapsed: Option<Term>,
-    /// The earliest start of a quorum's silence whose end is not known yet.
+    /// The earliest time at which a quorum can have gone silent, until the silence ends.
     silent_since: Option<Time>,
 }
 
 impl Stalls {
-    /// After a step. Returns what logs a lost lease, once the length of its stall is known.
+    /// Returns a closure that logs a lost lease, once the length of its stall is known.
     pub(crate) fn record_output(
         &mut self,
         now: Time,
@@ -54,7 +53,7 @@ impl Stalls {
         })
     }
 
-    /// Returns the stall and its greatest length, if it was one of this process.
+    /// If this process stalled, returns a description and the stall's maximum length.
     fn record_lapse(&mut self, now: Time, node: &Node, term: Term) -> Option<(String, Duration)> {
         if self.lapsed.replace(term) == Some(term) {
             return None;

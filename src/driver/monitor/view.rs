@@ -1,4 +1,4 @@
-//! What users see of a group: the latest view, and the stream of events.
+//! A group's public view, and its stream of events.
 
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -90,8 +90,7 @@ impl Cause {
         })
     }
 
-    /// Of several causes in one step the most telling counts: a lost leader rather than the term
-    /// that rose with it.
+    /// The highest rank among a step's causes wins: a lost leader matters more than the new term.
     fn rank(self) -> u8 {
         match self {
             Cause::TermAdvanced => 0,
@@ -139,7 +138,6 @@ pub(crate) fn publish(
     });
 }
 
-/// The view of a node.
 pub(crate) fn of(node: &Node, cause: Cause) -> View {
     let config = node.config();
     let id = || Arc::from(format!("{}/{}/{}", config.cluster, config.group, node.term().0));
@@ -200,11 +198,9 @@ pub struct Events {
     dropped: u64,
 }
 
-/// How many events the slowest reader may be behind.
 const EVENTS_CAPACITY: usize = 1024;
 
-/// Sends to all [`Events`] of a group. Made for the first of them: its buffer is several times the
-/// rest of a group.
+/// Sends to all [`Events`] of a group. Created lazily: its buffer is several times a group's size.
 pub(crate) type EventSender = OnceLock<broadcast::Sender<Arc<Event>>>;
 
 impl Events {
@@ -229,7 +225,7 @@ impl Events {
         }
     }
 
-    /// How many events this reader has lost.
+    /// Returns the number of events that this reader has lost.
     #[must_use]
     pub fn dropped(&self) -> u64 {
         self.dropped

@@ -11,7 +11,7 @@ use crate::quorum::quorum;
 use crate::record::MEMBERS_MAX;
 use crate::types::{NodeId, Time};
 
-/// How long a measured distance is valid. While elections fail, new measurements keep arriving.
+/// The lifetime of a measured distance. While elections fail, new measurements keep arriving.
 const DISTANCE_TTL: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use crate::observer::report::ALIVE_INTERVAL;
 use crate::observer::{PeerCause, PeerContact, ReportKind};
 use crate::types::{NodeId, Time, whole_millis};
 
-/// How many round trips to a peer are measured between two signs of life.
+/// The number of round trips to a peer that are measured between two signs of life.
 pub(crate) const ROUND_TRIPS_MAX: u32 = 9;
 /// The rate limit for reports that a peer is lost: the burst size, and the interval after a burst.
 const LOSSES_BURST: u32 = 10;
@@ -237,8 +237,8 @@ impl Reach {
     }
 }
 
-/// How long a peer may be silent: the election timeout. A timeout that adaptive heartbeats have
-/// shortened is ignored, since a busy machine exceeds it without harm.
+/// Returns a peer's longest tolerated silence: the election timeout, but not one that adaptive
+/// heartbeats have shortened, which a busy machine exceeds without harm.
 fn silence_max(node: &Node) -> Duration {
     node.timing().election_timeout_min.max(node.config().timing.election_timeout_min)
 }

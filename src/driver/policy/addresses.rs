@@ -1,11 +1,9 @@
-//! Where the members are: the configured list, and the addresses that `add_member` has set since.
+//! The members' addresses: the configured list, and those that `add_member` has set since.
 //!
-//! An address that was set has a version. Requests carry these addresses, and each member keeps the
-//! one with the highest version. It wins over the list, until the list names an address that this
-//! member did not know before: then the operator has edited the list, and the list wins. Once the
-//! list has named that address or a new one, it wins for good, also if it goes back to an old one.
-//!
-//! Addresses are not part of the record: no rule of safety depends on them (D1).
+//! A set address has a version. Requests carry these addresses, and each member keeps the highest
+//! version. It overrides the list until the list names it, or names an address that is new to this
+//! member, which means that the operator has edited it. From then on the list wins, even after a
+//! rollback. Addresses are not in the record: no safety rule depends on them (D1).
 
 mod stored;
 
@@ -21,13 +19,11 @@ use crate::record::MEMBERS_MAX;
 use crate::transport::{ADDRESSES_LEN_MAX, AddressRule};
 use crate::types::NodeId;
 
-/// How long a member listens before it bootstraps where nodes join by themselves: it takes a name
-/// server to find them.
+/// The time to listen before a bootstrap if nodes join by themselves, which needs DNS lookups.
 pub(crate) const LISTEN_TIME_WITH_RULE: Duration = Duration::from_secs(2);
 
 pub(crate) use stored::AddressStore;
 
-/// How many former addresses of a member are remembered.
 const SUPERSEDED_MAX: usize = 16;
 
 #[derive(Debug)]
@@ -36,16 +32,16 @@ pub(crate) struct Addresses {
     listed: BTreeMap<NodeId, Arc<str>>,
     rule: Option<AddressRule>,
     learned: BTreeMap<NodeId, Learned>,
-    /// What each member told last. Most requests repeat it.
+    /// The encoded addresses that each member sent last. Most requests repeat them.
     last_received: ByNode<Arc<str>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Learned {
     address: String,
-    /// Milliseconds since 1970 when it was set, or more. 0 if it is from another member's list.
+    /// At least the Unix time in milliseconds when it was set. 0 if from another member's list.
     version: u64,
-    /// What this member knew before, its own list included.
+    /// The addresses that this member knew before, including the configured one.
     supersedes: Vec<String>,
 }
 
@@ -66,12 +62,11 @@ impl Addresses {
         Addresses { me, listed, rule, learned: BTreeMap::new(), last_received: ByNode::new() }
     }
 
-    /// Where that node is reached.
     pub(crate) fn of(&self, node: &NodeId) -> Option<String> {
         self.in_force(node).map(|learned| learned.address.clone()).or_else(|| self.configured(node))
     }
 
-    /// All that are known by name.
+    /// Returns the addresses of all listed and learned nodes.
     pub(crate) fn all(&self) -> BTreeMap<NodeId, Arc<str>> {
         let known = |node: &NodeId| Some((node.clone(), self.of(node)?.into()));
         self.listed.keys().chain(self.learned.keys()).filter_map(known).collect()
@@ -87,7 +82,7 @@ impl Addresses {
         self.learned.contains_key(&self.me)
     }
 
-    /// The update for an address that an operator gives, unless it is in force already.
+    /// Returns the update for an address that an operator has set, unless it is in force already.
     pub(crate) fn update_for(&self, node: &NodeId, address: &str, now_ms: u64) -> Option<Update> {
         if self.in_force(node).is_some_and(|known| known.address == address && known.version > 0) {
             return None;
@@ -97,7 +92,7 @@ impl Addresses {
         Some(Update { node: node.clone(), address: address.to_owned(), version })
     }
 
-    /// The updates in what a member tells with a request.
+    /// Returns the updates among the addresses that a member's request carries.
     pub(crate) fn receive(&mut self, from: &NodeId, encoded: &Arc<str>) -> Vec<Update> {
         if self.last_received.get(from) == Some(encoded) {
             return Vec::new();
@@ -113,7 +108,7 @@ impl Addresses {
         parse(encoded).into_iter().take(MEMBERS_MAX * 2).filter(is_newer).collect()
     }
 
-    /// The members have changed: addresses that were passed over may count now.
+    /// Call when the members change: addresses that were ignored may apply now.
     pub(crate) fn reset_received(&mut self) {
         self.last_received = ByNode::new();
     }
@@ -141,14 +136,14 @@ impl Addresses {
         !is_stale && !std::mem::take(&mut learned.supersedes).is_empty()
     }
 
-    /// Takes what was stored. Returns whether it has to be stored again.
+    /// Restores the stored addresses. Returns whether they have to be stored again.
     fn restore(&mut self, learned: BTreeMap<NodeId, Learned>) -> bool {
         self.learned = learned;
         self.learned().iter().filter(|node| self.yield_to_list(node)).count() > 0
     }
 
-    /// Refuses an address that means "this host" while another member is on another host. The leader
-    /// may well reach it, and the others would call themselves.
+    /// Refuses a loopback or wildcard address while another member is on another host. The leader
+    /// might reach it, but the others would call themselves.
     pub(crate) fn check_reachable(&self, node: &NodeId, address: &str) -> Result<(), String> {
         let remote = self.all().into_iter().find(|(other, at)| other != node && !is_local(at));
         match remote.filter(|_| is_local(address)) {
@@ -166,8 +161,9 @@ impl Addresses {
         self.learned.remove(node).is_some()
     }
 
-    /// What requests carry: `d=host:port,@version,b=host:port`, the newest first. Releases that know
-    /// no versions skip them. Empty while nothing was learned. Also returns who did not fit.
+    /// Encodes the addresses for requests, newest first: `d=host:port,@version,b=host:port`. Older
+    /// releases skip the versions. Empty until one is learned. Also returns the nodes that did not
+    /// fit.
     pub(crate) fn encode(&self, is_member: impl Fn(&NodeId) -> bool) -> (String, Vec<NodeId>) {
         let (mut text, mut left_out) = (String::new(), Vec::new());
         if self.learned.is_empty() {
@@ -319,7 +315,7 @@ mod tests {
             let rolled_back = restarted(&restarted(&a, &[("c", updated)]), LIST);
             assert_eq!(rolled_back.of(&name("c")).as_deref(), Some("c:1"), "after {updated}");
         }
-        // The list was updated before the order.
+        // The list was updated before the address was set.
         let mut b = restarted(&a, &[("c", "c:3")]);
         set(&mut b, "c", "c:3", 2);
         assert_eq!(restarted(&b, &[("c", "c:2")]).of(&name("c")).as_deref(), Some("c:2"));

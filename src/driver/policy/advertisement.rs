@@ -1,5 +1,4 @@
-//! What a leader's application wants others to know, such as its address: it goes with the heartbeats
-//! to each member until that has it.
+//! Spreads the leader's advertised value, such as its URL, on heartbeats until each member has it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use crate::types::{NodeId, StartId, Term};
 #[derive(Debug, Default)]
 pub(crate) struct Advertisement {
     own: Option<Arc<str>>,
-    /// What the leader of this term says.
+    /// The value last received from a leader.
     received: Option<Announcement>,
     /// The term that `deliveries` is for.
     term: Term,
@@ -28,9 +27,9 @@ pub(crate) struct Announcement {
 
 #[derive(Debug, Default)]
 struct DeliveryState {
-    /// The first request that carried it.
+    /// The first request that carried the value.
     first_request: Option<RequestId>,
-    /// The start of the member that has it.
+    /// The start id of the process that has acknowledged the value.
     confirmed_by: Option<StartId>,
 }
 
@@ -39,7 +38,7 @@ impl Advertisement {
         Advertisement { own, ..Advertisement::default() }
     }
 
-    /// Adds it to a heartbeat, if the receiver may lack it.
+    /// Adds the value to an `AppendEntries`, if the receiver may lack it.
     pub(crate) fn attach(&mut self, request: &mut Request) {
         let RequestBody::AppendEntries { advertised, .. } = &mut request.body else { return };
         let Some(own) = &self.own else { return };
@@ -56,7 +55,7 @@ impl Advertisement {
         }
     }
 
-    /// What another leader says in that input. Before a step, which takes the input.
+    /// Returns the value that `input` advertises. Call before the step, which consumes the input.
     pub(crate) fn announced_in(input: &Input) -> Option<Announcement> {
         let Input::Request { request, .. } = input else { return None };
         let RequestBody::AppendEntries { advertised: Some(text), .. } = &request.body else {
@@ -69,7 +68,7 @@ impl Advertisement {
         })
     }
 
-    /// After the step: it counts if its sender is the leader.
+    /// Keeps the value if its sender is the leader after the step.
     pub(crate) fn accept(&mut self, node: &Node, announcement: Option<Announcement>) {
         if let Some(announcement) = announcement
             && (node.leader(), node.term()) == (Some(&announcement.from), announcement.term)
@@ -78,7 +77,7 @@ impl Advertisement {
         }
     }
 
-    /// Notes whether the answering member has it. One that started anew has lost it.
+    /// Records whether the sender has the value. A restarted member has lost it.
     pub(crate) fn record_reply(&mut self, reply: &Reply) {
         if self.own.is_none() || reply.kind != RequestKind::AppendEntries {
             return;
@@ -98,7 +97,7 @@ impl Advertisement {
         }
     }
 
-    /// What the present leader says.
+    /// Returns the current leader's value.
     pub(crate) fn of_leader(&self, node: &Node) -> Option<&Arc<str>> {
         let leader = node.leader()?;
         if *leader == node.config().node {

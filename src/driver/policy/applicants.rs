@@ -1,4 +1,4 @@
-//! Nodes that are no members, and ask what this one holds: that is how a node asks to join.
+//! Tracks the nodes that want to join. A non-member asks to join by probing the members.
 
 use std::time::Duration;
 
@@ -8,35 +8,32 @@ use crate::node::{Input, Node};
 use crate::observer::condition::same_founding;
 use crate::types::{NodeId, Time};
 
-/// For how long a question counts: whoever wants to join asks once a second at least.
+/// The lifetime of a join request. An applicant repeats it at least once a second.
 const APPLICANT_TTL: Duration = Duration::from_secs(3);
-/// How many are remembered, the newest: anybody may ask under any name.
+/// Only the latest applicants are kept, since anybody can ask under any name.
 const APPLICANTS_MAX: usize = 16;
 
-/// A node that wants to join.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Applicant {
-    /// What it is called.
     pub(crate) node: NodeId,
-    /// Whether the transport knows that it is that node.
+    /// The transport has verified the node's name.
     pub(crate) is_authenticated: bool,
     asked_at: Time,
 }
 
 #[cfg(test)]
 impl Applicant {
-    /// One that nobody has authenticated.
+    /// Returns an unauthenticated applicant.
     pub(crate) fn unproven(node: NodeId) -> Applicant {
         Applicant { node, is_authenticated: false, asked_at: Time::ZERO }
     }
 }
 
-/// Those that have asked lately.
 #[derive(Debug, Default)]
 pub(crate) struct Applicants(Vec<Applicant>);
 
 impl Applicants {
-    /// Before a step: takes note of a node that could join, since it is of this cluster or of none.
+    /// Records a probe from a node that could join. Call before the step.
     pub(crate) fn record_input(&mut self, now: Time, node: &Node, input: &Input) {
         let Input::Request { request, peer, .. } = input else { return };
         let is_probe = matches!(request.body, RequestBody::PreVote { last: None });
@@ -52,7 +49,7 @@ impl Applicants {
         self.0.push(Applicant { node: name.clone(), is_authenticated, asked_at: now });
     }
 
-    /// Those that have asked lately, and are still no members.
+    /// Returns the recent applicants that are still not members.
     pub(crate) fn newest(&self, now: Time, node: &Node) -> Vec<Applicant> {
         let waits = |one: &&Applicant| {
             now.since(one.asked_at) < APPLICANT_TTL && !is_member(node, &one.node)
@@ -61,7 +58,7 @@ impl Applicants {
     }
 }
 
-/// Whether the core would take that node for a stranger, and for nothing worse.
+/// Whether the sender is of this cluster or of none, and only lacks membership.
 fn could_join(node: &Node, request: &Request, peer: Option<&NodeId>) -> bool {
     let (me, from) = (node.identity(), &request.from);
     let same_cluster = from.cluster == me.cluster && from.group == me.group;
@@ -87,7 +84,7 @@ mod tests {
         NodeId::new(name).expect("a name")
     }
 
-    /// A cluster of one, which is founded at once.
+    /// Returns a cluster of one, which bootstraps at once.
     fn single_member() -> Node {
         let config =
             Config::new(ClusterId::new("test").expect("a name"), name("a"), vec![name("a")]);

@@ -1,8 +1,8 @@
-//! When a group without a record takes part in a bootstrap.
+//! Decides whether a group without a record takes part in a bootstrap.
 //!
-//! The core asks only the nodes on its list, and the list may be older than the cluster. So a member
-//! first listens for nodes beyond it, and never bootstraps once one of those has shown a record. A
-//! group that is new beside others gets their members, and not those of the list.
+//! The core asks only the listed nodes, and the list may be older than the cluster. So a member
+//! first listens for other nodes, and never bootstraps once one has shown a record. A new group
+//! beside existing ones takes their members instead of the list's.
 
 use std::time::Duration;
 
@@ -15,16 +15,16 @@ use crate::types::{NodeId, Time};
 /// A running member redials a peer within 0.4 election timeouts, and within half a second.
 const LISTEN_TIME_MAX: Duration = Duration::from_secs(1);
 
-/// What the groups of a member share about bootstrapping.
+/// The bootstrap state that all groups of a member share.
 #[derive(Debug)]
 pub(crate) struct Bootstrap {
     listen_until: Time,
     /// Nodes may join by themselves.
     has_rule: bool,
-    /// The voters of a group here that has a record.
+    /// The voters of a local group that has a record.
     sibling: Option<Sibling>,
-    /// No group here has a record, and one has seen a node that has. Requests of such nodes are rate
-    /// limited, so that with many groups not each of them hears one.
+    /// No local group has a record, and one has seen a node that has. Shared because requests from
+    /// such nodes are rate limited, so that not every group sees one.
     has_holder: bool,
     /// Some group has no record.
     pub(crate) is_open: bool,
@@ -39,7 +39,7 @@ struct Sibling {
 }
 
 impl Bootstrap {
-    /// For a member whose transport has just started.
+    /// Starts the listening period. Call when the transport has started.
     pub(crate) fn new(now: Time, timing: &Timing, has_rule: bool) -> Bootstrap {
         let listening = match has_rule {
             true => LISTEN_TIME_WITH_RULE,
@@ -55,14 +55,13 @@ impl Bootstrap {
         }
     }
 
-    /// When the consent of that node changes though nothing happens.
+    /// The end of the listening period, while it matters to that node.
     pub(crate) fn deadline(&self, now: Time, node: &Node) -> Time {
         let listens = now < self.listen_until && node.hard_state().record.is_none();
         if listens { self.listen_until } else { Time::NEVER }
     }
 
-    /// Returns whether a node without a record may bootstrap. `holders`: the nodes that have shown
-    /// it a record.
+    /// Returns whether a node without a record may bootstrap. `holders` have shown it a record.
     pub(crate) fn consent(
         &self,
         now: Time,

@@ -1,8 +1,7 @@
 //! The lifecycle of one group's work: its state, its recent failures, and when it may start again.
 //!
-//! After a failure leadership moves on at once. The backoff is served by the next leader before it
-//! starts work, and only if its own work has been failing. So a healthy member never waits, and the
-//! rate of attempts does not grow with the number of members.
+//! After a failure, leadership moves on at once. The next leader backs off only if its own work has
+//! been failing. So a healthy member never waits, and more members do not mean more attempts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,9 +15,9 @@ use crate::types::{Term, Time};
 pub const RETRY_MIN: Duration = Duration::from_millis(100);
 /// The longest backoff: work that fails on every member is tried at most 12 times a minute.
 pub const RETRY_MAX: Duration = Duration::from_secs(5);
-/// How long a failure ranks a member behind the others, and makes a further failure a repeated one.
+/// For this long, a failure ranks a member behind the others, and makes the next one a repeat.
 const RECENT: Duration = Duration::from_secs(600);
-/// How long one leader must last, at least, to end a streak of failures.
+/// The lower bound of a streak's `recovery`.
 const RECOVERY_MIN: Duration = Duration::from_secs(15);
 /// Work that finishes after this long is run again without a backoff.
 const FULL_RUN: Duration = Duration::from_secs(1);
@@ -28,7 +27,6 @@ pub(crate) struct Lifecycle {
     published: Arc<RunningWork>,
     summary: WorkSummary,
     last_run: Option<LastRun>,
-    /// Until when the last failure is recent.
     failed_until: Option<Time>,
     streak: Option<Streak>,
     /// Consecutive short runs that finished and were to run again.
@@ -44,31 +42,30 @@ struct LastRun {
     restart_at: Time,
 }
 
-/// Failures between which no leader has lasted long.
+/// A run of failures with no long-lasting leader between them.
 #[derive(Debug)]
 struct Streak {
-    /// An estimate for the whole group: other members take their turn between two attempts here.
+    /// An estimate for the whole group, since other members try between two local attempts.
     attempts: u32,
     backoff: Duration,
-    /// How much longer than [`RETRY_MAX`] the previous leader lasted. It counts towards the backoff.
+    /// The previous leader's time in excess of [`RETRY_MAX`]. It counts towards the backoff.
     credit: Duration,
-    /// This member may pass its turn to a member without a failure. It does so only once, since
+    /// This member may hand over to one without a failure instead of backing off. Only once, since
     /// an older release, or a transport that uses serde, reports no failures.
     may_yield: bool,
-    /// How long one leader must last to end the streak.
+    /// The time that one leader must last to end the streak.
     recovery: Duration,
     /// The term of the known leader, and since when no failure was seen under it.
     stable_since: Option<(Term, Time)>,
 }
 
-/// What a group's work does at present.
+/// The current activity of a group's work.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Activity {
     Running,
     Stopping,
     /// The member is drained or a witness.
     Standby,
-    /// Nothing runs.
     NotRunning {
         /// The term that this member leads.
         leads: Option<Term>,
@@ -182,7 +179,6 @@ impl Lifecycle {
         }
     }
 
-    /// Forgets the failures that are old.
     pub(crate) fn expire(&mut self, now: Time) {
         self.failed_until.take_if(|until| now >= *until);
         if self.streak.take_if(|streak| now >= streak.ends_at()).is_some() {
@@ -191,7 +187,6 @@ impl Lifecycle {
         }
     }
 
-    /// When [`Lifecycle::expire`] has something to do.
     pub(crate) fn expires_at(&self) -> Time {
         let streak = self.streak.as_ref().map_or(Time::NEVER, Streak::ends_at);
         self.failed_until.unwrap_or(Time::NEVER).min(streak)
@@ -206,7 +201,7 @@ impl Lifecycle {
         }
     }
 
-    /// Whether a leader since `established` waits out its backoff, and may pass its turn on.
+    /// Whether a leader since `established` is backing off, and may hand over instead.
     pub(crate) fn may_yield(&self, now: Time, established: Time) -> bool {
         let backs_off = |streak: &Streak| established <= now && now < established + streak.wait();
         self.streak.as_ref().is_some_and(|streak| backs_off(streak) && streak.may_yield)
@@ -226,7 +221,7 @@ impl Lifecycle {
         Some((last.failure.clone(), self.streak.as_ref()?.recovery))
     }
 
-    /// How the last run of that term ended, and how long it ran.
+    /// Returns the outcome and the duration of the last run in that term.
     pub(crate) fn end_in(&self, term: Term) -> Option<(&WorkEnd, Duration)> {
         self.run_in(term).map(|run| (&run.end, run.ran))
     }

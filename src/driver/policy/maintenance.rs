@@ -1,5 +1,4 @@
-//! The state behind the transfers that the driver starts by itself: from a drained member or a
-//! witness, after a failure, and for failback.
+//! Times the automatic transfers: from a drained member or a witness, after failures, and failback.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -10,23 +9,21 @@ use crate::message::{ReplyBody, RequestBody, Willingness};
 use crate::node::{Input, Node};
 use crate::types::{NodeId, Term, Time};
 
-/// After failbacks that did not last, the wait grows to so many times the stable period.
+/// After failbacks that did not last, the wait grows to at most this many stable periods.
 const BACKOFF_MAX: u32 = 32;
 
-/// How long a leader on standby stays although a voter out of its reach campaigns: at first, and at
-/// most. That voter may be on standby, too.
+/// The first and the longest time that a leader on standby stays while an unreachable voter
+/// campaigns. That voter may be on standby, too.
 const ROTATION_MIN: Duration = Duration::from_secs(1);
 const ROTATION_MAX: Duration = Duration::from_secs(30);
 
-/// The settings of failback.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Failback {
     pub(crate) after: Duration,
-    /// Each member has raised its priority by less than the number of members, to spread its groups.
+    /// Priorities were raised by less than the member count, to spread the groups over the members.
     pub(crate) is_spread: bool,
 }
 
-/// The maintenance state of one group.
 #[derive(Debug)]
 pub(crate) struct Maintenance {
     is_witness: bool,
@@ -37,7 +34,7 @@ pub(crate) struct Maintenance {
     rotated: Option<(Time, Duration)>,
     /// The member that last sent this leader a pre-vote or a probe, and in which term.
     asked_by: Option<(Term, NodeId)>,
-    /// The last term in which this leader heard of another member's failed work.
+    /// The last term in which this leader learned of another member's failed work.
     pub(crate) failure_seen_in: Option<Term>,
     failback: Option<Failback>,
     /// When the last failback began, and how long it had waited.
@@ -63,8 +60,7 @@ impl Maintenance {
         self.is_witness.then_some(Standby::Witness).or(drained)
     }
 
-    /// Before a step: notes who asks this leader for a vote, whose work has failed, and the streak of
-    /// the follower that has answered.
+    /// Records pre-votes to this leader, and reports of failed work. Call before the step.
     pub(crate) fn record_input(&mut self, node: &Node, input: &Input) {
         if let Input::Request { request, .. } = input
             && matches!(request.body, RequestBody::PreVote { .. })
@@ -84,8 +80,8 @@ impl Maintenance {
         self.failback.is_some()
     }
 
-    /// The leader, if this follower is on standby and the input is another member's campaign. That
-    /// member does not hear the leader, and a probe tells the leader so.
+    /// Returns the leader, if this follower is on standby and the input is another member's
+    /// campaign. That member is cut off from the leader, and a probe tells the leader so.
     pub(crate) fn leader_to_notify(&self, node: &Node, input: &Input) -> Option<NodeId> {
         let (Some(_), Input::Request { request, .. }) = (self.standby(), input) else {
             return None;
@@ -97,8 +93,7 @@ impl Maintenance {
         node.leader().filter(|leader| is_campaign && is_third(leader)).cloned()
     }
 
-    /// The member that has alerted this leader, if it is time to pass leadership on. That counts as
-    /// an attempt, and the next one waits twice as long.
+    /// Returns the member that sent such a probe, if a handover is due. Doubles the next wait.
     pub(crate) fn take_rotation(&mut self, now: Time, node: &Node) -> Option<NodeId> {
         let wait = match self.rotated {
             Some((at, waited)) if now.since(at) < ROTATION_MAX * 10 => ROTATION_MAX.min(waited * 2),
@@ -110,7 +105,7 @@ impl Maintenance {
         Some(notifier)
     }
 
-    /// The member that this leader fails back to now, if any. That counts as an attempt.
+    /// Returns the member to fail back to now, if any, and records the attempt.
     pub(crate) fn take_failback(
         &mut self,
         now: Time,

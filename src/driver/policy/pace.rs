@@ -1,13 +1,11 @@
-//! How often a leader sends heartbeats: as often as the user permits while nothing is late, and at
-//! the configured interval as soon as something is.
+//! Adapts the leader's heartbeat interval: as short as the user permits while nothing is late, and
+//! back to the configured one as soon as something is.
 //!
-//! Quick heartbeats have a dead leader noticed sooner, and shorten the promises that its successor
-//! has to wait for. They also leave less room to a machine or a network that stumbles, and then cost
-//! elections. So each stumble doubles the time without one that comes before the next attempt, and
-//! an hour without any halves it again: over a long time, there is no more than about one an hour.
-//! Until all are forgiven, the shortest interval is longer by half.
-//!
-//! Who has just followed a quick leader, and has seen no stumble, need not find all that out again.
+//! A short interval detects a dead leader sooner, and shortens the lease grants that a successor
+//! waits for. It also turns delays into elections. So each setback (a late heartbeat, a timeout or
+//! a lapsed lease) doubles the stable period required before the next attempt, and an hour without
+//! one halves it. That allows about one setback an hour. While the period is extended, the shortest
+//! interval is longer by half. A successor to a fast leader waits less if it saw no setback.
 
 use std::time::Duration;
 
@@ -17,38 +15,36 @@ use crate::node::{Input, Node};
 use crate::types::Time;
 
 const STABLE_PERIOD_MIN: Duration = Duration::from_secs(10);
-/// For how long such a successor watches its own heartbeats.
+/// The stable period for such a successor.
 const SUCCESSOR_STABLE_PERIOD: Duration = Duration::from_secs(1);
 const STABLE_PERIOD_MAX: Duration = Duration::from_secs(3600);
-/// An interval is at least so many times as long as anything was late.
+/// The interval is at least this multiple of the longest observed delay.
 const DELAY_FACTOR: u32 = 5;
 
-/// What one group has seen of its heartbeats.
 #[derive(Debug)]
 pub(crate) struct Pace {
     fastest: Duration,
     stable_period: StablePeriod,
     stable_since: Time,
-    /// The latest that a heartbeat or its answer was since then.
+    /// The longest delay of a heartbeat or its reply since `stable_since`.
     delay_max: Duration,
     /// When the newest round of this leadership was sent.
     round: Option<Time>,
-    /// The leader goes faster than configured.
+    /// The interval is shorter than configured.
     is_shortened: bool,
-    /// When that was so last.
+    /// When `is_shortened` was last true.
     shortened_at: Option<Time>,
 }
 
-/// For how long nothing must have been late before heartbeats become faster.
+/// The time without delays that is required before the interval is shortened.
 #[derive(Debug)]
 struct StablePeriod {
     length: Duration,
-    /// When it changed last.
     since: Time,
 }
 
 impl Pace {
-    /// `None` if the user permits no other interval than the configured one.
+    /// Returns `None` if adaptive heartbeats are off.
     pub(crate) fn of(node: &Node) -> Option<Pace> {
         Some(Pace {
             fastest: node.config().fastest_heartbeat?,
@@ -61,18 +57,18 @@ impl Pace {
         })
     }
 
-    /// Before a step: how long an answer has been under way.
+    /// Records the delay of a reply. Call before the step.
     pub(crate) fn record_input(&mut self, now: Time, input: &Input) {
         if let (Some(sent), Input::Reply(reply)) = (self.round, input)
             && reply.kind == RequestKind::AppendEntries
         {
-            // The answer to a record waits for a disk.
+            // Subtract the time that the follower waited for its disk.
             self.delay_max =
                 self.delay_max.max(now.since(sent).saturating_sub(reply.processing_time));
         }
     }
 
-    /// After a step: whether a round of heartbeats left in time, and what a short promise has cost.
+    /// Records late rounds and setbacks. Call after the step.
     pub(crate) fn record_output(&mut self, now: Time, node: &Node, events: &[Event]) {
         let is_setback = |event: &Event| {
             matches!(
@@ -83,7 +79,7 @@ impl Pace {
         };
         let (timing, sent) = (node.timing(), node.heartbeats_sent_at());
         let is_shortened = timing.heartbeat < node.config().timing.heartbeat;
-        // Nothing has happened to a follower but a heartbeat: the same leader has stumbled.
+        // A follower's interval has grown without any event, so its leader has had a setback.
         let has_slowed = !is_shortened && sent.is_none() && events.is_empty();
         if self.is_shortened && (has_slowed || events.iter().any(is_setback)) {
             self.record_setback(now);
@@ -119,7 +115,7 @@ impl Pace {
         (self.stable_since, self.delay_max) = (now, Duration::ZERO);
     }
 
-    /// The interval that the leader should go to.
+    /// Returns the input that changes the leader's interval, if it should change.
     pub(crate) fn change(&mut self, now: Time, node: &Node) -> Option<Input> {
         self.round?;
         let (configured, current) = (node.config().timing.heartbeat, node.timing().heartbeat);
@@ -145,12 +141,11 @@ impl StablePeriod {
         self.length > STABLE_PERIOD_MIN
     }
 
-    /// Something stumbled.
     fn grow(&mut self, now: Time) {
         *self = StablePeriod { length: (self.length * 2).min(STABLE_PERIOD_MAX), since: now };
     }
 
-    /// Does nothing unless all went well for an hour.
+    /// Halves the period after an hour without a change.
     fn shrink(&mut self, now: Time) {
         if now.since(self.since) >= STABLE_PERIOD_MAX {
             *self = StablePeriod { length: (self.length / 2).max(STABLE_PERIOD_MIN), since: now };
@@ -168,7 +163,7 @@ mod tests {
     fn the_stable_period_limits_setbacks_to_one_an_hour_and_recovers() {
         let mut stable_period = StablePeriod { length: STABLE_PERIOD_MIN, since: Time::ZERO };
         let (mut now, mut setbacks) = (Time::ZERO, 0);
-        // The worst machine stumbles whenever heartbeats have just become faster.
+        // The worst case: a setback each time that the interval has just been shortened.
         while now.since(Time::ZERO) < 24 * HOUR {
             now = now + stable_period.length;
             stable_period.shrink(now);

@@ -46,8 +46,8 @@ impl Standby {
         [Standby::Drained, Standby::Witness].into_iter().find(|standby| standby.code() == code)
     }
 
-    /// The status text to send: with the mark of a member on standby, and otherwise such that the
-    /// application's text cannot pass for a mark.
+    /// Returns the status text to send. On standby it begins with the mark. Otherwise a leading
+    /// space keeps the application's text from passing for one.
     pub(crate) fn status(standby: Option<Standby>, own: Option<&Arc<str>>) -> Option<Arc<str>> {
         let text = match (standby, own) {
             (Some(standby), _) => format!("[{}] {}", standby.code(), own.map_or("", |own| own)),
@@ -76,7 +76,7 @@ impl Standby {
     }
 }
 
-/// What follows "it is".
+/// Completes the phrase "it is".
 impl fmt::Display for Standby {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

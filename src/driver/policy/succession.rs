@@ -8,7 +8,7 @@ use crate::message::Willingness;
 use crate::node::Node;
 use crate::types::NodeId;
 
-/// How likely a member is to run the work, from least to most.
+/// A member's likelihood of running the work, from least to most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Suitability {
     Idle,

@@ -1,5 +1,4 @@
-//! Whether this member is willing to lead: a call waits for leadership or works under it, and the
-//! application is fit.
+//! Tells the core whether this member is willing to lead: it is fit, and a call waits or works.
 
 use std::time::Duration;
 
@@ -8,17 +7,14 @@ use crate::message::Willingness;
 use crate::node::Input;
 use crate::types::Time;
 
-/// What the core knows of it, and when it hears more.
 #[derive(Debug)]
 pub(crate) struct WillingnessTracker {
     reported: Willingness,
-    /// Why the application is not fit, unless it is.
+    /// The reason, while the application is unfit.
     unfit: Option<String>,
     standby: Option<Standby>,
-    /// The work has failed recently.
     pub(crate) has_failed: bool,
-    /// When the core hears that no call waits any more. A call that follows within that time goes
-    /// unnoticed.
+    /// When `Idle` is reported. The delay hides a short gap between two calls.
     idle_at: Time,
 }
 
@@ -41,14 +37,12 @@ impl WillingnessTracker {
         self.standby = standby;
     }
 
-    /// The call that waited did not take the leadership it was offered: the core hears at once that
-    /// none waits.
+    /// Reports `Idle` without delay, because the waiting call did not claim its guard.
     pub(crate) fn decline(&mut self, now: Time) {
         self.idle_at = now;
     }
 
-    /// When [`WillingnessTracker::next_input`] may have something to say. At a start it is asked in any
-    /// case.
+    /// When a delayed `Idle` is due. At the start, the driver asks regardless.
     pub(crate) fn due(&self) -> Time {
         match (self.reported, self.idle_at) {
             (reported, at) if reported.is_willing() && at > Time::ZERO => at,
@@ -56,8 +50,7 @@ impl WillingnessTracker {
         }
     }
 
-    /// The input that the core needs, if its knowledge is out of date. `wanted`: a call waits for
-    /// leadership, or works under it.
+    /// Returns an input if the core's value is outdated. `wanted`: a call waits or works.
     pub(crate) fn next_input(
         &mut self,
         now: Time,

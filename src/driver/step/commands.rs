@@ -1,4 +1,4 @@
-//! Orders of users.
+//! Executes the elector's commands.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ impl GroupMut<'_> {
     pub(in crate::driver) fn receive_command(&mut self, command: Command) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         if self.group.node_deadline() <= now {
-            // What is due comes first: a leadership that is over takes no orders.
+            // Serve a passed deadline first, so that an expired leader accepts no command.
             self.step(Input::Tick)?;
         }
         match command {
@@ -55,8 +55,7 @@ impl GroupMut<'_> {
                 self.io.writer.write_drained(change);
                 Ok(())
             }
-            // A leadership that is over ends in every step, and conditions are looked at after it:
-            // nothing else is called for.
+            // Every step revokes a lapsed lease and evaluates the conditions, so a tick suffices.
             Command::Recheck => self.receive(Input::Tick),
             Command::SetStatus { status, of_work } => {
                 self.set_status(status, of_work);
@@ -84,7 +83,7 @@ impl GroupMut<'_> {
         }
     }
 
-    /// `of_work` is the term of the work that the status ends with.
+    /// `of_work`: if set, the status lasts only as long as the work of that term.
     fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<Term>) {
         match of_work {
             None => self.group.members.set_status(status),
@@ -173,7 +172,7 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Begins to leave; a disk that is being named is named first.
+    /// Begins the shutdown. A disk admission in progress is completed first.
     fn shut_down(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         self.group.begin_shutdown(now);

@@ -1,4 +1,4 @@
-//! What the driver sees to beside the core: deadlines, work, willingness, and diagnosis.
+//! Serves a group's deadline, starts its work, reports its willingness, and sends probes.
 
 use super::{GroupMut, HasLeft};
 use crate::driver::peers::{is_member, other_members};
@@ -6,11 +6,10 @@ use crate::message::{Request, RequestBody, RequestId};
 use crate::node::Input;
 use crate::types::NodeId;
 
-/// The number of every probe: one that no request of the core ever has.
+/// The request id of every probe. The core never uses it.
 const PROBE: RequestId = RequestId(u64::MAX);
 
 impl GroupMut<'_> {
-    /// Does what is due.
     pub(in crate::driver) fn drive_deadline(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         self.group.tick(now, &mut self.io.observers);
@@ -46,7 +45,7 @@ impl GroupMut<'_> {
         Ok(())
     }
 
-    /// Hands leadership to those who wait for it, and tells the core if work begins with that.
+    /// Gives the guard to the waiting calls, and tells the core if that starts the work.
     pub(in crate::driver) fn drive_work(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         if self.group.resumes_shutdown(now) {
@@ -64,7 +63,7 @@ impl GroupMut<'_> {
         Ok(())
     }
 
-    /// Tells the core whether this member contends, if that is new.
+    /// Tells the core whether this member is willing to lead, if that has changed.
     pub(in crate::driver) fn drive_willingness(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         match self.group.willingness_input(now) {
@@ -77,16 +76,16 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Asks every member that this node knows what it holds. Whoever leads hears by that of a node
-    /// that is no member.
+    /// Probes all known members. The leader takes a non-member's probe as a request to join.
     pub(in crate::driver) fn ask_to_join(&mut self) {
         for other in other_members(&self.group.node).cloned().collect::<Vec<_>>() {
             self.probe(&other);
         }
     }
 
-    /// A member that older lists lack shows its record to a peer as soon as it reaches it: the peer
-    /// may have lost its disk, and be about to bootstrap. Under a leader, the leader does that.
+    /// An added or moved member, which older lists lack, shows its record to a newly connected
+    /// peer: the peer may have lost its disk, and be about to bootstrap. If there is a leader, it
+    /// does that.
     pub(in crate::driver) fn probe_if_added(&mut self, peer: &NodeId) {
         let node = &self.group.node;
         let is_added = node.config().join_existing || self.io.addresses.has_own();
@@ -109,8 +108,7 @@ impl GroupMut<'_> {
 
     pub(super) fn probe_request(&self, to: &NodeId) -> Option<Request> {
         let term = self.group.node.term().next()?;
-        // It changes nothing where it is answered, is no part of an election, and older releases
-        // know it.
+        // This changes no state, is not part of an election, and older releases accept it.
         let body = RequestBody::PreVote { last: None };
         let from = self.group.node.identity().clone();
         Some(Request { from, to: to.clone(), id: PROBE, term, body, newer_start: None })

@@ -1,5 +1,4 @@
-//! Transfers that nobody ordered: away from a drained member, a witness or failed work, and
-//! failback.
+//! Starts the automatic transfers: from a drained member, a witness or failed work, and failback.
 
 use super::{GroupMut, HasLeft};
 use crate::driver::error::{LossCause, TransferError};
@@ -10,8 +9,8 @@ use crate::node::Input;
 use crate::observer::HandoverReason;
 use crate::types::NodeId;
 
-/// How many of the longest election timeouts a leader on standby waits after a transfer that was
-/// called off. Members cannot be changed during one.
+/// After a cancelled transfer, a leader on standby waits this many maximum election timeouts. That
+/// lets membership changes through, which a transfer blocks.
 const RETRY_AFTER: u32 = 4;
 
 impl GroupMut<'_> {
@@ -68,7 +67,7 @@ impl GroupMut<'_> {
         succession::after_failure(node, peers, maintenance.failure_seen_in != Some(node.term()))
     }
 
-    /// Hands over if a member can succeed. If none can, the work ends all the same.
+    /// Hands over if there is a successor. Otherwise resigns if work is running, to end it.
     fn hand_over_from_standby(&mut self, standby: Standby) -> Result<(), HasLeft> {
         let (now, node) = (self.io.clock.now(), &self.group.node);
         let (term, works, timing) = (node.term(), node.working().is_some(), node.timing());
@@ -91,8 +90,8 @@ impl GroupMut<'_> {
         }
     }
 
-    /// A replica that this leader cannot reach may have a quorum, which refuses it while this leader
-    /// lasts. So leadership moves on to a member that has heard that replica campaign.
+    /// A replica that this leader cannot reach may have a quorum, which refuses it while this
+    /// leader lasts. So leadership moves to a member that has seen that replica campaign.
     fn next_on_standby(&mut self) -> Option<NodeId> {
         let Group { node, peers, maintenance, .. } = &mut *self.group;
         if all_are_reachable(node) || node.is_changing_members() {
@@ -120,7 +119,7 @@ impl GroupMut<'_> {
         self.step_for(Input::Transfer(Some(to)), reason)
     }
 
-    /// The successor for a transfer that a user has ordered: never a member on standby.
+    /// Returns the successor for a requested transfer: never a member on standby.
     pub(super) fn successor(&self, to: Option<&NodeId>) -> Result<NodeId, TransferError> {
         let Group { node, peers, .. } = &*self.group;
         let refused = |refused| TransferError::refused(refused, self.group.other_leader());

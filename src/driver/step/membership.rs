@@ -1,4 +1,4 @@
-//! Orders that add, move and remove members.
+//! Executes the commands that add, move and remove members.
 
 use super::{GroupMut, HasLeft};
 use crate::driver::command::{AddressCheck, Command, MemberChange};
@@ -55,7 +55,7 @@ impl GroupMut<'_> {
         })
     }
 
-    /// Whether the order gives a new address for a node that some group here depends on.
+    /// Whether the request gives a new address for a member of any local group.
     fn changes_address(&self, request: &MemberChange) -> bool {
         let (Some(address), node) = (&request.address, &self.group.node) else { return false };
         // A member that has moved may lead. Then only its own list has its new address.
@@ -66,8 +66,8 @@ impl GroupMut<'_> {
         self.io.inbox.admission().lists(&request.node) && (is_new || is_unannounced)
     }
 
-    /// Asks who is at the new address, and gives the order again if it is that member: a mistyped
-    /// address must not cut off a member that works.
+    /// Probes the new address, and resubmits the request if that member replies. A mistyped address
+    /// must not cut off a working member.
     fn check_address(&mut self, mut request: MemberChange) {
         let (Some(address), Some(probe)) =
             (request.address.clone(), self.probe_request(&request.node))
@@ -107,7 +107,7 @@ impl GroupMut<'_> {
     }
 }
 
-/// Why that is no answer of `node`; `None` if it is one.
+/// Returns why the result is not a reply from `node`, or `None` if it is.
 fn failure(me: &Identity, node: &NodeId, answer: Result<Reply, CallError>) -> Option<PeerCause> {
     match answer {
         Ok(reply) => PeerCause::of_stranger(me, node, &reply.from),

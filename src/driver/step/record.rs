@@ -1,5 +1,4 @@
-//! Writes each input and output to the peer table, passes it to the policies and monitors, and
-//! publishes the diagnosis.
+//! Feeds each input and output to the peer table, policies and monitors; publishes the diagnosis.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The end of work: what is recorded, and what becomes of the leadership.
+//! Handles the end of work: records the outcome, and keeps or gives up the leadership.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::observer::{ReportKind, WorkFailure};
 use crate::types::{Millis, Term};
 
 impl GroupMut<'_> {
-    /// One call's work has ended. The leadership lasts until that of the last call has.
+    /// Records the end of one call's work. The leadership lasts until the last call's work ends.
     pub(super) fn end_run(&mut self, run: EndedRun) -> Result<(), HasLeft> {
         let node = &self.group.node;
         let failed = other_members(node)
@@ -44,7 +44,7 @@ impl GroupMut<'_> {
         });
     }
 
-    /// All work of that term has ended.
+    /// Handles the end of all work of that term.
     pub(super) fn end_work(&mut self, term: Term) -> Result<(), HasLeft> {
         if !self.group.end_work(term) {
             return Ok(());
@@ -74,7 +74,7 @@ impl GroupMut<'_> {
         self.give_up_work()
     }
 
-    /// The member is not ready until a call waits for leadership again.
+    /// After a panic of the work, marks the member unready until a call waits for leadership again.
     pub(super) fn note_panic(&mut self) {
         if self.group.is_wanted() || !std::mem::take(&mut self.group.has_panicked) {
             return;
@@ -86,9 +86,8 @@ impl GroupMut<'_> {
         });
     }
 
-    /// Whoever was to get this guard has gone. The next one who waits gets it; if nobody does,
-    /// nothing was worked on, and leadership is kept: for whoever asks next, or until a member that
-    /// contends takes over (E12).
+    /// Offers an unclaimed guard to the next waiting call. If there is none, no work has run, so
+    /// the leadership is kept until a call comes or a willing member takes over (E12).
     pub(super) fn redeliver_guard(&mut self, guard: Arc<Guard>) -> Result<(), HasLeft> {
         self.drive_work()?;
         let term = guard.lease.term;
@@ -99,7 +98,7 @@ impl GroupMut<'_> {
         Ok(())
     }
 
-    /// Tells the core that no work runs any more, and begins anew where somebody waits.
+    /// Tells the core that the work has ended, and restarts it if a call waits.
     fn give_up_work(&mut self) -> Result<(), HasLeft> {
         self.step(Input::WorkEnded)?;
         self.drive_maintenance()?;

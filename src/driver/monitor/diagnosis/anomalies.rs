@@ -1,4 +1,4 @@
-//! Messages that should not have come: from another cluster, for another node, with other timing.
+//! Tracks unexpected messages: from another cluster, for another node, or with a different timing.
 
 use std::time::Duration;
 
@@ -8,13 +8,12 @@ use crate::node::Node;
 use crate::observer::condition::{ConditionKind, PeerCause, TimingSeen, same_founding};
 use crate::types::{NodeId, Time};
 
-/// For how long a message that should not have come counts as a condition.
+/// An anomaly counts as a condition for this long.
 pub(super) const ANOMALY_TTL: Duration = Duration::from_secs(10);
-/// How many senders of such messages are remembered.
 pub(super) const SENDERS_MAX: usize = 16;
-/// How many foreign timings are looked into.
+/// The limit on the timing fingerprints that are identified.
 pub(super) const TIMINGS_MAX: usize = 4;
-/// How far a term may jump in one message.
+/// The largest plausible rise of the term in one message.
 const TERM_JUMP_MAX: u64 = 1 << 32;
 
 #[derive(Debug, Default)]
@@ -32,9 +31,8 @@ pub(super) struct Anomaly {
 }
 
 impl Anomalies {
-    /// Records a message that should not have come. Returns whether it is the first of its kind:
-    /// further senders are reported with the next repetition, so that a flood of names costs no
-    /// more than one.
+    /// Records an anomaly. Returns whether it is the first of its kind. Further senders are
+    /// reported with the next repetition, so that a flood of names costs no more than one.
     pub(super) fn record(
         &mut self,
         now: Time,
@@ -59,8 +57,6 @@ impl Anomalies {
         is_first
     }
 
-    /// Records what is wrong with a request, if anything is. Returns what [`Anomalies::record`]
-    /// does.
     pub(super) fn check_request(&mut self, now: Time, node: &Node, request: &Request) -> bool {
         match self.classify(node, request) {
             Some((kind, cause)) => self.record(now, kind, &request.from.node, cause),
@@ -92,7 +88,8 @@ impl Anomalies {
             .then_some((ConditionKind::AbsurdTerm, PeerCause::AbsurdTerm))
     }
 
-    /// What a foreign timing is. That takes a search, which nobody can make this node repeat.
+    /// Searches for the timing with the fingerprint `theirs`. The result is cached, and the number
+    /// of searches is limited, so that no sender can make this node repeat them.
     pub(super) fn identify_timing(&mut self, theirs: u32, own: &Timing) -> TimingSeen {
         if let Some(known) = self.timings.iter().find(|seen| seen.theirs == theirs) {
             return *known;
@@ -113,19 +110,17 @@ impl Anomalies {
         self.seen.iter().filter(move |anomaly| anomaly.kind == kind)
     }
 
-    /// The members have changed. What these nodes sent before they were members is over.
+    /// Forgets the anomalies that new members caused by not being members.
     pub(super) fn admit(&mut self, is_member: impl Fn(&NodeId) -> bool) {
         let ends =
             |kind| matches!(kind, ConditionKind::UnknownNode | ConditionKind::OtherBootstrap);
         self.seen.retain(|anomaly| !(ends(anomaly.kind) && is_member(&anomaly.node)));
     }
 
-    /// Forgets what was seen too long ago.
     pub(super) fn expire(&mut self, now: Time) {
         self.seen.retain(|anomaly| now.since(anomaly.newest) < ANOMALY_TTL);
     }
 
-    /// When the next one expires.
     pub(super) fn expires_at(&self) -> Time {
         let ends = self.seen.iter().map(|anomaly| anomaly.newest + ANOMALY_TTL);
         ends.min().unwrap_or(Time::NEVER)

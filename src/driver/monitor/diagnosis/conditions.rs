@@ -1,5 +1,4 @@
-//! Conditions that were found, and when each is reported: once it has lasted long enough, again
-//! and again while it lasts, and when it has ended.
+//! Tracks the open conditions. Each is reported after its grace, then periodically, and at its end.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +11,6 @@ use crate::observer::condition::{
 };
 use crate::types::Time;
 
-/// How often a condition is reported again while it lasts.
 pub(super) const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 /// A condition that holds right now.
@@ -28,7 +26,7 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    /// Holds from now on, unless it was found before, and is reported at once.
+    /// Returns a finding without a grace period. It begins now, unless it is open already.
     pub(super) fn new(kind: ConditionKind) -> Finding {
         Finding {
             kind,
@@ -44,12 +42,12 @@ impl Finding {
         Finding { since, ..self }
     }
 
-    /// Is reported once it has lasted so long.
+    /// Delays the first report until the condition has lasted for `grace`.
     pub(super) fn after(self, grace: Duration) -> Finding {
         Finding { grace, ..self }
     }
 
-    /// Is reported again when its detail changes, and otherwise at that interval.
+    /// Repeats the report when the detail changes, and otherwise after `interval`.
     pub(super) fn on_change_or_every(self, interval: Duration) -> Finding {
         Finding { every: Some(interval), ..self }
     }
@@ -85,22 +83,21 @@ impl Conditions {
         }
     }
 
-    /// Those that were reported and have not ended.
+    /// Watches the conditions that were reported and have not ended.
     pub(super) fn subscribe(&self) -> watch::Receiver<Vec<Condition>> {
         self.published.subscribe()
     }
 
-    /// Those that were reported and have not ended, as they are now.
+    /// Returns the conditions that were reported and have not ended.
     pub(super) fn active(&self) -> watch::Ref<'_, Vec<Condition>> {
         self.published.borrow()
     }
 
-    /// When one must be reported though nothing happens.
     pub(super) fn next_at(&self) -> Time {
         self.next_at
     }
 
-    /// Takes what holds now, and returns what is to be reported of it.
+    /// Replaces the open conditions with `findings`, and returns the reports that are due.
     pub(super) fn update(
         &mut self,
         now: Time,
@@ -142,7 +139,7 @@ impl Conditions {
             self.next_at = self.next_at.min(next_at);
         }
         self.open.shrink_to_fit();
-        // Also between two reports: `status` shows what is known now.
+        // Publish between reports, too, so that `status` is current.
         let reported = self.open.iter().filter(|open| open.reported_at.is_some());
         let reported = reported.map(|open| &open.condition);
         if !reported.clone().eq(self.published.borrow().iter()) {
@@ -151,7 +148,7 @@ impl Conditions {
         reports
     }
 
-    /// The open condition of that kind, brought up to date.
+    /// Opens or updates the finding's condition.
     fn open(&mut self, now: Time, finding: Finding) -> &mut Open {
         let Finding { kind, since, peers, detail, .. } = finding;
         let known = self.open.iter().position(|open| open.condition.kind == kind);

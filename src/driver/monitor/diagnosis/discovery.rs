@@ -1,4 +1,4 @@
-//! Nodes beyond the members that the core knows: whether they hold a record, and when to ask them.
+//! Discovers an existing cluster: probes nodes that the core does not call, for a record.
 
 use std::time::Duration;
 
@@ -9,13 +9,12 @@ use crate::node::{Input, Node};
 use crate::record::MEMBERS_MAX;
 use crate::types::{ClusterHash, NodeId, Time};
 
-/// How often the only member of a cluster asks the other nodes on its list.
 const SOLE_MEMBER_PROBE_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Discovery {
-    /// Who has shown a record while this node has none. Silence does not end that: only the same
-    /// node without a record does, or a restart of this one.
+    /// The nodes that have shown a record while this node has none. Silence does not remove one:
+    /// only a message from it without a record does, or a restart of this node.
     holders: Vec<NodeId>,
     probe_at: Time,
 }
@@ -39,7 +38,7 @@ impl Discovery {
     }
 
     pub(super) fn record_reply(&mut self, node: &Node, from: &Identity, verdict: &Verdict) -> bool {
-        // The inbox gives these refusals, and does not say what the node holds.
+        // These refusals come from the peer's inbox, and do not show whether it has a record.
         let is_unread =
             matches!(verdict, Verdict::Refused(Reason::Overloaded | Reason::WrongCluster));
         !is_unread && self.record(node, from)
@@ -64,7 +63,6 @@ impl Discovery {
         true
     }
 
-    /// When [`Discovery::probes`] has somebody to ask.
     pub(super) fn next_probe_at(&self, node: &Node, peers: &Peers) -> Time {
         let wants_probe = match &node.hard_state().record {
             None => !node.config().join_existing && peers.unlisted(node).next().is_some(),
@@ -75,8 +73,8 @@ impl Discovery {
         if wants_probe { self.probe_at } else { Time::NEVER }
     }
 
-    /// Whom to ask now. Before a bootstrap, every node with a known address that is not on the list.
-    /// After `disk recover`, the rest of the list: they may have been recovered, too.
+    /// Returns the nodes to probe now. Before a bootstrap: the unlisted nodes with a known address.
+    /// After `disk recover`: the other listed nodes, which may have been recovered, too.
     pub(super) fn probes(&mut self, now: Time, node: &Node, peers: &Peers) -> Vec<NodeId> {
         if now < self.next_probe_at(node, peers) {
             return Vec::new();

@@ -1,4 +1,4 @@
-//! What a member still lacks to be ready: see [`Unready`].
+//! Computes whether a member is ready, and if not, why: see [`Unready`].
 
 use crate::driver::peers::Peers;
 use crate::event::Role;
@@ -10,17 +10,15 @@ use crate::types::{NodeId, Time};
 
 #[derive(Debug, Default)]
 pub(super) struct Readiness {
-    /// A leader with this node's timing was heard since the start, this node itself included.
+    /// Since the start, this node has led, or followed a leader with the same timing.
     leader_seen: bool,
-    /// A quorum was reached since the start.
     quorum_reached: bool,
     is_ready: bool,
     /// The disk holds records of other groups, and held none of this one at the start.
     is_new: bool,
     awaits_rollout: bool,
-    /// The end of the quarantine, while nothing else is lacking.
+    /// The end of the restart quarantine, if only that prevents readiness.
     votes_at: Option<Time>,
-    /// When it asks next whom it reaches.
     probe_at: Time,
 }
 
@@ -29,7 +27,7 @@ impl Readiness {
         Readiness { is_new, ..Readiness::default() }
     }
 
-    /// After a step: whether a leader was heard, and whether this node leads, which takes a quorum.
+    /// Records whether this node follows a leader, or leads and so has reached a quorum.
     pub(super) fn record_step(&mut self, node: &Node) {
         let leads = node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
         self.leader_seen |= leads || (node.role() == Role::Follower && node.leader().is_some());
@@ -40,7 +38,7 @@ impl Readiness {
         self.is_ready
     }
 
-    /// What the node lacks now. `is_rejected`: the members say that it is none of them.
+    /// Returns why the node is not ready. `is_rejected`: the members say that it is not a member.
     /// `other_timing`: a member refuses this node's timing.
     pub(super) fn update(
         &mut self,
@@ -52,7 +50,7 @@ impl Readiness {
     ) -> Option<Unready> {
         self.quorum_reached |= reaches_quorum(node, peers);
         let reason = self.unready_reason(node, is_rejected, other_timing && !self.leader_seen);
-        // A leader that stops next would hand over to a member that neither campaigns nor votes.
+        // In a rolling restart, the next leader to stop must not hand over to a quarantined member.
         let quarantine = node.promises().quarantine_until();
         self.votes_at = (reason.is_none() && now < quarantine).then_some(quarantine);
         let reason = reason.or(self.votes_at.map(|_| Unready::RestartQuarantine));
@@ -64,9 +62,9 @@ impl Readiness {
         self.awaits_rollout
     }
 
-    /// Finds out whether this group waits for members that do not run it yet. That lasts until it is
-    /// ready, so that the member does not turn unready while the group elects its first leader.
-    /// `exists`: another node has shown a record of it.
+    /// Updates whether this group waits for members that do not run it yet. That lasts until it is
+    /// ready, so that the member stays ready while the group elects its first leader. `exists`:
+    /// another node has shown a record of the group.
     pub(super) fn update_rollout(
         &mut self,
         node: &Node,
@@ -128,12 +126,12 @@ impl Readiness {
         }
     }
 
-    /// When [`Readiness::probes`] has somebody to ask, or time alone makes the node ready.
+    /// When the next probe is due, or the quarantine ends.
     pub(super) fn next_at(&self, node: &Node) -> Time {
         if self.wants_probe(node) { self.probe_at } else { self.votes_at.unwrap_or(Time::NEVER) }
     }
 
-    /// A follower has no questions of its own: it asks until it knows that it reaches a quorum.
+    /// A follower sends no requests, so it probes until it knows that it reaches a quorum.
     fn wants_probe(&self, node: &Node) -> bool {
         !self.quorum_reached
             && node.role() == Role::Follower
@@ -141,7 +139,7 @@ impl Readiness {
             && is_listed(node)
     }
 
-    /// The voters to ask now whether they can be reached.
+    /// Returns the voters to probe now: those that have never replied.
     pub(super) fn probes(&mut self, now: Time, node: &Node, peers: &Peers) -> Vec<NodeId> {
         if now < self.probe_at || !self.wants_probe(node) {
             return Vec::new();

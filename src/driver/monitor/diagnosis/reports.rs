@@ -1,4 +1,4 @@
-//! Decides when this node reports a sign of life, a peer or a condition.
+//! Builds a group's reports of conditions, and its signs of life (periodic state reports).
 
 use std::time::Duration;
 
@@ -13,15 +13,14 @@ use crate::observer::{
 };
 use crate::types::{Time, whole_millis};
 
-/// How soon after a change a sign of life shows the resulting state.
+/// The delay between a change and the sign of life that shows the resulting state.
 const SETTLING: Duration = Duration::from_secs(1);
-/// What the signs of life of a process may add to its journal.
+/// The journal budget for the signs of life of a whole process.
 const BYTES_PER_HOUR: u64 = 300_000;
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
 
 #[derive(Debug)]
 pub(crate) struct Reports {
-    /// How many groups this process runs.
     groups: u32,
     /// This member leads, and its work has finished.
     pub(super) has_finished: bool,
@@ -45,7 +44,6 @@ impl Reports {
         }
     }
 
-    /// When the next sign of life is due.
     pub(crate) fn alive_at(&self) -> Time {
         self.alive_at
     }
@@ -123,7 +121,7 @@ impl Reports {
             stall: whole_millis(std::mem::take(&mut self.stall)),
             conditions: self.conditions.iter().map(|condition| condition.kind).collect(),
         };
-        // Without a leader nothing is idle, and the length of the outage is worth the bytes.
+        // Lengthen the interval to fit the budget, except in an outage: that is worth the bytes.
         loop {
             let report = report(now, node, ReportKind::Alive(sign.clone()));
             let bytes = journal::line_len(&report) as u64 * u64::from(self.groups);
@@ -165,7 +163,7 @@ fn changes_state(event: &Event) -> bool {
     )
 }
 
-/// Whether a condition is the same in substance. The details of some are counts and measurements.
+/// Whether two conditions are equal, ignoring details that are counts or measurements.
 fn is_same(one: &Condition, other: &Condition) -> bool {
     use ConditionKind::{NoLeader, NoQuorum, StorageSlow, TooFar};
     let causes = |condition: &Condition| -> Vec<_> {

@@ -1,4 +1,4 @@
-//! What the events of this node say about itself: the signs from which conditions are found.
+//! Tracks this node's own problems from its events, and derives the conditions that hold.
 
 use std::time::Duration;
 
@@ -20,15 +20,14 @@ pub(super) struct Symptoms {
     quorum_unreachable: bool,
     disk_admission_impossible: bool,
     terms_exhausted: bool,
-    /// The members say that this node is none of them.
+    /// The members say that this node is not a member.
     is_rejected: bool,
     storage_error: Option<String>,
-    /// How long the two newest writes took.
+    /// The durations of the last two writes.
     writes: [Duration; 2],
     leaderless_since: Option<Time>,
-    /// Since when this node leads while nobody works, and why.
+    /// Since when this node has led without running work, and why.
     idle: Option<(Time, NoWork)>,
-    /// Since when work has been silent for longer than it may.
     work_stalled_since: Option<Time>,
     /// Campaigns of this node since a leader was known.
     campaigns: u64,
@@ -55,7 +54,6 @@ impl Symptoms {
         }
     }
 
-    /// After the events of a step: what the node itself says.
     pub(super) fn record_step(&mut self, now: Time, node: &Node) {
         if node.leader().is_some() {
             (self.quorum_unreachable, self.disk_admission_impossible, self.campaigns) =
@@ -64,7 +62,7 @@ impl Symptoms {
         } else {
             self.leaderless_since.get_or_insert(now);
         }
-        // Its own record may be the one of before it was removed: a leader knows better.
+        // Its own record may predate its removal, so only contact with a leader clears this.
         if is_listed(node) && node.leader().is_some() {
             self.is_rejected = false;
         }
@@ -86,7 +84,7 @@ impl Symptoms {
         self.is_rejected
     }
 
-    /// Everything that holds now and should not last.
+    /// Returns all conditions that hold now.
     pub(super) fn findings(
         &self,
         node: &Node,
@@ -148,7 +146,7 @@ impl Symptoms {
         Some(finding.since(Some(since)).after(grace).with_detail(detail))
     }
 
-    /// Whether this node is a member with a vote, as far as its record and the others say.
+    /// Returns the condition, if any, that keeps this node from being a voting member.
     fn membership(&self, node: &Node, peers: &Peers, holders: &[NodeId]) -> Option<Finding> {
         let timing = node.timing();
         match &node.hard_state().record {
@@ -165,7 +163,7 @@ impl Symptoms {
                 Some(finding.about(states.collect()))
             }
             None => {
-                // While all answer, they only listen for a cluster that exists.
+                // If all peers answer, they are only listening for an existing cluster.
                 let states = peers.unresponsive_or_all(node);
                 let grace = match states.iter().all(|peer| peer.cause == PeerCause::Answers) {
                     true => LISTEN_TIME_WITH_RULE + timing.election_timeout_max,
@@ -177,7 +175,7 @@ impl Symptoms {
                 Some(Finding::new(ConditionKind::NotAMember))
             }
             Some(_) if node.is_amnesiac() => {
-                // With a leader it is only a matter of time.
+                // A leader will admit the disk, so the peers matter only without one.
                 let leaderless = node.leader().is_none();
                 let states = if leaderless { peers.unresponsive_or_all(node) } else { Vec::new() };
                 let grace = timing.election_timeout_max * 2;
@@ -187,7 +185,7 @@ impl Symptoms {
         }
     }
 
-    /// Whether elections wait for this disk.
+    /// Returns `StorageSlow` if the last two writes were slow enough to delay elections.
     fn slowness(&self, node: &Node) -> Option<Finding> {
         let took = self.writes[0].min(self.writes[1]);
         let is_slow = took >= node.timing().election_timeout_min / 2;
@@ -212,7 +210,7 @@ impl Symptoms {
     }
 }
 
-/// Whether no leader could renew its lease in time, and with which timing it could.
+/// Returns `TooFar` if no leader could renew its lease in time, with a timing that would work.
 fn distance(node: &Node, peers: &Peers) -> Option<Finding> {
     let far = peers.too_far(node);
     let round_trips = far.iter().filter_map(|peer| match peer.cause {

@@ -14,7 +14,7 @@ fn name(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
 }
 
-/// One of three that holds no record, at its first start.
+/// Returns one of three members, at its first start and without a record.
 fn first_start(out: &mut Output) -> Node {
     let cluster = ClusterId::new("test").expect("a name");
     let config = Config::new(cluster, name("a"), ["a", "b", "c"].map(name).to_vec());
@@ -58,7 +58,7 @@ fn a_condition_is_reported_when_it_begins_every_ten_seconds_and_when_it_ends() {
     assert!(text.contains(wanted), "{text}");
     assert_eq!(*diagnosis.conditions().borrow(), [updates[0].condition.clone()]);
 
-    // Failures that repeat are no news: the next look is ten seconds away.
+    // A repeated failure changes nothing: the next evaluation is ten seconds away.
     peers.record_outcome(due, &name("b"), PeerCause::Refused);
     assert!(!peers.take_contact_changed());
     assert!(
@@ -100,8 +100,7 @@ fn a_condition_is_reported_when_it_begins_every_ten_seconds_and_when_it_ends() {
     assert_eq!(diagnosis.conditions().borrow().len(), 1);
 }
 
-/// Whoever can reach the port can send requests in any name: that neither fills what is kept,
-/// nor makes a node ready or busy.
+/// Anybody who can reach the port can send requests under any name.
 #[test]
 fn requests_from_non_members_use_bounded_memory_and_are_not_contact() {
     let mut out = Output::default();

@@ -1,5 +1,4 @@
-//! The thread of the observers and the propagator. One that panics is dropped, and the election
-//! goes on.
+//! The thread that runs the observers and the propagator. Any that panics is dropped.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,30 +9,28 @@ use super::{ContextQuery, Contexts, Item};
 use crate::observer::{DriverGauges, Observer, Propagator, Reservation};
 use crate::types::{GroupId, TraceContext};
 
-/// What the propagator last said of a group.
+/// The propagator's last reported state for a group.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Tracing {
-    /// The trace context of the newest election.
     pub(super) election: TraceContext,
-    /// Whether it records nothing.
+    /// The propagator records nothing.
     pub(super) is_off: bool,
     pub(super) next_election: Option<Reservation>,
 }
 
-/// Nobody holds the lock for longer than a copy takes.
+/// The lock is held only to copy the value.
 pub(super) type Published = Mutex<Tracing>;
 
-/// What runs on the observers' thread.
 pub(super) struct ObserverThread {
     pub(super) observers: Vec<Box<dyn Observer>>,
     pub(super) propagator: Option<Box<dyn Propagator>>,
     pub(super) groups: Vec<(GroupId, Arc<Published>)>,
-    /// Counts how far behind they are.
+    /// Holds the backlog counters.
     pub(super) driver_gauges: Arc<DriverGauges>,
 }
 
 impl ObserverThread {
-    /// Takes items until the driver is gone, and then drops the observers.
+    /// Handles items until the driver has stopped, and then drops the observers.
     pub(super) async fn run(mut self, mut queue: mpsc::UnboundedReceiver<Vec<Item>>) {
         let mut logged = (0, 0);
         while let Some(items) = queue.recv().await {
@@ -44,7 +41,7 @@ impl ObserverThread {
             self.log_drops(&mut logged);
         }
         for observer in self.observers.drain(..) {
-            // The destructor may be the user's as well.
+            // The destructor may be user code, too.
             let _ = catch_unwind(AssertUnwindSafe(|| drop(observer)));
         }
         let _ = catch_unwind(AssertUnwindSafe(|| drop(self.propagator.take())));
@@ -59,12 +56,12 @@ impl ObserverThread {
             Item::Refresh(group) => {
                 self.publish_election(group);
             }
-            // A subscriber that panics harms nobody else.
+            // A panic in a log subscriber must not end this thread.
             Item::Log(line) => drop(catch_unwind(AssertUnwindSafe(line))),
         }
     }
 
-    /// Shows something to each observer. One that panics is dropped.
+    /// Calls `notify` on each observer, and drops those that panic.
     fn notify_all(&mut self, notify: impl Fn(&mut dyn Observer)) {
         self.observers.retain_mut(|observer| {
             let result = catch_unwind(AssertUnwindSafe(|| notify(&mut **observer)));
@@ -84,12 +81,11 @@ impl ObserverThread {
             }
             None => TraceContext::NONE,
         };
-        // The request may have left without.
+        // The request may have timed out, and left without a context.
         let _ = answer.send(Contexts { request, election });
     }
 
-    /// Asks for the trace context of a group's newest election, and whether the group is traced, and
-    /// publishes both to the loop.
+    /// Queries and publishes the group's [`Tracing`]. Returns the election's context.
     fn publish_election(&mut self, group: usize) -> TraceContext {
         let Some((name, cell)) = self.groups.get(group) else { return TraceContext::NONE };
         let election = ask_propagator(&mut self.propagator, |propagator| propagator.election(name));
@@ -121,7 +117,7 @@ impl ObserverThread {
     }
 }
 
-/// Asks the propagator. One that panics is dropped.
+/// Queries the propagator, and drops it if it panics.
 fn ask_propagator<T: Default>(
     propagator: &mut Option<Box<dyn Propagator>>,
     query: impl FnOnce(&mut dyn Propagator) -> T,

@@ -19,15 +19,14 @@ struct Stored {
     members: BTreeMap<NodeId, Learned>,
 }
 
-/// Hands addresses to the writer thread. They are saved before the next state, or with the next
-/// [`Storage::verify`].
+/// Passes addresses to the writer thread, which saves them before its next write or check.
 #[derive(Debug, Clone)]
 pub(crate) struct AddressStore {
     newest: Arc<Mutex<Option<Arc<str>>>>,
 }
 
 impl AddressStore {
-    /// Loads what was learned before, and returns a storage that saves what is learned from now on.
+    /// Restores the stored addresses, and wraps the storage so that it saves new ones.
     pub(crate) fn open(
         mut storage: Box<dyn Storage>,
         addresses: &mut Addresses,
@@ -51,7 +50,7 @@ impl AddressStore {
 
     pub(crate) fn save(&self, addresses: &Addresses) {
         let stored = Stored { version: VERSION, members: addresses.learned.clone() };
-        // Names, numbers and texts: nothing in it can fail to be JSON.
+        // Serializing names, numbers and strings cannot fail.
         let text = serde_json::to_string_pretty(&stored).unwrap_or_default() + "\n";
         *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(text.into());
     }
@@ -73,7 +72,7 @@ struct WithAddresses {
 }
 
 impl WithAddresses {
-    /// A failure costs no vote. It is logged once, and the next call tries again.
+    /// Saves the latest addresses. A failure costs no vote: it is logged once, and retried.
     fn flush(&mut self) {
         let newest = self.store.newest.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let Some(text) = newest.filter(|newest| Some(newest) != self.saved.as_ref()) else {
