@@ -60,6 +60,7 @@ pub use error::{
 };
 pub(crate) use lease::guard::{Delivery, Guard};
 pub(crate) use lease::session::{OwnedSession, Session};
+#[cfg(feature = "agent")]
 pub(crate) use lease::takeover;
 pub(crate) use lease::watchdog::until;
 use mailbox::{Mail, MailSender};
