@@ -1,21 +1,22 @@
-//! The bookkeeping of a driver step without its I/O, for benchmarks: heartbeat counts, member states,
-//! observers and the propagator.
+//! The bookkeeping of a driver step without its I/O, for benchmarks.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use super::heartbeats::HeartbeatSampler;
-use super::members::Members;
+use super::monitor::heartbeats::{HeartbeatSampler, gap_min};
+use super::monitor::members::MemberMonitor;
+use super::peers::Peers;
 use crate::clock::Clock;
 use crate::node::{Input, Node, Output};
 use crate::observer::{DriverGauges, Gauges, Notice, Observer, Propagator};
 use crate::types::{GroupId, Time, TraceContext};
 
-/// Who watches a member, and how much of it.
+/// The peer table, monitors and observers of one member.
 #[derive(Debug)]
 pub struct Watch {
     heartbeats: Option<HeartbeatSampler>,
-    members: Members,
+    members: MemberMonitor,
+    peers: Peers,
     every: u64,
     telemetry: Option<Telemetry>,
     group: GroupId,
@@ -33,19 +34,20 @@ impl std::fmt::Debug for Telemetry {
 }
 
 impl Watch {
-    /// What the driver does without telemetry: it counts, and remembers what the others said.
+    /// Returns the bookkeeping without telemetry: heartbeat counts and member states.
     #[must_use]
     pub fn counting() -> Watch {
         Watch {
             heartbeats: None,
-            members: Members::new(Arc::default()),
+            members: MemberMonitor::new(Arc::default()),
+            peers: Peers::default(),
             every: u64::MAX,
             telemetry: None,
             group: GroupId::default(),
         }
     }
 
-    /// With telemetry, and one round of heartbeats picked in so many.
+    /// Returns the bookkeeping with telemetry, which samples one in `every` heartbeat rounds.
     #[must_use]
     pub fn with(telemetry: impl Observer + Propagator + Clone, every: u64) -> Watch {
         let (observer, propagator) = (Box::new(telemetry.clone()), Box::new(telemetry));
@@ -61,7 +63,10 @@ impl Watch {
             HeartbeatSampler::new(Arc::new(gauges), every)
         });
         heartbeats.record_input(now, &Clock::default(), node, input);
-        self.members.record_input(now, node, input);
+        self.peers.record_sender(now, node, input);
+        if let Input::Reply(reply) = input {
+            heartbeats.record_gap(self.peers.record_append_reply(now, reply, None, gap_min(node)));
+        }
     }
 
     /// Call after each step. Appends the trace context of each request.
@@ -73,7 +78,9 @@ impl Watch {
         contexts: &mut Vec<TraceContext>,
     ) {
         let Some(heartbeats) = &mut self.heartbeats else { return };
-        self.members.record_output(out);
+        out.events.iter().for_each(|event| self.members.record_event(event));
+        self.peers.record_appends(&out.requests);
+        self.peers.sync_followers(now, node, out, heartbeats.gauges());
         if let Some(telemetry) = &mut self.telemetry {
             for event in &out.events {
                 let _ = catch_unwind(AssertUnwindSafe(|| telemetry.observer.observe(event)));
@@ -88,8 +95,8 @@ impl Watch {
         }
         std::hint::black_box(
             match out.requests.iter().any(crate::message::Request::is_heartbeat) {
-                true => self.members.news(now, node),
-                false => self.members.news_of_status(now, node),
+                true => self.members.take_change(now, node, &self.peers),
+                false => self.members.take_status_change(now, node, &self.peers),
             },
         );
         let Some(telemetry) = &mut self.telemetry else { return };
@@ -99,7 +106,7 @@ impl Watch {
                 let election =
                     election.get_or_insert_with(|| telemetry.propagator.election(&self.group));
                 std::hint::black_box(election);
-                match request.is_heartbeat() && !heartbeats.is_picked(request.id) {
+                match request.is_heartbeat() && !heartbeats.is_sampled(request.id) {
                     true => TraceContext::NONE,
                     false => telemetry.propagator.request(&self.group, request.id),
                 }

@@ -1,32 +1,34 @@
-//! One group of the driver: its core, what is published of it, and the calls that wait for it.
+//! One election group: its core, its published state, and the calls that wait for it.
 
 mod outcomes;
 mod work;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use super::advertisement::Advertisement;
-use super::applicants::Applicants;
-use super::calls::Asker;
-use super::diagnosis::Diagnosis;
+use super::calls::ReplyRoute;
 use super::error::LossCause;
-use super::guard::Guard;
-use super::handovers::Handovers;
-use super::heartbeats::HeartbeatSampler;
-use super::lease_cell::LeaseCell;
-use super::lifecycle::Lifecycle;
-use super::maintenance::Maintenance;
-use super::members::Members;
-use super::observers::{Observed, Observers};
-use super::pace::Pace;
-use super::stalls::Stalls;
-use super::view::{self, Cause, EventSender, View};
-use super::waiter::Waiter;
-use super::willingness::WillingnessTracker;
+use super::lease::guard::Guard;
+use super::lease::lease_cell::LeaseCell;
+use super::lease::waiter::Waiter;
+use super::monitor::diagnosis::Diagnosis;
+use super::monitor::handovers::Handovers;
+use super::monitor::heartbeats::HeartbeatSampler;
+use super::monitor::members::MemberMonitor;
+use super::monitor::observers::{Observed, Observers};
+use super::monitor::stalls::Stalls;
+use super::monitor::view::{self, Cause, EventSender, View};
+use super::peers::Peers;
+use super::policy::advertisement::Advertisement;
+use super::policy::applicants::Applicants;
+use super::policy::lifecycle::Lifecycle;
+use super::policy::maintenance::{Failback, Maintenance};
+use super::policy::pace::Pace;
+use super::policy::willingness::WillingnessTracker;
 use crate::clock::Clock;
 use crate::config::Timing;
 use crate::event::{Change, ChangeOutcome, Event, EventKind, Revocation, Role};
@@ -34,11 +36,10 @@ use crate::node::{Input, Node, Output};
 use crate::record::{Member, RecordId};
 use crate::types::{GroupId, NodeId, Term, Time};
 
-/// How many groups of a driver watch for its stalls. In an outage each wakes it twice in an election
-/// timeout.
+/// At most this many groups check for stalls: in an outage each wakes the loop twice a timeout.
 const WATCHED_GROUPS_MAX: usize = 16;
 
-/// What users see of a group.
+/// The channels through which the elector watches a group.
 #[derive(Debug)]
 pub(crate) struct Published {
     pub(crate) view: watch::Sender<View>,
@@ -47,7 +48,7 @@ pub(crate) struct Published {
     pub(crate) members: watch::Sender<Vec<Member>>,
 }
 
-/// User work under a term, as far as the core was told.
+/// Running work that the core knows of.
 #[derive(Debug)]
 struct Work {
     lease: Arc<LeaseCell>,
@@ -55,15 +56,28 @@ struct Work {
     overrun_reported: bool,
 }
 
+/// The settings that all groups of a driver share.
+pub(super) struct GroupSetup {
+    pub(super) groups: usize,
+    pub(super) addresses: Arc<BTreeMap<NodeId, Arc<str>>>,
+    pub(super) advertised: Option<Arc<str>>,
+    pub(super) is_witness: bool,
+    pub(super) failback: Option<Failback>,
+    pub(super) sample_every: u64,
+    pub(super) drain_limit: Duration,
+    pub(super) clock: Clock,
+}
+
 #[derive(Debug)]
 pub(super) struct Group {
-    /// Its number in this driver.
+    /// The group's index in this driver.
     pub(super) index: usize,
     pub(super) id: GroupId,
     pub(super) node: Node,
-    pub(super) asker: Arc<Asker>,
+    pub(super) peers: Peers,
+    pub(super) route: Arc<ReplyRoute>,
     pub(super) heartbeats: HeartbeatSampler,
-    pub(super) members: Members,
+    pub(super) members: MemberMonitor,
     pub(super) diagnosis: Diagnosis,
     pub(super) advertisement: Advertisement,
     pub(super) applicants: Applicants,
@@ -74,44 +88,38 @@ pub(super) struct Group {
     pub(super) stalls: Stalls,
     /// Work has panicked, and no call has waited for leadership since.
     pub(super) has_panicked: bool,
-    /// The core has heard of the current pause.
-    pub(super) pause_told: bool,
-    /// Until then a follower does not act on its deadline: see [`Group::notice_pause`].
-    listens_until: Time,
-    /// When the driver looks at this group though nothing is due, to notice a stall of its own.
-    watch_at: Time,
+    /// The core has been given `Input::Paused` for the current pause.
+    pub(super) pause_reported: bool,
+    /// A follower's election timeout is deferred until then: see [`Group::notice_pause`].
+    listen_until: Time,
+    /// An extra deadline, whose only purpose is to detect a stall of the driver.
+    stall_check_at: Time,
     published: Published,
     committed: Option<RecordId>,
     /// The record on the disk at the start was written by a leader.
     had_leader_at_start: bool,
-    /// The nodes of the newest record.
+    /// The members of the latest record.
     listed: Vec<NodeId>,
     /// The record whose members the inbox knows.
     pub(super) published_members: Option<RecordId>,
-    /// What guards see of the current leadership.
+    /// The lease of the current leadership, shared with its guards.
     lease: Option<Arc<LeaseCell>>,
     work: Option<Work>,
     drain_limit: Duration,
     clock: Clock,
-    /// It was told to leave.
+    /// A shutdown has begun.
     is_leaving: bool,
-    /// When a shutdown no longer waits for work.
-    pub(super) leave_at: Time,
-    /// Until then a shutdown waits for the admission of a disk.
-    shutdown_waits: Option<Time>,
+    pub(super) shutdown_deadline: Time,
+    /// A shutdown waits until then for the admission of a disk.
+    admission_wait_until: Option<Time>,
     waiters: Vec<Waiter>,
     willingness: WillingnessTracker,
 }
 
 impl Group {
-    pub(super) fn new(
-        asker: Asker,
-        node: Node,
-        (heartbeats, diagnosis, maintenance): (HeartbeatSampler, Diagnosis, Maintenance),
-        advertisement: Advertisement,
-        drain_limit: Duration,
-        clock: Clock,
-    ) -> Group {
+    /// `is_new`: the disk holds records of other groups, and none of this one.
+    pub(super) fn new(route: ReplyRoute, node: Node, is_new: bool, setup: &GroupSetup) -> Group {
+        let heartbeats = HeartbeatSampler::new(route.gauges.clone(), setup.sample_every);
         let published = Published {
             view: watch::Sender::new(view::of(&node, Cause::Started)),
             events: Arc::default(),
@@ -122,36 +130,37 @@ impl Group {
         let listed =
             record.map(|record| record.members.iter().map(|member| member.node.clone()).collect());
         Group {
-            index: asker.group,
-            asker: Arc::new(asker),
+            index: route.group,
+            route: Arc::new(route),
             id: node.config().group.clone(),
             listed: listed.unwrap_or_else(|| node.config().members.clone()),
             had_leader_at_start: record.is_some_and(|record| record.id.term.0 > 0),
             pace: Pace::of(&node),
             stalls: Stalls::default(),
             node,
-            members: Members::new(heartbeats.gauges().running_work().clone()),
+            members: MemberMonitor::new(heartbeats.gauges().running_work().clone()),
             lifecycle: Lifecycle::new(heartbeats.gauges().running_work().clone()),
             handovers: Handovers::default(),
             heartbeats,
-            diagnosis,
-            advertisement,
+            peers: Peers::new(setup.addresses.clone()),
+            diagnosis: Diagnosis::new(setup.groups, is_new),
+            advertisement: Advertisement::new(setup.advertised.clone()),
             applicants: Applicants::default(),
-            maintenance,
+            maintenance: Maintenance::new(setup.is_witness, setup.failback),
             has_panicked: false,
-            pause_told: false,
-            listens_until: Time::ZERO,
-            watch_at: Time::NEVER,
+            pause_reported: false,
+            listen_until: Time::ZERO,
+            stall_check_at: Time::NEVER,
             published,
             committed: None,
             published_members: None,
             lease: None,
             work: None,
-            drain_limit,
-            clock,
+            drain_limit: setup.drain_limit,
+            clock: setup.clock.clone(),
             is_leaving: false,
-            leave_at: Time::NEVER,
-            shutdown_waits: None,
+            shutdown_deadline: Time::NEVER,
+            admission_wait_until: None,
             waiters: Vec::new(),
             willingness: WillingnessTracker::new(),
         }
@@ -161,8 +170,7 @@ impl Group {
         &self.published
     }
 
-    /// Publishes the outcome of a step to guards and users: before anything of the same output
-    /// leaves (E5).
+    /// Publishes a step's outcome to guards and users. Call before sending its messages (E5).
     pub(super) fn publish(&mut self, events: &[Event]) {
         self.publish_lease(events);
         let advertised = self.advertisement.of_leader(&self.node);
@@ -181,12 +189,11 @@ impl Group {
         }
     }
 
-    /// Tells the guards how long the core may lead.
     fn publish_lease(&mut self, events: &[Event]) {
         let (term, lease) = (self.node.term(), self.node.lease());
         if let Some(former) = self.lease.take_if(|former| lease.is_none() || former.term != term) {
             // F2: the old term is lost before the new one can be handed out.
-            former.lose(ending(events).unwrap_or(LossCause::Stopped));
+            former.lose(loss_cause(events).unwrap_or(LossCause::Stopped));
         }
         let Some(lease) = lease else { return };
         let (timing, limit) = (self.node.timing(), self.drain_limit);
@@ -194,7 +201,7 @@ impl Group {
             Arc::new(LeaseCell::new(term, timing, limit, self.clock.clone()))
         });
         if lease.revoked && !cell.is_over() {
-            cell.revoke(revoked_for(events).unwrap_or(LossCause::Stopped));
+            cell.revoke(revocation_cause(events).unwrap_or(LossCause::Stopped));
         }
         cell.takeover.observe(events, self.had_leader_at_start);
         cell.publish(lease, timing.margin());
@@ -211,13 +218,16 @@ impl Group {
         }
     }
 
-    /// When the driver must look at this group again.
+    /// When the group next needs the loop.
     pub(super) fn deadline(&self, now: Time) -> Time {
-        let mut deadline =
-            self.node_deadline().min(self.leave_at).min(self.diagnosis.next_at(&self.node));
-        deadline =
-            deadline.min(self.shutdown_waits.unwrap_or(Time::NEVER)).min(self.willingness.due());
-        deadline = deadline.min(self.diagnosis.alive_at()).min(self.watch_at);
+        let mut deadline = self
+            .node_deadline()
+            .min(self.shutdown_deadline)
+            .min(self.diagnosis.next_at(&self.node, &self.peers));
+        deadline = deadline
+            .min(self.admission_wait_until.unwrap_or(Time::NEVER))
+            .min(self.willingness.due());
+        deadline = deadline.min(self.diagnosis.reports.alive_at()).min(self.stall_check_at);
         if let Some(work) = &self.work {
             deadline = deadline.min(work.lease.wake_at()).min(self.drained_at());
             if !work.overrun_reported {
@@ -227,14 +237,13 @@ impl Group {
         deadline.min(self.work_due(now))
     }
 
-    /// What the observers are shown of the group.
     pub(super) fn observed(&mut self) -> Observed<'_> {
-        let Group { index, node, lease, members, heartbeats, .. } = self;
-        Observed { index: *index, node, lease: lease.as_ref(), members, heartbeats }
+        let Group { index, node, peers, lease, members, heartbeats, .. } = self;
+        Observed { index: *index, node, peers, lease: lease.as_ref(), members, heartbeats }
     }
 
-    /// The timing in force, or the configured one if that is slower: for what waits for disks or work.
-    pub(super) fn unhurried_timing(&self) -> &Timing {
+    /// The slower of the current and the configured timing, for waits that involve disks or work.
+    pub(super) fn slowest_timing(&self) -> &Timing {
         let (in_force, configured) = (self.node.timing(), &self.node.config().timing);
         if in_force.heartbeat < configured.heartbeat { configured } else { in_force }
     }
@@ -242,49 +251,48 @@ impl Group {
     /// When the core wants its next tick. After a pause a follower listens first.
     pub(super) fn node_deadline(&self) -> Time {
         match self.node.role() {
-            Role::Follower => self.node.deadline().max(self.listens_until),
+            Role::Follower => self.node.deadline().max(self.listen_until),
             _ => self.node.deadline(),
         }
     }
 
     /// Whether this is a follower that still waits for a heartbeat after a pause.
     pub(super) fn is_listening(&self, now: Time) -> bool {
-        now < self.listens_until && self.node.role() == Role::Follower
+        now < self.listen_until && self.node.role() == Role::Follower
     }
 
-    /// Tells the core, once, that the driver stood still. Returns whether it did.
+    /// Gives the core `Input::Paused`, once per pause. Returns whether it did.
     ///
-    /// A node that stood still cannot know whether its leader was silent: the leader's calls have
-    /// timed out meanwhile, and its connection may be closed. So a follower waits for the next
-    /// heartbeat before it acts on a deadline that has passed.
+    /// A paused node cannot know whether its leader was silent: the leader's calls have timed out,
+    /// and the connection may be closed. So a follower first waits for the next heartbeat.
     pub(super) fn notice_pause(&mut self, now: Time, deadline: Time, out: &mut Output) -> bool {
-        self.watch(now);
-        if !self.is_late(now, deadline) || std::mem::replace(&mut self.pause_told, true) {
+        self.schedule_stall_check(now);
+        if !self.is_late(now, deadline) || std::mem::replace(&mut self.pause_reported, true) {
             return false;
         }
         self.node.step(now, Input::Paused(now.since(deadline)), out);
         let timing = self.node.timing();
-        self.listens_until = now + timing.heartbeat + timing.round_trip_max;
+        self.listen_until = now + timing.heartbeat + timing.round_trip_max;
         true
     }
 
-    /// A follower's own deadline is up to two election timeouts away, and would hide a stall of that
-    /// length. With this one every stall longer than an election timeout is noticed. Each heartbeat
-    /// moves it on, so that it wakes no idle member.
-    fn watch(&mut self, now: Time) {
+    /// A follower's own deadline is up to two election timeouts away, and would hide a stall of
+    /// that length. This one detects every stall longer than an election timeout. Each heartbeat
+    /// postpones it, so it never wakes an idle member.
+    fn schedule_stall_check(&mut self, now: Time) {
         if self.index < WATCHED_GROUPS_MAX {
             let timing = self.node.timing();
             let silence = timing.election_timeout_min.saturating_sub(timing.promise / 2);
-            self.watch_at = now + silence.max(timing.heartbeat + timing.heartbeat / 4);
+            self.stall_check_at = now + silence.max(timing.heartbeat + timing.heartbeat / 4);
         }
     }
 
-    /// Whether its deadline has passed by so much that the driver must have stood still.
+    /// Whether `deadline` is so far past that the driver must have been paused.
     pub(super) fn is_late(&self, now: Time, deadline: Time) -> bool {
         now.since(deadline) > self.node.timing().promise / 2
     }
 
-    /// Whether what is due can wait for its turn: a campaign can, and the end of work cannot.
+    /// Whether the group's deadline may be queued: a campaign can wait, the end of work cannot.
     pub(super) fn can_wait(&self) -> bool {
         self.node.role() == Role::Follower && self.work.is_none() && !self.is_leaving
     }
@@ -321,17 +329,16 @@ impl Group {
     fn drained_at(&self) -> Time {
         let (Some(work), Some(lease)) = (&self.work, &self.lease) else { return Time::NEVER };
         match Arc::ptr_eq(&work.lease, lease) && !self.node.is_handing_over() {
-            true => lease.drained_at(self.unhurried_timing().election_timeout_min),
+            true => lease.drained_at(self.slowest_timing().election_timeout_min),
             false => Time::NEVER,
         }
     }
 
-    /// Whether the application is fit to lead.
     pub(super) fn set_fit(&mut self, fit: bool, why: String) {
         self.willingness.set_fit(fit, why);
     }
 
-    /// Whether this member is drained. A witness stays on standby either way.
+    /// Sets whether this member is drained. A witness stays on standby either way.
     pub(super) fn set_drained(&mut self, drained: bool) {
         self.maintenance.is_drained = drained;
         let standby = self.maintenance.standby();
@@ -339,14 +346,13 @@ impl Group {
         self.members.set_standby(standby);
     }
 
-    /// This member's willingness as an input of the core, if that is new.
-    pub(super) fn willingness_news(&mut self, now: Time) -> Option<Input> {
+    pub(super) fn willingness_input(&mut self, now: Time) -> Option<Input> {
         let wanted = self.is_wanted();
         self.willingness.has_failed = self.lifecycle.has_failed_recently();
-        self.willingness.news(now, wanted, self.node.timing().heartbeat)
+        self.willingness.next_input(now, wanted, self.node.timing().heartbeat)
     }
 
-    /// Nodes that need not be reached any more: removed, or not added after all.
+    /// Returns the nodes that were removed, or whose addition failed.
     pub(super) fn departed(&mut self, events: &[Event]) -> Vec<NodeId> {
         let mut departed = Vec::new();
         for event in events {
@@ -367,36 +373,33 @@ impl Group {
         departed
     }
 
-    /// Sets the latest end of a shutdown: it waits for work until the drain limit, and for the
-    /// protocol a little longer.
-    pub(super) fn leave_by(&mut self, now: Time) {
-        let patience =
-            self.drain_limit.saturating_add(self.unhurried_timing().election_timeout_max * 2);
+    /// Sets the shutdown deadline: the drain limit for the work, plus time for the handover.
+    pub(super) fn begin_shutdown(&mut self, now: Time) {
+        let limit = self.drain_limit.saturating_add(self.slowest_timing().election_timeout_max * 2);
         self.is_leaving = true;
-        self.leave_at = self.leave_at.min(now + patience);
+        self.shutdown_deadline = self.shutdown_deadline.min(now + limit);
     }
 
-    /// Whether a shutdown must wait for a member's new disk to be admitted: a leader that leaves
-    /// meanwhile leaves a disk without a vote behind, and may take the last quorum with it. Half of
-    /// the drain limit remains for the work.
+    /// Whether a shutdown must wait for a member's new disk to be admitted. Otherwise that disk
+    /// stays without a vote, which may cost the quorum. Half the drain limit remains for the work.
     pub(super) fn shutdown_must_wait(&mut self, now: Time) -> bool {
         if self.node.is_admitting_disk() {
-            self.shutdown_waits.get_or_insert(now + self.drain_limit / 2);
+            self.admission_wait_until.get_or_insert(now + self.drain_limit / 2);
         }
-        self.shutdown_waits.is_some()
+        self.admission_wait_until.is_some()
     }
 
-    /// Whether a shutdown that waits goes on now.
+    /// Returns `true` once, when a shutdown no longer needs to wait for the admission.
     pub(super) fn resumes_shutdown(&mut self, now: Time) -> bool {
         let done = |until: &mut Time| now >= *until || !self.node.is_admitting_disk();
-        self.shutdown_waits.take_if(done).is_some()
+        self.admission_wait_until.take_if(done).is_some()
     }
 
     pub(super) fn holds_lease(&self, lease: &Arc<LeaseCell>) -> bool {
         self.lease.as_ref().is_some_and(|current| Arc::ptr_eq(current, lease))
     }
 
-    /// The current leadership, if it is that of `term`, or if no term is named.
+    /// The current lease, if `term` is its term or `None`.
     pub(super) fn lease_in(&self, term: Option<Term>) -> Option<Arc<LeaseCell>> {
         self.lease.clone().filter(|lease| term.is_none_or(|term| term == lease.term))
     }
@@ -426,7 +429,7 @@ impl Group {
     }
 }
 
-/// A driver that is gone keeps no lease alive.
+/// Ends all leases, since nothing renews them any more.
 impl Drop for Group {
     fn drop(&mut self) {
         for lease in self.lease.iter().chain(self.work.iter().map(|work| &work.lease)) {
@@ -438,15 +441,14 @@ impl Drop for Group {
     }
 }
 
-fn ending(events: &[Event]) -> Option<LossCause> {
+fn loss_cause(events: &[Event]) -> Option<LossCause> {
     events.iter().rev().find_map(|event| match event.kind {
         EventKind::LeadershipEnded { cause, .. } => Some(LossCause::Ended(cause)),
         _ => None,
     })
 }
 
-/// Why the guard was revoked, if it was.
-fn revoked_for(events: &[Event]) -> Option<LossCause> {
+fn revocation_cause(events: &[Event]) -> Option<LossCause> {
     events.iter().find_map(|event| match event.kind {
         EventKind::GuardRevoked { cause, .. } => Some(LossCause::of(cause)),
         _ => None,

@@ -1,14 +1,14 @@
-//! What the groups of a driver share: everything through which a step reaches the world.
+//! The I/O handles and the state that all groups of a driver share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::addresses::{AddressStore, Addresses, Update};
-use super::bootstrap::Bootstrap;
 use super::calls::Calls;
 use super::deadlines::Deadlines;
 use super::mailbox::MailSender;
-use super::observers::Observers;
+use super::monitor::observers::Observers;
+use super::policy::addresses::{AddressStore, Addresses, Update};
+use super::policy::bootstrap::Bootstrap;
 use super::writer::Writer;
 use crate::clock::Clock;
 use crate::event::CallId;
@@ -29,18 +29,17 @@ pub(super) struct Io {
     pub(super) bootstrap: Bootstrap,
     pub(super) addresses: Addresses,
     address_store: AddressStore,
-    /// The groups have not been told the newest addresses.
+    /// The groups' peer tables do not have the latest addresses yet.
     pub(super) addresses_are_new: bool,
-    /// Requests that wait for this node's reply.
     pub(super) open_requests: BTreeMap<CallId, OpenRequest>,
     next_call: CallId,
-    /// Groups that were not told to leave.
-    staying: BTreeSet<usize>,
+    /// Groups that have not begun to shut down.
+    active_groups: BTreeSet<usize>,
     /// Groups whose newest write failed.
     storage_failed: BTreeSet<usize>,
-    /// A pause was noticed, and what arrived in it has not been read yet.
+    /// A pause was detected, and the messages that arrived during it have not been read yet.
     pub(super) has_paused: bool,
-    /// Emptied after each step, its memory kept.
+    /// The core's output buffer, reused for each step.
     pub(super) out: Output,
 }
 
@@ -49,18 +48,24 @@ pub(super) struct Io {
 pub(super) struct OpenRequest {
     pub(super) group: usize,
     pub(super) reply: Responder,
-    /// Whether the asker traces it, and so compares the clocks.
+    /// The sender traces the request, and so wants this node's wall clock.
     pub(super) is_traced: bool,
 }
 
+pub(super) struct IoParts {
+    pub(super) clock: Clock,
+    pub(super) mail: MailSender,
+    pub(super) inbox: Inbox,
+    pub(super) writer: Writer,
+    pub(super) calls: Calls,
+    pub(super) observers: Observers,
+    pub(super) addresses: Addresses,
+    pub(super) store: AddressStore,
+}
+
 impl Io {
-    pub(super) fn new(
-        groups: usize,
-        (clock, mail, inbox): (Clock, MailSender, Inbox),
-        (writer, calls, observers): (Writer, Calls, Observers),
-        (addresses, address_store): (Addresses, AddressStore),
-        bootstrap: Bootstrap,
-    ) -> Io {
+    pub(super) fn new(groups: usize, parts: IoParts, bootstrap: Bootstrap) -> Io {
+        let IoParts { clock, mail, inbox, writer, calls, observers, addresses, store } = parts;
         Io {
             gauges: inbox.driver_gauges().clone(),
             clock,
@@ -72,18 +77,18 @@ impl Io {
             deadlines: Deadlines::of(groups),
             bootstrap,
             addresses,
-            address_store,
+            address_store: store,
             addresses_are_new: false,
             open_requests: BTreeMap::new(),
             next_call: CallId(0),
-            staying: (0..groups).collect(),
+            active_groups: (0..groups).collect(),
             storage_failed: BTreeSet::new(),
             has_paused: false,
             out: Output::default(),
         }
     }
 
-    /// Gives a request its number, under which the core answers it.
+    /// Registers a request, and returns the id under which the core replies.
     pub(super) fn open_request(&mut self, request: OpenRequest) -> CallId {
         let call = self.next_call;
         self.next_call = CallId(call.0.wrapping_add(1));
@@ -91,10 +96,10 @@ impl Io {
         call
     }
 
-    /// A group was told to leave. The member leaves once all of its groups do.
+    /// Records that a group is shutting down. The member is `Stopping` once all of them are.
     pub(super) fn note_leaving(&mut self, group: usize) {
-        self.staying.remove(&group);
-        if self.staying.is_empty() {
+        self.active_groups.remove(&group);
+        if self.active_groups.is_empty() {
             self.inbox.condition().worsen(Health::Stopping);
         }
     }
@@ -104,7 +109,7 @@ impl Io {
         self.inbox.condition().worsen(Health::StorageFailed);
     }
 
-    /// The member is well again once no write of any group has failed since.
+    /// The member is healthy again once the storage has recovered for every group.
     pub(super) fn note_storage_healed(&mut self, group: usize) {
         self.storage_failed.remove(&group);
         if self.storage_failed.is_empty() {
@@ -112,7 +117,7 @@ impl Io {
         }
     }
 
-    /// Removes what is left of a group that has left. Requests that wait for it go unanswered.
+    /// Removes a stopped group. Its open requests go unanswered.
     pub(super) fn remove(&mut self, group: usize) {
         self.deadlines.set(group, Time::NEVER);
         self.open_requests.retain(|_, request| request.group != group);
@@ -121,18 +126,18 @@ impl Io {
         self.inbox.condition().leave(group);
     }
 
-    /// Has the transport use a newer address. If it refuses, nothing is changed.
+    /// Passes a newer address to the transport. If that refuses it, nothing changes.
     pub(super) fn update_address(&mut self, update: Update) -> Result<(), String> {
         self.calls.reach(&update.node, &update.address)?;
         self.addresses.apply(update);
         Ok(())
     }
 
-    /// Takes the addresses that a member's request carries: only those of members, or any member
-    /// could have this node connect anywhere.
-    pub(super) fn hear_addresses(&mut self, from: &NodeId, told: &Arc<str>) {
+    /// Applies the addresses in a member's request. Those of non-members are ignored, or any member
+    /// could make this node connect anywhere.
+    pub(super) fn receive_addresses(&mut self, from: &NodeId, encoded: &Arc<str>) {
         let mut has_changed = false;
-        for update in self.addresses.hear(from, told) {
+        for update in self.addresses.receive(from, encoded) {
             let node = update.node.clone();
             if !self.inbox.admission().lists(&node) {
                 continue;
@@ -164,16 +169,16 @@ impl Io {
         });
     }
 
-    /// Stores the addresses, and passes them on.
+    /// Stores the addresses, and attaches them to future requests.
     pub(super) fn publish_addresses(&mut self) {
         self.address_store.save(&self.addresses);
         self.writer.verify_now();
         self.addresses_are_new = true;
-        self.tell_addresses();
+        self.attach_addresses();
     }
 
-    pub(super) fn tell_addresses(&mut self) {
-        let (text, left_out) = self.addresses.to_tell(|node| self.inbox.admission().lists(node));
+    pub(super) fn attach_addresses(&mut self) {
+        let (text, left_out) = self.addresses.encode(|node| self.inbox.admission().lists(node));
         self.inbox.tell_addresses(text);
         if !left_out.is_empty() {
             self.observers.log(move || {

@@ -1,4 +1,4 @@
-//! The loop itself: receive, step, look at the clock, wait.
+//! Starts the driver and runs its loop: receive, step, serve deadlines, wait.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,63 +8,54 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::addresses::{AddressStore, Addresses};
-use super::advertisement::Advertisement;
-use super::bootstrap::Bootstrap;
-use super::calls::{Asker, Calls};
+use super::calls::{Calls, ReplyRoute};
 use super::command::DrainChange;
-use super::diagnosis::Diagnosis;
 use super::error::StartError;
-use super::group::Group;
-use super::heartbeats::HeartbeatSampler;
-use super::io::{Io, OpenRequest};
+use super::group::{Group, GroupSetup};
+use super::io::{Io, IoParts, OpenRequest};
 use super::mailbox::{Mail, Mailbox, Quota};
-use super::maintenance::Maintenance;
-use super::observers::Observers;
-use super::reconnect::Reconnect;
+use super::monitor::observers::Observers;
+use super::policy::addresses::{AddressStore, Addresses};
+use super::policy::bootstrap::Bootstrap;
+use super::policy::reconnect::Reconnect;
 use super::step::{GroupMut, HasLeft};
 use super::writer::Writer;
-use super::{Handle, Setup, Started, Stopped};
+use super::{Handle, Setup, Started, StopGuard};
 use crate::clock::{Clock, Timer};
 use crate::config::Config;
 use crate::message::Identity;
 use crate::node::{Input, Node};
 use crate::observer::Gauges;
 use crate::record::HardState;
-use crate::transport::{AnyTransport, InboundRequest, Inbox};
+use crate::transport::{AnyTransport, Arrivals, InboundRequest, Inbox};
 use crate::types::{GroupId, NodeId, Time};
 
-/// How many turns of the other tasks a message takes to its socket: its own task, and that of its
-/// connection.
-const LEAVING_TURNS: usize = 2;
-/// How often the other tasks get a turn after a pause, so that what arrived meanwhile is read
-/// before anybody campaigns.
-const CATCH_UP_TURNS: usize = 16;
-/// How often it is looked whether groups that wait in line can go on: not every call ends with mail.
-const LINE_LOOK: Duration = Duration::from_millis(5);
-/// How often it is logged that requests are refused, while they are.
+/// The yields that a message needs to reach its socket: for its own task and its connection's.
+const SEND_YIELDS: usize = 2;
+/// The yields after a pause, so that messages that arrived are read before any group campaigns.
+const CATCH_UP_YIELDS: usize = 16;
+/// The retry interval for queued groups, since not every call ends with mail.
+const QUEUE_POLL: Duration = Duration::from_millis(5);
 const REFUSALS_LOGGED_EVERY: Duration = Duration::from_secs(60);
-/// How long the last messages have to leave.
+/// The time that the last calls get to finish in a shutdown.
 const CALLS_MAX: Duration = Duration::from_millis(300);
-/// How long the transport may take to close its connections.
+/// The time that the transport gets to close its connections.
 const STOP_MAX: Duration = Duration::from_secs(2);
 
-/// Builds the driver, hands out its handles or its failure, and serves until the last group has
-/// left.
+/// Builds the driver, sends its handles or its error to `started`, and runs until all groups stop.
 pub(super) async fn run(setup: Setup, started: oneshot::Sender<Result<Started, StartError>>) {
     let (inbox, arrivals) = Inbox::of_driver(setup.clock.clone());
     let ended = CancellationToken::new();
-    // Declared first and so dropped last, also in a panic: whoever waits for the end sees
-    // everything released.
+    // Declared first and so dropped last, also in a panic: `ended` fires after all is released.
     let _end = ended.clone().drop_guard();
-    let _stopped = Stopped(inbox.condition().clone());
-    match Driver::build(setup, inbox, Mailbox::new(arrivals)).await {
+    let _stopped = StopGuard(inbox.condition().clone());
+    match Driver::build(setup, inbox, arrivals).await {
         Err(error) => drop(started.send(Err(error))),
         Ok(mut driver) => {
             driver.ended = driver.groups.iter().map(|_| ended.child_token()).collect();
             let groups = driver.groups.iter().flatten();
             let handles = groups.map(|group| driver.handle(group)).collect();
-            // Whoever does not take them, now or later, lets the driver leave.
+            // If nobody accepts the handles, dropping them shuts the driver down.
             drop(started.send(Ok(Started(handles))));
             driver.serve().await;
         }
@@ -76,30 +67,27 @@ struct Driver {
     timer: Timer,
     transport: Arc<dyn AnyTransport>,
     io: Io,
-    /// `None` once a group has left.
+    /// `None` once a group has stopped.
     groups: Vec<Option<Group>>,
-    /// Cancelled when that group has left; for the last one, when everything is released.
+    /// By group: see [`Handle::ended`].
     ended: Vec<CancellationToken>,
     by_name: HashMap<GroupId, usize>,
     reconnect: Reconnect,
-    /// Emptied after each turn, its memory kept.
+    /// A buffer for the due groups, reused in each iteration.
     due: Vec<usize>,
-    /// How many refused requests the log has counted, and when.
+    /// The count of refused requests at the last log line, and its time.
     refusals_logged: (u64, Option<Time>),
     is_drained: Arc<AtomicBool>,
 }
 
 impl Driver {
-    async fn build(
-        setup: Setup,
-        inbox: Inbox,
-        (mail, mailbox): (super::MailSender, Mailbox),
-    ) -> Result<Driver, StartError> {
+    async fn build(setup: Setup, inbox: Inbox, arrivals: Arrivals) -> Result<Driver, StartError> {
+        let (mail, mailbox) = Mailbox::new(arrivals);
         let Setup { configs, mut storage, transport, clock, .. } = setup;
         let names = configs.iter().map(|config| config.group.clone());
         let gauges = inbox.driver_gauges();
         let observers = Observers::start(setup.observers, setup.propagator, names, gauges, &clock)
-            .map_err(|error| StartError::of_thread(&error))?;
+            .map_err(|error| StartError::from_spawn_error(&error))?;
         let has_rule = setup.rule.is_some();
         let mut addresses = Addresses::new(configs[0].node.clone(), setup.addresses, setup.rule);
         let is_drained = storage.load_drained()?;
@@ -111,17 +99,14 @@ impl Driver {
             return Err(StartError::Transport(error));
         }
         let calls = Calls::new(transport.clone(), configs.len(), mail.clone(), clock.clone());
+        let (groups, timer) = (configs.len(), clock.timer());
+        let bootstrap = Bootstrap::new(clock.now(), &configs[0].timing, has_rule);
+        let parts = IoParts { clock, mail, inbox, writer, calls, observers, addresses, store };
         let mut driver = Driver {
             mailbox,
-            timer: clock.timer(),
+            timer,
             transport,
-            io: Io::new(
-                configs.len(),
-                (clock.clone(), mail, inbox),
-                (writer, calls, observers),
-                (addresses, store),
-                Bootstrap::new(clock.now(), &configs[0].timing, has_rule),
-            ),
+            io: Io::new(groups, parts, bootstrap),
             groups: Vec::with_capacity(configs.len()),
             ended: Vec::new(),
             by_name: HashMap::new(),
@@ -131,16 +116,20 @@ impl Driver {
             is_drained: Arc::new(AtomicBool::new(is_drained)),
         };
         driver.io.restore_addresses();
-        let addresses = Arc::new(driver.io.addresses.all());
+        let shared = GroupSetup {
+            groups,
+            addresses: Arc::new(driver.io.addresses.all()),
+            advertised: setup.advertised,
+            is_witness: setup.is_witness,
+            failback: setup.failback,
+            sample_every: setup.sample_every,
+            drain_limit: setup.drain_limit,
+            clock: driver.io.clock.clone(),
+        };
         let has_records = states.iter().any(|state| state.record.is_some());
-        let groups = configs.len();
         for (config, state) in configs.into_iter().zip(states) {
             let is_new = has_records && state.record.is_none();
-            let diagnosis = Diagnosis::new(addresses.clone()).of_new_group(is_new).among(groups);
-            let advertisement = Advertisement::new(setup.advertised.clone());
-            let limits = (setup.sample_every, setup.drain_limit);
-            let maintenance = Maintenance::new(setup.is_witness, setup.failback);
-            driver.add_group((config, state), (diagnosis, maintenance), advertisement, limits);
+            driver.add_group(config, state, is_new, &shared);
         }
         if is_drained {
             driver.log_drained(true);
@@ -151,26 +140,18 @@ impl Driver {
         Ok(driver)
     }
 
-    fn add_group(
-        &mut self,
-        (config, state): (Config, HardState),
-        (diagnosis, maintenance): (Diagnosis, Maintenance),
-        advertisement: Advertisement,
-        (sample_every, drain_limit): (u64, Duration),
-    ) {
+    fn add_group(&mut self, config: Config, state: HardState, is_new: bool, setup: &GroupSetup) {
         let (index, io) = (self.groups.len(), &mut self.io);
-        let (clock, now) = (io.clock.clone(), io.clock.now());
+        let now = io.clock.now();
         io.inbox.condition().allow(config.timing.election_timeout_max);
         self.by_name.insert(config.group.clone(), index);
-        let node = Node::held(config, state, clock.random(), now, &mut io.out);
+        let node = Node::held(config, state, io.clock.random(), now, &mut io.out);
         let gauges = Arc::new(Gauges::new(node.identity().clone(), io.gauges.clone()));
         gauges.set_leader_contact(now);
         io.observers.attach(&gauges);
         io.inbox.admission().serve(node.identity());
-        let asker = Asker { mail: io.mail.clone(), group: index, gauges: gauges.clone() };
-        let heartbeats = HeartbeatSampler::new(gauges, sample_every);
-        let parts = (heartbeats, diagnosis, maintenance);
-        let mut group = Group::new(asker, node, parts, advertisement, drain_limit, clock);
+        let route = ReplyRoute { mail: io.mail.clone(), group: index, gauges };
+        let mut group = Group::new(route, node, is_new, setup);
         group.set_drained(self.is_drained.load(Ordering::Relaxed));
         self.groups.push(Some(group));
         self.with_group(index, |group| {
@@ -201,11 +182,11 @@ impl Driver {
 
     async fn serve(mut self) {
         while self.groups.iter().any(Option::is_some) {
-            self.show_observers().await;
+            self.flush_observers().await;
             let mut deadline = self.io.deadlines.first().min(self.reconnect.deadline());
             deadline = deadline.min(self.io.observers.deadline());
-            if self.io.deadlines.has_line() {
-                deadline = deadline.min(self.io.clock.now() + LINE_LOOK);
+            if self.io.deadlines.has_queued() {
+                deadline = deadline.min(self.io.clock.now() + QUEUE_POLL);
             }
             self.io.inbox.condition().due(deadline);
             let mail = self.mailbox.next(&mut self.timer, deadline).await;
@@ -213,8 +194,8 @@ impl Driver {
             if let Some(mail) = mail {
                 self.receive(mail);
             }
-            if self.receive_waiting(Quota::TURN).is_spent() {
-                // The tasks that carry the messages out get their turn in a flood, too.
+            if self.receive_waiting(Quota::PER_ITERATION).is_spent() {
+                // Let the sending tasks run, even in a flood.
                 tokio::task::yield_now().await;
             }
             if self.has_paused() {
@@ -230,19 +211,18 @@ impl Driver {
         self.finish().await;
     }
 
-    /// Hands the observers what there is to show. To wake them may cost this thread its turn: what
-    /// is on its way leaves first.
-    async fn show_observers(&mut self) {
+    /// Flushes to the observers if due. Waking them may preempt this thread, so messages go first.
+    async fn flush_observers(&mut self) {
         let deadline = self.io.observers.deadline();
         if deadline != Time::NEVER && deadline <= self.io.clock.now() {
-            for _ in 0..LEAVING_TURNS {
+            for _ in 0..SEND_YIELDS {
                 tokio::task::yield_now().await;
             }
-            self.io.observers.hand_over();
+            self.io.observers.flush();
         }
     }
 
-    /// Receives what is here already, and returns what is left of the quota.
+    /// Handles the queued mail, and returns the rest of the quota.
     fn receive_waiting(&mut self, mut quota: Quota) -> Quota {
         while let Some(mail) = self.mailbox.try_next(&mut quota) {
             self.receive(mail);
@@ -255,7 +235,7 @@ impl Driver {
         if std::mem::take(&mut self.io.addresses_are_new) {
             let addresses = Arc::new(self.io.addresses.all());
             for group in self.groups.iter_mut().flatten() {
-                group.diagnosis.set_addresses(&addresses);
+                group.peers.set_addresses(&addresses);
             }
         }
     }
@@ -264,7 +244,7 @@ impl Driver {
         match mail {
             Mail::Input(at, input) => self.with_group(at, |group| group.receive(input)),
             Mail::Command(at, command) => {
-                // Whoever waits for a group that has left learns it from the dropped channel.
+                // If the group has stopped, the caller learns it from the dropped channel.
                 self.with_group(at, |group| group.receive_command(command));
             }
             Mail::ProbeReply(at, reply) => self.with_group(at, |group| {
@@ -280,7 +260,7 @@ impl Driver {
                 Ok(())
             }),
             Mail::Undelivered { group, request, until } => self.with_group(group, |group| {
-                group.io.calls.resend(&group.group.asker, request, until);
+                group.io.calls.resend(&group.group.route, request, until);
                 Ok(())
             }),
             Mail::Forget(node) => self.forget(&node),
@@ -289,7 +269,7 @@ impl Driver {
                 for at in 0..self.groups.len() {
                     self.with_group(at, |group| {
                         if let Input::PeerConnected(peer) = &input {
-                            group.greet(peer);
+                            group.probe_if_added(peer);
                         }
                         group.receive(input.clone())
                     });
@@ -329,7 +309,7 @@ impl Driver {
             .log(move || tracing::info!(target: "hustings::election", %node, "{line}"));
     }
 
-    /// A group that is not here is refused, with a reason, by one that is.
+    /// Returns the request's group. If that does not run here, another one, which refuses it.
     fn group_of(&self, inbound: &InboundRequest) -> usize {
         let named = self.by_name.get(&inbound.request.from.group).copied();
         named.or_else(|| self.groups.iter().position(Option::is_some)).unwrap_or(0)
@@ -357,10 +337,10 @@ impl Driver {
     fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
         let InboundRequest { request, context, peer, addresses, reply } = inbound;
         self.with_group(at, |group| {
-            if let Some(told) = &addresses
+            if let Some(encoded) = &addresses
                 && is_of_this_cluster(&group.group.node, &request.from)
             {
-                group.io.hear_addresses(&request.from.node, told);
+                group.io.receive_addresses(&request.from.node, encoded);
             }
             let (group_index, is_traced) = (group.group.index, context.is_valid());
             let call = group.io.open_request(OpenRequest { group: group_index, reply, is_traced });
@@ -368,19 +348,19 @@ impl Driver {
         });
     }
 
-    /// Lets something happen to a group, unless it has left; if it leaves with that, it is removed.
+    /// Runs `action` on a group unless it has stopped, and removes the group if it stops.
     fn with_group(
         &mut self,
         at: usize,
-        happens: impl FnOnce(&mut GroupMut<'_>) -> Result<(), HasLeft>,
+        action: impl FnOnce(&mut GroupMut<'_>) -> Result<(), HasLeft>,
     ) {
-        let Some(place) = self.groups.get_mut(at) else { return };
-        let Some(group) = place else { return };
-        if let Err(HasLeft) = happens(&mut GroupMut { group, io: &mut self.io }) {
+        let Some(slot) = self.groups.get_mut(at) else { return };
+        let Some(group) = slot else { return };
+        if let Err(HasLeft) = action(&mut GroupMut { group, io: &mut self.io }) {
             self.by_name.remove(&group.id);
             self.io.inbox.admission().leave(&group.id);
             self.io.remove(at);
-            *place = None;
+            *slot = None;
             if self.groups.iter().any(Option::is_some)
                 && let Some(ended) = self.ended.get(at)
             {
@@ -389,8 +369,8 @@ impl Driver {
         }
     }
 
-    /// Logs how many requests were refused before the core saw them: with one that was let in, and
-    /// once a minute at most.
+    /// Logs the number of requests that the inbox refused, at most once a minute. Called when a
+    /// non-member's request is let in.
     fn log_refusals(&mut self) {
         let (count, now) = (self.io.gauges.turned_away(), self.io.clock.now());
         let (logged, at) = self.refusals_logged;
@@ -430,24 +410,25 @@ impl Driver {
         }
     }
 
-    /// While a group has no record, finds out which members it would get.
+    /// While some group has no record, updates the members that it would bootstrap with.
     fn review_bootstrap(&mut self) {
         let bootstrap = &mut self.io.bootstrap;
         if !bootstrap.is_open || !bootstrap.is_stale {
             return;
         }
-        bootstrap.review(self.groups.iter().flatten());
+        let groups = self.groups.iter().flatten();
+        bootstrap.review(groups.map(|group| (&group.node, group.diagnosis.record_holders())));
         if !bootstrap.is_open
             && let Some(group) = self.groups.iter().flatten().next()
         {
-            // They were asked before the bootstrap, and may not exist.
+            // These nodes were probed before the bootstrap, and may not exist.
             let mut unlisted = self.io.addresses.all();
             unlisted.retain(|node, _| !group.node.config().members.contains(node));
             unlisted.keys().for_each(|node| self.forget(node));
         }
     }
 
-    /// Whether a pause was noticed that no deadline has been served since.
+    /// Whether a step has detected a pause, or a deadline is late enough to show one.
     fn has_paused(&mut self) -> bool {
         let now = self.io.clock.now();
         let is_late = |(deadline, at): (Time, usize)| {
@@ -457,18 +438,17 @@ impl Driver {
         std::mem::take(&mut self.io.has_paused) || self.io.deadlines.due(now).any(is_late)
     }
 
-    /// After a pause: reads what had arrived, so that nobody campaigns against a leader whose
-    /// heartbeats wait in a queue.
+    /// Reads the requests that arrived in a pause, so that nobody campaigns against a live leader.
     async fn catch_up(&mut self) {
-        for _ in 0..CATCH_UP_TURNS {
+        for _ in 0..CATCH_UP_YIELDS {
             tokio::task::yield_now().await;
-            self.receive_waiting(Quota::all_of_members(&self.mailbox));
+            self.receive_waiting(Quota::queued_from_members(&self.mailbox));
         }
     }
 
     fn drive_deadlines(&mut self) {
-        while !self.io.calls.are_many()
-            && let Some(at) = self.io.deadlines.next_in_line()
+        while !self.io.calls.is_saturated()
+            && let Some(at) = self.io.deadlines.dequeue()
         {
             self.with_group(at, |group| group.drive_deadline());
         }
@@ -491,8 +471,8 @@ impl Driver {
         }
     }
 
-    /// Has every group send its heartbeats now that would before the next round, so that they share
-    /// writes and wake-ups. A new leader falls in with the others, and never hurries them.
+    /// Sends now the heartbeats of all groups that are due before `next_round`, so that they share
+    /// writes and wake-ups. A new leader adopts the others' schedule, and never advances it.
     fn align_heartbeats(&mut self, next_round: Time) {
         for at in 0..self.groups.len() {
             self.with_group(at, |group| {
@@ -509,8 +489,7 @@ impl Driver {
     async fn finish(self) {
         let Driver { mailbox, transport, groups, reconnect, io, .. } = self;
         let Io { clock, calls, writer, open_requests, observers, .. } = io;
-        // Their guards are revoked before the listener closes; who still asks hears that nobody is
-        // here.
+        // Revoke the guards before the listener closes. Delayed and queued requests fail.
         drop((groups, reconnect));
         let _unread = mailbox.close_requests();
         calls.finish(CALLS_MAX).await;
@@ -528,7 +507,7 @@ fn is_of_this_cluster(node: &Node, from: &Identity) -> bool {
         && record.is_some_and(|record| record.member(&from.node).is_some())
 }
 
-/// Stops the transport in a task of its own, since it may be a user's, and may panic.
+/// Stops the transport in its own task, since a custom transport may panic.
 async fn stop(transport: Arc<dyn AnyTransport>, clock: &Clock) {
     let (stopping, stopped) = oneshot::channel::<()>();
     clock.spawn(async move {

@@ -1,17 +1,18 @@
-//! One step of a group: an input for its core, and everything that the core asks for.
+//! One step of a group: passes an input to the core, and executes its output.
 
 mod commands;
-mod duties;
+mod drive;
 mod maintenance;
 mod membership;
+mod record;
 mod work;
 
-use super::advertisement::Advertisement;
 use super::group::Group;
 use super::io::Io;
 use super::mailbox::Mail;
-use super::members::members;
-use super::observers::begins_trace;
+use super::monitor::observers::begins_trace;
+use super::peers::members;
+use super::policy::advertisement::Advertisement;
 use super::writer::Job;
 use crate::event::{Event, EventKind, Role};
 use crate::message::{ReplyBody, RequestBody};
@@ -19,21 +20,20 @@ use crate::node::{Input, Output, Persist};
 use crate::observer::HandoverReason;
 use crate::types::Time;
 
-/// A group together with what it reaches the world through: looked up once for all that happens to
-/// it in one go.
+/// A group together with the driver's shared I/O.
 pub(super) struct GroupMut<'a> {
     pub(super) group: &'a mut Group,
     pub(super) io: &'a mut Io,
 }
 
-/// The group has left for good: nothing more can happen to it.
+/// The group has stopped permanently, and must be removed.
 #[derive(Debug)]
 pub(super) struct HasLeft;
 
 impl GroupMut<'_> {
-    /// Gives the core an input, and leadership to whoever may have it now.
+    /// Steps the core, applies the policies, and starts the work if it may start now.
     pub(super) fn receive(&mut self, input: Input) -> Result<(), HasLeft> {
-        if let Some(leader) = self.group.maintenance.leader_to_alert(&self.group.node, &input) {
+        if let Some(leader) = self.group.maintenance.leader_to_notify(&self.group.node, &input) {
             self.probe(&leader);
         }
         self.step(input)?;
@@ -56,8 +56,7 @@ impl GroupMut<'_> {
 
     fn revoke_lapsed(&mut self) -> Result<(), HasLeft> {
         if let Some(cause) = self.group.lapsed() {
-            // E11: before anything else, since an acknowledgement would renew a lease that work was
-            // told is over.
+            // E11: revoke first, or an acknowledgement would renew a lease that the work saw end.
             self.step_once(Input::Revoke(cause))?;
         }
         Ok(())
@@ -67,7 +66,7 @@ impl GroupMut<'_> {
         let Group { pace, node, .. } = &mut *self.group;
         let Some(pace) = pace else { return Ok(()) };
         match pace.change(self.io.clock.now(), node) {
-            Some(heartbeat) => self.step_once(Input::Pace(heartbeat)),
+            Some(input) => self.step_once(input),
             None => Ok(()),
         }
     }
@@ -77,48 +76,42 @@ impl GroupMut<'_> {
         // E9: read once, after the input was taken and before anything leaves.
         let now = io.clock.now();
         io.has_paused |= group.notice_pause(now, io.deadlines.get(group.index), &mut io.out);
-        let clock_offset = group.heartbeats.record_input(now, &io.clock, &group.node, &input);
-        group.members.record_input(now, &group.node, &input);
-        group.diagnosis.record_input(now, &group.node, &input);
-        group.applicants.record_input(now, &group.node, &input);
-        group.maintenance.record_input(now, &group.node, &input);
-        if let Some(pace) = &mut group.pace {
-            pace.record_input(now, &input);
-        }
-        if let (Some(offset), Input::Reply(reply)) = (clock_offset, &input) {
-            group.diagnosis.record_clock(now, &reply.from.node, offset);
-        }
-        if let Input::Reply(reply) = &input {
-            group.advertisement.record_reply(reply);
-        }
-        let said = Advertisement::said(&input);
-        io.bootstrap.update_consent(now, group, &io.addresses);
-        // A command that waited during a pause asks for its tick before the pause is noticed.
+        self.record_input(now, &input);
+        self.update_consent(now);
+        let GroupMut { group, io } = self;
+        let announcement = Advertisement::announced_in(&input);
+        // A command that was queued during a pause requests its tick before the pause is detected.
         if !(matches!(input, Input::Tick) && group.is_listening(now)) {
             group.node.step(now, input, &mut io.out);
         }
-        group.advertisement.hear(&group.node, said);
+        group.advertisement.accept(&group.node, announcement);
         self.process_output(now)
     }
 
-    /// Does what the core asks for. The order is the contract of [`Output`].
+    /// Tells a core without a record whether it may bootstrap.
+    fn update_consent(&mut self, now: Time) {
+        let Group { node, diagnosis, .. } = &mut *self.group;
+        if node.hard_state().record.is_none() {
+            let holders = diagnosis.record_holders();
+            node.set_consent(
+                now,
+                self.io.bootstrap.consent(now, node, holders, &self.io.addresses),
+            );
+        }
+    }
+
+    /// Executes the core's output, in the order that [`Output`] requires.
     pub(super) fn process_output(&mut self, now: Time) -> Result<(), HasLeft> {
         let mut out = std::mem::take(&mut self.io.out);
-        // E5: before anything leaves from which others could learn that this node leads no more.
+        // E5: publish before any message can show that this node no longer leads.
         self.group.publish(&out.events);
         self.write(out.persist.take());
         self.io.bootstrap.is_stale |=
             !out.events.is_empty() || self.group.node.hard_state().record.is_none();
         self.publish_health(&out.events);
-        self.io.observers.show_output(now, &mut self.group.observed(), &out);
+        self.io.observers.push_output(now, &mut self.group.observed(), &out);
         self.report_handover(&out.events);
-        self.group.diagnosis.record_output(now, &self.group.node, &out);
-        if let Some(pace) = &mut self.group.pace {
-            pace.record_output(now, &self.group.node, &out.events);
-        }
-        if let Some(warn) = self.group.stalls.record_output(now, &self.group.node, &out.events) {
-            self.io.observers.log(warn);
-        }
+        self.record_output(now, &out);
         self.group.publish_events(&out.events);
         self.transmit_requests(now, &mut out);
         self.transmit_replies(now, &mut out);
@@ -160,18 +153,22 @@ impl GroupMut<'_> {
                 *election = io.observers.election(group.index);
             }
             group.advertisement.attach(&mut request);
-            // A heartbeat that nobody looks at has no context, and waits for none.
-            let is_unseen = is_heartbeat && !group.heartbeats.is_picked(request.id);
-            let contexts = match is_unseen {
+            // An unsampled heartbeat has no trace context, and waits for none.
+            let is_unsampled = is_heartbeat && !group.heartbeats.is_sampled(request.id);
+            let contexts = match is_unsampled {
                 true => None,
                 false => io.observers.reserved(group.index, &request, &out.events).or_else(|| {
-                    io.observers.ask(group.index, request.id, begins_trace(&request, &out.events))
+                    io.observers.query_contexts(
+                        group.index,
+                        request.id,
+                        begins_trace(&request, &out.events),
+                    )
                 }),
             };
-            let timing = if is_heartbeat { group.node.timing() } else { group.unhurried_timing() };
-            io.calls.send(&group.asker, request, contexts, (now, timing));
+            let timing = if is_heartbeat { group.node.timing() } else { group.slowest_timing() };
+            io.calls.send(&group.route, request, contexts, now, timing);
         }
-        io.observers.hand_over_questions();
+        io.observers.flush_if_awaited();
     }
 
     fn transmit_replies(&mut self, now: Time, out: &mut Output) {
@@ -182,7 +179,7 @@ impl GroupMut<'_> {
             let Some(request) = self.io.open_requests.remove(&call) else { continue };
             if let ReplyBody::Append { clock, status, .. } = &mut reply.body {
                 *status = self.group.members.status_to_send(now);
-                if self.group.heartbeats.tells_clock(now) || request.is_traced {
+                if self.group.heartbeats.take_clock_due(now) || request.is_traced {
                     *clock = self.io.clock.comparable_wall();
                 }
             }
@@ -193,20 +190,19 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Lets go of nodes that were removed: later, since what is on its way to them still needs the
-    /// connection.
+    /// Schedules the removal of former members from the transport, after their last messages.
     fn forget_departed(&mut self, events: &[Event]) {
         for node in self.group.departed(events) {
-            let patience = self.group.unhurried_timing().election_timeout_max;
+            let delay = self.group.slowest_timing().election_timeout_max;
             let (mail, clock) = (self.io.mail.clone(), self.io.clock.clone());
             self.io.clock.spawn(async move {
-                clock.sleep(patience).await;
+                clock.sleep(delay).await;
                 mail.send(Mail::Forget(node));
             });
         }
     }
 
-    /// Tells the inbox whose requests come first, if the record of the members has changed.
+    /// Updates the inbox's member list, which decides priority, if the record has changed.
     fn publish_members(&mut self) {
         let record = self.group.node.hard_state().record.as_ref().map(|record| record.id);
         if self.group.published_members != record {
@@ -218,23 +214,23 @@ impl GroupMut<'_> {
     pub(super) fn list_members(&mut self) {
         let members = members(&self.group.node).map(|(name, _)| name);
         if self.io.inbox.admission().list(&self.group.id, members) {
-            self.io.addresses.hear_again();
-            self.io.tell_addresses();
+            self.io.addresses.reset_received();
+            self.io.attach_addresses();
         }
     }
 
-    /// Has the loop come back when this group has something to do next.
+    /// Sets the group's next deadline.
     fn schedule(&mut self, now: Time) {
         let GroupMut { group, io } = self;
         let deadline = group.deadline(now).min(io.bootstrap.deadline(now, &group.node));
-        // Caught up: the next lateness is another pause.
-        group.pause_told &= deadline <= now;
+        // Once the group has caught up, the next late deadline is a new pause.
+        group.pause_reported &= deadline <= now;
         let before = io.deadlines.get(group.index);
-        // Whatever came first after a pause serves the deadline that passed in it.
+        // The first step after a pause serves the missed deadline, so record the lag here.
         if before != deadline && before <= now {
             io.gauges.record_lag(now, now.since(before));
         }
-        let waits = deadline <= now && io.deadlines.is_in_line(group.index) && group.can_wait();
+        let waits = deadline <= now && io.deadlines.is_queued(group.index) && group.can_wait();
         io.deadlines.set(group.index, if waits { Time::NEVER } else { deadline });
     }
 }

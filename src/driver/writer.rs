@@ -1,5 +1,4 @@
-//! The thread that writes hard states. A write may take a second on a bad disk, and no heartbeat
-//! waits for it.
+//! The thread that writes hard states, so that no heartbeat waits for a slow disk.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -10,8 +9,8 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::command::DrainChange;
+use super::lease::watchdog::{self, Watched};
 use super::mailbox::{Mail, MailSender};
-use super::watchdog::{self, Watched};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::event::WriteId;
@@ -20,30 +19,25 @@ use crate::record::HardState;
 use crate::storage::{FEW_GROUPS, Storage, StorageError, recover_all};
 use crate::types::{GroupId, Time};
 
-/// How many batches may follow each other before [`Storage::settle`] is called although more is
-/// waiting.
+/// After this many batches in a row, [`Storage::settle`] is called even if more writes wait.
 const UNSETTLED_MAX: usize = 16;
 
-/// After a save the copy waits for as long as that took, and at least for this: who has voted or was
-/// elected writes again in a moment, and would wait for the copy, too.
+/// The second copy waits as long as the save took, and at least this long. A node that has voted or
+/// won writes again in a moment, and would otherwise wait for the copy.
 const COPY_DELAY_MIN: Duration = Duration::from_millis(5);
 
-/// After a save of many groups the next one begins no sooner than this: more are on their way, and
-/// share its sync.
-const GATHERING: Duration = Duration::from_millis(8);
+/// The minimum time from the start of a large batch to the next, so that more writes share a sync.
+const BATCH_DELAY: Duration = Duration::from_millis(8);
 
-/// After how long without a write [`Storage::verify`] is called.
+/// The idle time after which [`Storage::verify`] is called.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
-/// After how long [`Storage::settle`] or [`Storage::verify`] counts as failed. The core watches only
-/// the writes that it has asked for.
+/// The timeout of [`Storage::settle`] and [`Storage::verify`]. The core times only its own writes.
 const HANG_MAX: Duration = Duration::from_secs(10);
 
-/// How long a write may still take once the member leaves. After that the thread is abandoned with
-/// its disk.
+/// A shutdown waits this long for a write, and then abandons the thread.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
-/// A state to write.
 #[derive(Debug)]
 pub(super) struct Job {
     pub(super) group: usize,
@@ -54,24 +48,24 @@ pub(super) struct Job {
     pub(super) afresh: bool,
 }
 
-/// A job in the queue. It is always answered, also if the thread dies with it.
+/// A queued job. Its completion is always reported, even if the thread dies.
 #[derive(Debug)]
 struct Queued {
     id: GroupId,
     state: HardState,
     afresh: bool,
-    ticket: Ticket,
+    completion: Completion,
 }
 
 #[derive(Debug)]
-struct Ticket {
+struct Completion {
     group: usize,
     write: WriteId,
     mail: MailSender,
     answered: bool,
 }
 
-impl Ticket {
+impl Completion {
     fn answer(&mut self, error: Option<&str>) {
         let input = match error {
             None => Input::Persisted(self.write),
@@ -82,7 +76,7 @@ impl Ticket {
     }
 }
 
-impl Drop for Ticket {
+impl Drop for Completion {
     fn drop(&mut self) {
         if !self.answered {
             self.answer(Some("the writer thread has ended"));
@@ -90,7 +84,7 @@ impl Drop for Ticket {
     }
 }
 
-/// Queues jobs for the thread. Dropped, it lets the thread finish them and end.
+/// Queues jobs for the thread. When this is dropped, the thread finishes them and ends.
 #[derive(Debug)]
 pub(super) struct Writer {
     jobs: mpsc::UnboundedSender<Queued>,
@@ -100,7 +94,6 @@ pub(super) struct Writer {
     clock: Clock,
 }
 
-/// The thread's end of a [`Writer`].
 struct Queue {
     waiting: mpsc::UnboundedReceiver<Queued>,
     drains: mpsc::UnboundedReceiver<DrainChange>,
@@ -112,7 +105,7 @@ impl Queue {
         while let Ok(change) = self.drains.try_recv() {
             let mut is_durable = false;
             let save = || storage.save_drained(change.drained).map(|kept| is_durable = kept);
-            let saved = attempt(save).map_or(Ok(is_durable), Err);
+            let saved = catch_error(save).map_or(Ok(is_durable), Err);
             mail.send(Mail::DrainSaved(change, saved));
         }
     }
@@ -132,9 +125,9 @@ impl Writer {
         let queue = Queue { waiting, drains: unsaved, wake: wake.clone() };
         let (recovered, states) = oneshot::channel();
         let (end, ended) = oneshot::channel();
-        let on = clock.clone();
+        let thread_clock = clock.clone();
         let body = async move {
-            serve(storage, &configs, recovered, queue, &mail, &on).await;
+            serve(storage, &configs, recovered, queue, &mail, &thread_clock).await;
             // The storage is dropped, and its lock with it.
             let _ = end.send(());
         };
@@ -151,9 +144,9 @@ impl Writer {
     /// Queues a state. The answer comes as [`Input::Persisted`] or [`Input::PersistFailed`].
     pub(super) fn write(&self, job: Job, mail: &MailSender) {
         let Job { group, id, write, state, afresh } = job;
-        let ticket = Ticket { group, write, mail: mail.clone(), answered: false };
-        // A job that cannot be queued is dropped, and its ticket answers.
-        let _ = self.jobs.send(Queued { id, state, afresh, ticket });
+        let completion = Completion { group, write, mail: mail.clone(), answered: false };
+        // If the send fails, the dropped completion reports the failure.
+        let _ = self.jobs.send(Queued { id, state, afresh, completion });
     }
 
     /// Queues a drain or an undrain. The answer comes as [`Mail::DrainSaved`].
@@ -162,13 +155,12 @@ impl Writer {
         self.wake.notify_one();
     }
 
-    /// Has [`Storage::verify`] called as soon as nothing waits to be written.
+    /// Requests a [`Storage::verify`] as soon as no write is queued.
     pub(super) fn verify_now(&self) {
         self.wake.notify_one();
     }
 
-    /// Waits until the queue is empty and the storage released, at most for [`FINISH_MAX`]. Returns
-    /// whether it was.
+    /// Waits up to [`FINISH_MAX`] for the thread to release the storage. Returns whether it has.
     pub(super) async fn finish(self) -> bool {
         drop(self.jobs);
         let ended = self.clock.timeout(FINISH_MAX, self.ended).await.is_some();
@@ -198,23 +190,23 @@ async fn serve(
     if recovered.send(states).is_err() || failed {
         return;
     }
-    // Recovery has written, before any write had a number.
-    let mut newest = Newest {
+    // The write of the recovery has no id, so 0 stands for it.
+    let mut latest = LatestWrites {
         writes: Arc::new((0..configs.len()).map(|group| (group, WriteId(0))).collect()),
         hang_max: configs.iter().map(|config| config.storage_stall).fold(HANG_MAX, Duration::max),
     };
-    newest.check(|| storage.settle(), SETTLE, mail, clock).await;
-    let mut waiting = next(&mut *storage, &mut queue, &newest, mail, clock).await;
+    latest.check(|| storage.settle(), SETTLE, mail, clock).await;
+    let mut waiting = next_job(&mut *storage, &mut queue, &latest, mail, clock).await;
     let mut unsettled = 0;
     while let Some(first) = waiting {
         let others = std::iter::from_fn(|| queue.waiting.try_recv().ok());
         let begun = clock.now();
         let saved = save(&mut *storage, std::iter::once(first).chain(others), clock).await;
         let took = clock.now().since(begun);
-        Arc::make_mut(&mut newest.writes)
-            .extend(saved.iter().map(|ticket| (ticket.group, ticket.write)));
+        Arc::make_mut(&mut latest.writes)
+            .extend(saved.iter().map(|completion| (completion.group, completion.write)));
         if saved.len() > FEW_GROUPS {
-            clock.timeout_on_thread(GATHERING.saturating_sub(took), pending::<()>()).await;
+            clock.timeout_on_thread(BATCH_DELAY.saturating_sub(took), pending::<()>()).await;
         }
         queue.save_drains(&mut *storage, mail);
         unsettled += 1;
@@ -224,10 +216,10 @@ async fn serve(
             waiting = clock.timeout_on_thread(delay, queue.waiting.recv()).await.flatten();
         }
         if waiting.is_none() || unsettled >= UNSETTLED_MAX {
-            newest.check(|| storage.settle(), SETTLE, mail, clock).await;
+            latest.check(|| storage.settle(), SETTLE, mail, clock).await;
             unsettled = 0;
             if waiting.is_none() {
-                waiting = next(&mut *storage, &mut queue, &newest, mail, clock).await;
+                waiting = next_job(&mut *storage, &mut queue, &latest, mail, clock).await;
             }
         }
     }
@@ -236,10 +228,10 @@ async fn serve(
 }
 
 /// Waits for something to write, and verifies the storage meanwhile.
-async fn next(
+async fn next_job(
     storage: &mut dyn Storage,
     queue: &mut Queue,
-    newest: &Newest,
+    latest: &LatestWrites,
     mail: &MailSender,
     clock: &Clock,
 ) -> Option<Queued> {
@@ -255,19 +247,19 @@ async fn next(
             Some(waiting) => return waiting,
             None => {
                 queue.save_drains(storage, mail);
-                newest.check(|| storage.verify(), VERIFY, mail, clock).await;
+                latest.check(|| storage.verify(), VERIFY, mail, clock).await;
             }
         }
     }
 }
 
-/// Writes all waiting jobs at once, so that many groups share one sync. A group that starts over is
-/// written alone, unless many do. Returns the tickets, which are answered.
+/// Saves all jobs in one batch, so that many groups share a sync, and reports their completions. A
+/// group that starts over is written alone, unless many do.
 async fn save(
     storage: &mut dyn Storage,
     jobs: impl Iterator<Item = Queued>,
     clock: &Clock,
-) -> Vec<Ticket> {
+) -> Vec<Completion> {
     let mut answered = Vec::new();
     let (afresh, together): (Vec<Queued>, Vec<Queued>) = jobs.partition(|job| job.afresh);
     let afresh = match afresh.len() {
@@ -276,15 +268,17 @@ async fn save(
     };
     for batch in afresh.into_iter().chain([together]).filter(|batch| !batch.is_empty()) {
         let afresh = batch.iter().any(|job| job.afresh);
-        let (mut tickets, states): (Vec<_>, Vec<_>) =
-            batch.into_iter().map(|job| (job.ticket, (job.id, job.state))).unzip();
+        let (mut completions, states): (Vec<_>, Vec<_>) =
+            batch.into_iter().map(|job| (job.completion, (job.id, job.state))).unzip();
         let error =
-            attempt(|| if afresh { storage.start_over(&states) } else { storage.save(&states) });
+            catch_error(
+                || if afresh { storage.start_over(&states) } else { storage.save(&states) },
+            );
         clock.caught_up().await;
-        for ticket in &mut tickets {
-            ticket.answer(error.as_deref());
+        for completion in &mut completions {
+            completion.answer(error.as_deref());
         }
-        answered.extend(tickets);
+        answered.extend(completions);
     }
     answered
 }
@@ -292,32 +286,31 @@ async fn save(
 const SETTLE: &str = "the second copy of the state could not be written";
 const VERIFY: &str = "the periodic storage check failed";
 
-/// The newest write of each group.
 #[derive(Clone)]
-struct Newest {
+struct LatestWrites {
     writes: Arc<BTreeMap<usize, WriteId>>,
     /// [`HANG_MAX`], or more where longer pauses are tolerated.
     hang_max: Duration,
 }
 
-impl Newest {
-    /// Makes a call that no core has asked for. Its failure concerns every state that the storage
-    /// holds. Each core hears of it at once: otherwise it would go on to promise what its disk may
-    /// not keep.
+impl LatestWrites {
+    /// Runs a storage operation that no core has requested. A failure concerns all stored states,
+    /// so every core is told at once, before it makes a commitment that its disk may not keep.
     async fn check(
         &self,
         call: impl FnOnce() -> Result<(), StorageError>,
-        what: &'static str,
+        operation: &'static str,
         mail: &MailSender,
         clock: &Clock,
     ) {
-        let running = Arc::new(Call { newest: self.clone(), what, mail: mail.clone() });
+        let running =
+            Arc::new(RunningCheck { latest: self.clone(), operation, mail: mail.clone() });
         // A simulated call returns at once.
         if clock.is_real() {
-            let watched: Weak<Call> = Arc::downgrade(&running);
+            let watched: Weak<RunningCheck> = Arc::downgrade(&running);
             watchdog::watch(watched, clock.now() + self.hang_max, clock);
         }
-        let error = attempt(call);
+        let error = catch_error(call);
         clock.caught_up().await;
         if let Some(error) = error {
             running.fail(&error);
@@ -325,33 +318,32 @@ impl Newest {
     }
 }
 
-/// A call of [`Newest::check`], while it runs. One that hangs blocks the writer's thread, so that
-/// the watchdog has to report it.
-struct Call {
-    newest: Newest,
-    what: &'static str,
+/// A running [`LatestWrites::check`]. A hang blocks the thread, so the watchdog reports it.
+struct RunningCheck {
+    latest: LatestWrites,
+    operation: &'static str,
     mail: MailSender,
 }
 
-impl Call {
+impl RunningCheck {
     fn fail(&self, error: &str) {
-        for (group, write) in self.newest.writes.iter() {
-            let failed = Input::PersistFailed(*write, format!("{}: {error}", self.what));
+        for (group, write) in self.latest.writes.iter() {
+            let failed = Input::PersistFailed(*write, format!("{}: {error}", self.operation));
             self.mail.send(Mail::Input(*group, failed));
         }
     }
 }
 
-impl Watched for Call {
-    fn look(&self, _: Time) -> Time {
-        self.fail(&format!("the disk has not answered for {:?}", self.newest.hang_max));
+impl Watched for RunningCheck {
+    fn check(&self, _: Time) -> Time {
+        self.fail(&format!("the disk has not answered for {:?}", self.latest.hang_max));
         Time::NEVER
     }
 }
 
-/// The error of a call of the storage, a panic included.
-fn attempt(what: impl FnOnce() -> Result<(), StorageError>) -> Option<String> {
-    match catch_unwind(AssertUnwindSafe(what)) {
+/// Returns the error of a storage operation, or of its panic.
+fn catch_error(operation: impl FnOnce() -> Result<(), StorageError>) -> Option<String> {
+    match catch_unwind(AssertUnwindSafe(operation)) {
         Ok(Ok(())) => None,
         Ok(Err(error)) => Some(error.to_string()),
         Err(_) => Some("the storage panicked".into()),
@@ -365,21 +357,25 @@ mod tests {
     use crate::transport::Inbox;
     use crate::types::DiskId;
 
-    /// Whatever happens to the thread, the core hears that the write failed.
+    /// The core must learn of the failure even if the thread dies.
     #[test]
-    fn a_job_that_is_lost_is_answered() {
+    fn a_dropped_job_is_reported_as_failed() {
         let (mail, mut mailbox) = Mailbox::new(Inbox::of_driver(Clock::default()).1);
-        let mut quota = Quota::TURN;
-        let ticket =
-            |write| Ticket { group: 3, write: WriteId(write), mail: mail.clone(), answered: false };
+        let mut quota = Quota::PER_ITERATION;
+        let completion = |write| Completion {
+            group: 3,
+            write: WriteId(write),
+            mail: mail.clone(),
+            answered: false,
+        };
         let state = HardState::new(DiskId(1), Duration::ZERO);
-        drop(Queued { id: GroupId::default(), state, afresh: false, ticket: ticket(7) });
+        drop(Queued { id: GroupId::default(), state, afresh: false, completion: completion(7) });
         let answer = mailbox.try_next(&mut quota);
         assert!(
             matches!(answer, Some(Mail::Input(3, Input::PersistFailed(WriteId(7), _)))),
             "{answer:?}"
         );
-        let mut answered = ticket(8);
+        let mut answered = completion(8);
         answered.answer(None);
         drop(answered);
         let answer = mailbox.try_next(&mut quota);

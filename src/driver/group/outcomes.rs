@@ -1,49 +1,48 @@
-//! Recognises the outcome that a call waits for in a group's state and events.
+//! Derives the results of waiting calls from a group's state and events.
 
 use std::sync::Arc;
 
 use super::Group;
 use crate::driver::command::TransferDone;
 use crate::driver::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
-use crate::driver::lease_cell::LeaseCell;
-use crate::driver::waiter::Waiter;
+use crate::driver::lease::lease_cell::LeaseCell;
+use crate::driver::lease::waiter::Waiter;
 use crate::event::{Change, ChangeOutcome, Event, EventKind, RecordCause, TransferOutcome};
 use crate::node::{MembershipRefused, TransferRefused};
 use crate::types::{NodeId, Time};
 
 impl Waiter {
-    /// Answers after a step if the outcome is decided, and returns whether it is.
+    /// Answers the call if the step has decided its outcome. Returns whether it has.
     pub(super) fn answer(&mut self, group: &Group, events: &[Event]) -> bool {
         match self {
             // Answered when leadership is handed out.
             Waiter::Lead { .. } => false,
             Waiter::Verify { since, lease, caller } => {
-                caller.answer_if_decided(verified(group, lease, *since))
+                caller.answer_if_decided(verify_outcome(group, lease, *since))
             }
             Waiter::Resign { lease, caller } => {
                 caller.answer_if_decided((!group.holds_lease(lease)).then_some(Ok(())))
             }
             Waiter::Transfer { lease, caller } => {
-                caller.answer_if_decided(transferred(group, lease.as_ref(), events))
+                caller.answer_if_decided(transfer_outcome(group, lease.as_ref(), events))
             }
-            Waiter::Change { lease, change, node, caller } => {
-                caller.answer_if_decided(changed(group, lease.as_ref(), (*change, node), events))
-            }
+            Waiter::Change { lease, change, node, caller } => caller
+                .answer_if_decided(change_outcome(group, lease.as_ref(), *change, node, events)),
             Waiter::Move { lease, index, caller } => {
                 *index = index.or_else(|| proclaimed_at(events));
                 let ended = |_| MembershipError::LeadershipEnded;
                 caller.answer_if_decided(
-                    proclaimed(group, lease, *index).map(|done| done.map_err(ended)),
+                    proclaim_outcome(group, lease, *index).map(|done| done.map_err(ended)),
                 )
             }
             Waiter::Proclaim { lease, index, caller } => {
                 *index = index.or_else(|| proclaimed_at(events));
-                caller.answer_if_decided(proclaimed(group, lease, *index))
+                caller.answer_if_decided(proclaim_outcome(group, lease, *index))
             }
         }
     }
 
-    /// Answers where the driver ends: a resignation has come about if leadership is over.
+    /// Answers a resignation when the group stops. It has succeeded if the lease is over.
     pub(super) fn answer_last(&mut self, group: &Group) {
         if let Waiter::Resign { lease, caller } = self {
             let leader = group.other_leader();
@@ -56,7 +55,11 @@ impl Waiter {
     }
 }
 
-fn verified(group: &Group, lease: &Arc<LeaseCell>, since: Time) -> Option<Result<(), LossCause>> {
+fn verify_outcome(
+    group: &Group,
+    lease: &Arc<LeaseCell>,
+    since: Time,
+) -> Option<Result<(), LossCause>> {
     if let Some(cause) = lease.cause() {
         return Some(Err(cause));
     }
@@ -64,8 +67,8 @@ fn verified(group: &Group, lease: &Arc<LeaseCell>, since: Time) -> Option<Result
     contact.is_some_and(|contact| contact >= since).then_some(Ok(()))
 }
 
-/// Without an outcome the call ends with the leadership.
-fn transferred(
+/// Returns `None` while the transfer is in progress. Fails if leadership ends without an outcome.
+fn transfer_outcome(
     group: &Group,
     lease: Option<&Arc<LeaseCell>>,
     events: &[Event],
@@ -79,7 +82,7 @@ fn transferred(
         Some((_, TransferOutcome::CalledOff)) => Some(Err(TransferError::CalledOff)),
         Some((_, TransferOutcome::Failed)) => Some(Err(TransferError::Failed)),
         None if group.node.is_transferring() => None,
-        // Time has passed between the question whether it can begin, and the beginning.
+        // The transfer passed its check, but the core refused it a moment later.
         None if lease.is_some_and(|lease| group.holds_lease(lease)) => {
             let refused = group.node.can_transfer(None).err();
             let refused = refused.unwrap_or(TransferRefused::NoSuccessor);
@@ -89,14 +92,15 @@ fn transferred(
     }
 }
 
-fn changed(
+fn change_outcome(
     group: &Group,
     lease: Option<&Arc<LeaseCell>>,
-    (wanted, about): (Change, &NodeId),
+    wanted: Change,
+    member: &NodeId,
     events: &[Event],
 ) -> Option<Result<(), MembershipError>> {
     let ended = events.iter().find_map(|event| match &event.kind {
-        EventKind::ChangeEnded { change, node, outcome } if *change == wanted && node == about => {
+        EventKind::ChangeEnded { change, node, outcome } if *change == wanted && node == member => {
             Some(outcome)
         }
         _ => None,
@@ -107,12 +111,12 @@ fn changed(
             Some(Err(MembershipError::Refused(MembershipRefused::WouldLoseQuorum)))
         }
         Some(ChangeOutcome::TimedOut) => {
-            Some(Err(MembershipError::TimedOut(group.diagnosis.state_of(about))))
+            Some(Err(MembershipError::TimedOut(group.peers.state_of(member))))
         }
         Some(ChangeOutcome::LeadershipEnded) => Some(Err(MembershipError::LeadershipEnded)),
         None if group.node.is_changing_members() => None,
         None if lease.is_some_and(|lease| group.holds_lease(lease)) => {
-            let refused = group.node.can_change(wanted, about).err();
+            let refused = group.node.can_change(wanted, member).err();
             let refused = refused.unwrap_or(MembershipRefused::NotExclusive);
             Some(Err(MembershipError::refused(refused, group.other_leader())))
         }
@@ -120,7 +124,7 @@ fn changed(
     }
 }
 
-fn proclaimed(
+fn proclaim_outcome(
     group: &Group,
     lease: &Arc<LeaseCell>,
     index: Option<u64>,
@@ -133,7 +137,7 @@ fn proclaimed(
     (!group.holds_lease(lease)).then(|| Err(ProclaimError::Lost(cause())))
 }
 
-/// The record that a proclaimed value was appended with.
+/// The index of the record that carries the proclaimed value.
 fn proclaimed_at(events: &[Event]) -> Option<u64> {
     events.iter().find_map(|event| match event.kind {
         EventKind::RecordAppended { id, cause: RecordCause::Proclaim, .. } => Some(id.index),

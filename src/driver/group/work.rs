@@ -1,24 +1,24 @@
-//! When a group's work may start, and which calls get its leadership.
+//! Decides when a group's work may start, and which calls get the guard.
 
 use std::sync::Arc;
 
 use super::{Group, Work};
 use crate::driver::command::{StartWhen, WorkEnd};
-use crate::driver::guard::{Delivery, Guard};
-use crate::driver::lifecycle::Activity;
+use crate::driver::lease::guard::{Delivery, Guard};
+use crate::driver::lease::waiter::Waiter;
 use crate::driver::mailbox::MailSender;
-use crate::driver::standby::NoWork;
-use crate::driver::waiter::Waiter;
+use crate::driver::policy::lifecycle::Activity;
+use crate::driver::policy::standby::NoWork;
 use crate::types::{Term, Time};
 
 impl Group {
-    /// Whether work can begin that the core has to hear of.
+    /// Whether no work runs and a waiting call may start. Drops the cancelled calls.
     pub(in crate::driver) fn can_start_work(&mut self, now: Time) -> bool {
         self.waiters.retain(|waiter| !waiter.is_gone());
         self.work.is_none() && self.waiters.iter().any(|waiter| self.may_lead(waiter, now))
     }
 
-    /// Whether a call that waits can join work that runs.
+    /// Whether a waiting call may share the guard of running work.
     pub(in crate::driver) fn can_join_work(&self, now: Time) -> bool {
         self.work.as_ref().is_some_and(|work| self.holds_lease(&work.lease))
             && self.waiters.iter().any(|waiter| self.may_lead(waiter, now))
@@ -35,9 +35,9 @@ impl Group {
         }
     }
 
-    /// When the lifecycle lets work start in this term, whatever the lease says.
+    /// The earliest start of work in this term, ignoring the lease's validity.
     fn work_starts_at(&self) -> Time {
-        let is_barred = self.maintenance.standby().is_some() || self.must_pass_on_failure();
+        let is_barred = self.maintenance.standby().is_some() || self.has_unhandled_failure();
         match self.node.lease() {
             Some(lease) if !is_barred => {
                 self.lifecycle.starts_at(self.node.term(), lease.committed_at)
@@ -47,14 +47,14 @@ impl Group {
     }
 
     /// Whether the work of this term has failed, and the handover has not begun.
-    pub(in crate::driver) fn must_pass_on_failure(&self) -> bool {
+    pub(in crate::driver) fn has_unhandled_failure(&self) -> bool {
         self.lifecycle.has_failed_in(self.node.term())
             && self.work.is_none()
             && self.node.lease().is_some_and(|lease| !lease.revoked)
     }
 
-    /// When every member in contact has answered a new leader.
-    pub(in crate::driver) fn all_heard_by(&self) -> Time {
+    /// When every reachable member should have replied to a new leader.
+    pub(in crate::driver) fn replies_due_at(&self) -> Time {
         let established = self.node.lease().map_or(Time::NEVER, |lease| lease.committed_at);
         established + self.node.timing().round_timeout()
     }
@@ -68,14 +68,14 @@ impl Group {
             consider(lease.begin());
             consider(self.work_starts_at());
         }
-        if self.must_pass_on_failure() || self.maintenance.standby().is_some() {
-            consider(self.all_heard_by());
+        if self.has_unhandled_failure() || self.maintenance.standby().is_some() {
+            consider(self.replies_due_at());
         }
         due
     }
 
-    /// Gives the guard of the term to those who wait, after the core has accepted the work.
-    pub(in crate::driver) fn hand_out(&mut self, now: Time, mail: &MailSender) {
+    /// Gives the term's guard to the calls that may start, once the core has accepted the work.
+    pub(in crate::driver) fn deliver_guard(&mut self, now: Time, mail: &MailSender) {
         let Some(lease) = &self.lease else { return };
         let guard = match &self.work {
             Some(work) if !Arc::ptr_eq(&work.lease, lease) => return,
@@ -109,7 +109,7 @@ impl Group {
         self.work.is_some() || self.waiters.iter().any(Waiter::wants_leadership)
     }
 
-    /// Ends the work of `term`. Returns whether the core has to hear of it.
+    /// Ends the work of `term`. Returns whether there was any, so that the core must be informed.
     pub(in crate::driver) fn end_work(&mut self, term: Term) -> bool {
         self.work.take_if(|work| work.lease.term == term).is_some()
     }
@@ -118,7 +118,7 @@ impl Group {
         self.work.as_ref().is_some_and(|work| work.lease.term == term)
     }
 
-    /// Ends the work of `term`, which nobody took. Returns whether the core has to hear of it.
+    /// Like [`Group::end_work`], for work whose guard no call has claimed.
     pub(in crate::driver) fn decline_work(&mut self, term: Term, now: Time) -> bool {
         let ended = self.end_work(term);
         if ended {
@@ -128,7 +128,7 @@ impl Group {
     }
 
     /// Why this leader runs no work and will start none, if that is so.
-    pub(in crate::driver) fn leads_idly(&self) -> Option<NoWork> {
+    pub(in crate::driver) fn idle_reason(&self) -> Option<NoWork> {
         let established = self.node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
         if !established || self.is_leaving || self.work.is_some() {
             return None;
@@ -140,14 +140,13 @@ impl Group {
         }
     }
 
-    /// Publishes the state of the work.
     pub(in crate::driver) fn update_lifecycle(&mut self, now: Time) {
         let term = self.node.term();
         let activity = match &self.work {
             Some(work) if work.lease.cause().is_some() => Activity::Stopping,
             Some(_) => Activity::Running,
             None if self.maintenance.standby().is_some() => Activity::Standby,
-            None => Activity::Resting {
+            None => Activity::NotRunning {
                 leads: self.node.lease().map(|_| term),
                 is_wanted: self.is_wanted(),
             },

@@ -1,4 +1,4 @@
-//! Orders of users.
+//! Executes the elector's commands.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use super::{GroupMut, HasLeft};
 use crate::driver::caller::Caller;
 use crate::driver::command::{Command, Transfer};
 use crate::driver::error::{LossCause, ProclaimError, ResignError, TransferError};
-use crate::driver::waiter::Waiter;
+use crate::driver::lease::waiter::Waiter;
 use crate::node::Input;
 use crate::observer::{CollectiveState, UserCommand, UserCommandKind};
 use crate::types::{Term, TraceContext};
@@ -15,7 +15,7 @@ impl GroupMut<'_> {
     pub(in crate::driver) fn receive_command(&mut self, command: Command) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         if self.group.node_deadline() <= now {
-            // What is due comes first: a leadership that is over takes no orders.
+            // Serve a passed deadline first, so that an expired leader accepts no command.
             self.step(Input::Tick)?;
         }
         match command {
@@ -39,13 +39,13 @@ impl GroupMut<'_> {
             Command::Shutdown => self.shut_down(),
             Command::RunEnded(run) => self.end_run(run),
             Command::WorkEnded { term } => self.end_work(term),
-            Command::Report(kind) => self.report_of_work(kind),
+            Command::Report(kind) => self.report_work(kind),
             Command::WorkPanicked => {
                 self.group.has_panicked = true;
                 self.note_panic();
                 Ok(())
             }
-            Command::Unclaimed { guard } => self.offer_again(guard),
+            Command::Unclaimed { guard } => self.redeliver_guard(guard),
             Command::WaiterGone => self.drive_willingness(),
             Command::SetFit { fit, why } => {
                 self.group.set_fit(fit, why);
@@ -55,9 +55,8 @@ impl GroupMut<'_> {
                 self.io.writer.write_drained(change);
                 Ok(())
             }
-            // A leadership that is over ends in every step, and conditions are looked at after it:
-            // nothing else is called for.
-            Command::Look => self.receive(Input::Tick),
+            // Every step revokes a lapsed lease and evaluates the conditions, so a tick suffices.
+            Command::Recheck => self.receive(Input::Tick),
             Command::SetStatus { status, of_work } => {
                 self.set_status(status, of_work);
                 Ok(())
@@ -76,15 +75,15 @@ impl GroupMut<'_> {
                 Ok(())
             }
             Command::Farewell { mut caller } => {
-                if let Some(heard) = self.io.calls.resignation(self.group.index) {
-                    caller.answer(heard);
+                if let Some(delivered) = self.io.calls.resignation(self.group.index) {
+                    caller.answer(delivered);
                 }
                 Ok(())
             }
         }
     }
 
-    /// `of_work` is the term of the work that the status ends with.
+    /// `of_work`: if set, the status lasts only as long as the work of that term.
     fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<Term>) {
         match of_work {
             None => self.group.members.set_status(status),
@@ -93,13 +92,14 @@ impl GroupMut<'_> {
             }
             Some(_) => {}
         }
-        self.io.observers.show_status(self.io.clock.now(), &mut self.group.observed());
+        self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
     }
 
     fn collective_state(&self) -> CollectiveState {
-        let mut state = self.group.members.state(self.io.clock.now(), &self.group.node);
+        let mut state =
+            self.group.members.state(self.io.clock.now(), &self.group.node, &self.group.peers);
         for member in &mut state.members {
-            member.address = self.group.diagnosis.state_of(&member.node).address;
+            member.address = self.group.peers.state_of(&member.node).address;
         }
         state
     }
@@ -147,7 +147,7 @@ impl GroupMut<'_> {
         if !self.group.node.can_campaign() || self.group.maintenance.standby().is_some() {
             return Ok(());
         }
-        self.show_command(UserCommandKind::Campaign, context);
+        self.push_command(UserCommandKind::Campaign, context);
         self.receive(Input::Campaign)
     }
 
@@ -164,7 +164,7 @@ impl GroupMut<'_> {
                 Ok(())
             }
             Ok(successor) => {
-                self.show_command(UserCommandKind::Transfer, context);
+                self.push_command(UserCommandKind::Transfer, context);
                 let lease = self.group.lease_in(None);
                 self.group.wait(Waiter::Transfer { lease, caller });
                 self.step_for(Input::Transfer(Some(successor)), reason)
@@ -172,17 +172,17 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Begins to leave; a disk that is being named is named first.
+    /// Begins the shutdown. A disk admission in progress is completed first.
     fn shut_down(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
-        self.group.leave_by(now);
+        self.group.begin_shutdown(now);
         let waits = self.group.shutdown_must_wait(now);
         self.io.note_leaving(self.group.index);
         if waits { Ok(()) } else { self.receive(Input::Shutdown) }
     }
 
-    fn show_command(&mut self, kind: UserCommandKind, context: TraceContext) {
+    fn push_command(&mut self, kind: UserCommandKind, context: TraceContext) {
         let who = self.group.node.identity().clone();
-        self.io.observers.show_command(UserCommand { who, kind, context });
+        self.io.observers.push_command(UserCommand { who, kind, context });
     }
 }

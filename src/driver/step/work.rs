@@ -1,13 +1,13 @@
-//! The end of work: what is recorded, and what becomes of the leadership.
+//! Handles the end of work: records the outcome, and keeps or gives up the leadership.
 
 use std::sync::Arc;
 
 use super::{GroupMut, HasLeft};
 use crate::driver::command::{EndedRun, WorkEnd};
-use crate::driver::diagnosis;
 use crate::driver::error::LossCause;
-use crate::driver::guard::Guard;
-use crate::driver::members::members;
+use crate::driver::lease::guard::Guard;
+use crate::driver::monitor::diagnosis;
+use crate::driver::peers::other_members;
 use crate::event::Event;
 use crate::message::Willingness;
 use crate::node::Input;
@@ -15,13 +15,11 @@ use crate::observer::{ReportKind, WorkFailure};
 use crate::types::{Millis, Term};
 
 impl GroupMut<'_> {
-    /// One call's work has ended. The leadership lasts until that of the last call has.
+    /// Records the end of one call's work. The leadership lasts until the last call's work ends.
     pub(super) fn end_run(&mut self, run: EndedRun) -> Result<(), HasLeft> {
         let node = &self.group.node;
-        let others =
-            members(node).map(|(name, _)| name).filter(|name| **name != node.config().node);
-        let failed =
-            others.filter(|name| node.willingness_of(name) == Some(Willingness::WorkFailed));
+        let failed = other_members(node)
+            .filter(|name| node.willingness_of(name) == Some(Willingness::WorkFailed));
         let others_failed = u32::try_from(failed.count()).unwrap_or(0);
         let failure = match &run.end {
             WorkEnd::Failed(failure) => Some(failure.clone()),
@@ -46,13 +44,13 @@ impl GroupMut<'_> {
         });
     }
 
-    /// All work of that term has ended.
+    /// Handles the end of all work of that term.
     pub(super) fn end_work(&mut self, term: Term) -> Result<(), HasLeft> {
         if !self.group.end_work(term) {
             return Ok(());
         }
         self.group.members.set_work_status(None);
-        self.io.observers.show_status(self.io.clock.now(), &mut self.group.observed());
+        self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
         let (has_finished, resigns) = match self.group.lifecycle.end_in(term) {
             Some((WorkEnd::FinishedUntilNextTerm | WorkEnd::FinishedToRepeat, ran)) => {
                 (Some(ran), false)
@@ -76,7 +74,7 @@ impl GroupMut<'_> {
         self.give_up_work()
     }
 
-    /// The member is not ready until a call waits for leadership again.
+    /// After a panic of the work, marks the member unready until a call waits for leadership again.
     pub(super) fn note_panic(&mut self) {
         if self.group.is_wanted() || !std::mem::take(&mut self.group.has_panicked) {
             return;
@@ -88,10 +86,9 @@ impl GroupMut<'_> {
         });
     }
 
-    /// Whoever was to get this guard has gone. The next one who waits gets it; if nobody does,
-    /// nothing was worked on, and leadership is kept: for whoever asks next, or until a member that
-    /// contends takes over (E12).
-    pub(super) fn offer_again(&mut self, guard: Arc<Guard>) -> Result<(), HasLeft> {
+    /// Offers an unclaimed guard to the next waiting call. If there is none, no work has run, so
+    /// the leadership is kept until a call comes or a willing member takes over (E12).
+    pub(super) fn redeliver_guard(&mut self, guard: Arc<Guard>) -> Result<(), HasLeft> {
         self.drive_work()?;
         let term = guard.lease.term;
         let is_unclaimed = Arc::into_inner(guard).is_some_and(Guard::take_back);
@@ -101,7 +98,7 @@ impl GroupMut<'_> {
         Ok(())
     }
 
-    /// Tells the core that no work runs any more, and begins anew where somebody waits.
+    /// Tells the core that the work has ended, and restarts it if a call waits.
     fn give_up_work(&mut self) -> Result<(), HasLeft> {
         self.step(Input::WorkEnded)?;
         self.drive_maintenance()?;
@@ -110,7 +107,7 @@ impl GroupMut<'_> {
     }
 
     /// Reports stalled or dropped work, and tells the core if the lease has lapsed.
-    pub(super) fn report_of_work(&mut self, kind: ReportKind) -> Result<(), HasLeft> {
+    pub(super) fn report_work(&mut self, kind: ReportKind) -> Result<(), HasLeft> {
         self.report(kind);
         self.receive(Input::Tick)
     }
@@ -118,7 +115,7 @@ impl GroupMut<'_> {
     /// Reports the reason, if the events of a step begin a handover.
     pub(super) fn report_handover(&mut self, events: &[Event]) {
         let has_failed =
-            events.first().is_some_and(|it| self.group.lifecycle.has_failed_in(it.term));
+            events.first().is_some_and(|event| self.group.lifecycle.has_failed_in(event.term));
         if let Some(reason) = self.group.handovers.record(events, has_failed) {
             self.report(ReportKind::Handover { reason });
         }
@@ -126,6 +123,6 @@ impl GroupMut<'_> {
 
     fn report(&mut self, kind: ReportKind) {
         let now = self.io.clock.now();
-        self.io.observers.show_report(diagnosis::report(now, &self.group.node, kind));
+        self.io.observers.push_report(diagnosis::report(now, &self.group.node, kind));
     }
 }

@@ -1,0 +1,94 @@
+//! The guard that keeps a leadership alive for its work, and its delivery to waiting calls.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::lease_cell::LeaseCell;
+use crate::message::Identity;
+use crate::observer::RunningWork;
+use crate::types::Term;
+
+/// The group that has issued a guard.
+pub(crate) trait Issuer: std::fmt::Debug + Send + Sync {
+    /// The last holder has dropped the guard of that term.
+    fn end_work(&self, term: Term);
+    /// The guard has not reached the call that waited for it.
+    fn take_back(&self, guard: Arc<Guard>);
+}
+
+/// Shared by all work of one term. Dropping it tells the driver that the work has ended.
+#[derive(Debug)]
+pub(crate) struct Guard {
+    pub(crate) who: Arc<Identity>,
+    pub(crate) lease: Arc<LeaseCell>,
+    issuer: Arc<dyn Issuer>,
+    pub(crate) running_work: Arc<RunningWork>,
+    /// A call has accepted the guard.
+    claimed: AtomicBool,
+    /// Dropping the guard has no effect.
+    is_disarmed: bool,
+}
+
+impl Guard {
+    pub(crate) fn new(
+        who: Arc<Identity>,
+        lease: Arc<LeaseCell>,
+        issuer: Arc<dyn Issuer>,
+        running_work: Arc<RunningWork>,
+    ) -> Guard {
+        Guard {
+            who,
+            lease,
+            issuer,
+            running_work,
+            claimed: AtomicBool::new(false),
+            is_disarmed: false,
+        }
+    }
+
+    /// Drops the guard. Returns `true`, and keeps the leadership, if no call ever claimed it.
+    pub(crate) fn take_back(mut self) -> bool {
+        self.is_disarmed = !self.claimed.load(Ordering::Acquire);
+        self.is_disarmed
+    }
+}
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        if self.is_disarmed {
+            return;
+        }
+        // All sessions are over, so no work acts. Earlier commands are handled first.
+        self.issuer.end_work(self.lease.term);
+    }
+}
+
+/// A guard in transit to a waiting call. If dropped, it returns the guard to the driver.
+#[derive(Debug)]
+pub(crate) struct Delivery(Option<Arc<Guard>>);
+
+impl Delivery {
+    pub(crate) fn of(guard: Arc<Guard>) -> Delivery {
+        Delivery(Some(guard))
+    }
+
+    /// Waits briefly for the election's trace context. Returns at once unless the observers lag.
+    pub(crate) async fn introduced(&self) {
+        if let Some(guard) = &self.0 {
+            guard.lease.introduced().await;
+        }
+    }
+
+    /// Claims the guard. Never returns `None`, since it consumes the delivery.
+    pub(crate) fn accept(mut self) -> Option<Arc<Guard>> {
+        self.0.take().inspect(|guard| guard.claimed.store(true, Ordering::Release))
+    }
+}
+
+impl Drop for Delivery {
+    fn drop(&mut self) {
+        if let Some(guard) = self.0.take() {
+            guard.issuer.clone().take_back(guard);
+        }
+    }
+}

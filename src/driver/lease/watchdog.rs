@@ -1,0 +1,160 @@
+//! Ends work with its lease, even if the driver or its runtime is blocked.
+//!
+//! One thread per process waits for the next lease to end. A blocked or dead driver renews no
+//! lease, so the last published end applies. A renewed lease is checked about once per lease
+//! length.
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+
+use crate::clock::{self, Alarm, Clock};
+use crate::types::Time;
+
+/// The delay before a check that panicked is repeated.
+const AFTER_PANIC: Duration = Duration::from_millis(1);
+
+/// An object with deadlines that the watchdog enforces.
+pub(crate) trait Watched: Send + Sync {
+    /// Acts on the deadlines that have passed. Returns when to check again, or [`Time::NEVER`].
+    fn check(&self, now: Time) -> Time;
+}
+
+/// Checks `watched` at `first`, and then at the times that it returns, until it is dropped.
+pub(crate) fn watch(watched: Weak<dyn Watched>, first: Time, clock: &Clock) {
+    if clock.is_real() {
+        Watchdog::global().insert(first, watched);
+    } else {
+        // In a simulation, each watched object gets its own simulated thread.
+        let (mut timer, now) = (clock.timer(), clock.clone());
+        let body = async move {
+            let mut next = first;
+            while next != Time::NEVER {
+                timer.until(next).await;
+                next = watched.upgrade().map_or(Time::NEVER, |watched| watched.check(now.now()));
+            }
+        };
+        let _ = clock.thread("hustings-watch", body);
+    }
+}
+
+/// Sleeps until `at`. The watchdog wakes the task, so this also works on a runtime without timers.
+pub(crate) async fn until(at: Time, clock: &Clock) {
+    if !clock.is_real() {
+        return clock.sleep(at.since(clock.now())).await;
+    }
+    let sleeper = Arc::new(Sleeper { at, elapsed: CancellationToken::new() });
+    let watched: Weak<Sleeper> = Arc::downgrade(&sleeper);
+    let _entry = Entry(Watchdog::global().insert(at, watched));
+    sleeper.elapsed.cancelled().await;
+}
+
+/// Removes its entry from the schedule on drop, so that cancelled long sleeps do not pile up.
+struct Entry((Time, u64));
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        Watchdog::global().schedule().entries.remove(&self.0);
+    }
+}
+
+struct Sleeper {
+    at: Time,
+    elapsed: CancellationToken,
+}
+
+impl Watched for Sleeper {
+    fn check(&self, now: Time) -> Time {
+        if now < self.at {
+            return self.at;
+        }
+        self.elapsed.cancel();
+        Time::NEVER
+    }
+}
+
+struct Watchdog {
+    schedule: Mutex<Schedule>,
+    alarm: Alarm,
+}
+
+#[derive(Default)]
+struct Schedule {
+    entries: BTreeMap<(Time, u64), Weak<dyn Watched>>,
+    next: u64,
+}
+
+impl Watchdog {
+    fn global() -> &'static Watchdog {
+        static WATCHDOG: OnceLock<Watchdog> = OnceLock::new();
+        static THREAD: OnceLock<()> = OnceLock::new();
+        let watch =
+            WATCHDOG.get_or_init(|| Watchdog { schedule: Mutex::default(), alarm: Alarm::new() });
+        THREAD.get_or_init(|| {
+            let thread =
+                std::thread::Builder::new().name("hustings-watch".into()).spawn(|| watch.run());
+            if let Err(error) = thread {
+                tracing::error!(
+                    target: "hustings::driver", %error,
+                    "failed to start the watchdog thread: work will not be cancelled while the election loop stalls"
+                );
+            }
+        });
+        watch
+    }
+
+    fn insert(&self, at: Time, watched: Weak<dyn Watched>) -> (Time, u64) {
+        let mut schedule = self.schedule();
+        let entry = schedule.insert(at, watched);
+        if schedule.first() == Some(entry) {
+            self.alarm.set(at);
+        }
+        entry
+    }
+
+    fn run(&self) {
+        loop {
+            self.alarm.wait();
+            while let Some(watched) = self.pop_due() {
+                let Some(watched) = watched.upgrade() else { continue };
+                // Wakers are user code. A panic in one must not end this thread or other work.
+                let next = catch_unwind(AssertUnwindSafe(|| watched.check(clock::now())));
+                match next.unwrap_or_else(|_| clock::now() + AFTER_PANIC) {
+                    Time::NEVER => {}
+                    // The alarm is set once nothing is due any more.
+                    next => _ = self.schedule().insert(next, Arc::downgrade(&watched)),
+                }
+            }
+        }
+    }
+
+    /// Removes and returns an entry that is due. If none is, sets the alarm for the next.
+    fn pop_due(&self) -> Option<Weak<dyn Watched>> {
+        let mut schedule = self.schedule();
+        let (at, number) = schedule.first()?;
+        if at > clock::now() {
+            self.alarm.set(at);
+            return None;
+        }
+        schedule.entries.remove(&(at, number))
+    }
+
+    fn schedule(&self) -> MutexGuard<'_, Schedule> {
+        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Schedule {
+    fn insert(&mut self, at: Time, watched: Weak<dyn Watched>) -> (Time, u64) {
+        self.next += 1;
+        self.entries.insert((at, self.next), watched);
+        (at, self.next)
+    }
+
+    fn first(&self) -> Option<(Time, u64)> {
+        self.entries.first_key_value().map(|(key, _)| *key)
+    }
+}

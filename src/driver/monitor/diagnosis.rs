@@ -1,0 +1,255 @@
+//! Derives a group's readiness and conditions from the peer table and the core's steps.
+
+mod anomalies;
+mod certificates;
+mod conditions;
+mod discovery;
+mod readiness;
+mod reports;
+mod symptoms;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::driver::peers::Peers;
+use crate::driver::policy::standby::NoWork;
+use crate::event::EventKind;
+use crate::message::{Reason, Reply, Verdict};
+use crate::node::{Input, Node, Output};
+use crate::observer::condition::{
+    Condition, ConditionKind, ConditionNews, PeerCause, same_founding,
+};
+use crate::observer::{ClockOffset, DriverGauges, ReportKind, WorkFailure};
+use crate::transport::Unready;
+use crate::types::{NodeId, StartId, Time};
+use anomalies::Anomalies;
+use certificates::Certificates;
+use conditions::Conditions;
+use discovery::Discovery;
+use readiness::Readiness;
+use reports::Reports;
+pub(crate) use reports::report;
+use symptoms::Symptoms;
+
+/// A larger offset between wall clocks is reported. An election takes a few milliseconds, so
+/// timestamps could no longer order the events of two members.
+const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(50);
+
+#[derive(Debug)]
+pub(crate) struct Diagnosis {
+    anomalies: Anomalies,
+    discovery: Discovery,
+    symptoms: Symptoms,
+    certificates: Certificates,
+    readiness: Readiness,
+    conditions: Conditions,
+    pub(crate) reports: Reports,
+    /// A condition may have begun or ended since the last evaluation.
+    pub(crate) is_stale: bool,
+    /// When the conditions must be evaluated even without new input.
+    next_at: Time,
+}
+
+impl Diagnosis {
+    /// `groups`: the process's group count. `is_new`: the disk has records of other groups only.
+    pub(crate) fn new(groups: usize, is_new: bool) -> Diagnosis {
+        Diagnosis {
+            anomalies: Anomalies::default(),
+            discovery: Discovery::default(),
+            symptoms: Symptoms::default(),
+            certificates: Certificates::default(),
+            readiness: Readiness::new(is_new),
+            conditions: Conditions::new(),
+            reports: Reports::new(u32::try_from(groups).unwrap_or(u32::MAX)),
+            is_stale: true,
+            next_at: Time::NEVER,
+        }
+    }
+
+    pub(crate) fn conditions(&self) -> watch::Receiver<Vec<Condition>> {
+        self.conditions.subscribe()
+    }
+
+    /// When the next evaluation or probe is due.
+    pub(crate) fn next_at(&self, node: &Node, peers: &Peers) -> Time {
+        let probe_at = self.discovery.next_probe_at(node, peers);
+        self.next_at.min(self.readiness.next_at(node)).min(probe_at)
+    }
+
+    /// The nodes that have shown a record while this one had none.
+    pub(crate) fn record_holders(&self) -> &[NodeId] {
+        self.discovery.holders()
+    }
+
+    /// Call before each step. Costs a heartbeat only a few comparisons.
+    pub(crate) fn record_input(&mut self, now: Time, node: &Node, input: &Input) {
+        self.is_stale |= self.discovery.record_input(node, input);
+        if let Input::Request { request, .. } = input {
+            self.is_stale |= self.anomalies.check_request(now, node, request);
+        }
+    }
+
+    pub(crate) fn record_probe_reply(&mut self, node: &Node, reply: &Reply) {
+        self.is_stale |= self.discovery.record_reply(node, &reply.from, &reply.verdict);
+    }
+
+    /// Records the reply's anomalies. Returns the call's outcome, if it is from this group.
+    pub(crate) fn check_reply(
+        &mut self,
+        now: Time,
+        node: &Node,
+        reply: &Reply,
+    ) -> Option<PeerCause> {
+        let (me, from) = (node.identity(), &reply.from);
+        if from.cluster != me.cluster || from.group != me.group {
+            return None;
+        }
+        if !same_founding(me, from) {
+            let cause = PeerCause::OtherBootstrap;
+            self.record_anomaly(now, ConditionKind::OtherBootstrap, &from.node, cause.clone());
+            return Some(cause);
+        }
+        // A refusal by the admission check carries neither a start id nor a timing.
+        if from.timing != me.timing && from.start_id != StartId(0) {
+            let seen = self.anomalies.identify_timing(from.timing, &node.config().timing);
+            let cause = PeerCause::OtherTiming(seen);
+            self.record_anomaly(now, ConditionKind::OtherTiming, &from.node, cause.clone());
+            if node.config().volatile {
+                return Some(cause);
+            }
+        }
+        Some(match reply.verdict {
+            Verdict::Refused(
+                reason @ (Reason::NotAMember | Reason::WrongCluster | Reason::Unsupported),
+            ) => PeerCause::Refuses(reason),
+            Verdict::Refused(_) | Verdict::Granted => PeerCause::Answers,
+        })
+    }
+
+    pub(crate) fn record_clock(&mut self, now: Time, node: &NodeId, offset: ClockOffset) {
+        if offset.size() > CLOCK_OFFSET_MAX {
+            self.record_anomaly(now, ConditionKind::ClocksDiffer, node, PeerCause::Clock(offset));
+        }
+    }
+
+    /// Records the anomaly that another node replied in place of `asked`.
+    pub(crate) fn record_stray(&mut self, now: Time, asked: &NodeId, cause: PeerCause) {
+        let kind = match cause {
+            PeerCause::OtherCluster { .. } => ConditionKind::OtherCluster,
+            PeerCause::OtherBootstrap => ConditionKind::OtherBootstrap,
+            _ => ConditionKind::WrongAddress,
+        };
+        self.record_anomaly(now, kind, asked, cause);
+    }
+
+    fn record_anomaly(&mut self, now: Time, kind: ConditionKind, node: &NodeId, cause: PeerCause) {
+        self.is_stale |= self.anomalies.record(now, kind, node, cause);
+    }
+
+    pub(crate) fn record_output(&mut self, now: Time, node: &Node, out: &Output) {
+        for event in &out.events {
+            self.symptoms.record_event(event);
+            if let EventKind::MembersChanged { voters, non_voters, .. } = &event.kind {
+                self.anomalies.admit(|node| voters.contains(node) || non_voters.contains(node));
+            }
+        }
+        self.reports.record_events(now, &out.events);
+        for (_, reply) in &out.replies {
+            if reply.verdict == Verdict::Refused(Reason::NotAMember)
+                && reply.to.node != node.config().node
+            {
+                let cause = PeerCause::NotListed;
+                self.record_anomaly(now, ConditionKind::UnknownNode, &reply.to.node, cause);
+            }
+        }
+        if !out.events.is_empty() {
+            self.is_stale = true;
+            self.readiness.record_step(node);
+            self.symptoms.record_step(now, node);
+        }
+    }
+
+    /// Records since when the work here has been stalled, if it is.
+    pub(crate) fn record_work(&mut self, stalled_since: Option<Time>) {
+        self.is_stale |= self.symptoms.record_work(stalled_since);
+    }
+
+    /// While failures repeat, records the last one and how long a leader must last to end them.
+    pub(crate) fn record_failing(&mut self, failing: Option<(WorkFailure, Duration)>) {
+        if self.symptoms.failing != failing {
+            (self.symptoms.failing, self.is_stale) = (failing, true);
+        }
+    }
+
+    pub(crate) fn record_certificates(&mut self, gauges: &DriverGauges) {
+        self.is_stale |= self.certificates.record(gauges);
+    }
+
+    /// Whether [`Diagnosis::unready`] may have changed. Spares a ready node's heartbeats that work.
+    pub(crate) fn may_change_readiness(&self) -> bool {
+        self.is_stale || !self.readiness.is_ready()
+    }
+
+    /// Returns why this node is not ready, or `None` if it is.
+    pub(crate) fn unready(&mut self, now: Time, node: &Node, peers: &Peers) -> Option<Unready> {
+        let other_timing = node.config().volatile && self.anomalies.has(ConditionKind::OtherTiming);
+        let is_rejected = self.symptoms.is_rejected();
+        let reason = self.readiness.update(now, node, peers, is_rejected, other_timing);
+        let exists = !self.record_holders().is_empty();
+        self.readiness.update_rollout(node, peers, is_rejected, exists);
+        reason
+    }
+
+    /// Whether the group cannot be ready before a rollout has reached other members.
+    pub(crate) fn awaits_rollout(&self) -> bool {
+        self.readiness.awaits_rollout()
+    }
+
+    /// Returns the nodes to probe now, to learn whether they are reachable or hold a record.
+    pub(crate) fn probes(&mut self, now: Time, node: &Node, peers: &Peers) -> Vec<NodeId> {
+        let mut probes = self.readiness.probes(now, node, peers);
+        probes.extend(self.discovery.probes(now, node, peers));
+        probes
+    }
+
+    pub(crate) fn is_due(&self, now: Time) -> bool {
+        self.is_stale || now >= self.next_at
+    }
+
+    /// Evaluates the conditions if due, and returns those that began, ended or are to be repeated.
+    pub(crate) fn update_conditions(
+        &mut self,
+        now: Time,
+        node: &Node,
+        peers: &Peers,
+        idle_reason: Option<NoWork>,
+    ) -> Vec<ConditionNews> {
+        if !self.is_due(now) {
+            return Vec::new();
+        }
+        self.is_stale = false;
+        self.anomalies.expire(now);
+        self.symptoms.record_idleness(now, idle_reason);
+        self.reports.has_finished = idle_reason == Some(NoWork::Finished);
+        let mut findings =
+            self.symptoms.findings(node, peers, &self.anomalies, self.discovery.holders());
+        findings.extend(self.certificates.findings());
+        let reports = self.conditions.update(now, node.identity(), findings);
+        let expires_at = self.anomalies.expires_at().min(peers.distance_expires_at());
+        self.next_at = self.conditions.next_at().min(expires_at);
+        reports
+    }
+
+    /// Returns `changes` of peers, followed by the changes of conditions, for journals and spans.
+    pub(crate) fn report_changes(
+        &mut self,
+        now: Time,
+        changes: Vec<ReportKind>,
+        updates: &[ConditionNews],
+    ) -> Vec<ReportKind> {
+        self.reports.add_conditions(now, changes, updates, &self.conditions.active())
+    }
+}

@@ -1,0 +1,165 @@
+//! Tracks the open conditions. Each is reported after its grace, then periodically, and at its end.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::message::Identity;
+use crate::observer::condition::{
+    Condition, ConditionKind, ConditionNews, ConditionStage, PeerState,
+};
+use crate::types::Time;
+
+pub(super) const REPORT_EVERY: Duration = Duration::from_secs(10);
+
+/// A condition that holds right now.
+#[derive(Debug)]
+pub(super) struct Finding {
+    kind: ConditionKind,
+    since: Option<Time>,
+    grace: Duration,
+    /// Replaces [`REPORT_EVERY`]. Such a finding is also reported when its detail changes.
+    every: Option<Duration>,
+    peers: Vec<PeerState>,
+    detail: String,
+}
+
+impl Finding {
+    /// Returns a finding without a grace period. It begins now, unless it is open already.
+    pub(super) fn new(kind: ConditionKind) -> Finding {
+        Finding {
+            kind,
+            since: None,
+            grace: Duration::ZERO,
+            every: None,
+            peers: Vec::new(),
+            detail: String::new(),
+        }
+    }
+
+    pub(super) fn since(self, since: Option<Time>) -> Finding {
+        Finding { since, ..self }
+    }
+
+    /// Delays the first report until the condition has lasted for `grace`.
+    pub(super) fn after(self, grace: Duration) -> Finding {
+        Finding { grace, ..self }
+    }
+
+    /// Repeats the report when the detail changes, and otherwise after `interval`.
+    pub(super) fn on_change_or_every(self, interval: Duration) -> Finding {
+        Finding { every: Some(interval), ..self }
+    }
+
+    pub(super) fn about(self, peers: Vec<PeerState>) -> Finding {
+        Finding { peers, ..self }
+    }
+
+    pub(super) fn with_detail(self, detail: String) -> Finding {
+        Finding { detail, ..self }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Conditions {
+    open: Vec<Open>,
+    next_at: Time,
+    published: watch::Sender<Vec<Condition>>,
+}
+
+#[derive(Debug)]
+struct Open {
+    condition: Condition,
+    reported_at: Option<Time>,
+}
+
+impl Conditions {
+    pub(super) fn new() -> Conditions {
+        Conditions {
+            open: Vec::new(),
+            next_at: Time::NEVER,
+            published: watch::Sender::new(Vec::new()),
+        }
+    }
+
+    /// Watches the conditions that were reported and have not ended.
+    pub(super) fn subscribe(&self) -> watch::Receiver<Vec<Condition>> {
+        self.published.subscribe()
+    }
+
+    /// Returns the conditions that were reported and have not ended.
+    pub(super) fn active(&self) -> watch::Ref<'_, Vec<Condition>> {
+        self.published.borrow()
+    }
+
+    pub(super) fn next_at(&self) -> Time {
+        self.next_at
+    }
+
+    /// Replaces the open conditions with `findings`, and returns the reports that are due.
+    pub(super) fn update(
+        &mut self,
+        now: Time,
+        who: &Arc<Identity>,
+        findings: Vec<Finding>,
+    ) -> Vec<ConditionNews> {
+        let update_of = |condition: &Condition, stage| ConditionNews {
+            who: who.clone(),
+            at: now,
+            condition: condition.clone(),
+            stage,
+        };
+        let has_ended =
+            |open: &mut Open| !findings.iter().any(|finding| finding.kind == open.condition.kind);
+        let ended = self.open.extract_if(.., has_ended);
+        let mut reports: Vec<ConditionNews> = ended
+            .filter(|open| open.reported_at.is_some())
+            .map(|open| update_of(&open.condition, ConditionStage::Ended))
+            .collect();
+        self.next_at = Time::NEVER;
+        for finding in findings {
+            let (grace, every) = (finding.grace, finding.every.unwrap_or(REPORT_EVERY));
+            let differs = |open: &Open| {
+                open.condition.kind == finding.kind && open.condition.detail != finding.detail
+            };
+            let has_changed = finding.every.is_some() && self.open.iter().any(differs);
+            let open = self.open(now, finding);
+            let due = open.reported_at.map_or(open.condition.since + grace, |at| at + every);
+            let next_at = if now >= due || has_changed {
+                let stage = match open.reported_at.replace(now) {
+                    None => ConditionStage::Began,
+                    Some(_) => ConditionStage::Lasts,
+                };
+                reports.push(update_of(&open.condition, stage));
+                now + every
+            } else {
+                due
+            };
+            self.next_at = self.next_at.min(next_at);
+        }
+        self.open.shrink_to_fit();
+        // Publish between reports, too, so that `status` is current.
+        let reported = self.open.iter().filter(|open| open.reported_at.is_some());
+        let reported = reported.map(|open| &open.condition);
+        if !reported.clone().eq(self.published.borrow().iter()) {
+            self.published.send_replace(reported.cloned().collect());
+        }
+        reports
+    }
+
+    /// Opens or updates the finding's condition.
+    fn open(&mut self, now: Time, finding: Finding) -> &mut Open {
+        let Finding { kind, since, peers, detail, .. } = finding;
+        let known = self.open.iter().position(|open| open.condition.kind == kind);
+        let at = known.unwrap_or_else(|| {
+            let since = since.unwrap_or(now);
+            let condition = Condition { kind, since, peers: Vec::new(), detail: String::new() };
+            self.open.push(Open { condition, reported_at: None });
+            self.open.len() - 1
+        });
+        let open = &mut self.open[at];
+        (open.condition.peers, open.condition.detail) = (peers, detail);
+        open
+    }
+}

@@ -1,0 +1,91 @@
+//! Discovers an existing cluster: probes nodes that the core does not call, for a record.
+
+use std::time::Duration;
+
+use super::readiness::is_listed;
+use crate::driver::peers::Peers;
+use crate::message::{Identity, Reason, Verdict};
+use crate::node::{Input, Node};
+use crate::record::MEMBERS_MAX;
+use crate::types::{ClusterHash, NodeId, Time};
+
+const SOLE_MEMBER_PROBE_EVERY: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct Discovery {
+    /// The nodes that have shown a record while this node has none. Silence does not remove one:
+    /// only a message from it without a record does, or a restart of this node.
+    holders: Vec<NodeId>,
+    probe_at: Time,
+}
+
+impl Discovery {
+    pub(super) fn holders(&self) -> &[NodeId] {
+        &self.holders
+    }
+
+    /// Returns whether the holders have changed.
+    pub(super) fn record_input(&mut self, node: &Node, input: &Input) -> bool {
+        match input {
+            Input::Request { request, peer, .. }
+                if peer.as_ref().is_none_or(|peer| *peer == request.from.node) =>
+            {
+                self.record(node, &request.from)
+            }
+            Input::Reply(reply) => self.record_reply(node, &reply.from, &reply.verdict),
+            _ => false,
+        }
+    }
+
+    pub(super) fn record_reply(&mut self, node: &Node, from: &Identity, verdict: &Verdict) -> bool {
+        // These refusals come from the peer's inbox, and do not show whether it has a record.
+        let is_unread =
+            matches!(verdict, Verdict::Refused(Reason::Overloaded | Reason::WrongCluster));
+        !is_unread && self.record(node, from)
+    }
+
+    fn record(&mut self, node: &Node, from: &Identity) -> bool {
+        let me = node.identity();
+        if node.hard_state().record.is_some()
+            || from.cluster != me.cluster
+            || from.group != me.group
+        {
+            return false;
+        }
+        let known = self.holders.iter().position(|holder| *holder == from.node);
+        match (known, from.cluster_hash != ClusterHash(0)) {
+            (None, true) if self.holders.len() < MEMBERS_MAX => {
+                self.holders.push(from.node.clone());
+            }
+            (Some(at), false) => drop(self.holders.remove(at)),
+            _ => return false,
+        }
+        true
+    }
+
+    pub(super) fn next_probe_at(&self, node: &Node, peers: &Peers) -> Time {
+        let wants_probe = match &node.hard_state().record {
+            None => !node.config().join_existing && peers.unlisted(node).next().is_some(),
+            Some(record) => {
+                record.members.len() == 1 && is_listed(node) && node.config().members.len() > 1
+            }
+        };
+        if wants_probe { self.probe_at } else { Time::NEVER }
+    }
+
+    /// Returns the nodes to probe now. Before a bootstrap: the unlisted nodes with a known address.
+    /// After `disk recover`: the other listed nodes, which may have been recovered, too.
+    pub(super) fn probes(&mut self, now: Time, node: &Node, peers: &Peers) -> Vec<NodeId> {
+        if now < self.next_probe_at(node, peers) {
+            return Vec::new();
+        }
+        let config = node.config();
+        if node.hard_state().record.is_none() {
+            self.probe_at =
+                now + (node.timing().round_timeout() / 4).min(SOLE_MEMBER_PROBE_EVERY / 4);
+            return peers.unlisted(node).cloned().collect();
+        }
+        self.probe_at = now + SOLE_MEMBER_PROBE_EVERY;
+        config.members.iter().filter(|other| **other != config.node).cloned().collect()
+    }
+}

@@ -1,0 +1,166 @@
+//! Computes whether a member is ready, and if not, why: see [`Unready`].
+
+use crate::driver::peers::Peers;
+use crate::event::Role;
+use crate::node::Node;
+use crate::observer::PeerCause;
+use crate::quorum::quorum;
+use crate::transport::Unready;
+use crate::types::{NodeId, Time};
+
+#[derive(Debug, Default)]
+pub(super) struct Readiness {
+    /// Since the start, this node has led, or followed a leader with the same timing.
+    leader_seen: bool,
+    quorum_reached: bool,
+    is_ready: bool,
+    /// The disk holds records of other groups, and held none of this one at the start.
+    is_new: bool,
+    awaits_rollout: bool,
+    /// The end of the restart quarantine, if only that prevents readiness.
+    votes_at: Option<Time>,
+    probe_at: Time,
+}
+
+impl Readiness {
+    pub(super) fn new(is_new: bool) -> Readiness {
+        Readiness { is_new, ..Readiness::default() }
+    }
+
+    /// Records whether this node follows a leader, or leads and so has reached a quorum.
+    pub(super) fn record_step(&mut self, node: &Node) {
+        let leads = node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
+        self.leader_seen |= leads || (node.role() == Role::Follower && node.leader().is_some());
+        self.quorum_reached |= leads;
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        self.is_ready
+    }
+
+    /// Returns why the node is not ready. `is_rejected`: the members say that it is not a member.
+    /// `other_timing`: a member refuses this node's timing.
+    pub(super) fn update(
+        &mut self,
+        now: Time,
+        node: &Node,
+        peers: &Peers,
+        is_rejected: bool,
+        other_timing: bool,
+    ) -> Option<Unready> {
+        self.quorum_reached |= reaches_quorum(node, peers);
+        let reason = self.unready_reason(node, is_rejected, other_timing && !self.leader_seen);
+        // In a rolling restart, the next leader to stop must not hand over to a quarantined member.
+        let quarantine = node.promises().quarantine_until();
+        self.votes_at = (reason.is_none() && now < quarantine).then_some(quarantine);
+        let reason = reason.or(self.votes_at.map(|_| Unready::RestartQuarantine));
+        self.is_ready = reason.is_none();
+        reason
+    }
+
+    pub(super) fn awaits_rollout(&self) -> bool {
+        self.awaits_rollout
+    }
+
+    /// Updates whether this group waits for members that do not run it yet. That lasts until it is
+    /// ready, so that the member stays ready while the group elects its first leader. `exists`:
+    /// another node has shown a record of the group.
+    pub(super) fn update_rollout(
+        &mut self,
+        node: &Node,
+        peers: &Peers,
+        is_rejected: bool,
+        exists: bool,
+    ) {
+        let lacks_group = |name: &NodeId| peers.cause_of(name) == PeerCause::NoSuchGroup;
+        let config = node.config();
+        self.awaits_rollout = match &node.hard_state().record {
+            _ if self.is_ready || is_rejected => false,
+            None => {
+                let is_new = self.is_new || config.members.iter().any(lacks_group);
+                self.awaits_rollout || (is_new && !exists)
+            }
+            Some(record) => {
+                let running =
+                    record.members.iter().filter(|one| one.voter && !lacks_group(&one.node));
+                let is_named = record.has_voter(&config.node, node.identity().disk);
+                running.count() < quorum(record.voters()) || (self.awaits_rollout && is_named)
+            }
+        };
+    }
+
+    fn unready_reason(
+        &self,
+        node: &Node,
+        is_rejected: bool,
+        other_timing: bool,
+    ) -> Option<Unready> {
+        let config = node.config();
+        let (me, disk) = (&config.node, node.identity().disk);
+        let Some(record) = &node.hard_state().record else {
+            return Some(match config.join_existing {
+                _ if other_timing => Unready::OtherTiming,
+                true => Unready::NotAMember,
+                false => Unready::WaitsForMembers,
+            });
+        };
+        let Some(member) = record.member(me).filter(|_| !is_rejected) else {
+            return Some(Unready::NotAMember);
+        };
+        if other_timing {
+            return Some(Unready::OtherTiming);
+        }
+        if node.is_amnesiac() || member.disk != disk {
+            return Some(Unready::DiskNotAdmitted);
+        }
+        if !member.voter {
+            return Some(Unready::NotAVoter);
+        }
+        if !self.leader_seen {
+            return Some(Unready::NoLeaderHeard);
+        }
+        match node.committed() {
+            None => Some(Unready::RecordUnknown),
+            Some(committed) if !committed.has_voter(me, disk) => Some(Unready::DiskNotAdmitted),
+            Some(_) => (!self.quorum_reached).then_some(Unready::QuorumUnreached),
+        }
+    }
+
+    /// When the next probe is due, or the quarantine ends.
+    pub(super) fn next_at(&self, node: &Node) -> Time {
+        if self.wants_probe(node) { self.probe_at } else { self.votes_at.unwrap_or(Time::NEVER) }
+    }
+
+    /// A follower sends no requests, so it probes until it knows that it reaches a quorum.
+    fn wants_probe(&self, node: &Node) -> bool {
+        !self.quorum_reached
+            && node.role() == Role::Follower
+            && node.leader().is_some()
+            && is_listed(node)
+    }
+
+    /// Returns the voters to probe now: those that have never replied.
+    pub(super) fn probes(&mut self, now: Time, node: &Node, peers: &Peers) -> Vec<NodeId> {
+        if now < self.probe_at || !self.wants_probe(node) {
+            return Vec::new();
+        }
+        self.probe_at = now + node.timing().heartbeat;
+        let Some(record) = &node.hard_state().record else { return Vec::new() };
+        let voters = record.members.iter().filter(|member| member.voter);
+        let others = voters.map(|member| &member.node).filter(|name| **name != node.config().node);
+        others.filter(|name| !peers.has_answered(name)).cloned().collect()
+    }
+}
+
+fn reaches_quorum(node: &Node, peers: &Peers) -> bool {
+    let Some(record) = &node.hard_state().record else { return false };
+    let is_reached = |name: &NodeId| *name == node.config().node || peers.has_answered(name);
+    let voters = record.members.iter().filter(|member| member.voter);
+    voters.filter(|member| is_reached(&member.node)).count() >= quorum(record.voters())
+}
+
+/// Whether the newest record lists this node.
+pub(super) fn is_listed(node: &Node) -> bool {
+    let record = node.hard_state().record.as_ref();
+    record.is_some_and(|record| record.member(&node.config().node).is_some())
+}

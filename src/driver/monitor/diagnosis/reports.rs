@@ -1,0 +1,176 @@
+//! Builds a group's reports of conditions, and its signs of life (periodic state reports).
+
+use std::time::Duration;
+
+use crate::driver::peers::ROUND_TRIPS_MAX;
+use crate::event::{Event, EventKind, Role};
+use crate::message::{Request, Willingness};
+use crate::node::Node;
+use crate::observer::report::ALIVE_INTERVAL;
+use crate::observer::{
+    Condition, ConditionKind, ConditionNews, ConditionStage, MemberReport, PeerContact, ReportKind,
+    SignOfLife, journal,
+};
+use crate::types::{Time, whole_millis};
+
+/// The delay between a change and the sign of life that shows the resulting state.
+const SETTLING: Duration = Duration::from_secs(1);
+/// The journal budget for the signs of life of a whole process.
+const BYTES_PER_HOUR: u64 = 300_000;
+const INTERVAL_MAX: Duration = Duration::from_secs(300);
+
+#[derive(Debug)]
+pub(crate) struct Reports {
+    groups: u32,
+    /// This member leads, and its work has finished.
+    pub(super) has_finished: bool,
+    alive_at: Time,
+    /// When round trips are measured next.
+    timed_at: Time,
+    stall: Duration,
+    /// The conditions that hold, as they were reported last.
+    conditions: Vec<Condition>,
+}
+
+impl Reports {
+    pub(super) fn new(groups: u32) -> Reports {
+        Reports {
+            groups,
+            has_finished: false,
+            alive_at: Time::ZERO,
+            timed_at: Time::ZERO,
+            stall: Duration::ZERO,
+            conditions: Vec::new(),
+        }
+    }
+
+    pub(crate) fn alive_at(&self) -> Time {
+        self.alive_at
+    }
+
+    pub(super) fn record_events(&mut self, now: Time, events: &[Event]) {
+        if events.iter().any(changes_state) {
+            self.alive_at = self.alive_at.min(now + SETTLING);
+        }
+    }
+
+    /// Returns whether the round trips of the heartbeats among `requests` are to be measured.
+    pub(crate) fn starts_timing(&mut self, now: Time, node: &Node, requests: &[Request]) -> bool {
+        let is_timed = now >= self.timed_at && requests.iter().any(Request::is_heartbeat);
+        if is_timed {
+            // A reply later than the lease grant is not delivered, so none is in flight by then.
+            self.timed_at = now + (self.interval() / ROUND_TRIPS_MAX).max(node.timing().promise);
+        }
+        is_timed
+    }
+
+    /// Records how late the group's deadline is served.
+    pub(crate) fn record_lag(&mut self, lag: Duration) {
+        self.stall = self.stall.max(lag);
+    }
+
+    /// Appends the conditions that began or ended to `kinds`, the changes of peers. Before a sign
+    /// of life, also appends those in `active` that differ from their last report.
+    pub(super) fn add_conditions(
+        &mut self,
+        now: Time,
+        mut kinds: Vec<ReportKind>,
+        updates: &[ConditionNews],
+        active: &[Condition],
+    ) -> Vec<ReportKind> {
+        if !kinds.is_empty() {
+            self.alive_at = self.alive_at.min(now + SETTLING);
+        }
+        for update in updates.iter().filter(|update| update.stage != ConditionStage::Lasts) {
+            kinds.push(self.condition(&update.condition, update.stage == ConditionStage::Began));
+        }
+        let is_alive_due = now >= self.alive_at;
+        for condition in active.iter().filter(|_| is_alive_due) {
+            if !self.conditions.iter().any(|reported| is_same(reported, condition)) {
+                kinds.push(self.condition(condition, true));
+            }
+        }
+        kinds
+    }
+
+    fn condition(&mut self, condition: &Condition, holds: bool) -> ReportKind {
+        self.conditions.retain(|reported| reported.kind != condition.kind);
+        self.conditions.extend(holds.then(|| condition.clone()));
+        self.conditions.shrink_to_fit();
+        ReportKind::Condition { condition: condition.clone(), holds }
+    }
+
+    /// Returns a sign of life, and schedules the next one within [`BYTES_PER_HOUR`].
+    pub(crate) fn sign_of_life(
+        &mut self,
+        now: Time,
+        node: &Node,
+        peers: Vec<PeerContact>,
+    ) -> MemberReport {
+        let leads = node.role() == Role::Leader;
+        let mut sign = SignOfLife {
+            interval: self.interval(),
+            is_exclusive: node.lease().is_some_and(|lease| lease.is_exclusive(now)),
+            is_working: leads && node.working() == Some(node.term()),
+            idle: match node.willingness() {
+                standby @ (Willingness::Drained | Willingness::Witness) => Some(standby.code()),
+                _ => self.has_finished.then_some("finished"),
+            },
+            peers,
+            election_timeout: whole_millis(node.timing().election_timeout_min),
+            stall: whole_millis(std::mem::take(&mut self.stall)),
+            conditions: self.conditions.iter().map(|condition| condition.kind).collect(),
+        };
+        // Lengthen the interval to fit the budget, except in an outage: that is worth the bytes.
+        loop {
+            let report = report(now, node, ReportKind::Alive(sign.clone()));
+            let bytes = journal::line_len(&report) as u64 * u64::from(self.groups);
+            let needed = Duration::from_secs((bytes * 3600).div_ceil(BYTES_PER_HOUR));
+            if needed.min(INTERVAL_MAX) <= sign.interval || node.leader().is_none() {
+                (self.alive_at, self.timed_at) = (now + sign.interval, now);
+                return report;
+            }
+            // Another interval may make the line longer.
+            sign.interval = needed.min(INTERVAL_MAX);
+        }
+    }
+
+    fn interval(&self) -> Duration {
+        (ALIVE_INTERVAL * self.groups).min(INTERVAL_MAX)
+    }
+}
+
+pub(crate) fn report(at: Time, node: &Node, kind: ReportKind) -> MemberReport {
+    MemberReport {
+        at,
+        who: node.identity().clone(),
+        term: node.term(),
+        role: node.role(),
+        leader: node.leader().cloned(),
+        voted_for: node.hard_state().voted_for.clone(),
+        kind,
+    }
+}
+
+fn changes_state(event: &Event) -> bool {
+    matches!(
+        event.kind,
+        EventKind::Established { .. }
+            | EventKind::LeaderChanged { .. }
+            | EventKind::LeaderLost { .. }
+            | EventKind::WorkStarted
+            | EventKind::Paused { .. }
+    )
+}
+
+/// Whether two conditions are equal, ignoring details that are counts or measurements.
+fn is_same(one: &Condition, other: &Condition) -> bool {
+    use ConditionKind::{NoLeader, NoQuorum, StorageSlow, TooFar};
+    let causes = |condition: &Condition| -> Vec<_> {
+        condition.peers.iter().map(|peer| (peer.node.clone(), peer.cause.code())).collect()
+    };
+    let is_measured = matches!(one.kind, NoLeader | NoQuorum | StorageSlow | TooFar);
+    one.kind == other.kind
+        && causes(one) == causes(other)
+        && (is_measured || one.detail == other.detail)
+}

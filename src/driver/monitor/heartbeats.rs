@@ -1,0 +1,306 @@
+//! Counts heartbeats, detects gaps, and samples one round in many for the observers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::clock::Clock;
+use crate::event::{CallId, Role};
+use crate::message::{Identity, Reply, ReplyBody, Request, RequestId};
+use crate::node::{Input, Node, Output};
+use crate::observer::{ClockOffset, Gauges, HeartbeatSample, PeerGauges, SampleKind};
+use crate::types::{NodeId, Term, Time, TraceContext};
+
+/// A silence longer than this many heartbeat intervals is a gap.
+const GAP: u32 = 2;
+
+/// The limit on the sampled requests of one round.
+const SAMPLED_MAX: usize = 64;
+
+/// A follower sends its wall clock unasked at this interval: twice per lifetime of `clocks_differ`.
+/// Not in every reply, since a repeated reply is sent in a short form.
+const SEND_CLOCK_EVERY: Duration = Duration::from_secs(4);
+
+#[derive(Debug)]
+pub(crate) struct HeartbeatSampler {
+    gauges: Arc<Gauges>,
+    /// One in this many rounds is sampled.
+    every: u64,
+    leading: Option<Leading>,
+    following: Option<Following>,
+    /// The heartbeat that is the current step's input.
+    inbound: Option<Inbound>,
+    /// Requests of sampled rounds that are not answered yet.
+    sampled: Vec<(RequestId, Time)>,
+    samples: Vec<HeartbeatSample>,
+    /// When a reply must next carry the wall clock.
+    clock_due: Time,
+}
+
+#[derive(Debug)]
+struct Leading {
+    term: Term,
+    rounds: u64,
+    last_round: Time,
+    /// The first request of the last round.
+    first_request: Option<RequestId>,
+    /// The longest gap that ended since the last round.
+    gap: Option<Duration>,
+}
+
+#[derive(Debug)]
+struct Following {
+    leader: NodeId,
+    term: Term,
+    last: Time,
+    received: u64,
+    gauges: Arc<PeerGauges>,
+}
+
+#[derive(Debug)]
+struct Inbound {
+    call: CallId,
+    id: RequestId,
+    from: Arc<Identity>,
+    term: Term,
+    context: TraceContext,
+}
+
+/// A measurement of a follower's wall clock.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ClockReading {
+    pub(crate) offset: ClockOffset,
+    /// Half of the round trip.
+    error: Duration,
+}
+
+impl ClockReading {
+    /// A retransmitted packet delays one direction only, which looks like an offset.
+    pub(crate) fn is_significant(self) -> bool {
+        self.offset.size() > 2 * self.error
+    }
+}
+
+pub(crate) fn gap_min(node: &Node) -> Duration {
+    node.timing().heartbeat * GAP
+}
+
+impl HeartbeatSampler {
+    pub(crate) fn new(gauges: Arc<Gauges>, every: u64) -> HeartbeatSampler {
+        HeartbeatSampler {
+            gauges,
+            every: every.max(1),
+            leading: None,
+            following: None,
+            inbound: None,
+            sampled: Vec::new(),
+            samples: Vec::new(),
+            clock_due: Time::ZERO,
+        }
+    }
+
+    pub(crate) fn gauges(&self) -> &Arc<Gauges> {
+        &self.gauges
+    }
+
+    pub(crate) fn is_sampled(&self, id: RequestId) -> bool {
+        self.sampled.iter().any(|(sampled, _)| *sampled == id)
+    }
+
+    /// Returns whether this reply must carry the wall clock, even if it is not traced.
+    pub(crate) fn take_clock_due(&mut self, now: Time) -> bool {
+        let is_due = now >= self.clock_due;
+        if is_due {
+            self.clock_due = now + SEND_CLOCK_EVERY;
+        }
+        is_due
+    }
+
+    /// Records a heartbeat or its outcome, before the step. Returns a reply's clock reading.
+    pub(crate) fn record_input(
+        &mut self,
+        now: Time,
+        clock: &Clock,
+        node: &Node,
+        input: &Input,
+    ) -> Option<ClockReading> {
+        match input {
+            Input::Request { call, request, context, .. } if request.is_heartbeat() => {
+                self.gauges.count_received();
+                let (from, context) = (request.from.clone(), *context);
+                self.inbound = Some(Inbound {
+                    call: *call,
+                    id: request.id,
+                    from,
+                    term: request.term,
+                    context,
+                });
+            }
+            Input::Reply(reply) => return self.record_reply(now, clock, node, reply),
+            Input::CallFailed { id, to, error } if self.take_sampled(*id).is_some() => {
+                let kind = SampleKind::Failed { id: *id, to: to.clone(), error: error.clone() };
+                self.report(now, node, kind);
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn record_reply(
+        &mut self,
+        now: Time,
+        clock: &Clock,
+        node: &Node,
+        reply: &Reply,
+    ) -> Option<ClockReading> {
+        let ReplyBody::Append { clock: peer_clock, .. } = reply.body else { return None };
+        let mut reading = None;
+        let sampled = self.take_sampled(reply.id);
+        if let Some(peer_clock) = peer_clock
+            && let Some(sent) = sampled.or_else(|| self.sent_since(reply.id))
+            && let Some(own) = clock.comparable_wall()
+        {
+            let one_way = now.since(sent).saturating_sub(reply.processing_time) / 2;
+            let offset = ClockOffset::between(own, peer_clock + one_way);
+            reading = Some(ClockReading { offset, error: one_way });
+        }
+        if let Some(sent) = sampled {
+            let round_trip = now.since(sent);
+            let kind = SampleKind::Answered {
+                id: reply.id,
+                from: reply.from.node.clone(),
+                verdict: reply.verdict.clone(),
+                processing_time: reply.processing_time,
+                round_trip,
+                clock_offset: reading.map(|reading| reading.offset),
+            };
+            self.report(now, node, kind);
+        }
+        reading
+    }
+
+    /// Records a follower's long silence, so that the next round is sampled.
+    pub(crate) fn record_gap(&mut self, gap: Option<Duration>) {
+        if let Some(leading) = &mut self.leading {
+            leading.gap = leading.gap.max(gap);
+        }
+    }
+
+    /// The earliest time at which that request can have left, unless it is of an older round.
+    fn sent_since(&self, id: RequestId) -> Option<Time> {
+        let leading = self.leading.as_ref()?;
+        (id >= leading.first_request?).then_some(leading.last_round)
+    }
+
+    /// Updates the gauges and samples the heartbeats. Call before the step's messages are sent.
+    pub(crate) fn record_output(&mut self, now: Time, node: &Node, out: &Output) {
+        self.gauges.set_state(node.role(), node.term());
+        self.record_leadership(node);
+        self.gauges.set_idle(node.idle_since());
+        if !out.events.is_empty() {
+            self.gauges.peers().set_contact_max(node.timing().election_timeout_min);
+        }
+        if let Some(inbound) = self.inbound.take() {
+            self.record_answer(now, node, &inbound, out);
+        }
+        if node.role() != Role::Leader {
+            self.leading = None;
+        } else if out.requests.iter().any(Request::is_heartbeat) {
+            let sent = out.requests.iter().filter(|request| request.is_heartbeat()).count();
+            self.gauges.count_sent(u64::try_from(sent).unwrap_or(u64::MAX));
+            // Resent requests belong to the previous round.
+            if node.heartbeats_sent_at() == Some(now) || self.leading.is_none() {
+                self.record_round(now, node, &out.requests);
+            }
+        }
+    }
+
+    fn record_leadership(&self, node: &Node) {
+        let (contact, lease) = (node.quorum_contact(), node.lease());
+        self.gauges.set_leadership(contact, lease.map(|lease| lease.end));
+        if let Some(contact) = contact.filter(|contact| *contact != Time::ZERO) {
+            self.gauges.set_leader_contact(contact);
+        }
+    }
+
+    fn record_round(&mut self, now: Time, node: &Node, requests: &[Request]) {
+        let term = node.term();
+        if self.leading.as_ref().is_none_or(|leading| leading.term != term) {
+            let (last_round, first_request, gap) = (now, None, None);
+            self.leading = Some(Leading { term, rounds: 0, last_round, first_request, gap });
+            self.following = None;
+        }
+        let Some(leading) = &mut self.leading else { return };
+        let heartbeats = requests.iter().filter(|request| request.is_heartbeat());
+        leading.first_request = heartbeats.clone().map(|request| request.id).min();
+        let pause = now.since(std::mem::replace(&mut leading.last_round, now));
+        let gap = leading.gap.take().max(Some(pause).filter(|pause| *pause > gap_min(node)));
+        let number = leading.rounds + 1;
+        leading.rounds = number;
+        let first = number == 1;
+        if !first && gap.is_none() && !number.is_multiple_of(self.every) {
+            return;
+        }
+        // Answers to a former sampled round would come too late.
+        self.sampled.clear();
+        self.report(now, node, SampleKind::Round { number, gap });
+        for request in heartbeats.take(SAMPLED_MAX) {
+            self.sampled.push((request.id, now));
+            self.report(now, node, SampleKind::Sent { id: request.id, to: request.to.clone() });
+        }
+    }
+
+    fn record_answer(&mut self, now: Time, node: &Node, inbound: &Inbound, out: &Output) {
+        let answer = out.replies.iter().find(|(call, _)| *call == inbound.call);
+        let Some(verdict) = answer.map(|(_, reply)| reply.verdict.clone()) else { return };
+        if !verdict.is_granted() {
+            return;
+        }
+        let (leader, term) = (&inbound.from.node, inbound.term);
+        self.following.take_if(|following| following.leader != *leader || following.term != term);
+        let following = self.following.get_or_insert_with(|| Following {
+            leader: leader.clone(),
+            term,
+            last: Time::ZERO,
+            received: 0,
+            gauges: self.gauges.peers().get(leader),
+        });
+        self.gauges.set_leader_contact(now);
+        let last = std::mem::replace(&mut following.last, now);
+        following.received += 1;
+        let interval = (last != Time::ZERO).then(|| now.since(last));
+        let ends_gap = interval.is_some_and(|interval| interval > gap_min(node));
+        let due = following.received.is_multiple_of(self.every);
+        if ends_gap {
+            following.gauges.count_gap();
+        }
+        if inbound.context.is_valid() || ends_gap || due || interval.is_none() {
+            let kind = SampleKind::Received {
+                from: leader.clone(),
+                id: inbound.id,
+                context: inbound.context,
+                verdict,
+                interval,
+                ends_gap,
+            };
+            self.report(now, node, kind);
+        }
+    }
+
+    pub(crate) fn take_samples(&mut self) -> impl Iterator<Item = HeartbeatSample> + use<> {
+        std::mem::take(&mut self.samples).into_iter()
+    }
+
+    fn take_sampled(&mut self, id: RequestId) -> Option<Time> {
+        let at = self.sampled.iter().position(|(sampled, _)| *sampled == id)?;
+        Some(self.sampled.swap_remove(at).1)
+    }
+
+    fn report(&mut self, at: Time, node: &Node, kind: SampleKind) {
+        self.samples.push(HeartbeatSample {
+            at,
+            who: node.identity().clone(),
+            term: node.term(),
+            kind,
+        });
+    }
+}

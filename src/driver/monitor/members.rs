@@ -1,0 +1,272 @@
+//! Builds the status of all members from the peer table, and decides when to publish it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::driver::peers::{Peers, members};
+use crate::driver::policy::standby::Standby;
+use crate::event::{Event, EventKind, Role};
+use crate::node::Node;
+use crate::observer::{CollectiveState, DiskState, MemberState, RunningWork};
+use crate::record::RecordId;
+use crate::types::{NodeId, Time};
+
+/// The minimum interval between publications, so that a flapping member causes no flood.
+const PUBLISH_EVERY: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(crate) struct MemberMonitor {
+    own: OwnState,
+    published: Vec<Summary>,
+    published_at: Option<Time>,
+    /// This node's status text has changed since the last publication.
+    status_is_new: bool,
+    running_work: Arc<RunningWork>,
+}
+
+/// The state of this node's disk and application.
+#[derive(Debug, Default)]
+struct OwnState {
+    disk_latency: Option<Duration>,
+    failed: bool,
+    app_status: Option<Arc<str>>,
+    /// Replaces `app_status` until the work that set it ends.
+    work_status: Option<Option<Arc<str>>>,
+    standby: Option<Standby>,
+    /// The text to send, with the standby mark. Empty, and not `None`, after it was cleared.
+    status: Option<Arc<str>>,
+    /// When `status` was last sent to the leader.
+    status_sent: Option<Time>,
+}
+
+/// The fields whose change causes a publication. Not the lag, which each record raises briefly.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Summary {
+    node: NodeId,
+    voter: bool,
+    role: Option<Role>,
+    in_contact: Option<bool>,
+    disk: DiskState,
+}
+
+impl OwnState {
+    fn status(&self) -> Option<&Arc<str>> {
+        self.status.as_ref().filter(|status| !status.is_empty())
+    }
+}
+
+impl Summary {
+    fn of(member: &MemberState) -> Summary {
+        let MemberState { node, voter, role, in_contact, disk, .. } = member;
+        Summary {
+            node: node.clone(),
+            voter: *voter,
+            role: *role,
+            in_contact: *in_contact,
+            disk: *disk,
+        }
+    }
+}
+
+impl MemberMonitor {
+    pub(crate) fn new(running_work: Arc<RunningWork>) -> MemberMonitor {
+        MemberMonitor {
+            own: OwnState::default(),
+            published: Vec::new(),
+            published_at: None,
+            status_is_new: false,
+            running_work,
+        }
+    }
+
+    pub(crate) fn record_event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::PersistEnded { took, .. } => self.own.disk_latency = Some(*took),
+            EventKind::PersistFailed { .. } => self.own.failed = true,
+            EventKind::StorageHealed { .. } => self.own.failed = false,
+            _ => {}
+        }
+    }
+
+    pub(crate) fn set_status(&mut self, status: Option<Arc<str>>) {
+        self.own.app_status = status;
+        self.set_work_status(None);
+    }
+
+    /// Sets the status for as long as the work runs; `None` restores the application's.
+    pub(crate) fn set_work_status(&mut self, status: Option<Option<Arc<str>>>) {
+        self.own.work_status = status;
+        self.set_standby(self.own.standby);
+    }
+
+    /// Sets whether this member is drained or a witness, which its status then begins with.
+    pub(crate) fn set_standby(&mut self, standby: Option<Standby>) {
+        self.own.standby = standby;
+        let status = Standby::status(
+            standby,
+            self.own.work_status.as_ref().unwrap_or(&self.own.app_status).as_ref(),
+        );
+        if self.own.status() == status.as_ref() {
+            return;
+        }
+        self.status_is_new = true;
+        (self.own.status, self.own.status_sent) = (Some(status.unwrap_or_default()), None);
+    }
+
+    /// Returns the status text if it is due to be sent to the leader. It is resent each second,
+    /// since replies get lost and leaders change. A member on standby sends it with every reply,
+    /// since a new leader of release b7a8ccd has no other way to recognise it.
+    pub(crate) fn status_to_send(&mut self, now: Time) -> Option<Arc<str>> {
+        let status = self.own.status.as_ref()?;
+        let was_sent = self.own.status_sent.is_some_and(|sent| now.since(sent) < PUBLISH_EVERY);
+        if was_sent && self.own.standby.is_none() {
+            return None;
+        }
+        self.own.status_sent = Some(now);
+        Some(status.clone())
+    }
+
+    /// Returns the state to publish, if the status text or, on a leader, any member has changed.
+    pub(crate) fn take_change(
+        &mut self,
+        now: Time,
+        node: &Node,
+        peers: &Peers,
+    ) -> Option<CollectiveState> {
+        let leads = node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
+        let is_due =
+            self.is_due(now) && (self.status_is_new || leads && self.has_changed(now, node, peers));
+        is_due.then(|| self.take_state(now, node, peers))
+    }
+
+    pub(crate) fn take_status_change(
+        &mut self,
+        now: Time,
+        node: &Node,
+        peers: &Peers,
+    ) -> Option<CollectiveState> {
+        (self.is_due(now) && self.status_is_new).then(|| self.take_state(now, node, peers))
+    }
+
+    fn is_due(&self, now: Time) -> bool {
+        self.published_at.is_none_or(|published| now.since(published) >= PUBLISH_EVERY)
+    }
+
+    /// Returns the state, and records it as published.
+    pub(crate) fn take_state(&mut self, now: Time, node: &Node, peers: &Peers) -> CollectiveState {
+        let state = self.state(now, node, peers);
+        self.published = state.members.iter().map(Summary::of).collect();
+        (self.published_at, self.status_is_new) = (Some(now), false);
+        state
+    }
+
+    /// Runs with every round of heartbeats, and so must not allocate.
+    fn has_changed(&self, now: Time, node: &Node, peers: &Peers) -> bool {
+        let members = members(node);
+        let count = members.clone().count();
+        count != self.published.len()
+            || members.zip(&self.published).any(|((name, voter), published)| {
+                let (role, in_contact, disk) = self.summary_of(now, node, peers, name);
+                let same = (*name == published.node, voter, role)
+                    == (true, published.voter, published.role);
+                !same || (in_contact, disk) != (published.in_contact, published.disk)
+            })
+    }
+
+    pub(crate) fn state(&self, now: Time, node: &Node, peers: &Peers) -> CollectiveState {
+        let newest = node.hard_state().last();
+        CollectiveState {
+            at: now,
+            who: node.identity().clone(),
+            term: node.term(),
+            leader: node.leader().cloned(),
+            heartbeat: node.timing().heartbeat,
+            promise: node.timing().promise,
+            is_exclusive: node.lease().is_some_and(|lease| lease.is_exclusive(now)),
+            record: newest,
+            members: members(node)
+                .map(|(name, voter)| self.member(now, node, peers, name, voter, newest))
+                .collect(),
+        }
+    }
+
+    fn member(
+        &self,
+        now: Time,
+        node: &Node,
+        peers: &Peers,
+        name: &NodeId,
+        voter: bool,
+        newest: Option<RecordId>,
+    ) -> MemberState {
+        let last = peers.last_state(name);
+        let own = *name == node.config().node;
+        let (role, in_contact, disk) = self.summary_of(now, node, peers, name);
+        let durable = if own { node.durable() } else { last.and_then(|last| last.durable) };
+        let lag =
+            newest.zip(durable).map(|(newest, durable)| newest.index.saturating_sub(durable.index));
+        MemberState {
+            node: name.clone(),
+            address: None,
+            voter,
+            role,
+            term: if own { Some(node.term()) } else { last.map(|last| last.term) },
+            contact_age: if own {
+                Some(Duration::ZERO)
+            } else {
+                last.map(|last| now.since(last.received_at))
+            },
+            in_contact,
+            durable,
+            lag,
+            disk,
+            disk_latency: if own {
+                self.own.disk_latency
+            } else {
+                last.and_then(|last| last.disk_latency)
+            },
+            willingness: node.willingness_of(name),
+            works: own.then(|| node.role() == Role::Leader && node.working() == Some(node.term())),
+            work_age: self
+                .running_work
+                .silent_since()
+                .filter(|_| own)
+                .map(|since| now.since(since)),
+            status: if own {
+                self.own.status().cloned()
+            } else {
+                last.and_then(|last| last.status.clone())
+            },
+        }
+    }
+
+    /// Returns a member's role, whether it is in contact, and the state of its disk.
+    fn summary_of(
+        &self,
+        now: Time,
+        node: &Node,
+        peers: &Peers,
+        name: &NodeId,
+    ) -> (Option<Role>, Option<bool>, DiskState) {
+        if *name == node.config().node {
+            let disk = match node.is_amnesiac() {
+                _ if self.own.failed => DiskState::Failed,
+                true => DiskState::Amnesiac,
+                false => DiskState::Good,
+            };
+            return (Some(node.role()), Some(true), disk);
+        }
+        let last = peers.last_state(name);
+        let leads = node.leader() == Some(name);
+        // A former leader's role is unknown until its next message.
+        let role = match last.and_then(|last| last.role) {
+            _ if leads => Some(Role::Leader),
+            Some(Role::Leader) => None,
+            role => role,
+        };
+        let expects_contact = leads || node.role() == Role::Leader;
+        let recent = last
+            .is_some_and(|last| now.since(last.received_at) < node.timing().election_timeout_min);
+        (role, expects_contact.then_some(recent), last.map_or(DiskState::Unknown, |last| last.disk))
+    }
+}

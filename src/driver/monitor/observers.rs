@@ -1,0 +1,390 @@
+//! Feeds the observers and queries the trace propagator. Both run on their own thread, so that no
+//! heartbeat waits for user code or for a blocked log. The loop flushes its items once per
+//! iteration.
+//!
+//! A traced request needs its context from the propagator. Its task waits for that for at most
+//! [`context_max`]. After a timeout, requests leave without a context until the observers have
+//! caught up. Vote requests do not wait if their election's ids were [reserved](Reservation).
+//!
+//! Building spans takes CPU time that an election needs. So during an election, items that no
+//! request waits for are held for at most [`HOLD_MAX`]. While the propagator records nothing, only
+//! the first requests of an election or a handover wait, to learn whether that is still so.
+
+mod thread;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+
+use super::heartbeats::HeartbeatSampler;
+use super::members::MemberMonitor;
+use crate::clock::Clock;
+use crate::config::Timing;
+use crate::driver::lease::lease_cell::LeaseCell;
+use crate::driver::peers::Peers;
+use crate::event::{Ballot, Event, EventKind};
+use crate::message::{Request, RequestId, RequestKind};
+use crate::node::{Node, Output};
+use crate::observer::{
+    CollectiveState, ConditionNews, DriverGauges, Gauges, MemberReport, Notice, Observer,
+    Propagator, Reservation, UserCommand,
+};
+use crate::types::{GroupId, Time, TraceContext};
+use thread::{ObserverThread, Published, Tracing};
+
+/// A heartbeat's longest wait for its trace context. Short, since its reply renews the lease.
+const HEARTBEAT_CONTEXT_MAX: Duration = Duration::from_millis(2);
+/// The longest delay of an election's events: more than an election takes within a data center.
+const HOLD_MAX: Duration = Duration::from_millis(5);
+/// Beyond this backlog, heartbeat samples and member states are dropped, and counted.
+const SAMPLES_WAITING_MAX: usize = 4096;
+/// Beyond this backlog everything is dropped, so that a blocked observer cannot fill the memory.
+const EVENTS_WAITING_MAX: usize = 65_536;
+/// The time that the observers get to finish after the driver has stopped.
+const FINISH_MAX: Duration = Duration::from_secs(2);
+
+/// Returns how long a request waits for its trace context. In a CPU-starved process the observers
+/// are milliseconds late, and the trace of such an election should still be complete.
+pub(crate) fn context_max(is_heartbeat: bool, timing: &Timing) -> Duration {
+    if is_heartbeat { HEARTBEAT_CONTEXT_MAX } else { timing.election_timeout_min / 10 }
+}
+
+/// Whether the request is the first of an election or a handover. Their traces must be complete
+/// even if tracing was only just turned on.
+pub(crate) fn begins_trace(request: &Request, events: &[Event]) -> bool {
+    matches!(request.body.kind(), RequestKind::TimeoutNow | RequestKind::Resign)
+        || events.iter().any(|event| matches!(event.kind, EventKind::ElectionStarted { .. }))
+}
+
+/// Whether an election is under way after that event.
+fn is_of_election(event: &Event) -> bool {
+    match event.kind {
+        EventKind::Elected { .. } => false,
+        EventKind::RequestAnswered { kind, .. } if Ballot::of(kind).is_some() => true,
+        _ => event.leader.is_none(),
+    }
+}
+
+/// The parts of a group from which its events, samples and states are made.
+pub(crate) struct Observed<'a> {
+    pub(crate) index: usize,
+    pub(crate) node: &'a Node,
+    pub(crate) peers: &'a Peers,
+    pub(crate) lease: Option<&'a Arc<LeaseCell>>,
+    pub(crate) members: &'a mut MemberMonitor,
+    pub(crate) heartbeats: &'a mut HeartbeatSampler,
+}
+
+/// A unit of work for the observer thread.
+enum Item {
+    Event(Event),
+    Notice(Notice),
+    /// Sets the trace context of the election that led to this lease.
+    SetElection(usize, Arc<LeaseCell>),
+    ContextQuery(ContextQuery),
+    /// Asks the propagator whether it traces that group now, and for the ids of its next election.
+    Refresh(usize),
+    Log(Box<dyn FnOnce() + Send>),
+}
+
+/// A query for a request's contexts, answered after the observers have seen all earlier items.
+pub(crate) struct ContextQuery {
+    pub(crate) group: usize,
+    pub(crate) request: RequestId,
+    pub(crate) answer: oneshot::Sender<Contexts>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Contexts {
+    pub(crate) request: TraceContext,
+    /// The context of the latest election.
+    pub(crate) election: TraceContext,
+}
+
+/// The contexts of a request, which the propagator has yet to supply.
+pub(crate) struct PendingContexts {
+    /// `None` if they were reserved.
+    answer: Option<oneshot::Receiver<Contexts>>,
+    fallback: Contexts,
+    driver_gauges: Arc<DriverGauges>,
+}
+
+impl PendingContexts {
+    /// Waits for the contexts. Returns those that were known before if the observers are too slow.
+    pub(crate) async fn get(self, clock: &Clock, limit: Duration) -> Contexts {
+        let Some(answer) = self.answer else { return self.fallback };
+        match clock.timeout(limit, answer).await {
+            Some(answer) => answer.unwrap_or(self.fallback),
+            None => {
+                self.driver_gauges.observers().miss();
+                self.fallback
+            }
+        }
+    }
+}
+
+/// The loop's handle to the observer thread.
+pub(crate) struct Observers {
+    sender: mpsc::UnboundedSender<Vec<Item>>,
+    /// The items that have not been flushed yet.
+    items: Vec<Item>,
+    driver_gauges: Arc<DriverGauges>,
+    /// Without a propagator there are no contexts to query.
+    has_propagator: bool,
+    /// By group: the state that the observer thread publishes, and the last copy read.
+    tracing: Vec<(Arc<Published>, Tracing)>,
+    /// By group: the sequence number of its latest `ElectionStarted`, and the ids reserved for it.
+    elections: Vec<(u64, Option<Reservation>)>,
+    /// When the oldest event among the items happened.
+    oldest: Option<Time>,
+    /// The latest event among the items belongs to an election in progress.
+    is_held: bool,
+    clock: Clock,
+    ended: oneshot::Receiver<()>,
+}
+
+impl Observers {
+    pub(crate) fn start(
+        observers: Vec<Box<dyn Observer>>,
+        propagator: Option<Box<dyn Propagator>>,
+        groups: impl Iterator<Item = GroupId>,
+        driver_gauges: &Arc<DriverGauges>,
+        clock: &Clock,
+    ) -> std::io::Result<Observers> {
+        let (sender, queue) = mpsc::unbounded_channel();
+        let (end, ended) = oneshot::channel();
+        let groups: Vec<_> = groups.map(|group| (group, Arc::new(Published::default()))).collect();
+        let tracing = groups.iter().map(|(_, cell)| (cell.clone(), Tracing::default())).collect();
+        let (has_propagator, elections) = (propagator.is_some(), vec![(0, None); groups.len()]);
+        let thread =
+            ObserverThread { observers, propagator, groups, driver_gauges: driver_gauges.clone() };
+        let body = async move {
+            thread.run(queue).await;
+            let _ = end.send(());
+        };
+        clock.thread("hustings-observers", body)?;
+        let (driver_gauges, clock) = (driver_gauges.clone(), clock.clone());
+        Ok(Observers {
+            sender,
+            items: Vec::new(),
+            driver_gauges,
+            has_propagator,
+            tracing,
+            elections,
+            oldest: None,
+            is_held: false,
+            clock,
+            ended,
+        })
+    }
+
+    pub(crate) fn attach(&mut self, gauges: &Arc<Gauges>) {
+        self.items.push(Item::Notice(Notice::Gauges(gauges.clone())));
+    }
+
+    pub(crate) fn push_output(&mut self, now: Time, group: &mut Observed<'_>, out: &Output) {
+        out.events.iter().for_each(|event| group.members.record_event(event));
+        for event in &out.events {
+            self.push(|| Item::Event(event.clone()));
+            self.oldest.get_or_insert(now);
+            self.is_held = self.has_propagator && is_of_election(event);
+            self.follow_reservation(group.index, event);
+            if let EventKind::Established { .. } = event.kind {
+                let state = group.members.take_state(now, group.node, group.peers);
+                self.push(|| Item::Notice(Notice::Collective(Box::new(state))));
+            }
+            if let (EventKind::Elected { .. }, Some(lease)) = (&event.kind, group.lease) {
+                self.request_election_context(group.index, lease);
+            }
+        }
+        group.heartbeats.record_output(now, group.node, out);
+        for sample in group.heartbeats.take_samples() {
+            self.push_sample(|| Item::Notice(Notice::Heartbeat(sample)));
+        }
+        // The members are compared with every round of heartbeats.
+        let change = match out.requests.iter().any(Request::is_heartbeat) {
+            true => group.members.take_change(now, group.node, group.peers),
+            false => group.members.take_status_change(now, group.node, group.peers),
+        };
+        self.push_collective(change);
+    }
+
+    /// A new election takes the reserved ids. Once there is a leader, the next ones are requested.
+    fn follow_reservation(&mut self, group: usize, event: &Event) {
+        match event.kind {
+            EventKind::ElectionStarted { .. } => {
+                let next = self.tracing(group).next_election;
+                if let Some((started, reserved)) = self.elections.get_mut(group) {
+                    *reserved = next.filter(|next| next.after == *started);
+                    *started = event.sequence;
+                }
+            }
+            EventKind::LeaderChanged { .. } if self.has_propagator => {
+                self.push_sample(|| Item::Refresh(group));
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the reserved contexts, if the request begins a round of votes. A resent request
+    /// continues the first one's span instead.
+    pub(crate) fn reserved(
+        &self,
+        group: usize,
+        request: &Request,
+        events: &[Event],
+    ) -> Option<PendingContexts> {
+        let ids = self.elections.get(group)?.1?;
+        let begins_round = |event: &Event| matches!(event.kind, EventKind::RoundStarted { .. });
+        (Ballot::of(request.body.kind()).is_some() && events.iter().any(begins_round)).then(|| {
+            PendingContexts {
+                answer: None,
+                fallback: Contexts { request: ids.request(request.id), election: ids.election() },
+                driver_gauges: self.driver_gauges.clone(),
+            }
+        })
+    }
+
+    pub(crate) fn push_status(&mut self, now: Time, group: &mut Observed<'_>) {
+        self.push_collective(group.members.take_status_change(now, group.node, group.peers));
+    }
+
+    fn push_collective(&mut self, state: Option<CollectiveState>) {
+        if let Some(state) = state {
+            self.push_sample(|| Item::Notice(Notice::Collective(Box::new(state))));
+        }
+    }
+
+    pub(crate) fn push_command(&mut self, command: UserCommand) {
+        self.push(|| Item::Notice(Notice::Command(command)));
+    }
+
+    pub(crate) fn push_condition(&mut self, change: ConditionNews) {
+        self.push(|| Item::Notice(Notice::Condition(Box::new(change))));
+    }
+
+    pub(crate) fn push_report(&mut self, report: MemberReport) {
+        self.push(|| Item::Notice(Notice::Report(Box::new(report))));
+    }
+
+    /// Writes a log line that belongs to no event.
+    pub(crate) fn log(&mut self, line: impl FnOnce() + Send + 'static) {
+        self.push(|| Item::Log(Box::new(line)));
+    }
+
+    /// Gives the lease its election's context: at once if the observers lag, since work waits.
+    fn request_election_context(&mut self, at: usize, lease: &Arc<LeaseCell>) {
+        if self.has_propagator && !self.driver_gauges.observers().is_late() {
+            self.items.push(Item::SetElection(at, lease.clone()));
+        } else {
+            lease.set_election(self.election(at));
+        }
+    }
+
+    fn push(&mut self, item: impl FnOnce() -> Item) {
+        if self.waiting() < EVENTS_WAITING_MAX {
+            self.items.push(item());
+        } else {
+            self.driver_gauges.observers().leave_out_event();
+        }
+    }
+
+    fn push_sample(&mut self, item: impl FnOnce() -> Item) {
+        if self.waiting() < SAMPLES_WAITING_MAX {
+            self.items.push(item());
+        } else {
+            self.driver_gauges.observers().leave_out_sample();
+        }
+    }
+
+    fn waiting(&self) -> usize {
+        self.driver_gauges.observers().waiting() + self.items.len()
+    }
+
+    /// Queries the contexts of a request. Returns `None`, so that it leaves without any, if there
+    /// is no propagator, if the observers lag, or if tracing is off and not [`begins_trace`].
+    pub(crate) fn query_contexts(
+        &mut self,
+        group: usize,
+        request: RequestId,
+        begins_trace: bool,
+    ) -> Option<PendingContexts> {
+        if !self.has_propagator {
+            return None;
+        }
+        if !begins_trace && self.tracing(group).is_off {
+            self.push_sample(|| Item::Refresh(group));
+            return None;
+        }
+        if self.driver_gauges.observers().is_late() {
+            self.driver_gauges.observers().miss();
+            return None;
+        }
+        let (answer, awaited) = oneshot::channel();
+        self.items.push(Item::ContextQuery(ContextQuery { group, request, answer }));
+        let fallback = Contexts { request: TraceContext::NONE, election: self.election(group) };
+        Some(PendingContexts {
+            answer: Some(awaited),
+            fallback,
+            driver_gauges: self.driver_gauges.clone(),
+        })
+    }
+
+    /// The trace context of the group's newest election, as far as it is known. Never waits.
+    pub(crate) fn election(&mut self, group: usize) -> TraceContext {
+        match self.elections.get(group) {
+            Some((_, Some(reserved))) => reserved.election(),
+            _ => self.tracing(group).election,
+        }
+    }
+
+    fn tracing(&mut self, group: usize) -> Tracing {
+        let Some((cell, known)) = self.tracing.get_mut(group) else { return Tracing::default() };
+        if let Ok(newest) = cell.try_lock() {
+            *known = *newest;
+        }
+        *known
+    }
+
+    /// Flushes at once if a request waits for its contexts.
+    pub(crate) fn flush_if_awaited(&mut self) {
+        if matches!(self.items.last(), Some(Item::ContextQuery(_))) {
+            self.flush();
+        }
+    }
+
+    pub(crate) fn deadline(&self) -> Time {
+        match self.oldest {
+            _ if self.items.is_empty() => Time::NEVER,
+            Some(oldest) if self.is_held => oldest + HOLD_MAX,
+            _ => Time::ZERO,
+        }
+    }
+
+    pub(crate) fn flush(&mut self) {
+        (self.oldest, self.is_held) = (None, false);
+        if self.items.is_empty() {
+            return;
+        }
+        self.driver_gauges.observers().hand_over(self.items.len());
+        // The thread runs as long as `self` exists.
+        let _ = self.sender.send(std::mem::take(&mut self.items));
+    }
+
+    /// Waits for the observers to finish. After [`FINISH_MAX`], logs a warning and abandons them.
+    pub(crate) async fn finish(mut self) {
+        self.flush();
+        let Observers { sender, ended, driver_gauges, clock, .. } = self;
+        drop(sender);
+        if clock.timeout(FINISH_MAX, ended).await.is_none() {
+            let waiting = driver_gauges.observers().waiting();
+            crate::logging::defer(move || {
+                tracing::warn!(
+                    target: "hustings::driver", waiting,
+                    "the observers did not finish within {FINISH_MAX:?}: shutting down without their last events"
+                );
+            });
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The thread that runs the observers and the propagator. Any that panics is dropped.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tokio::sync::mpsc;
+
+use super::{ContextQuery, Contexts, Item};
+use crate::observer::{DriverGauges, Observer, Propagator, Reservation};
+use crate::types::{GroupId, TraceContext};
+
+/// The propagator's last reported state for a group.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Tracing {
+    pub(super) election: TraceContext,
+    /// The propagator records nothing.
+    pub(super) is_off: bool,
+    pub(super) next_election: Option<Reservation>,
+}
+
+/// The lock is held only to copy the value.
+pub(super) type Published = Mutex<Tracing>;
+
+pub(super) struct ObserverThread {
+    pub(super) observers: Vec<Box<dyn Observer>>,
+    pub(super) propagator: Option<Box<dyn Propagator>>,
+    pub(super) groups: Vec<(GroupId, Arc<Published>)>,
+    /// Holds the backlog counters.
+    pub(super) driver_gauges: Arc<DriverGauges>,
+}
+
+impl ObserverThread {
+    /// Handles items until the driver has stopped, and then drops the observers.
+    pub(super) async fn run(mut self, mut queue: mpsc::UnboundedReceiver<Vec<Item>>) {
+        let mut logged = (0, 0);
+        while let Some(items) = queue.recv().await {
+            for item in items {
+                self.take(item);
+                self.driver_gauges.observers().note_shown();
+            }
+            self.log_drops(&mut logged);
+        }
+        for observer in self.observers.drain(..) {
+            // The destructor may be user code, too.
+            let _ = catch_unwind(AssertUnwindSafe(|| drop(observer)));
+        }
+        let _ = catch_unwind(AssertUnwindSafe(|| drop(self.propagator.take())));
+    }
+
+    fn take(&mut self, item: Item) {
+        match item {
+            Item::Event(event) => self.notify_all(|observer| observer.observe(&event)),
+            Item::Notice(notice) => self.notify_all(|observer| observer.notice(&notice)),
+            Item::SetElection(group, lease) => lease.set_election(self.publish_election(group)),
+            Item::ContextQuery(query) => self.answer(query),
+            Item::Refresh(group) => {
+                self.publish_election(group);
+            }
+            // A panic in a log subscriber must not end this thread.
+            Item::Log(line) => drop(catch_unwind(AssertUnwindSafe(line))),
+        }
+    }
+
+    /// Calls `notify` on each observer, and drops those that panic.
+    fn notify_all(&mut self, notify: impl Fn(&mut dyn Observer)) {
+        self.observers.retain_mut(|observer| {
+            let result = catch_unwind(AssertUnwindSafe(|| notify(&mut **observer)));
+            if result.is_err() {
+                log_panic("an observer panicked, and gets no more events");
+            }
+            result.is_ok()
+        });
+    }
+
+    fn answer(&mut self, query: ContextQuery) {
+        let ContextQuery { group, request, answer } = query;
+        let election = self.publish_election(group);
+        let request = match self.groups.get(group) {
+            Some((name, _)) => {
+                ask_propagator(&mut self.propagator, |propagator| propagator.request(name, request))
+            }
+            None => TraceContext::NONE,
+        };
+        // The request may have timed out, and left without a context.
+        let _ = answer.send(Contexts { request, election });
+    }
+
+    /// Queries and publishes the group's [`Tracing`]. Returns the election's context.
+    fn publish_election(&mut self, group: usize) -> TraceContext {
+        let Some((name, cell)) = self.groups.get(group) else { return TraceContext::NONE };
+        let election = ask_propagator(&mut self.propagator, |propagator| propagator.election(name));
+        let is_off =
+            !ask_propagator(&mut self.propagator, |propagator| propagator.is_tracing(name));
+        let next_election =
+            ask_propagator(&mut self.propagator, |propagator| propagator.reserve(name));
+        *cell.lock().unwrap_or_else(PoisonError::into_inner) =
+            Tracing { election, is_off, next_election };
+        election
+    }
+
+    /// Logs what was dropped, once the observers have caught up.
+    fn log_drops(&self, logged: &mut (u64, u64)) {
+        let backlog = self.driver_gauges.observers();
+        let lost = (backlog.samples_left_out(), backlog.events_left_out());
+        if backlog.waiting() > 0 || lost == *logged {
+            return;
+        }
+        let (samples, events) = (lost.0 - logged.0, lost.1 - logged.1);
+        *logged = lost;
+        let log = || {
+            tracing::warn!(
+                target: "hustings::driver", samples, events,
+                "the observers fell behind: heartbeat samples and events were dropped"
+            );
+        };
+        let _ = catch_unwind(AssertUnwindSafe(log));
+    }
+}
+
+/// Queries the propagator, and drops it if it panics.
+fn ask_propagator<T: Default>(
+    propagator: &mut Option<Box<dyn Propagator>>,
+    query: impl FnOnce(&mut dyn Propagator) -> T,
+) -> T {
+    let Some(inner) = propagator else { return T::default() };
+    match catch_unwind(AssertUnwindSafe(|| query(&mut **inner))) {
+        Ok(answer) => answer,
+        Err(_) => {
+            log_panic("the trace context propagator panicked and is disabled");
+            *propagator = None;
+            T::default()
+        }
+    }
+}
+
+fn log_panic(message: &'static str) {
+    let _ = catch_unwind(|| tracing::error!(target: "hustings::driver", "{message}"));
+}

@@ -1,0 +1,109 @@
+//! Spreads the leader's advertised value, such as its URL, on heartbeats until each member has it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::message::{Reply, Request, RequestBody, RequestId, RequestKind};
+use crate::node::{Input, Node};
+use crate::types::{NodeId, StartId, Term};
+
+#[derive(Debug, Default)]
+pub(crate) struct Advertisement {
+    own: Option<Arc<str>>,
+    /// The value last received from a leader.
+    received: Option<Announcement>,
+    /// The term that `deliveries` is for.
+    term: Term,
+    deliveries: BTreeMap<NodeId, DeliveryState>,
+}
+
+/// A value that another node advertised as leader.
+#[derive(Debug)]
+pub(crate) struct Announcement {
+    from: NodeId,
+    term: Term,
+    text: Arc<str>,
+}
+
+#[derive(Debug, Default)]
+struct DeliveryState {
+    /// The first request that carried the value.
+    first_request: Option<RequestId>,
+    /// The start id of the process that has acknowledged the value.
+    confirmed_by: Option<StartId>,
+}
+
+impl Advertisement {
+    pub(crate) fn new(own: Option<Arc<str>>) -> Advertisement {
+        Advertisement { own, ..Advertisement::default() }
+    }
+
+    /// Adds the value to an `AppendEntries`, if the receiver may lack it.
+    pub(crate) fn attach(&mut self, request: &mut Request) {
+        let RequestBody::AppendEntries { advertised, .. } = &mut request.body else { return };
+        let Some(own) = &self.own else { return };
+        if self.term != request.term {
+            (self.term, self.deliveries) = (request.term, BTreeMap::new());
+        }
+        if !self.deliveries.contains_key(&request.to) {
+            self.deliveries.insert(request.to.clone(), DeliveryState::default());
+        }
+        let Some(delivery) = self.deliveries.get_mut(&request.to) else { return };
+        if delivery.confirmed_by.is_none() {
+            delivery.first_request.get_or_insert(request.id);
+            *advertised = Some(own.clone());
+        }
+    }
+
+    /// Returns the value that `input` advertises. Call before the step, which consumes the input.
+    pub(crate) fn announced_in(input: &Input) -> Option<Announcement> {
+        let Input::Request { request, .. } = input else { return None };
+        let RequestBody::AppendEntries { advertised: Some(text), .. } = &request.body else {
+            return None;
+        };
+        Some(Announcement {
+            from: request.from.node.clone(),
+            term: request.term,
+            text: text.clone(),
+        })
+    }
+
+    /// Keeps the value if its sender is the leader after the step.
+    pub(crate) fn accept(&mut self, node: &Node, announcement: Option<Announcement>) {
+        if let Some(announcement) = announcement
+            && (node.leader(), node.term()) == (Some(&announcement.from), announcement.term)
+        {
+            self.received = Some(announcement);
+        }
+    }
+
+    /// Records whether the sender has the value. A restarted member has lost it.
+    pub(crate) fn record_reply(&mut self, reply: &Reply) {
+        if self.own.is_none() || reply.kind != RequestKind::AppendEntries {
+            return;
+        }
+        let start = reply.from.start_id;
+        match self.deliveries.get_mut(&reply.from.node) {
+            Some(delivery) if delivery.confirmed_by == Some(start) => {}
+            Some(delivery) if delivery.confirmed_by.is_some() => {
+                *delivery = DeliveryState::default();
+            }
+            Some(delivery) if reply.verdict.is_granted() => {
+                let carried =
+                    delivery.first_request.is_some_and(|first_request| reply.id >= first_request);
+                delivery.confirmed_by = carried.then_some(start);
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the current leader's value.
+    pub(crate) fn of_leader(&self, node: &Node) -> Option<&Arc<str>> {
+        let leader = node.leader()?;
+        if *leader == node.config().node {
+            return self.own.as_ref();
+        }
+        let received = self.received.as_ref()?;
+        ((&received.from, received.term) == (leader, node.term())).then_some(&received.text)
+    }
+}

@@ -1,0 +1,116 @@
+//! Decides whether a group without a record takes part in a bootstrap.
+//!
+//! The core asks only the listed nodes, and the list may be older than the cluster. So a member
+//! first listens for other nodes, and never bootstraps once one has shown a record. A new group
+//! beside existing ones takes their members instead of the list's.
+
+use std::time::Duration;
+
+use super::addresses::{Addresses, LISTEN_TIME_WITH_RULE};
+use crate::config::Timing;
+use crate::node::{Consent, Node};
+use crate::record::Record;
+use crate::types::{NodeId, Time};
+
+/// A running member redials a peer within 0.4 election timeouts, and within half a second.
+const LISTEN_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The bootstrap state that all groups of a member share.
+#[derive(Debug)]
+pub(crate) struct Bootstrap {
+    listen_until: Time,
+    /// Nodes may join by themselves.
+    has_rule: bool,
+    /// The voters of a local group that has a record.
+    sibling: Option<Sibling>,
+    /// No local group has a record, and one has seen a node that has. Shared because requests from
+    /// such nodes are rate limited, so that not every group sees one.
+    has_holder: bool,
+    /// Some group has no record.
+    pub(crate) is_open: bool,
+    /// Something has happened since the last review.
+    pub(crate) is_stale: bool,
+}
+
+#[derive(Debug)]
+struct Sibling {
+    voters: Vec<NodeId>,
+    is_committed: bool,
+}
+
+impl Bootstrap {
+    /// Starts the listening period. Call when the transport has started.
+    pub(crate) fn new(now: Time, timing: &Timing, has_rule: bool) -> Bootstrap {
+        let listening = match has_rule {
+            true => LISTEN_TIME_WITH_RULE,
+            false => timing.election_timeout_min.min(LISTEN_TIME_MAX),
+        };
+        Bootstrap {
+            listen_until: now + listening,
+            has_rule,
+            sibling: None,
+            has_holder: false,
+            is_open: true,
+            is_stale: true,
+        }
+    }
+
+    /// The end of the listening period, while it matters to that node.
+    pub(crate) fn deadline(&self, now: Time, node: &Node) -> Time {
+        let listens = now < self.listen_until && node.hard_state().record.is_none();
+        if listens { self.listen_until } else { Time::NEVER }
+    }
+
+    /// Returns whether a node without a record may bootstrap. `holders` have shown it a record.
+    pub(crate) fn consent(
+        &self,
+        now: Time,
+        node: &Node,
+        holders: &[NodeId],
+        addresses: &Addresses,
+    ) -> Consent {
+        let config = node.config();
+        if now < self.listen_until || self.has_holder || !holders.is_empty() {
+            let is_known =
+                |node: &&NodeId| !config.members.contains(node) && addresses.of(node).is_some();
+            return Consent::Withheld(holders.iter().filter(is_known).cloned().collect());
+        }
+        let is_as_listed = |voters: &[NodeId]| {
+            voters.len() == config.members.len()
+                && voters.iter().all(|voter| config.members.contains(voter))
+        };
+        match &self.sibling {
+            Some(sibling) if config.join_existing || !is_as_listed(&sibling.voters) => {
+                match sibling.is_committed {
+                    true => Consent::With(sibling.voters.clone()),
+                    false => Consent::Withheld(Vec::new()),
+                }
+            }
+            _ => Consent::Given { keeps_quarantine: self.has_rule },
+        }
+    }
+
+    /// Chooses the group whose members a new group gets. Every member chooses the same: the first by
+    /// name of those whose record is known to be committed.
+    pub(crate) fn review<'a>(
+        &mut self,
+        mut groups: impl Iterator<Item = (&'a Node, &'a [NodeId])> + Clone,
+    ) {
+        self.is_stale = false;
+        let is_blank = |node: &Node| node.hard_state().record.is_none();
+        self.is_open = groups.clone().any(|(node, _)| is_blank(node));
+        let records = groups.clone().filter_map(|(node, _)| {
+            let committed = node.committed();
+            let record: &Record = committed.or(node.hard_state().record.as_deref())?;
+            let votes = record.member(&node.config().node).is_some_and(|me| me.voter);
+            votes.then_some(((committed.is_none(), &node.config().group), record))
+        });
+        self.sibling = records.min_by_key(|(key, _)| *key).map(|((is_unknown, _), record)| {
+            let voters = record.members.iter().filter(|member| member.voter);
+            let voters = voters.map(|member| member.node.clone()).collect();
+            Sibling { voters, is_committed: !is_unknown }
+        });
+        self.has_holder = self.sibling.is_none()
+            && groups.any(|(node, holders)| is_blank(node) && !holders.is_empty());
+    }
+}

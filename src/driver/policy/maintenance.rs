@@ -1,0 +1,139 @@
+//! Times the automatic transfers: from a drained member or a witness, after failures, and failback.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use super::standby::Standby;
+use crate::driver::peers::{Peers, is_member, members};
+use crate::message::{ReplyBody, RequestBody, Willingness};
+use crate::node::{Input, Node};
+use crate::types::{NodeId, Term, Time};
+
+/// After failbacks that did not last, the wait grows to at most this many stable periods.
+const BACKOFF_MAX: u32 = 32;
+
+/// The first and the longest time that a leader on standby stays while an unreachable voter
+/// campaigns. That voter may be on standby, too.
+const ROTATION_MIN: Duration = Duration::from_secs(1);
+const ROTATION_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Failback {
+    pub(crate) after: Duration,
+    /// Priorities were raised by less than the member count, to spread the groups over the members.
+    pub(crate) is_spread: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Maintenance {
+    is_witness: bool,
+    pub(crate) is_drained: bool,
+    /// When a leader on standby last began a transfer.
+    pub(crate) handed_over: Option<(Term, Time)>,
+    /// When a leader on standby last passed leadership to another such member, and after how long.
+    rotated: Option<(Time, Duration)>,
+    /// The member that last sent this leader a pre-vote or a probe, and in which term.
+    asked_by: Option<(Term, NodeId)>,
+    /// The last term in which this leader learned of another member's failed work.
+    pub(crate) failure_seen_in: Option<Term>,
+    failback: Option<Failback>,
+    /// When the last failback began, and how long it had waited.
+    failed_back: Option<(Time, Duration)>,
+}
+
+impl Maintenance {
+    pub(crate) fn new(is_witness: bool, failback: Option<Failback>) -> Maintenance {
+        Maintenance {
+            is_witness,
+            is_drained: false,
+            handed_over: None,
+            rotated: None,
+            asked_by: None,
+            failure_seen_in: None,
+            failback,
+            failed_back: None,
+        }
+    }
+
+    pub(crate) fn standby(&self) -> Option<Standby> {
+        let drained = self.is_drained.then_some(Standby::Drained);
+        self.is_witness.then_some(Standby::Witness).or(drained)
+    }
+
+    /// Records pre-votes to this leader, and reports of failed work. Call before the step.
+    pub(crate) fn record_input(&mut self, node: &Node, input: &Input) {
+        if let Input::Request { request, .. } = input
+            && matches!(request.body, RequestBody::PreVote { .. })
+            && node.lease().is_some()
+            && is_member(node, &request.from.node)
+        {
+            self.asked_by = Some((node.term(), request.from.node.clone()));
+        }
+        let Input::Reply(reply) = input else { return };
+        let ReplyBody::Append { willingness, .. } = reply.body else { return };
+        if willingness == Willingness::WorkFailed {
+            self.failure_seen_in = Some(node.term());
+        }
+    }
+
+    pub(crate) fn has_failback(&self) -> bool {
+        self.failback.is_some()
+    }
+
+    /// Returns the leader, if this follower is on standby and the input is another member's
+    /// campaign. That member is cut off from the leader, and a probe tells the leader so.
+    pub(crate) fn leader_to_notify(&self, node: &Node, input: &Input) -> Option<NodeId> {
+        let (Some(_), Input::Request { request, .. }) = (self.standby(), input) else {
+            return None;
+        };
+        let is_campaign = matches!(request.body, RequestBody::PreVote { last: Some(_) })
+            && is_member(node, &request.from.node);
+        let is_third =
+            |leader: &&NodeId| ![&request.from.node, &node.config().node].contains(leader);
+        node.leader().filter(|leader| is_campaign && is_third(leader)).cloned()
+    }
+
+    /// Returns the member that sent such a probe, if a handover is due. Doubles the next wait.
+    pub(crate) fn take_rotation(&mut self, now: Time, node: &Node) -> Option<NodeId> {
+        let wait = match self.rotated {
+            Some((at, waited)) if now.since(at) < ROTATION_MAX * 10 => ROTATION_MAX.min(waited * 2),
+            _ => ROTATION_MIN,
+        };
+        let is_due = now.since(node.lease()?.committed_at) >= wait;
+        let (_, notifier) = self.asked_by.take_if(|(term, _)| is_due && *term == node.term())?;
+        self.rotated = Some((now, wait));
+        Some(notifier)
+    }
+
+    /// Returns the member to fail back to now, if any, and records the attempt.
+    pub(crate) fn take_failback(
+        &mut self,
+        now: Time,
+        node: &Node,
+        peers: &Peers,
+    ) -> Option<NodeId> {
+        let (failback, lease) = (self.failback?, node.lease()?);
+        let listed = members(node).count().max(node.config().members.len());
+        let spread = if failback.is_spread { listed.saturating_sub(1) } else { 0 };
+        let own = usize::from(node.config().priority) + spread;
+        let (to, streak) = members(node)
+            .filter_map(|(name, _)| Some((name, peers.streak(now, node, name)?)))
+            .filter(|(_, streak)| usize::from(streak.priority) > own)
+            .filter(|(name, _)| node.can_transfer(Some(name)).is_ok())
+            .max_by_key(|(_, streak)| (streak.priority, Reverse(streak.since)))?;
+        let period = failback.after.max(node.timing().election_timeout_max);
+        let (since, wait) = match self.failed_back {
+            // The last one failed, or leadership came straight back.
+            Some((at, waited)) if lease.committed_at.since(at) < waited => {
+                let longest = period.saturating_mul(BACKOFF_MAX);
+                (streak.since.max(at), waited.saturating_mul(2).min(longest))
+            }
+            _ => (streak.since, period),
+        };
+        if streak.latest.since(since) < wait || node.is_changing_members() {
+            return None;
+        }
+        self.failed_back = Some((now, wait));
+        Some(to.clone())
+    }
+}

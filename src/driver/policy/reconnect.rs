@@ -1,0 +1,52 @@
+//! Delays vote requests while this voter's reconnect to its leader is in progress.
+//!
+//! All followers lose their connections to a dead leader at once, and the first whose reconnect is
+//! refused campaigns (E2). A voter that is still reconnecting would reply that the leader is alive,
+//! and the election would have to start again. Replying later is always safe.
+
+use crate::event::Ballot;
+use crate::message::Request;
+use crate::node::{Input, Node};
+use crate::transport::InboundRequest;
+use crate::types::{NodeId, Time};
+
+#[derive(Debug, Default)]
+pub(crate) struct Reconnect {
+    /// The peer and the start time of the reconnect in progress.
+    to: Option<(NodeId, Time)>,
+    /// Delayed requests and their deadlines. Bounded, since they still count against their lane.
+    held: Vec<(InboundRequest, Time)>,
+}
+
+impl Reconnect {
+    pub(crate) fn record_input(&mut self, now: Time, input: &Input) {
+        match input {
+            Input::PeerClosed(peer) => self.to = Some((peer.clone(), now)),
+            Input::PeerConnected(peer) | Input::PeerLost { peer, .. } => {
+                self.to.take_if(|(to, _)| to == peer);
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the end of the delay, if the reconnect decides the reply. It lasts one succession
+    /// slot, which is what a refusal would cost.
+    pub(crate) fn holds_until(&self, node: &Node, request: &Request) -> Option<Time> {
+        let (to, since) = self.to.as_ref()?;
+        let decides = node.leader() == Some(to) && Ballot::of(request.body.kind()).is_some();
+        decides.then(|| *since + node.timing().succession_slot)
+    }
+
+    pub(crate) fn hold(&mut self, request: InboundRequest, until: Time) {
+        self.held.push((request, until));
+    }
+
+    pub(crate) fn deadline(&self) -> Time {
+        self.held.first().map_or(Time::NEVER, |(_, until)| *until)
+    }
+
+    /// Returns all delayed requests, in order of arrival.
+    pub(crate) fn release(&mut self) -> impl Iterator<Item = InboundRequest> + use<> {
+        std::mem::take(&mut self.held).into_iter().map(|(request, _)| request)
+    }
+}

@@ -1,0 +1,158 @@
+//! Tells the core whether this member is willing to lead: it is fit, and a call waits or works.
+
+use std::time::Duration;
+
+use super::standby::Standby;
+use crate::message::Willingness;
+use crate::node::Input;
+use crate::types::Time;
+
+#[derive(Debug)]
+pub(crate) struct WillingnessTracker {
+    reported: Willingness,
+    /// The reason, while the application is unfit.
+    unfit: Option<String>,
+    standby: Option<Standby>,
+    pub(crate) has_failed: bool,
+    /// When `Idle` is reported. The delay hides a short gap between two calls.
+    idle_at: Time,
+}
+
+impl WillingnessTracker {
+    pub(crate) fn new() -> WillingnessTracker {
+        WillingnessTracker {
+            reported: Willingness::Willing,
+            unfit: None,
+            standby: None,
+            has_failed: false,
+            idle_at: Time::ZERO,
+        }
+    }
+
+    pub(crate) fn set_fit(&mut self, fit: bool, why: String) {
+        self.unfit = (!fit).then_some(why);
+    }
+
+    pub(crate) fn set_standby(&mut self, standby: Option<Standby>) {
+        self.standby = standby;
+    }
+
+    /// Reports `Idle` without delay, because the waiting call did not claim its guard.
+    pub(crate) fn decline(&mut self, now: Time) {
+        self.idle_at = now;
+    }
+
+    /// When a delayed `Idle` is due. At the start, the driver asks regardless.
+    pub(crate) fn due(&self) -> Time {
+        match (self.reported, self.idle_at) {
+            (reported, at) if reported.is_willing() && at > Time::ZERO => at,
+            _ => Time::NEVER,
+        }
+    }
+
+    /// Returns an input if the core's value is outdated. `wanted`: a call waits or works.
+    pub(crate) fn next_input(
+        &mut self,
+        now: Time,
+        wanted: bool,
+        idle_delay: Duration,
+    ) -> Option<Input> {
+        if let Some(standby) = self.standby {
+            let willingness = standby.willingness();
+            self.idle_at = Time::NEVER;
+            let is_new = std::mem::replace(&mut self.reported, willingness) != willingness;
+            return is_new.then_some(Input::SetWillingness(willingness, None));
+        }
+        let willingness = match (&self.unfit, wanted) {
+            (Some(_), _) => Willingness::Unfit,
+            (None, true) if self.has_failed => Willingness::WorkFailed,
+            (None, true) => Willingness::Willing,
+            (None, false) => Willingness::Idle,
+        };
+        if willingness != Willingness::Idle || self.reported == Willingness::Idle {
+            self.idle_at = Time::NEVER;
+        } else if self.idle_at == Time::NEVER {
+            self.idle_at = now + idle_delay;
+        }
+        let waits =
+            willingness == Willingness::Idle && now < self.idle_at && self.reported.is_willing();
+        if willingness == self.reported || waits {
+            return None;
+        }
+        (self.reported, self.idle_at) = (willingness, Time::NEVER);
+        let why = self.unfit.clone().filter(|why| !why.is_empty());
+        Some(Input::SetWillingness(willingness, why))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const IDLE_DELAY: Duration = Duration::from_nanos(50);
+
+    fn reported(
+        willingness: &mut WillingnessTracker,
+        now: u64,
+        wanted: bool,
+    ) -> Option<Willingness> {
+        match willingness.next_input(Time(now), wanted, IDLE_DELAY) {
+            Some(Input::SetWillingness(willingness, _)) => Some(willingness),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn a_member_is_willing_once_a_call_waits() {
+        let mut willingness = WillingnessTracker::new();
+        assert_eq!(willingness.due(), Time::NEVER, "a driver that begins is not late");
+        assert_eq!(
+            reported(&mut willingness, 1, false),
+            Some(Willingness::Idle),
+            "a start waits for nothing"
+        );
+        assert_eq!((reported(&mut willingness, 2, false), willingness.due()), (None, Time::NEVER));
+        assert_eq!(reported(&mut willingness, 3, true), Some(Willingness::Willing));
+    }
+
+    #[test]
+    fn a_short_gap_between_calls_does_not_make_a_member_idle() {
+        let mut willingness = WillingnessTracker::new();
+        assert_eq!(reported(&mut willingness, 1, true), None);
+        assert_eq!((reported(&mut willingness, 100, false), willingness.due()), (None, Time(150)));
+        assert_eq!((reported(&mut willingness, 149, true), willingness.due()), (None, Time::NEVER));
+        assert_eq!((reported(&mut willingness, 200, false), willingness.due()), (None, Time(250)));
+        assert_eq!(
+            (reported(&mut willingness, 250, false), willingness.due()),
+            (Some(Willingness::Idle), Time::NEVER)
+        );
+    }
+
+    #[test]
+    fn declined_leadership_makes_a_member_idle_at_once() {
+        let mut willingness = WillingnessTracker::new();
+        assert_eq!(reported(&mut willingness, 1, true), None);
+        willingness.decline(Time(100));
+        assert_eq!(reported(&mut willingness, 100, false), Some(Willingness::Idle));
+        assert_eq!(reported(&mut willingness, 110, true), Some(Willingness::Willing));
+        willingness.decline(Time(120));
+        assert_eq!(
+            (reported(&mut willingness, 120, true), willingness.due()),
+            (None, Time::NEVER),
+            "another one waits"
+        );
+    }
+
+    #[test]
+    fn an_unfit_member_is_unfit_even_if_a_call_waits() {
+        let mut willingness = WillingnessTracker::new();
+        assert_eq!(reported(&mut willingness, 1, true), None);
+        willingness.set_fit(false, "warming up".to_owned());
+        let input = willingness.next_input(Time(2), true, IDLE_DELAY);
+        assert!(
+            matches!(input, Some(Input::SetWillingness(Willingness::Unfit, Some(why))) if why == "warming up")
+        );
+        willingness.set_fit(true, String::new());
+        assert_eq!(reported(&mut willingness, 3, true), Some(Willingness::Willing));
+    }
+}
