@@ -41,7 +41,7 @@ pub(crate) struct Clock {
 
 /// A boxed task or wait of a simulated node.
 #[cfg(feature = "testing")]
-pub(crate) type Errand = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
+pub(crate) type BoxedTask = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The interface by which a simulation replaces the machine's clock, randomness, tasks and threads.
 #[cfg(feature = "testing")]
@@ -49,15 +49,15 @@ pub(crate) trait Simulated: std::fmt::Debug + Send + Sync {
     /// The current time on this node's clock.
     fn now(&self) -> Time;
     /// Returns at `at` of this node's clock, or soon after.
-    fn until(&self, at: Time) -> Errand;
+    fn until(&self, at: Time) -> BoxedTask;
     /// A random number derived from the seed.
     fn random(&self) -> u64;
     /// Spawns a task on the current simulated thread.
-    fn spawn(&self, task: Errand);
+    fn spawn(&self, task: BoxedTask);
     /// Spawns a simulated thread. The tasks that it spawns end with it.
-    fn thread(&self, name: &'static str, body: Errand);
+    fn thread(&self, name: &'static str, body: BoxedTask);
     /// Returns once the blocking call that was just made would have returned.
-    fn caught_up(&self) -> Errand;
+    fn after_blocking_call(&self) -> BoxedTask;
 }
 
 /// Returns the wall clock in whole microseconds. While tokio's clock is paused, as in a test, this

@@ -169,7 +169,7 @@ impl Drop for Started {
 }
 
 /// Sets the member's health to `Stopped` on drop, also if the driver panicked.
-struct StopGuard(Arc<transport::Condition>);
+struct StopGuard(Arc<transport::HealthCell>);
 
 impl Drop for StopGuard {
     fn drop(&mut self) {

@@ -167,7 +167,7 @@ impl Drop for Shared {
         let view = self.handle.view.borrow().clone();
         if view.role == Role::Leader && !self.is_leaving() {
             let (group, node, term) = (self.group.clone(), self.handle.node.clone(), view.term.0);
-            crate::logging::promptly(move || {
+            crate::logging::log_and_wait(move || {
                 tracing::warn!(
                     target: "hustings::election", %group, %node, term,
                     "the last handle of a leader was dropped: it resigns in the background. If the process exits first, \

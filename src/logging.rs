@@ -31,7 +31,7 @@ pub(crate) fn defer(line: impl FnOnce() + Send + 'static) {
 }
 
 /// Like [`defer`], for the application's own tasks: waits briefly unless the log is behind.
-pub(crate) fn promptly(line: impl FnOnce() + Send + 'static) {
+pub(crate) fn log_and_wait(line: impl FnOnce() + Send + 'static) {
     CALLS.push(call(line), LINE_WAIT);
 }
 

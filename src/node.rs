@@ -92,7 +92,7 @@ impl Node {
     }
 
     /// Like [`Node::new`], but the node does not bootstrap before [`Node::set_consent`].
-    pub(crate) fn held(
+    pub(crate) fn without_consent(
         config: Config,
         state: HardState,
         seed: u64,

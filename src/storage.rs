@@ -18,7 +18,7 @@ pub mod memory;
 
 /// Up to this many groups have a file each and start over separately. More share a file, and
 /// therefore its syncs and failures.
-pub(crate) const FEW_GROUPS: usize = 8;
+pub(crate) const SEPARATE_GROUPS_MAX: usize = 8;
 
 /// A store for the hard state of each group.
 ///

@@ -21,7 +21,7 @@ pub mod memory;
 mod readiness;
 
 pub(crate) use addresses::{ADDRESSES_LEN_MAX, AddressRule};
-pub(crate) use health::Condition;
+pub(crate) use health::HealthCell;
 pub use health::{Health, HealthWatch};
 pub(crate) use heartbeat::HeartbeatSender;
 pub use heartbeat::PendingHeartbeat;
@@ -156,7 +156,7 @@ impl<T: Transport> AnyTransport for T {
 /// Handles probes, status requests and admin commands for the member behind an [`Inbox`]. Methods
 /// return `None` once the elector is gone. A `group` of `None` means the first group.
 #[cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a port has outsiders"))]
-pub(crate) trait Reception: Send + Sync + 'static {
+pub(crate) trait AdminService: Send + Sync + 'static {
     /// Whether this member's work may act as leader of `group`; `None` for an unknown group.
     fn leads(&self, group: Option<&str>) -> Option<bool>;
     /// Like `leads`, with a JSON object that describes the leader. Never cached.
@@ -166,7 +166,7 @@ pub(crate) trait Reception: Send + Sync + 'static {
     /// The journal of all groups, if the member keeps one.
     fn journal(&self) -> Option<crate::observer::journal::Source>;
     /// Runs an admin command, and returns its success or error message.
-    fn carry_out(
+    fn run_command(
         &self,
         group: Option<String>,
         order: Order,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Clock, Errand, Simulated, Timer};
+use super::{BoxedTask, Clock, Simulated, Timer};
 use crate::types::Time;
 
 const MILLION: u128 = 1_000_000;
@@ -44,7 +44,7 @@ impl Simulated for ScaledClock {
         self.scaled(super::now())
     }
 
-    fn until(&self, at: Time) -> Errand {
+    fn until(&self, at: Time) -> BoxedTask {
         let real = if at == Time::NEVER { at } else { self.real(at) };
         Box::pin(async move { Timer::new().until(real).await })
     }
@@ -53,18 +53,18 @@ impl Simulated for ScaledClock {
         rand::random()
     }
 
-    fn spawn(&self, task: Errand) {
+    fn spawn(&self, task: BoxedTask) {
         tokio::spawn(task);
     }
 
-    fn thread(&self, name: &'static str, body: Errand) {
+    fn thread(&self, name: &'static str, body: BoxedTask) {
         // With a runtime, since a thread that waits by this clock needs its timer.
         if let Err(error) = Clock::default().runtime(name, body) {
             tracing::error!(target: "hustings::driver", %error, "failed to start the thread {name}");
         }
     }
 
-    fn caught_up(&self) -> Errand {
+    fn after_blocking_call(&self) -> BoxedTask {
         Box::pin(std::future::ready(()))
     }
 }

@@ -107,10 +107,10 @@ impl Clock {
 
     /// Await this after each blocking call. In a simulation such a call returns at once, and this
     /// waits for the time that it would have taken.
-    pub(crate) async fn caught_up(&self) {
+    pub(crate) async fn after_blocking_call(&self) {
         #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
-            simulated.caught_up().await;
+            simulated.after_blocking_call().await;
         }
     }
 }

@@ -88,7 +88,7 @@ impl Calls {
     /// down since, and must then be silent (V5).
     pub(super) fn resend(&mut self, route: &Arc<ReplyRoute>, request: Request, until: Time) {
         match until.since(self.clock.now()) {
-            Duration::ZERO => route.hear(&request, Err(CallError::Timeout)),
+            Duration::ZERO => route.complete(&request, Err(CallError::Timeout)),
             deadline => self.call(route, request, None, deadline),
         }
     }
@@ -158,7 +158,7 @@ impl Calls {
             let call = transport.call(request, TraceContext::NONE, deadline);
             let Some(Ok(reply)) = clock.timeout(deadline + GRACE, call).await else { return };
             poll.mark_answered();
-            mail.send(match PeerCause::of_stranger(&me, &asked, &reply.from) {
+            mail.send(match PeerCause::of_wrong_identity(&me, &asked, &reply.from) {
                 Some(_) => Mail::Stray { group, asked, who: reply.from },
                 None => Mail::ProbeReply(group, Box::new(reply)),
             });
@@ -293,7 +293,7 @@ pub(super) struct ReplyRoute {
 }
 
 impl HeartbeatSender for ReplyRoute {
-    fn hear(&self, request: &Request, outcome: Result<Reply, CallError>) {
+    fn complete(&self, request: &Request, outcome: Result<Reply, CallError>) {
         let (group, me, to) = (self.group, &request.from, &request.to);
         let error = match outcome {
             // A different cluster hash is left to the core: its own may be the outdated one.
@@ -336,7 +336,7 @@ struct PendingCall {
 impl PendingCall {
     fn settle(mut self, outcome: Result<Reply, CallError>) {
         if let Some(request) = self.request.take() {
-            self.route.hear(&request, outcome);
+            self.route.complete(&request, outcome);
         }
     }
 }
@@ -344,7 +344,7 @@ impl PendingCall {
 impl Drop for PendingCall {
     fn drop(&mut self) {
         if let Some(request) = &self.request {
-            self.route.hear(request, Err(CallError::Closed));
+            self.route.complete(request, Err(CallError::Closed));
         }
     }
 }

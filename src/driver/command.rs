@@ -141,7 +141,7 @@ pub(crate) enum Command {
         of_work: Option<Term>,
     },
     /// Return the token of `Calls::resignation`. Unanswered if there is none.
-    Farewell {
+    AwaitResignation {
         caller: Caller<CancellationToken>,
     },
     /// Drain the work, hand over, and stop the group.

@@ -139,7 +139,7 @@ impl Io {
         let mut has_changed = false;
         for update in self.addresses.receive(from, encoded) {
             let node = update.node.clone();
-            if !self.inbox.admission().lists(&node) {
+            if !self.inbox.admission().is_listed(&node) {
                 continue;
             }
             match self.update_address(update) {
@@ -178,8 +178,8 @@ impl Io {
     }
 
     pub(super) fn attach_addresses(&mut self) {
-        let (text, left_out) = self.addresses.encode(|node| self.inbox.admission().lists(node));
-        self.inbox.tell_addresses(text);
+        let (text, left_out) = self.addresses.encode(|node| self.inbox.admission().is_listed(node));
+        self.inbox.set_addresses(text);
         if !left_out.is_empty() {
             self.observers.log(move || {
                 tracing::warn!(

@@ -113,19 +113,19 @@ pub(super) struct Mailbox {
 pub(super) struct Quota {
     commands: usize,
     members: usize,
-    strangers: usize,
+    non_members: usize,
 }
 
 impl Quota {
-    pub(super) const PER_ITERATION: Quota = Quota { commands: 32, members: 128, strangers: 4 };
+    pub(super) const PER_ITERATION: Quota = Quota { commands: 32, members: 128, non_members: 4 };
 
     /// A quota for only the queued requests of members, which show whether the leader is alive.
     pub(super) fn queued_from_members(mailbox: &Mailbox) -> Quota {
-        Quota { commands: 0, members: mailbox.arrivals.members.len(), strangers: 0 }
+        Quota { commands: 0, members: mailbox.arrivals.members.len(), non_members: 0 }
     }
 
     pub(super) fn is_spent(self) -> bool {
-        self.commands == 0 || self.members == 0 || self.strangers == 0
+        self.commands == 0 || self.members == 0 || self.non_members == 0
     }
 }
 
@@ -153,7 +153,7 @@ impl Mailbox {
             Some(mail) = commands.recv() => Some(mail),
             Some(request) = arrivals.members.recv() => Some(Mail::MemberRequest(request)),
             () = timer.until(deadline) => None,
-            Some(request) = arrivals.strangers.recv() => Some(Mail::StrangerRequest(request)),
+            Some(request) = arrivals.non_members.recv() => Some(Mail::StrangerRequest(request)),
         }
     }
 
@@ -172,7 +172,7 @@ impl Mailbox {
         if let Some(request) = within(&mut quota.members, || arrivals.members.try_recv().ok()) {
             return Some(Mail::MemberRequest(request));
         }
-        within(&mut quota.strangers, || arrivals.strangers.try_recv().ok())
+        within(&mut quota.non_members, || arrivals.non_members.try_recv().ok())
             .map(Mail::StrangerRequest)
     }
 }
@@ -206,7 +206,7 @@ mod tests {
             body: RequestBody::Resign,
             newer_start: None,
         };
-        let (reply, _) = Responder::alone();
+        let (reply, _) = Responder::oneshot();
         InboundRequest { request, context: TraceContext::NONE, peer: None, addresses: None, reply }
     }
 
@@ -219,23 +219,23 @@ mod tests {
             receiver
         };
         let connections = mpsc::channel(1).1;
-        let arrivals = Arrivals { members: lane(), strangers: lane(), connections };
+        let arrivals = Arrivals { members: lane(), non_members: lane(), connections };
         let (sender, mut mailbox) = Mailbox::new(arrivals);
         let mut quota = Quota::PER_ITERATION;
-        let (mut members, mut strangers) = (0, 0);
+        let (mut members, mut non_members) = (0, 0);
         for number in 0..150 {
             sender.send(Mail::Input(0, Input::Persisted(WriteId(number))));
             let first = mailbox.try_next(&mut quota);
             assert!(matches!(first, Some(Mail::Input(..))), "after {members} requests of members");
             match mailbox.try_next(&mut quota) {
                 Some(Mail::MemberRequest(_)) => members += 1,
-                Some(Mail::StrangerRequest(_)) => strangers += 1,
+                Some(Mail::StrangerRequest(_)) => non_members += 1,
                 other => assert!(other.is_none(), "nothing else was sent"),
             }
         }
         assert_eq!(
-            (members, strangers),
-            (Quota::PER_ITERATION.members, Quota::PER_ITERATION.strangers)
+            (members, non_members),
+            (Quota::PER_ITERATION.members, Quota::PER_ITERATION.non_members)
         );
         assert!(quota.is_spent());
     }

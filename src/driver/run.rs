@@ -145,11 +145,11 @@ impl Driver {
         let now = io.clock.now();
         io.inbox.condition().allow(config.timing.election_timeout_max);
         self.by_name.insert(config.group.clone(), index);
-        let node = Node::held(config, state, io.clock.random(), now, &mut io.out);
+        let node = Node::without_consent(config, state, io.clock.random(), now, &mut io.out);
         let gauges = Arc::new(Gauges::new(node.identity().clone(), io.gauges.clone()));
         gauges.set_leader_contact(now);
         io.observers.attach(&gauges);
-        io.inbox.admission().serve(node.identity());
+        io.inbox.admission().add_group(node.identity());
         let route = ReplyRoute { mail: io.mail.clone(), group: index, gauges };
         let mut group = Group::new(route, node, is_new, setup);
         group.set_drained(self.is_drained.load(Ordering::Relaxed));
@@ -188,7 +188,7 @@ impl Driver {
             if self.io.deadlines.has_queued() {
                 deadline = deadline.min(self.io.clock.now() + QUEUE_POLL);
             }
-            self.io.inbox.condition().due(deadline);
+            self.io.inbox.condition().set_deadline(deadline);
             let mail = self.mailbox.next(&mut self.timer, deadline).await;
             let woke = self.io.clock.now();
             if let Some(mail) = mail {
@@ -358,7 +358,7 @@ impl Driver {
         let Some(group) = slot else { return };
         if let Err(HasLeft) = action(&mut GroupMut { group, io: &mut self.io }) {
             self.by_name.remove(&group.id);
-            self.io.inbox.admission().leave(&group.id);
+            self.io.inbox.admission().remove_group(&group.id);
             self.io.remove(at);
             *slot = None;
             if self.groups.iter().any(Option::is_some)

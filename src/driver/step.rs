@@ -213,7 +213,7 @@ impl GroupMut<'_> {
 
     pub(super) fn list_members(&mut self) {
         let members = members(&self.group.node).map(|(name, _)| name);
-        if self.io.inbox.admission().list(&self.group.id, members) {
+        if self.io.inbox.admission().set_members(&self.group.id, members) {
             self.io.addresses.reset_received();
             self.io.attach_addresses();
         }

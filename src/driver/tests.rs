@@ -225,7 +225,7 @@ impl crate::clock::Simulated for NoWaits {
         crate::clock::now()
     }
 
-    fn until(&self, _: crate::types::Time) -> crate::clock::Errand {
+    fn until(&self, _: crate::types::Time) -> crate::clock::BoxedTask {
         std::thread::yield_now();
         Box::pin(std::future::ready(()))
     }
@@ -234,13 +234,13 @@ impl crate::clock::Simulated for NoWaits {
         1
     }
 
-    fn spawn(&self, _: crate::clock::Errand) {}
+    fn spawn(&self, _: crate::clock::BoxedTask) {}
 
-    fn thread(&self, name: &'static str, body: crate::clock::Errand) {
+    fn thread(&self, name: &'static str, body: crate::clock::BoxedTask) {
         Clock::default().thread(name, body).expect("a thread");
     }
 
-    fn caught_up(&self) -> crate::clock::Errand {
+    fn after_blocking_call(&self) -> crate::clock::BoxedTask {
         Box::pin(std::future::ready(()))
     }
 }

@@ -16,7 +16,7 @@ use crate::config::Config;
 use crate::event::WriteId;
 use crate::node::Input;
 use crate::record::HardState;
-use crate::storage::{FEW_GROUPS, Storage, StorageError, recover_all};
+use crate::storage::{SEPARATE_GROUPS_MAX, Storage, StorageError, recover_all};
 use crate::types::{GroupId, Time};
 
 /// After this many batches in a row, [`Storage::settle`] is called even if more writes wait.
@@ -185,7 +185,7 @@ async fn serve(
     clock: &Clock,
 ) {
     let states = recover_all(&mut *storage, configs, clock);
-    clock.caught_up().await;
+    clock.after_blocking_call().await;
     let failed = states.is_err();
     if recovered.send(states).is_err() || failed {
         return;
@@ -205,7 +205,7 @@ async fn serve(
         let took = clock.now().since(begun);
         Arc::make_mut(&mut latest.writes)
             .extend(saved.iter().map(|completion| (completion.group, completion.write)));
-        if saved.len() > FEW_GROUPS {
+        if saved.len() > SEPARATE_GROUPS_MAX {
             clock.timeout_on_thread(BATCH_DELAY.saturating_sub(took), pending::<()>()).await;
         }
         queue.save_drains(&mut *storage, mail);
@@ -224,7 +224,7 @@ async fn serve(
         }
     }
     drop(storage);
-    clock.caught_up().await;
+    clock.after_blocking_call().await;
 }
 
 /// Waits for something to write, and verifies the storage meanwhile.
@@ -263,7 +263,7 @@ async fn save(
     let mut answered = Vec::new();
     let (afresh, together): (Vec<Queued>, Vec<Queued>) = jobs.partition(|job| job.afresh);
     let afresh = match afresh.len() {
-        ..=FEW_GROUPS => afresh.into_iter().map(|job| vec![job]).collect(),
+        ..=SEPARATE_GROUPS_MAX => afresh.into_iter().map(|job| vec![job]).collect(),
         _ => vec![afresh],
     };
     for batch in afresh.into_iter().chain([together]).filter(|batch| !batch.is_empty()) {
@@ -274,7 +274,7 @@ async fn save(
             catch_error(
                 || if afresh { storage.start_over(&states) } else { storage.save(&states) },
             );
-        clock.caught_up().await;
+        clock.after_blocking_call().await;
         for completion in &mut completions {
             completion.answer(error.as_deref());
         }
@@ -311,7 +311,7 @@ impl LatestWrites {
             watchdog::watch(watched, clock.now() + self.hang_max, clock);
         }
         let error = catch_error(call);
-        clock.caught_up().await;
+        clock.after_blocking_call().await;
         if let Some(error) = error {
             running.fail(&error);
         }

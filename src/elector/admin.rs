@@ -10,7 +10,7 @@ use super::status::millis;
 use super::{Elector, Leadership, Shared, admin_commands};
 use crate::observer::journal;
 use crate::status::Order;
-use crate::transport::{Boxed, Reception};
+use crate::transport::{AdminService, Boxed};
 use crate::types::{GroupId, NodeId, Term, Time};
 
 /// The lifetime of a cached status. It bounds the load that polling puts on the driver.
@@ -71,7 +71,7 @@ impl ServedGroup {
     }
 }
 
-impl Reception for AdminHandler {
+impl AdminService for AdminHandler {
     fn leads(&self, group: Option<&str>) -> Option<bool> {
         let elector = self.find_group(group)?.elector();
         Some(elector.is_some_and(|elector| elector.leadership().is_some()))
@@ -131,7 +131,7 @@ impl Reception for AdminHandler {
         self.journal.clone()
     }
 
-    fn carry_out(
+    fn run_command(
         &self,
         group: Option<String>,
         order: Order,

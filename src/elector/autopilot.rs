@@ -325,7 +325,7 @@ mod tests {
     fn joins_are_refused_if_ineligible_unauthenticated_or_over_the_limit() {
         let policy = policy(3);
         let admit = |node: &str, pods: &str| {
-            let applicant = Applicant::unproven(name(node));
+            let applicant = Applicant::unauthenticated(name(node));
             policy.admit(&members(&policy, pods), &applicant)
         };
         assert_eq!(admit("p-3", "+++"), Ok("p-3:1".to_owned()));
@@ -333,7 +333,8 @@ mod tests {
         assert!(admit("p-6", "++++++").is_err_and(|reason| reason.contains("bootstrap members")));
         assert!(admit("p-1", "++").is_err_and(|reason| reason.contains("add-member")));
         let strict = Policy { admits_unauthenticated: false, ..policy };
-        let refused = strict.admit(&members(&strict, "+++"), &Applicant::unproven(name("p-3")));
+        let refused =
+            strict.admit(&members(&strict, "+++"), &Applicant::unauthenticated(name("p-3")));
         assert!(refused.is_err_and(|reason| reason.contains("certificate")));
     }
 

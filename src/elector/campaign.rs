@@ -99,7 +99,7 @@ impl Elector {
         };
         pending.delivery = None;
         let delivered = delivered.map_err(|_| LeadError::Stopped)?;
-        delivered.introduced().await;
+        delivered.election_known().await;
         delivered.accept().ok_or(LeadError::Stopped)
     }
 }

@@ -64,13 +64,13 @@ pub(super) async fn await_reply<T>(
 ) -> Option<Result<T, oneshot::error::RecvError>> {
     let Some(work) = current_work else { return Some(outcome.await) };
     // If this future is dropped, the command stays pending, and the work must assume it succeeds.
-    work.lease.note_order();
+    work.lease.begin_command();
     let answer = tokio::select! {
         biased;
         answer = outcome => Some(answer),
         _cause = work.lost() => None,
     };
-    work.lease.note_answer();
+    work.lease.end_command();
     answer
 }
 

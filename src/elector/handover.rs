@@ -71,7 +71,7 @@ pub(super) async fn await_resignation(elector: &Elector, ending_term: Option<Ter
         let _ =
             view.wait_for(|view| view.role != Role::Leader || Some(view.term) != ending_term).await;
         let (caller, resignation) = Caller::new();
-        elector.shared.handle.send(Command::Farewell { caller });
+        elector.shared.handle.send(Command::AwaitResignation { caller });
         if let Ok(resignation) = resignation.await {
             resignation.cancelled().await;
         }

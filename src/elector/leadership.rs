@@ -158,7 +158,7 @@ impl Leadership {
     /// for example once for each operation. Costs a few nanoseconds, and never waits. Each
     /// `while_leader` or `campaign` call is timed separately.
     pub fn alive(&self) {
-        self.session.show();
+        self.session.record_progress();
     }
 
     /// Sets the member's [status](super::Elector::set_status) until this leadership's work ends.
@@ -364,13 +364,13 @@ impl Leadership {
         let (caller, outcome) = Caller::new();
         let (term, context) = (Some(self.session.lease.term), super::caller_context());
         let reason = HandoverReason::Request;
-        self.session.lease.note_order();
+        self.session.lease.begin_command();
         self.session.send(Command::Transfer(Transfer { term, to, reason, context, caller }));
         let session = self.session.clone();
         async move {
             let outcome =
                 current_work::await_transfer(current_work::of_lease(&session), outcome).await;
-            session.lease.note_answer();
+            session.lease.end_command();
             outcome
         }
     }

@@ -78,7 +78,7 @@ impl Elector {
             let (term, limit) = (session.lease.term, session.lease.drain_limit());
             let lost = !session.holds(session.lease.now());
             let (resigned, handing_over) =
-                (session.lease.has_resigned(), session.lease.has_open_order());
+                (session.lease.has_resigned(), session.lease.has_pending_command());
             let result = match outcome {
                 Outcome::Returned(Ok(())) if !lost && !handing_over => {
                     session.set_work_end(WorkEnd::Finished);
@@ -100,7 +100,7 @@ impl Elector {
                     continue;
                 }
                 Outcome::Returned(Err(error)) => {
-                    crate::logging::promptly(move || {
+                    crate::logging::log_and_wait(move || {
                         tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
                     });
                     continue;
@@ -204,7 +204,7 @@ async fn drive(
     poll_fn(|context| {
         if !has_seen_stop && stop_requested.as_mut().poll(context).is_ready() {
             has_seen_stop = true;
-            session.hear();
+            session.mark_polled();
         }
         // Also read the clock: on a busy machine this poll may come before the watchdog runs.
         let expired = expired.as_mut().poll(context).is_ready() || session.lease.has_expired();
@@ -228,7 +228,7 @@ fn warn_of_drop(elector: &Elector, term: Term, cause: LossCause, limit: Duration
             .to_owned(),
     };
     let (group, node) = (elector.shared.group.clone(), elector.shared.handle.node.clone());
-    crate::logging::promptly(move || {
+    crate::logging::log_and_wait(move || {
         tracing::warn!(target: "hustings::election", %group, %node, term = term.0, %cause, "the work was dropped: {why}");
     });
 }
@@ -254,7 +254,7 @@ fn warn_of_leaving(elector: &Elector) {
         Some(_) => "each one whose work returns Ok leaves too",
     };
     let (group, node) = (elector.shared.group.clone(), elector.shared.handle.node.clone());
-    crate::logging::promptly(move || {
+    crate::logging::log_and_wait(move || {
         tracing::warn!(
             target: "hustings::election", %group, %node,
             "the work returned Ok, so this member leaves and stops voting. At most {left} of {voters} voters remain, and a \

@@ -288,7 +288,11 @@ impl PeerCause {
 
     /// Checks the identity `who` that replied to a call for `asked`; `None` if it is the right
     /// node.
-    pub(crate) fn of_stranger(me: &Identity, asked: &NodeId, who: &Identity) -> Option<PeerCause> {
+    pub(crate) fn of_wrong_identity(
+        me: &Identity,
+        asked: &NodeId,
+        who: &Identity,
+    ) -> Option<PeerCause> {
         if who.cluster != me.cluster {
             return Some(PeerCause::OtherCluster {
                 cluster: who.cluster.clone(),
@@ -299,7 +303,7 @@ impl PeerCause {
             return Some(PeerCause::AnsweredBy(who.node.clone()));
         }
         // Each group has a hash of its own.
-        (who.group == me.group && !same_founding(me, who)).then_some(PeerCause::OtherBootstrap)
+        (who.group == me.group && !same_bootstrap(me, who)).then_some(PeerCause::OtherBootstrap)
     }
 
     /// A stable name for programs.
@@ -334,7 +338,7 @@ impl PeerCause {
 }
 
 /// Whether two nodes may stem from the same bootstrap. A node without a record matches any.
-pub(crate) fn same_founding(a: &Identity, b: &Identity) -> bool {
+pub(crate) fn same_bootstrap(a: &Identity, b: &Identity) -> bool {
     a.cluster_hash == b.cluster_hash || a.cluster_hash.0 == 0 || b.cluster_hash.0 == 0
 }
 

@@ -325,7 +325,7 @@ impl DriverGauges {
     }
 
     /// The report, if it has changed since the call that set `seen`.
-    pub(crate) fn certificate_news(&self, seen: &mut u64) -> Option<CertificateReport> {
+    pub(crate) fn changed_certificate_report(&self, seen: &mut u64) -> Option<CertificateReport> {
         let changes = self.certificate_changes.load(Ordering::Relaxed);
         (std::mem::replace(seen, changes) != changes)
             .then(|| self.certificate_report.lock().unwrap_or_else(PoisonError::into_inner).clone())
@@ -382,27 +382,27 @@ impl ObserverBacklog {
     }
 
     /// Records that a request was sent without its trace context.
-    pub(crate) fn miss(&self) {
+    pub(crate) fn count_missed_context(&self) {
         self.contexts.fetch_add(1, Ordering::Relaxed);
         // If the queue has emptied meanwhile, later requests may wait for a context again.
         self.late.store(self.waiting() > 0, Ordering::Relaxed);
     }
 
-    pub(crate) fn leave_out_sample(&self) {
+    pub(crate) fn count_dropped_sample(&self) {
         self.samples.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn leave_out_event(&self) {
+    pub(crate) fn count_dropped_event(&self) {
         self.events.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records that `items` more were queued for the observers.
-    pub(crate) fn hand_over(&self, items: usize) {
+    pub(crate) fn count_queued(&self, items: usize) {
         self.waiting.fetch_add(items, Ordering::Relaxed);
     }
 
     /// Records that one queued item was delivered to the observers.
-    pub(crate) fn note_shown(&self) {
+    pub(crate) fn count_delivered(&self) {
         let before = self
             .waiting
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| Some(n.saturating_sub(1)));

@@ -88,15 +88,15 @@ impl PeerGauges {
     }
 
     /// Starts tracking the peer as a follower, or updates whether it votes.
-    pub(crate) fn follow(&self, now: Time, votes: bool) {
+    pub(crate) fn track_follower(&self, now: Time, votes: bool) {
         self.votes.store(votes, Ordering::Relaxed);
         if self.heard().is_none() {
-            self.hear(now);
+            self.record_contact(now);
         }
     }
 
     /// Records contact with the follower, and returns the time of the previous contact.
-    pub(crate) fn hear(&self, now: Time) -> Time {
+    pub(crate) fn record_contact(&self, now: Time) -> Time {
         // Only the driver writes this, so a load and a store avoid the cost of an atomic swap.
         let before = self.last_contact.load(Ordering::Relaxed);
         self.last_contact.store(now.0, Ordering::Relaxed);

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::clock::Clock;
 use super::rng::Rng;
-use crate::clock::{self, Errand, Simulated};
+use crate::clock::{self, BoxedTask, Simulated};
 use crate::elector::ElectorBuilder;
 use crate::transport::grpc::net::Net;
 pub use crate::transport::grpc::net::{Answer, Connection, Listening, Sockets};
@@ -68,7 +68,7 @@ impl Simulated for Process {
         self.clock.read(Time::ZERO + self.boot.elapsed())
     }
 
-    fn until(&self, at: Time) -> Errand {
+    fn until(&self, at: Time) -> BoxedTask {
         match self.clock.when(at) {
             Time::NEVER => Box::pin(std::future::pending()),
             at => Box::pin(tokio::time::sleep_until(self.boot + at.since(Time::ZERO))),
@@ -79,7 +79,7 @@ impl Simulated for Process {
         self.rng.lock().unwrap_or_else(PoisonError::into_inner).next_u64()
     }
 
-    fn spawn(&self, task: Errand) {
+    fn spawn(&self, task: BoxedTask) {
         let Ok(thread) = THREAD.try_with(Arc::clone) else {
             tokio::spawn(task);
             return;
@@ -89,7 +89,7 @@ impl Simulated for Process {
         tasks.spawn(THREAD.scope(thread.clone(), task));
     }
 
-    fn thread(&self, _: &'static str, body: Errand) {
+    fn thread(&self, _: &'static str, body: BoxedTask) {
         let thread: Arc<Mutex<JoinSet<()>>> = Arc::default();
         tokio::spawn(async move {
             THREAD.scope(thread.clone(), body).await;
@@ -99,7 +99,7 @@ impl Simulated for Process {
         });
     }
 
-    fn caught_up(&self) -> Errand {
+    fn after_blocking_call(&self) -> BoxedTask {
         if !self.disk_takes.is_zero() {
             return Box::pin(tokio::time::sleep(self.disk_takes));
         }

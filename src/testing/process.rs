@@ -15,7 +15,7 @@ use tokio::sync::SetOnce;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::clock::{self, Clock, Errand, Simulated};
+use crate::clock::{self, BoxedTask, Clock, Simulated};
 use crate::types::Time;
 
 /// The runtime, clock and random numbers that all processes of a cluster share.
@@ -46,7 +46,7 @@ impl Host {
         self.origin.1 + Instant::now().saturating_duration_since(self.origin.0)
     }
 
-    pub(super) fn until(&self, at: Time) -> Errand {
+    pub(super) fn until(&self, at: Time) -> BoxedTask {
         let _inside = self.runtime.enter();
         match self.origin.0.checked_add(at.since(self.origin.1)).filter(|_| at != Time::NEVER) {
             None => Box::pin(pending()),
@@ -137,7 +137,7 @@ impl Simulated for Process {
         self.state.host.now()
     }
 
-    fn until(&self, at: Time) -> Errand {
+    fn until(&self, at: Time) -> BoxedTask {
         self.state.host.until(at)
     }
 
@@ -145,7 +145,7 @@ impl Simulated for Process {
         lock(&self.state.host.random).random()
     }
 
-    fn spawn(&self, mut task: Errand) {
+    fn spawn(&self, mut task: BoxedTask) {
         let (state, mut pause) = (self.state.clone(), None);
         let task = self.state.host.runtime.spawn(poll_fn(move |context| {
             if state.is_dead.load(Ordering::Acquire) {
@@ -166,11 +166,11 @@ impl Simulated for Process {
         tasks.push(task);
     }
 
-    fn thread(&self, _: &'static str, body: Errand) {
+    fn thread(&self, _: &'static str, body: BoxedTask) {
         self.spawn(body);
     }
 
-    fn caught_up(&self) -> Errand {
+    fn after_blocking_call(&self) -> BoxedTask {
         Box::pin(ready(()))
     }
 }

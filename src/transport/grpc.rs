@@ -116,11 +116,11 @@ impl GrpcTransport {
     /// Creates a transport, which neither listens nor connects until it is started.
     #[must_use]
     pub fn new(config: GrpcConfig) -> GrpcTransport {
-        GrpcTransport::on(Net::default(), config)
+        GrpcTransport::with_net(Net::default(), config)
     }
 
     /// Like [`GrpcTransport::new`], on a network that may be simulated.
-    pub(crate) fn on(net: Net, config: GrpcConfig) -> GrpcTransport {
+    pub(crate) fn with_net(net: Net, config: GrpcConfig) -> GrpcTransport {
         let (listener, running) = (Mutex::new(None), Mutex::new(None));
         GrpcTransport { config, rule: None, net, listener, running }
     }

@@ -69,7 +69,7 @@ impl fmt::Display for Health {
 /// The health and readiness that the driver reports. Health only gets worse, except that a stall
 /// can end and storage can recover.
 #[derive(Debug)]
-pub(crate) struct Condition {
+pub(crate) struct HealthCell {
     state: watch::Sender<State>,
     /// The time by which the driver's loop must run again, in nanoseconds. Set at each iteration.
     due: AtomicU64,
@@ -92,9 +92,9 @@ struct State {
     known: bool,
 }
 
-impl Default for Condition {
-    fn default() -> Condition {
-        Condition {
+impl Default for HealthCell {
+    fn default() -> HealthCell {
+        HealthCell {
             state: watch::Sender::new(State {
                 health: Health::Serving,
                 unready: BTreeMap::new(),
@@ -110,9 +110,9 @@ impl Default for Condition {
     }
 }
 
-impl Condition {
-    pub(crate) fn with_clock(clock: Clock) -> Condition {
-        Condition { clock, ..Condition::default() }
+impl HealthCell {
+    pub(crate) fn with_clock(clock: Clock) -> HealthCell {
+        HealthCell { clock, ..HealthCell::default() }
     }
 
     pub(crate) fn worsen(&self, to: Health) {
@@ -135,7 +135,7 @@ impl Condition {
     }
 
     /// Sets why a group is not ready; `None` if it is ready.
-    pub(crate) fn lack(&self, group: usize, reason: Option<Unready>) {
+    pub(crate) fn set_unready(&self, group: usize, reason: Option<Unready>) {
         self.state.send_if_modified(|state| {
             let known = std::mem::replace(&mut state.known, true);
             let before = match reason {
@@ -166,7 +166,7 @@ impl Condition {
     }
 
     /// Sets the time by which the driver's loop must run again.
-    pub(crate) fn due(&self, due: Time) {
+    pub(crate) fn set_deadline(&self, due: Time) {
         self.due.store(due.0, Ordering::Relaxed);
     }
 
@@ -209,12 +209,12 @@ fn set_contains(set: &mut BTreeSet<usize>, group: usize, is_in: bool) -> bool {
 /// Watches the [`Health`] of a member.
 #[derive(Debug, Clone)]
 pub struct HealthWatch {
-    condition: Arc<Condition>,
+    condition: Arc<HealthCell>,
     state: watch::Receiver<State>,
 }
 
 impl HealthWatch {
-    pub(crate) fn new(condition: &Arc<Condition>) -> HealthWatch {
+    pub(crate) fn new(condition: &Arc<HealthCell>) -> HealthWatch {
         HealthWatch { condition: condition.clone(), state: condition.state.subscribe() }
     }
 
@@ -245,14 +245,14 @@ mod tests {
 
     #[test]
     fn only_a_stall_and_a_storage_failure_are_reversible() {
-        let condition = Condition::default();
+        let condition = HealthCell::default();
         let at = |ms: u64| Time(ms * 1_000_000);
         assert_eq!(condition.health_at(at(1_000_000)), Health::Serving, "nothing is due");
         condition.allow(Duration::from_millis(300));
-        condition.due(at(100));
+        condition.set_deadline(at(100));
         assert_eq!(condition.health_at(at(400)), Health::Serving);
         assert_eq!(condition.health_at(at(401)), Health::Stalled);
-        condition.due(at(500));
+        condition.set_deadline(at(500));
         assert_eq!(condition.health_at(at(401)), Health::Serving);
         condition.worsen(Health::StorageFailed);
         assert_eq!(condition.health_at(at(401)), Health::StorageFailed);
@@ -284,15 +284,15 @@ mod tests {
 
     #[test]
     fn a_member_is_ready_once_all_groups_are() {
-        let condition = Condition::default();
+        let condition = HealthCell::default();
         let unready = || condition.unready(Time(1));
         assert_eq!(unready(), Some(Unready::NoLeaderHeard), "nobody has spoken yet");
-        condition.lack(0, Some(Unready::QuorumUnreached));
-        condition.lack(1, Some(Unready::DiskNotAdmitted));
+        condition.set_unready(0, Some(Unready::QuorumUnreached));
+        condition.set_unready(1, Some(Unready::DiskNotAdmitted));
         assert_eq!(unready(), Some(Unready::DiskNotAdmitted));
-        condition.lack(1, None);
+        condition.set_unready(1, None);
         assert_eq!(unready(), Some(Unready::QuorumUnreached));
-        condition.lack(0, None);
+        condition.set_unready(0, None);
         assert_eq!(unready(), None);
         condition.worsen(Health::StorageFailed);
         assert_eq!(unready(), Some(Unready::StorageFailed));

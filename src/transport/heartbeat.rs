@@ -22,7 +22,7 @@ pub struct PendingHeartbeat {
 
 /// The driver's callbacks for the outcome of a heartbeat.
 pub(crate) trait HeartbeatSender: Send + Sync {
-    fn hear(&self, request: &Request, outcome: Result<Reply, CallError>);
+    fn complete(&self, request: &Request, outcome: Result<Reply, CallError>);
 
     /// Called if the heartbeat was not sent, or its connection ended before the reply.
     fn resend(&self, request: &Request, expires_at: Time);
@@ -46,7 +46,7 @@ impl PendingHeartbeat {
     /// Reports the peer's reply, or the error, to the driver.
     pub fn end(mut self, outcome: Result<Reply, CallError>) {
         if let Some(sender) = self.sender.take() {
-            sender.hear(&self.request, outcome);
+            sender.complete(&self.request, outcome);
         }
     }
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::{Condition, HandleError, HealthWatch, Reception};
+use super::{AdminService, HandleError, HealthCell, HealthWatch};
 use crate::clock::Clock;
 use crate::message::{Reply, Request};
 use crate::node::Input;
@@ -40,11 +40,11 @@ const NON_MEMBER_CAPACITY: usize = 64;
 #[derive(Debug, Clone)]
 pub struct Inbox {
     members: mpsc::Sender<InboundRequest>,
-    strangers: mpsc::Sender<InboundRequest>,
+    non_members: mpsc::Sender<InboundRequest>,
     /// Connections that were made or lost, as inputs of the core.
     connections: mpsc::Sender<Input>,
     admission: Arc<Admission>,
-    condition: Arc<Condition>,
+    condition: Arc<HealthCell>,
     handler: Arc<HandlerSlot>,
     /// The addresses of added or moved members, which this member's requests carry.
     addresses: Arc<Mutex<Bytes>>,
@@ -52,11 +52,11 @@ pub struct Inbox {
 
 /// Holds the handler of probes, status requests and admin commands, once it is set.
 #[derive(Default)]
-struct HandlerSlot(OnceLock<Box<dyn Reception>>);
+struct HandlerSlot(OnceLock<Box<dyn AdminService>>);
 
 impl fmt::Debug for HandlerSlot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Desk").field(&self.0.get().is_some()).finish()
+        f.debug_tuple("HandlerSlot").field(&self.0.get().is_some()).finish()
     }
 }
 
@@ -76,7 +76,7 @@ pub(crate) struct InboundRequest {
 #[derive(Debug)]
 pub(crate) struct Arrivals {
     pub(crate) members: mpsc::Receiver<InboundRequest>,
-    pub(crate) strangers: mpsc::Receiver<InboundRequest>,
+    pub(crate) non_members: mpsc::Receiver<InboundRequest>,
     pub(crate) connections: mpsc::Receiver<Input>,
 }
 
@@ -84,15 +84,15 @@ impl Inbox {
     /// Returns an inbox and the driver's end of it.
     pub(crate) fn of_driver(clock: Clock) -> (Inbox, Arrivals) {
         let (members, from_members) = mpsc::channel(CAPACITY);
-        let (strangers, from_strangers) = mpsc::channel(NON_MEMBER_CAPACITY);
+        let (non_members, from_strangers) = mpsc::channel(NON_MEMBER_CAPACITY);
         let (connections, changes) = mpsc::channel(CAPACITY);
         let admission = Arc::new(Admission::with_clock(clock.clone()));
-        let condition = Arc::new(Condition::with_clock(clock));
+        let condition = Arc::new(HealthCell::with_clock(clock));
         let arrivals =
-            Arrivals { members: from_members, strangers: from_strangers, connections: changes };
+            Arrivals { members: from_members, non_members: from_strangers, connections: changes };
         let (handler, addresses) = (Arc::default(), Arc::default());
         (
-            Inbox { members, strangers, connections, admission, condition, handler, addresses },
+            Inbox { members, non_members, connections, admission, condition, handler, addresses },
             arrivals,
         )
     }
@@ -104,7 +104,7 @@ impl Inbox {
         let (connections, changes) = mpsc::channel(CAPACITY);
         let inbox = Inbox {
             members: requests.clone(),
-            strangers: requests,
+            non_members: requests,
             connections,
             admission: Arc::default(),
             condition: Arc::default(),
@@ -128,16 +128,16 @@ impl Inbox {
     }
 
     /// Sets the handler of probes, status requests and admin commands. Only the first call counts.
-    pub(crate) fn receive_outsiders(&self, reception: impl Reception) {
-        let _ = self.handler.0.set(Box::new(reception));
+    pub(crate) fn set_admin_service(&self, admin_service: impl AdminService) {
+        let _ = self.handler.0.set(Box::new(admin_service));
     }
 
     #[cfg(feature = "grpc")]
-    pub(in crate::transport) fn reception(&self) -> Option<&dyn Reception> {
-        self.handler.0.get().map(|reception| &**reception)
+    pub(in crate::transport) fn admin_service(&self) -> Option<&dyn AdminService> {
+        self.handler.0.get().map(|admin_service| &**admin_service)
     }
 
-    pub(crate) fn condition(&self) -> &Arc<Condition> {
+    pub(crate) fn condition(&self) -> &Arc<HealthCell> {
         &self.condition
     }
 
@@ -178,13 +178,13 @@ impl Inbox {
         peer: Option<NodeId>,
         addresses: Option<Arc<str>>,
     ) -> Result<Reply, HandleError> {
-        let (reply, answer) = Responder::alone();
+        let (reply, answer) = Responder::oneshot();
         self.enqueue(request, context, peer, addresses, reply);
         answer.await
     }
 
     /// Sets the addresses that this member's requests carry.
-    pub(crate) fn tell_addresses(&self, text: String) {
+    pub(crate) fn set_addresses(&self, text: String) {
         *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = text.into();
     }
 
@@ -210,7 +210,7 @@ impl Inbox {
                 false => return reply.send(Err(self.rejected(HandleError::Overloaded))),
             },
             Lane::Unknown => &self.members,
-            Lane::NonMember => &self.strangers,
+            Lane::NonMember => &self.non_members,
             Lane::NoSuchGroup(refusal) => return reply.send(Ok(Reply::clone(refusal))),
             Lane::Refused(refusal) => {
                 self.admission.driver_gauges().count_turned_away();
@@ -290,9 +290,9 @@ mod tests {
     fn inbox() -> (Inbox, Arrivals) {
         let (inbox, arrivals) = Inbox::of_driver(Clock::default());
         let me = identity("test", "a");
-        inbox.admission().serve(&me);
+        inbox.admission().add_group(&me);
         let members = ["a", "b"].map(|name| NodeId::new(name).expect("a name"));
-        inbox.admission().list(&me.group, members.iter());
+        inbox.admission().set_members(&me.group, members.iter());
         (inbox, arrivals)
     }
 
@@ -312,7 +312,7 @@ mod tests {
         for _ in 0..1000 {
             try_handle(&inbox, request("test", "x", "a"));
         }
-        assert!((1..100).contains(&arrivals.strangers.len()), "{}", arrivals.strangers.len());
+        assert!((1..100).contains(&arrivals.non_members.len()), "{}", arrivals.non_members.len());
         for _ in 0..2 * PER_MEMBER_MAX {
             try_handle(&inbox, request("test", "b", "a"));
         }
@@ -333,7 +333,7 @@ mod tests {
     #[test]
     fn a_member_that_shuts_down_does_not_answer_wrong_cluster() {
         let (inbox, arrivals) = inbox();
-        inbox.admission().leave(&identity("test", "a").group);
+        inbox.admission().remove_group(&identity("test", "a").group);
         drop(arrivals);
         for _ in 0..3 {
             assert_eq!(
@@ -352,7 +352,7 @@ mod tests {
             let answers: Vec<_> =
                 (0..1000).filter_map(|_| try_handle(&inbox, foreign.clone())).collect();
             assert!(answers.len() > 990, "{}", answers.len());
-            assert!(!arrivals.strangers.is_empty() && arrivals.members.is_empty());
+            assert!(!arrivals.non_members.is_empty() && arrivals.members.is_empty());
             for answer in &answers {
                 let reply = answer.as_ref().expect("an answer");
                 assert_eq!(reply.verdict, Verdict::Refused(crate::message::Reason::WrongCluster));

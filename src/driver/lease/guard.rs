@@ -73,9 +73,9 @@ impl Delivery {
     }
 
     /// Waits briefly for the election's trace context. Returns at once unless the observers lag.
-    pub(crate) async fn introduced(&self) {
+    pub(crate) async fn election_known(&self) {
         if let Some(guard) = &self.0 {
-            guard.lease.introduced().await;
+            guard.lease.election_known().await;
         }
     }
 

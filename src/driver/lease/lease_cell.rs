@@ -181,17 +181,17 @@ impl LeaseCell {
     }
 
     /// Records that the work has sent a transfer or resign command, which may revoke the lease.
-    pub(crate) fn note_order(&self) {
+    pub(crate) fn begin_command(&self) {
         self.pending_commands.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Records that the work has learned the outcome of such a command.
-    pub(crate) fn note_answer(&self) {
+    pub(crate) fn end_command(&self) {
         self.pending_commands.fetch_sub(1, Ordering::AcqRel);
     }
 
     /// Whether the work must assume that it has given up leadership.
-    pub(crate) fn has_open_order(&self) -> bool {
+    pub(crate) fn has_pending_command(&self) -> bool {
         self.pending_commands.load(Ordering::Acquire) > 0
     }
 
@@ -278,7 +278,7 @@ impl LeaseCell {
     }
 
     /// Waits for the election's trace context, but only briefly: the observers may be blocked.
-    pub(super) async fn introduced(&self) {
+    pub(super) async fn election_known(&self) {
         if self.election.get().is_none() {
             self.clock.timeout(ELECTION_CONTEXT_WAIT, self.election.wait()).await;
         }
@@ -428,7 +428,7 @@ mod tests {
                 lease.set_election(election);
             };
             let work = async {
-                lease.introduced().await;
+                lease.election_known().await;
                 lease.election()
             };
             assert_eq!(tokio::join!(observers, work).1, seen, "after {delay} ms");

@@ -198,7 +198,7 @@ impl Session {
     }
 
     /// Records a sign of life of the work.
-    pub(crate) fn show(&self) {
+    pub(crate) fn record_progress(&self) {
         self.liveness.renew(self.lease.now());
     }
 
@@ -240,7 +240,7 @@ impl Session {
     }
 
     /// Records that the work was polled after it was asked to end.
-    pub(crate) fn hear(&self) {
+    pub(crate) fn mark_polled(&self) {
         self.was_polled.store(true, Ordering::Relaxed);
     }
 

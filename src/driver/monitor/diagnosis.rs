@@ -20,7 +20,7 @@ use crate::event::EventKind;
 use crate::message::{Reason, Reply, Verdict};
 use crate::node::{Input, Node, Output};
 use crate::observer::condition::{
-    Condition, ConditionKind, ConditionNews, PeerCause, same_founding,
+    Condition, ConditionKind, ConditionNews, PeerCause, same_bootstrap,
 };
 use crate::observer::{ClockOffset, DriverGauges, ReportKind, WorkFailure};
 use crate::transport::Unready;
@@ -107,7 +107,7 @@ impl Diagnosis {
         if from.cluster != me.cluster || from.group != me.group {
             return None;
         }
-        if !same_founding(me, from) {
+        if !same_bootstrap(me, from) {
             let cause = PeerCause::OtherBootstrap;
             self.record_anomaly(now, ConditionKind::OtherBootstrap, &from.node, cause.clone());
             return Some(cause);

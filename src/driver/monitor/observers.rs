@@ -117,7 +117,7 @@ impl PendingContexts {
         match clock.timeout(limit, answer).await {
             Some(answer) => answer.unwrap_or(self.fallback),
             None => {
-                self.driver_gauges.observers().miss();
+                self.driver_gauges.observers().count_missed_context();
                 self.fallback
             }
         }
@@ -286,7 +286,7 @@ impl Observers {
         if self.waiting() < EVENTS_WAITING_MAX {
             self.items.push(item());
         } else {
-            self.driver_gauges.observers().leave_out_event();
+            self.driver_gauges.observers().count_dropped_event();
         }
     }
 
@@ -294,7 +294,7 @@ impl Observers {
         if self.waiting() < SAMPLES_WAITING_MAX {
             self.items.push(item());
         } else {
-            self.driver_gauges.observers().leave_out_sample();
+            self.driver_gauges.observers().count_dropped_sample();
         }
     }
 
@@ -318,7 +318,7 @@ impl Observers {
             return None;
         }
         if self.driver_gauges.observers().is_late() {
-            self.driver_gauges.observers().miss();
+            self.driver_gauges.observers().count_missed_context();
             return None;
         }
         let (answer, awaited) = oneshot::channel();
@@ -367,7 +367,7 @@ impl Observers {
         if self.items.is_empty() {
             return;
         }
-        self.driver_gauges.observers().hand_over(self.items.len());
+        self.driver_gauges.observers().count_queued(self.items.len());
         // The thread runs as long as `self` exists.
         let _ = self.sender.send(std::mem::take(&mut self.items));
     }

@@ -70,7 +70,7 @@ impl Peers {
         if let Some(offset) = clock_offset {
             gauges.set_clock_offset(offset);
         }
-        let silence = now.since(gauges.hear(now));
+        let silence = now.since(gauges.record_contact(now));
         (silence > gap_min).then_some(silence).inspect(|_| gauges.count_gap())
     }
 
@@ -94,7 +94,10 @@ impl Peers {
         }
         self.drop_gauges(|name| !is_member(node, name));
         for (name, votes) in members(node).filter(|(name, _)| **name != node.config().node) {
-            self.row_or_insert(name).gauges.insert(gauges.peers().get(name)).follow(now, votes);
+            self.row_or_insert(name)
+                .gauges
+                .insert(gauges.peers().get(name))
+                .track_follower(now, votes);
         }
     }
 

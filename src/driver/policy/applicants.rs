@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::driver::peers::is_member;
 use crate::message::{Request, RequestBody};
 use crate::node::{Input, Node};
-use crate::observer::condition::same_founding;
+use crate::observer::condition::same_bootstrap;
 use crate::types::{NodeId, Time};
 
 /// The lifetime of a join request. An applicant repeats it at least once a second.
@@ -24,7 +24,7 @@ pub(crate) struct Applicant {
 #[cfg(test)]
 impl Applicant {
     /// Returns an unauthenticated applicant.
-    pub(crate) fn unproven(node: NodeId) -> Applicant {
+    pub(crate) fn unauthenticated(node: NodeId) -> Applicant {
         Applicant { node, is_authenticated: false, asked_at: Time::ZERO }
     }
 }
@@ -63,7 +63,7 @@ fn could_join(node: &Node, request: &Request, peer: Option<&NodeId>) -> bool {
     let (me, from) = (node.identity(), &request.from);
     let same_cluster = from.cluster == me.cluster && from.group == me.group;
     let honest = peer.is_none_or(|peer| *peer == from.node);
-    same_cluster && honest && same_founding(me, from) && !is_member(node, &from.node)
+    same_cluster && honest && same_bootstrap(me, from) && !is_member(node, &from.node)
 }
 
 #[cfg(test)]

@@ -74,7 +74,7 @@ impl GroupMut<'_> {
                 caller.answer(self.collective_state());
                 Ok(())
             }
-            Command::Farewell { mut caller } => {
+            Command::AwaitResignation { mut caller } => {
                 if let Some(delivered) = self.io.calls.resignation(self.group.index) {
                     caller.answer(delivered);
                 }

@@ -63,7 +63,7 @@ impl GroupMut<'_> {
             && !self.group.peers.all_have_called(node)
             && self.io.addresses.update_for(&request.node, address, 0).is_some();
         let is_new = self.io.addresses.of(&request.node).as_ref() != Some(address);
-        self.io.inbox.admission().lists(&request.node) && (is_new || is_unannounced)
+        self.io.inbox.admission().is_listed(&request.node) && (is_new || is_unannounced)
     }
 
     /// Probes the new address, and resubmits the request if that member replies. A mistyped address
@@ -110,7 +110,7 @@ impl GroupMut<'_> {
 /// Returns why the result is not a reply from `node`, or `None` if it is.
 fn failure(me: &Identity, node: &NodeId, answer: Result<Reply, CallError>) -> Option<PeerCause> {
     match answer {
-        Ok(reply) => PeerCause::of_stranger(me, node, &reply.from),
+        Ok(reply) => PeerCause::of_wrong_identity(me, node, &reply.from),
         Err(error) => Some(PeerCause::of(&error)),
     }
 }

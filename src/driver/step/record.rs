@@ -103,7 +103,7 @@ impl GroupMut<'_> {
         if group.diagnosis.may_change_readiness() {
             let reason = group.diagnosis.unready(now, &group.node, &group.peers);
             io.inbox.condition().waive(group.index, group.diagnosis.awaits_rollout());
-            io.inbox.condition().lack(group.index, reason);
+            io.inbox.condition().set_unready(group.index, reason);
         }
         let idle_reason = group.idle_reason();
         group.update_lifecycle(now);
@@ -163,7 +163,9 @@ impl GroupMut<'_> {
         // The address of a non-member may have been reassigned.
         let is_wanted = is_member(node, asked) || node.changing_member() == Some(asked);
         let counts = |cause: &PeerCause| *cause == PeerCause::OtherBootstrap || is_wanted;
-        if let Some(cause) = PeerCause::of_stranger(node.identity(), asked, who).filter(counts) {
+        if let Some(cause) =
+            PeerCause::of_wrong_identity(node.identity(), asked, who).filter(counts)
+        {
             peers.record_stray(now, asked, cause.clone());
             diagnosis.record_stray(now, asked, cause);
         }

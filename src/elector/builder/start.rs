@@ -143,7 +143,7 @@ impl ElectorBuilder {
         };
         let electors: Vec<Elector> = handles.into_iter().zip(names).map(elector).collect();
         if let Some(handle) = all_groups.first() {
-            handle.inbox.receive_outsiders(AdminHandler::of(&electors, self.served_journal));
+            handle.inbox.set_admin_service(AdminHandler::of(&electors, self.served_journal));
         }
         Ok(electors)
     }

@@ -84,7 +84,7 @@ impl ElectorBuilder {
         let Some(space) = self.journal_space.clone() else { return Ok(Box::new(opened?)) };
         let open = || FileStorage::open(directory, &config.cluster, &config.node);
         let storage = space.reclaim(opened, open)?;
-        Ok(Box::new(space.yield_to(storage)))
+        Ok(Box::new(space.wrap_storage(storage)))
     }
 }
 

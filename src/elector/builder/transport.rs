@@ -84,7 +84,7 @@ impl ElectorBuilder {
             security: self.security(config),
             backoff_max: self.backoff_max(&config.timing),
         };
-        Ok(Arc::new(GrpcTransport::on(self.net.clone(), grpc).with_rule(self.address_rule())))
+        Ok(Arc::new(GrpcTransport::with_net(self.net.clone(), grpc).with_rule(self.address_rule())))
     }
 
     #[cfg(feature = "grpc")]

@@ -45,7 +45,7 @@ impl Space {
     }
 
     /// Wraps the directory's storage, so that its writes delete the journal on a full disk.
-    pub(crate) fn yield_to(self: Arc<Space>, storage: impl Storage) -> impl Storage {
+    pub(crate) fn wrap_storage(self: Arc<Space>, storage: impl Storage) -> impl Storage {
         Reclaiming { storage, space: self, saved: Vec::new() }
     }
 
@@ -238,7 +238,7 @@ mod tests {
             let (space, started_over) = (Space::new(directory.path()), Arc::default());
             let until_deleted = directory.path().join(needed);
             let disk = FullDisk { until_deleted, started_over: Arc::clone(&started_over), error };
-            let mut storage = space.clone().yield_to(disk);
+            let mut storage = space.clone().wrap_storage(disk);
             storage.save(&states()).expect("there is room");
             for file in [space.current(), space.rotated()] {
                 fs::write(file, "{\"v\":2}\n").expect("a file");

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use crate::clock::Errand;
+use crate::clock::BoxedTask;
 use crate::sim::rng::Rng;
 use crate::types::Time;
 
@@ -70,7 +70,7 @@ struct Task {
     /// Whether this is the thread's main task. The lane's other tasks end with it.
     is_body: bool,
     /// `None` while it runs.
-    future: Option<Errand>,
+    future: Option<BoxedTask>,
     waker: Waker,
 }
 
@@ -156,16 +156,16 @@ impl Executor {
     }
 
     /// Spawns a task on a lane, or drops it if the lane has ended.
-    pub(super) fn spawn(&self, lane: LaneId, future: Errand) {
+    pub(super) fn spawn(&self, lane: LaneId, future: BoxedTask) {
         self.begin(lane, false, future);
     }
 
     /// Spawns the lane's main task. The lane ends when it completes.
-    pub(super) fn spawn_body(&self, lane: LaneId, future: Errand) {
+    pub(super) fn spawn_body(&self, lane: LaneId, future: BoxedTask) {
         self.begin(lane, true, future);
     }
 
-    fn begin(&self, lane: LaneId, is_body: bool, future: Errand) {
+    fn begin(&self, lane: LaneId, is_body: bool, future: BoxedTask) {
         let mut core = self.core();
         if core.lanes[lane.0].ended {
             drop(core);
@@ -277,7 +277,7 @@ impl Executor {
         Step::Polled
     }
 
-    fn choose(&self) -> Option<(TaskId, LaneId, Errand, Waker)> {
+    fn choose(&self) -> Option<(TaskId, LaneId, BoxedTask, Waker)> {
         let core = &mut *self.core();
         let mut woken = lock(&self.0.woken);
         woken.retain(|id| core.tasks.contains_key(id));
@@ -297,7 +297,7 @@ impl Executor {
         Some((id, lane, future, waker))
     }
 
-    fn put_back(&self, id: TaskId, future: Errand) {
+    fn put_back(&self, id: TaskId, future: BoxedTask) {
         let mut core = self.core();
         match core.tasks.get_mut(&id) {
             Some(task) => task.future = Some(future),
@@ -336,7 +336,7 @@ impl Executor {
     }
 
     /// Completes once the running lane is no longer stalled.
-    pub(super) fn caught_up(&self) -> CaughtUp {
+    pub(super) fn after_blocking_call(&self) -> CaughtUp {
         CaughtUp { executor: self.clone(), lane: self.running() }
     }
 

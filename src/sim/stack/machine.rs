@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::executor::{DRIVER, Executor, LaneId, WATCH, WRITER, lock};
-use crate::clock::{Errand, Simulated};
+use crate::clock::{BoxedTask, Simulated};
 use crate::sim::clock::Clock;
 use crate::sim::rng::Rng;
 use crate::types::Time;
@@ -73,7 +73,7 @@ impl Simulated for Machine {
         self.clock.read(self.executor.now())
     }
 
-    fn until(&self, at: Time) -> Errand {
+    fn until(&self, at: Time) -> BoxedTask {
         Box::pin(self.executor.until(self.clock.when(at)))
     }
 
@@ -81,18 +81,18 @@ impl Simulated for Machine {
         lock(&self.rng).next_u64()
     }
 
-    fn spawn(&self, task: Errand) {
+    fn spawn(&self, task: BoxedTask) {
         self.executor.spawn(self.executor.running().unwrap_or(self.user), task);
     }
 
-    fn thread(&self, name: &'static str, body: Errand) {
+    fn thread(&self, name: &'static str, body: BoxedTask) {
         let lane = self.executor.lane(name);
         lock(&self.threads).push(lane);
         self.executor.spawn_body(lane, body);
     }
 
-    fn caught_up(&self) -> Errand {
-        Box::pin(self.executor.caught_up())
+    fn after_blocking_call(&self) -> BoxedTask {
+        Box::pin(self.executor.after_blocking_call())
     }
 }
 
@@ -114,7 +114,7 @@ impl Simulated for NetworkClock {
         self.executor.now()
     }
 
-    fn until(&self, at: Time) -> Errand {
+    fn until(&self, at: Time) -> BoxedTask {
         Box::pin(self.executor.until(at))
     }
 
@@ -122,15 +122,15 @@ impl Simulated for NetworkClock {
         0
     }
 
-    fn spawn(&self, task: Errand) {
+    fn spawn(&self, task: BoxedTask) {
         self.executor.spawn(self.lane, task);
     }
 
-    fn thread(&self, _: &'static str, body: Errand) {
+    fn thread(&self, _: &'static str, body: BoxedTask) {
         self.executor.spawn(self.lane, body);
     }
 
-    fn caught_up(&self) -> Errand {
+    fn after_blocking_call(&self) -> BoxedTask {
         Box::pin(std::future::ready(()))
     }
 }

@@ -14,7 +14,7 @@ use super::history::History;
 use super::machine::Machine;
 use super::options::{Usage, WorkKind};
 use super::transport::Responders;
-use crate::clock::{Errand, Simulated};
+use crate::clock::{BoxedTask, Simulated};
 use crate::elector::{
     BoxError, Elector, ElectorBuilder, Health, LeadError, Leadership, MembershipError,
 };
@@ -94,7 +94,7 @@ impl Process {
 
     async fn sleep(&self, wait: Duration) {
         let machine: &dyn Simulated = &*self.machine;
-        let sleep: Errand = machine.until(machine.now() + wait);
+        let sleep: BoxedTask = machine.until(machine.now() + wait);
         sleep.await;
     }
 

@@ -10,7 +10,7 @@ use super::probe;
 use super::shared::{self, Batch, SharedFile, own_file_path};
 use super::slot::{self, Newest, Owner, SLOT_LEN, Slot};
 use crate::record::HardState;
-use crate::storage::{FEW_GROUPS, StorageError};
+use crate::storage::{SEPARATE_GROUPS_MAX, StorageError};
 use crate::types::{ClusterId, GroupId, NodeId};
 
 /// The state files of a directory: one for each of a few groups, and one shared by all others.
@@ -128,7 +128,7 @@ impl<D: Directory> Store<D> {
         states: &'a [(GroupId, HardState)],
     ) -> Result<(Batch<'a>, Batch<'a>), StorageError> {
         let states: Batch<'a> = states.iter().map(|(group, state)| (group, state)).collect();
-        let are_many = states.len() > FEW_GROUPS;
+        let are_many = states.len() > SEPARATE_GROUPS_MAX;
         let (mut own_batch, mut shared_batch) = (Batch::new(), Batch::new());
         for (group, state) in states {
             self.open_shared(group)?;

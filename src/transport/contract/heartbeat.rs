@@ -23,7 +23,7 @@ pub fn heartbeat(
 struct Sender(mpsc::UnboundedSender<Result<Reply, CallError>>);
 
 impl HeartbeatSender for Sender {
-    fn hear(&self, _: &Request, outcome: Result<Reply, CallError>) {
+    fn complete(&self, _: &Request, outcome: Result<Reply, CallError>) {
         let _ = self.0.send(outcome);
     }
 

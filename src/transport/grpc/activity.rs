@@ -100,7 +100,7 @@ impl Activity {
         let is_unproven = reply.verdict == Verdict::Refused(Reason::Unverified)
             && reply.from.cluster_hash == ClusterHash(0)
             && me.cluster_hash != ClusterHash(0);
-        match PeerCause::of_stranger(me, expected, &reply.from) {
+        match PeerCause::of_wrong_identity(me, expected, &reply.from) {
             Some(PeerCause::OtherBootstrap) if serves_others() => {}
             Some(_) => self.invalid_replies.store(INVALID_REPLIES_MAX, Ordering::Relaxed),
             None if is_unproven && serves_others() => {}

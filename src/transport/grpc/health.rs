@@ -184,8 +184,8 @@ fn status(inbox: &Inbox, service: &str) -> Option<ServingStatus> {
         _ => {
             let rest = service.strip_prefix(LEADER)?;
             let group = if rest.is_empty() { None } else { Some(rest.strip_prefix('/')?) };
-            match inbox.reception() {
-                Some(reception) => reception.leads(group)?,
+            match inbox.admin_service() {
+                Some(admin_service) => admin_service.leads(group)?,
                 None => false,
             }
         }

@@ -67,13 +67,15 @@ pub(super) async fn answer(
     if let Err(reason) = rights.check_read() {
         return text_response(StatusCode::FORBIDDEN, reason);
     }
-    let reception = inbox.reception().filter(|reception| reception.leads(group).is_some());
-    let (Some(reception), Some(identity)) = (reception, inbox.admission().default_identity())
+    let admin_service =
+        inbox.admin_service().filter(|admin_service| admin_service.leads(group).is_some());
+    let (Some(admin_service), Some(identity)) =
+        (admin_service, inbox.admission().default_identity())
     else {
         return text_response(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP);
     };
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let mut response = match reception.journal() {
+    let mut response = match admin_service.journal() {
         Some(source) => {
             stream(source, downloads).await.unwrap_or_else(|error| error_response(&error))
         }

@@ -124,8 +124,8 @@ async fn status(inbox: &Inbox, rights: &Rights, group: Option<String>) -> Respon
     if let Err(reason) = rights.check_read() {
         return text_response(StatusCode::FORBIDDEN, reason);
     }
-    let status = match inbox.reception() {
-        Some(reception) => reception.status(group).await,
+    let status = match inbox.admin_service() {
+        Some(admin_service) => admin_service.status(group).await,
         None => None,
     };
     match status {
@@ -156,8 +156,8 @@ async fn run_admin_command(
         }
     };
     log_order(inbox, operator, group.as_deref(), &order);
-    let done = match inbox.reception() {
-        Some(reception) => reception.carry_out(group, order).await,
+    let done = match inbox.admin_service() {
+        Some(admin_service) => admin_service.run_command(group, order).await,
         None => None,
     };
     match done {
@@ -189,11 +189,11 @@ fn probe(
     in_detail: bool,
 ) -> Option<(bool, String)> {
     if group.is_some() {
-        inbox.reception()?.leads(group)?;
+        inbox.admin_service()?.leads(group)?;
     }
     let (key, is_yes, detail) = match path {
         LEADER => {
-            let (leads, detail) = inbox.reception()?.leader(group)?;
+            let (leads, detail) = inbox.admin_service()?.leader(group)?;
             ("leads", leads, detail)
         }
         READY => {

@@ -135,7 +135,7 @@ impl Admission {
     }
 
     /// Registers a group, given this node's identity in it.
-    pub(crate) fn serve(&self, identity: &Identity) {
+    pub(crate) fn add_group(&self, identity: &Identity) {
         let served = ServedGroup { identity: Arc::new(redacted(identity)), members: Vec::new() };
         let mut state = self.state();
         state.first.get_or_insert_with(|| served.identity.clone());
@@ -144,7 +144,7 @@ impl Admission {
 
     /// Unregisters a group. The last group stays registered while the port closes, because refusing
     /// its requests would tell its members that this node is of another cluster.
-    pub(crate) fn leave(&self, group: &GroupId) {
+    pub(crate) fn remove_group(&self, group: &GroupId) {
         if self.state().groups.len() == 1 {
             return;
         }
@@ -164,7 +164,7 @@ impl Admission {
     }
 
     /// Sets a group's members from its newest record. Returns whether they changed.
-    pub(crate) fn list<'a>(
+    pub(crate) fn set_members<'a>(
         &self,
         group: &GroupId,
         members: impl Iterator<Item = &'a NodeId>,
@@ -186,7 +186,7 @@ impl Admission {
     }
 
     /// Whether any group's record lists `node`. Always true while no group is registered.
-    pub(crate) fn lists(&self, node: &NodeId) -> bool {
+    pub(crate) fn is_listed(&self, node: &NodeId) -> bool {
         let state = self.state();
         state.groups.is_empty() || state.members.contains_key(node)
     }

@@ -21,7 +21,7 @@ enum Destination {
 
 impl Responder {
     /// Returns a responder and the future of its reply.
-    pub(crate) fn alone() -> (Responder, impl Future<Output = Result<Reply, HandleError>>) {
+    pub(crate) fn oneshot() -> (Responder, impl Future<Output = Result<Reply, HandleError>>) {
         let (sender, mut answer) = oneshot::channel();
         let answer = async move {
             match answer.try_recv() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::config::Timing;
 use crate::message::{Identity, Request};
 use crate::node::Node;
-use crate::observer::condition::{ConditionKind, PeerCause, TimingSeen, same_founding};
+use crate::observer::condition::{ConditionKind, PeerCause, TimingSeen, same_bootstrap};
 use crate::types::{NodeId, Time};
 
 /// An anomaly counts as a condition for this long.
@@ -76,7 +76,7 @@ impl Anomalies {
         if request.to != me.node {
             return Some((ConditionKind::WrongAddress, PeerCause::Means(request.to.clone())));
         }
-        if !same_founding(me, from) {
+        if !same_bootstrap(me, from) {
             return Some((ConditionKind::OtherBootstrap, PeerCause::OtherBootstrap));
         }
         if from.timing != me.timing {

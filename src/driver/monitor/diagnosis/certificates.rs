@@ -18,7 +18,7 @@ pub(super) struct Certificates {
 impl Certificates {
     /// Returns whether the report has changed.
     pub(super) fn record(&mut self, gauges: &DriverGauges) -> bool {
-        let Some(report) = gauges.certificate_news(&mut self.seen) else { return false };
+        let Some(report) = gauges.changed_certificate_report(&mut self.seen) else { return false };
         self.report = Some(Box::new(report));
         true
     }

@@ -36,7 +36,7 @@ impl ObserverThread {
         while let Some(items) = queue.recv().await {
             for item in items {
                 self.take(item);
-                self.driver_gauges.observers().note_shown();
+                self.driver_gauges.observers().count_delivered();
             }
             self.log_drops(&mut logged);
         }

@@ -6,13 +6,13 @@ use super::super::faults::{FaultyDisk, Rng, Unsynced};
 use super::super::samples::{cluster, group, largest, node, small};
 use super::super::store::Store;
 use super::*;
-use crate::storage::FEW_GROUPS;
+use crate::storage::SEPARATE_GROUPS_MAX;
 use crate::types::DiskId;
 
 type States = Vec<(GroupId, HardState)>;
 type Step = fn(&mut Store<FaultyDisk>, &States) -> Result<(), StorageError>;
 
-const MANY: usize = FEW_GROUPS + 2;
+const MANY: usize = SEPARATE_GROUPS_MAX + 2;
 /// Where the head and the log of each slot begin in the smallest file.
 const HEADS: [usize; 2] = [0, SLOT_LEN];
 const LOGS: [usize; 2] = [2 * SLOT_LEN, 3 * SLOT_LEN];
@@ -97,14 +97,14 @@ fn a_save_writes_only_the_changed_states() {
 
 #[test]
 fn a_group_stays_where_it_was_created_while_others_come_and_go() {
-    let (disk, _) = settled(FEW_GROUPS);
+    let (disk, _) = settled(SEPARATE_GROUPS_MAX);
     assert!(!disk.has(NAME));
     save(&mut store(&disk), 0..10, 3);
     save(&mut store(&disk), 10..11, 4);
     store(&disk).start_over(&batch(7..9, &small(5))).expect("a sound disk");
     store(&disk).save(&batch(11..13, &largest(6))).expect("the file grows");
     assert_eq!(terms(&disk, 14), [3, 3, 3, 3, 3, 3, 3, 5, 5, 3, 4, 6, 6, 0]);
-    assert!((0..14).all(|at| disk.has(&file_name(&id(at))) == (at < FEW_GROUPS)));
+    assert!((0..14).all(|at| disk.has(&file_name(&id(at))) == (at < SEPARATE_GROUPS_MAX)));
 }
 
 /// Returns each write path: its name, the earlier saves, the call, and the call's states.
