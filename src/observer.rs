@@ -33,6 +33,7 @@ pub use deprecated::*;
 #[cfg(feature = "telemetry")]
 pub(crate) use gauges::TelemetryProbe;
 pub use gauges::{DriverGauges, Gauges, Lag, ObserverBacklog, Traffic};
+pub(crate) use lifecycle::HandoverNote;
 pub use lifecycle::{HandoverReason, WorkFailure, WorkState};
 pub use peers::{PeerGauges, Peers};
 pub use report::{MemberReport, PeerContact, ReportKind, SignOfLife};

@@ -26,7 +26,7 @@ pub use health::{Health, HealthWatch};
 pub(crate) use heartbeat::HeartbeatSender;
 pub use heartbeat::PendingHeartbeat;
 pub use inbox::Inbox;
-pub(crate) use inbox::{Arrivals, InboundRequest, Responder};
+pub(crate) use inbox::{Arrivals, Extras, InboundRequest, Responder};
 pub use readiness::Unready;
 
 /// Carries requests between members. One transport serves every group of a process.

@@ -6,7 +6,7 @@
 //! | connections | connections to peers that were made or lost | the transport, which waits |
 //! | commands | API calls, and the end of work | nothing: they come from this process |
 //! | members | requests from members | a share of the lane for each name |
-//! | strangers | requests from non-members | a few dozen |
+//! | non_members | requests from non-members | a few dozen |
 //!
 //! The last three have a quota for each iteration of the loop. A flood in one lane delays the
 //! others by at most that quota, and a deadline by at most one iteration.
@@ -207,7 +207,13 @@ mod tests {
             newer_start: None,
         };
         let (reply, _) = Responder::oneshot();
-        InboundRequest { request, context: TraceContext::NONE, peer: None, addresses: None, reply }
+        InboundRequest {
+            request,
+            context: TraceContext::NONE,
+            peer: None,
+            extras: crate::transport::Extras::default(),
+            reply,
+        }
     }
 
     /// Input that a lease depends on comes first, and each limited lane gets its quota.

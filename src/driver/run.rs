@@ -27,7 +27,7 @@ use crate::message::Identity;
 use crate::node::{Input, Node};
 use crate::observer::Gauges;
 use crate::record::HardState;
-use crate::transport::{AnyTransport, Arrivals, InboundRequest, Inbox};
+use crate::transport::{AnyTransport, Arrivals, Extras, InboundRequest, Inbox};
 use crate::types::{GroupId, NodeId, Time};
 
 /// The yields that a message needs to reach its socket: for its own task and its connection's.
@@ -279,7 +279,7 @@ impl Driver {
             }
             Mail::MemberRequest(request) => self.receive_member_request(request),
             Mail::StrangerRequest(request) => {
-                let request = InboundRequest { addresses: None, ..request };
+                let request = InboundRequest { extras: Extras::default(), ..request };
                 self.receive_request(self.group_of(&request), request);
                 self.log_refusals();
             }
@@ -335,12 +335,15 @@ impl Driver {
     }
 
     fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
-        let InboundRequest { request, context, peer, addresses, reply } = inbound;
+        let InboundRequest { request, context, peer, extras, reply } = inbound;
         self.with_group(at, |group| {
-            if let Some(encoded) = &addresses
+            if let Some(encoded) = &extras.addresses
                 && is_of_this_cluster(&group.group.node, &request.from)
             {
                 group.io.receive_addresses(&request.from.node, encoded);
+            }
+            if let Some(note) = extras.handover {
+                group.report_received_handover(&request, peer.as_ref(), note);
             }
             let (group_index, is_traced) = (group.group.index, context.is_valid());
             let call = group.io.open_request(OpenRequest { group: group_index, reply, is_traced });

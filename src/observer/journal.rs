@@ -28,6 +28,7 @@
 //! {"v":2,"run":{...},"work":"stalled","work_term":4,"silent_ms":32004,"role":"leader","in_term":4}
 //! {"v":2,"run":{...},"work":"failed","work_term":4,"ran_ms":212,"failure":"exit","exit_status":3,"text":"exit status 3","role":"leader","in_term":4}
 //! {"v":2,"run":{...},"handover":"failure","role":"leader","in_term":4}
+//! {"v":2,"run":{...},"handover_from":"n1","reason":"failure","stalled":false,"role":"follower","in_term":4,"leader":"n1"}
 //! ```
 //!
 //! | field | meaning | if absent |

@@ -185,9 +185,49 @@ impl HandoverReason {
     ];
 }
 
+/// The reason for a handover, as a leader sends it to its followers. They record it, so that it is
+/// known when the leader's own journal is lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct HandoverNote {
+    pub(crate) reason: HandoverReason,
+    /// Whether the failure was a stall.
+    pub(crate) has_stalled: bool,
+}
+
+#[cfg(feature = "grpc")]
+impl HandoverNote {
+    const STALL: &str = "stall";
+
+    pub(crate) fn code(self) -> &'static str {
+        if self.has_stalled { Self::STALL } else { self.reason.code() }
+    }
+
+    /// Returns `None` for an unknown code, which a later release may send.
+    pub(crate) fn parse(code: &[u8]) -> Option<HandoverNote> {
+        use HandoverReason as R;
+        let planned = [R::Drain, R::Witness, R::Failback, R::Removal, R::Shutdown, R::Request];
+        let others = [R::Failure, R::Finished, R::Idle, R::Unfit, R::Storage];
+        let notes = planned.into_iter().chain(others).map(|reason| (reason, false));
+        let mut notes = notes
+            .chain([(R::Failure, true)])
+            .map(|(reason, has_stalled)| HandoverNote { reason, has_stalled });
+        notes.find(|note| note.code().as_bytes() == code)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(all(feature = "grpc", feature = "telemetry"))]
+    #[test]
+    fn every_handover_code_is_parsed_and_unknown_ones_are_not() {
+        let parsed = |code: &str| HandoverNote::parse(code.as_bytes()).map(HandoverNote::code);
+        for &code in HandoverReason::CODES.iter().chain(&["stall"]) {
+            assert_eq!(parsed(code), Some(code));
+        }
+        assert_eq!(parsed("later"), None);
+    }
 
     #[test]
     fn a_long_error_is_cut_between_characters() {

@@ -102,6 +102,17 @@ pub enum ReportKind {
         /// The reason.
         reason: HandoverReason,
     },
+    /// This member's leader has given up leadership, and has sent the reason. Only the built-in
+    /// transports carry it, and in a transfer only to the successor.
+    #[non_exhaustive]
+    HandoverReceived {
+        /// The former leader.
+        from: NodeId,
+        /// The reason.
+        reason: HandoverReason,
+        /// Whether the failure of its work was a stall.
+        has_stalled: bool,
+    },
 }
 
 /// A liveness report. A member sends one at its start, about a second after its leader or a contact

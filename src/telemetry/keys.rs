@@ -33,6 +33,7 @@ pub(super) mod span {
     pub(in crate::telemetry) const WORK_STALLED: &str = "raft.work.stalled";
     pub(in crate::telemetry) const WORK_RESUMED: &str = "raft.work.resumed";
     pub(in crate::telemetry) const HANDOVER: &str = "raft.handover";
+    pub(in crate::telemetry) const HANDOVER_RECEIVED: &str = "raft.handover.received";
 }
 
 /// The `error.type` of spans whose work was dropped.

@@ -103,6 +103,7 @@ impl Checker {
         | Fact::WorkDropped { .. }
         | Fact::WorkOutcome { .. }
         | Fact::Handover { .. }
+        | Fact::HandoverReceived { .. }
         | Fact::PeerLost { .. }
         | Fact::PeerRegained { .. } = record.fact
         {

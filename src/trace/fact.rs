@@ -549,6 +549,16 @@ pub enum Fact {
         /// The reason code: `failure`, `drain`, `failback`, `request`.
         reason: Name,
     },
+    /// A follower received the reason why its leader gave up leadership.
+    #[non_exhaustive]
+    HandoverReceived {
+        /// The former leader.
+        from: Name,
+        /// The reason code, as in [`Fact::Handover`].
+        reason: Name,
+        /// Whether the failure of its work was a stall.
+        has_stalled: bool,
+    },
 
     /// A summary of repetitive events that a journal omitted.
     Repeated {

@@ -38,6 +38,9 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
         return Some(Fact::WorkOutcome { term, ran, failure });
     } else if let Some(reason) = name("handover") {
         return Some(Fact::Handover { reason });
+    } else if let Some(from) = name("handover_from") {
+        let (reason, has_stalled) = (name("reason")?, line.flag("stalled")?);
+        return Some(Fact::HandoverReceived { from, reason, has_stalled });
     } else if let Some(code) = name("condition") {
         return condition(code, line.flag("holds")?, line.text("peers"), line.text("text"), names);
     }
@@ -104,6 +107,11 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
             holds: span.name == "raft.work.stalled",
         },
         "raft.handover" => Fact::Handover { reason: name("raft.handover.reason")? },
+        "raft.handover.received" => Fact::HandoverReceived {
+            from: name("raft.peer.id")?,
+            reason: name("raft.handover.reason")?,
+            has_stalled: attributes.text("raft.work.failure") == Some("stalled"),
+        },
         "raft.condition" => {
             let (code, holds) = (name("raft.condition.kind")?, "raft.condition.holds");
             let [peers, text] =

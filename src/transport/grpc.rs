@@ -74,6 +74,8 @@ pub use tls::Tls;
 const TRACEPARENT: &str = "traceparent";
 /// The metadata key of the addresses of members that were added or moved.
 const ADDED_PEERS: &str = "hustings-peers";
+/// The metadata key of the reason for a handover.
+const HANDOVER: &str = "hustings-handover";
 
 /// The configuration of a [`GrpcTransport`].
 #[derive(Debug, Clone)]

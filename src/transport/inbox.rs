@@ -4,6 +4,7 @@
 //! Without authentication, a client can claim a member's name and share that member's quota: at
 //! most [`PER_MEMBER_MAX`] requests may be queued under one name.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -12,10 +13,10 @@ use tokio::sync::mpsc;
 
 use super::{AdminService, HandleError, HealthCell, HealthWatch};
 use crate::clock::Clock;
-use crate::message::{Reply, Request};
+use crate::message::{Reply, Request, RequestBody};
 use crate::node::Input;
-use crate::observer::{DriverGauges, Traffic};
-use crate::types::{NodeId, TraceContext};
+use crate::observer::{DriverGauges, HandoverNote, Traffic};
+use crate::types::{GroupId, NodeId, Term, TraceContext};
 
 mod admission;
 mod responder;
@@ -48,6 +49,8 @@ pub struct Inbox {
     handler: Arc<HandlerSlot>,
     /// The addresses of added or moved members, which this member's requests carry.
     addresses: Arc<Mutex<Bytes>>,
+    /// Each group's newest handover by this member, with the term that it ends.
+    handovers: Arc<Mutex<BTreeMap<GroupId, (Term, HandoverNote)>>>,
 }
 
 /// Holds the handler of probes, status requests and admin commands, once it is set.
@@ -68,8 +71,16 @@ pub(crate) struct InboundRequest {
     pub(crate) context: TraceContext,
     /// The sender, if the transport has authenticated it.
     pub(crate) peer: Option<NodeId>,
-    pub(crate) addresses: Option<Arc<str>>,
+    pub(crate) extras: Extras,
     pub(crate) reply: Responder,
+}
+
+/// The data that the built-in transports carry beside a request, whose type cannot grow.
+#[derive(Debug, Default)]
+pub(crate) struct Extras {
+    /// The addresses of added or moved members.
+    pub(crate) addresses: Option<Arc<str>>,
+    pub(crate) handover: Option<HandoverNote>,
 }
 
 /// The driver's end of an [`Inbox`].
@@ -84,15 +95,24 @@ impl Inbox {
     /// Returns an inbox and the driver's end of it.
     pub(crate) fn of_driver(clock: Clock) -> (Inbox, Arrivals) {
         let (members, from_members) = mpsc::channel(CAPACITY);
-        let (non_members, from_strangers) = mpsc::channel(NON_MEMBER_CAPACITY);
+        let (non_members, from_non_members) = mpsc::channel(NON_MEMBER_CAPACITY);
         let (connections, changes) = mpsc::channel(CAPACITY);
         let admission = Arc::new(Admission::with_clock(clock.clone()));
         let condition = Arc::new(HealthCell::with_clock(clock));
         let arrivals =
-            Arrivals { members: from_members, non_members: from_strangers, connections: changes };
-        let (handler, addresses) = (Arc::default(), Arc::default());
+            Arrivals { members: from_members, non_members: from_non_members, connections: changes };
+        let (handler, addresses, handovers) = Default::default();
         (
-            Inbox { members, non_members, connections, admission, condition, handler, addresses },
+            Inbox {
+                members,
+                non_members,
+                connections,
+                admission,
+                condition,
+                handler,
+                addresses,
+                handovers,
+            },
             arrivals,
         )
     }
@@ -110,6 +130,7 @@ impl Inbox {
             condition: Arc::default(),
             handler: Arc::default(),
             addresses: Arc::default(),
+            handovers: Arc::default(),
         };
         (inbox, arrived, changes)
     }
@@ -167,19 +188,19 @@ impl Inbox {
         context: TraceContext,
         peer: Option<NodeId>,
     ) -> Result<Reply, HandleError> {
-        self.handle_with(request, context, peer, None).await
+        self.handle_with(request, context, peer, Extras::default()).await
     }
 
-    /// Like [`Inbox::handle`], for a request that carries the addresses of added members.
+    /// Like [`Inbox::handle`], for a request with [`Extras`].
     pub(super) async fn handle_with(
         &self,
         request: Request,
         context: TraceContext,
         peer: Option<NodeId>,
-        addresses: Option<Arc<str>>,
+        extras: Extras,
     ) -> Result<Reply, HandleError> {
         let (reply, answer) = Responder::oneshot();
-        self.enqueue(request, context, peer, addresses, reply);
+        self.enqueue(request, context, peer, extras, reply);
         answer.await
     }
 
@@ -194,13 +215,28 @@ impl Inbox {
         (!text.is_empty()).then(|| text.clone())
     }
 
+    /// Sets the reason that this member's `Resign` and `TimeoutNow` requests of `term` carry.
+    pub(crate) fn set_handover(&self, group: GroupId, term: Term, note: HandoverNote) {
+        self.handovers.lock().unwrap_or_else(PoisonError::into_inner).insert(group, (term, note));
+    }
+
+    /// Returns the reason to send with `request`, if it ends a leadership.
+    pub(super) fn handover_of(&self, request: &Request) -> Option<HandoverNote> {
+        if !matches!(request.body, RequestBody::Resign | RequestBody::TimeoutNow) {
+            return None;
+        }
+        let handovers = self.handovers.lock().unwrap_or_else(PoisonError::into_inner);
+        let (term, note) = handovers.get(&request.from.group)?;
+        (*term == request.term).then_some(*note)
+    }
+
     /// Queues or refuses a request without waiting. The outcome goes to `reply`.
     pub(super) fn enqueue(
         &self,
         request: Request,
         context: TraceContext,
         peer: Option<NodeId>,
-        addresses: Option<Arc<str>>,
+        extras: Extras,
         reply: Responder,
     ) {
         let lane = self.admission.lane(&request, peer.as_ref());
@@ -219,7 +255,7 @@ impl Inbox {
         };
         let error = match queue.try_reserve() {
             Ok(permit) => {
-                return permit.send(InboundRequest { request, context, peer, addresses, reply });
+                return permit.send(InboundRequest { request, context, peer, extras, reply });
             }
             Err(mpsc::error::TrySendError::Full(())) => self.rejected(HandleError::Overloaded),
             Err(mpsc::error::TrySendError::Closed(())) => HandleError::Stopped,

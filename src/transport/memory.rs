@@ -12,7 +12,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use tokio_util::sync::CancellationToken;
 
-use super::{Inbox, PendingHeartbeat, Transport, TransportError};
+use super::{Extras, Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::clock::Clock;
 use crate::message::{CallError, Reply, Request};
 use crate::node::Input;
@@ -299,12 +299,17 @@ impl MemoryTransport {
                 .clock
                 .spawn(async move { drop(inbox.handle(request, context, Some(peer)).await) });
         }
-        let addresses =
-            self.network.lock().listeners.get(&self.node).and_then(|me| me.inbox.addresses());
-        let addresses = addresses.and_then(|text| str::from_utf8(&text).ok().map(Arc::from));
+        let request = arrived()?;
+        let extras = self.network.lock().listeners.get(&self.node).map(|me| Extras {
+            addresses: me
+                .inbox
+                .addresses()
+                .and_then(|text| str::from_utf8(&text).ok().map(Arc::from)),
+            handover: me.inbox.handover_of(&request),
+        });
         match listener
             .inbox
-            .handle_with(arrived()?, context, Some(self.node.clone()), addresses)
+            .handle_with(request, context, Some(self.node.clone()), extras.unwrap_or_default())
             .await
         {
             Ok(reply) => {

@@ -8,11 +8,11 @@ use crate::driver::error::LossCause;
 use crate::driver::lease::guard::Guard;
 use crate::driver::monitor::diagnosis;
 use crate::driver::peers::other_members;
-use crate::event::Event;
-use crate::message::Willingness;
+use crate::event::{Event, EventKind, Revocation};
+use crate::message::{Request, Willingness};
 use crate::node::Input;
-use crate::observer::{ReportKind, WorkFailure};
-use crate::types::{Millis, Term};
+use crate::observer::{HandoverNote, HandoverReason, ReportKind, WorkFailure};
+use crate::types::{Millis, NodeId, Term};
 
 impl GroupMut<'_> {
     /// Records the end of one call's work. The leadership lasts until the last call's work ends.
@@ -116,8 +116,39 @@ impl GroupMut<'_> {
     pub(super) fn report_handover(&mut self, events: &[Event]) {
         let has_failed =
             events.first().is_some_and(|event| self.group.lifecycle.has_failed_in(event.term));
-        if let Some(reason) = self.group.handovers.record(events, has_failed) {
-            self.report(ReportKind::Handover { reason });
+        let Some(reason) = self.group.handovers.record(events, has_failed) else { return };
+        self.report(ReportKind::Handover { reason });
+        let Some(term) = events.first().map(|event| event.term) else { return };
+        let is_stall = |event: &Event| {
+            matches!(event.kind, EventKind::GuardRevoked { cause: Revocation::WorkStalled, .. })
+        };
+        let has_stalled = match (reason, self.group.lifecycle.end_in(term)) {
+            _ if events.iter().any(is_stall) => true,
+            (HandoverReason::Failure, Some((WorkEnd::Failed(failure), _))) => {
+                *failure == WorkFailure::Stalled
+            }
+            // The leader yields after failures in earlier terms. No work has failed in this one.
+            (HandoverReason::Failure, _) => return,
+            _ => false,
+        };
+        let note = HandoverNote { reason, has_stalled };
+        self.io.inbox.set_handover(self.group.id.clone(), term, note);
+    }
+
+    /// Reports the reason that came with a request, if the current leader sent it. Call before the
+    /// step, in which this node forgets that leader.
+    pub(in crate::driver) fn report_received_handover(
+        &mut self,
+        request: &Request,
+        peer: Option<&NodeId>,
+        HandoverNote { reason, has_stalled }: HandoverNote,
+    ) {
+        let (node, from) = (&self.group.node, &request.from.node);
+        if (node.leader(), node.term()) == (Some(from), request.term)
+            && request.from.cluster_hash == node.identity().cluster_hash
+            && peer.is_none_or(|peer| peer == from)
+        {
+            self.report(ReportKind::HandoverReceived { from: from.clone(), reason, has_stalled });
         }
     }
 

@@ -114,6 +114,12 @@ enum Body<'a> {
         handover: &'static str,
         role: &'static str,
     },
+    HandoverReceived {
+        handover_from: &'a NodeId,
+        reason: &'static str,
+        stalled: bool,
+        role: &'static str,
+    },
 }
 
 impl ReportLine<'_> {
@@ -159,11 +165,16 @@ impl ReportLine<'_> {
                 Body::WorkStalled { work, work_term, silent_ms: millis(silent_for), role }
             }
             ReportKind::Handover { reason } => Body::Handover { handover: reason.code(), role },
+            ReportKind::HandoverReceived { from, reason, has_stalled } => {
+                let (reason, stalled) = (reason.code(), *has_stalled);
+                Body::HandoverReceived { handover_from: from, reason, stalled, role }
+            }
         };
         let term = match report.kind {
             ReportKind::WorkOutcome { .. }
             | ReportKind::WorkStalled { .. }
-            | ReportKind::Handover { .. } => TermField::InTerm(*term),
+            | ReportKind::Handover { .. }
+            | ReportKind::HandoverReceived { .. } => TermField::InTerm(*term),
             _ => TermField::Term(*term),
         };
         ReportLine {

@@ -476,5 +476,6 @@ pub const SPANS: &[Span] = {
         reports::WORK_STALLED,
         reports::WORK_RESUMED,
         reports::HANDOVER,
+        reports::HANDOVER_RECEIVED,
     ]
 };

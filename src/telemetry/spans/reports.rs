@@ -95,5 +95,13 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
         ReportKind::Handover { reason } => {
             (span::HANDOVER, vec![keys::code("raft.handover.reason", reason.code())])
         }
+        ReportKind::HandoverReceived { from, reason, has_stalled } => {
+            let sent = [
+                keys::node("raft.peer.id", from),
+                keys::code("raft.handover.reason", reason.code()),
+            ];
+            let stall = has_stalled.then(|| keys::code("raft.work.failure", "stalled"));
+            (span::HANDOVER_RECEIVED, sent.into_iter().chain(stall).collect())
+        }
     }
 }

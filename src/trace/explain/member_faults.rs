@@ -19,7 +19,7 @@ const STALLS_WITHIN: Duration = Duration::from_secs(60);
 impl<'h> IncidentContext<'h> {
     pub(super) fn member_faults(&self, node: &Name) -> Vec<Finding> {
         let found = [
-            self.handover_finding(node),
+            self.handover_finding(node).or_else(|| self.received_handover_finding(node)),
             self.disk_finding(node),
             self.stall_finding(node),
             self.exit_finding(node),
@@ -68,21 +68,8 @@ impl<'h> IncidentContext<'h> {
         let standby = self.members.standby(node, era.led_until());
         let reason = era.handover.as_deref().or(standby).or(cause.flatten()).or(revoked);
         let reason = reason.or(era.end.as_deref())?;
-        let why = match reason {
-            "drain" | "drained" => "it was drained".to_owned(),
-            "witness" => "it is a witness".to_owned(),
-            "failback" => "failback to a higher priority".to_owned(),
-            "removal" => "it was being removed".to_owned(),
-            "shutdown" => "it shut down".to_owned(),
-            "request" | "resigning" => "on request".to_owned(),
-            "api" => "a transfer".to_owned(),
-            "finished" => "its work finished".to_owned(),
-            "work_ended" => "its work ended".to_owned(),
-            "idle" => "it had no work".to_owned(),
-            other => plain(other),
-        };
         let to = to.map(|to| format!(" to {to}")).unwrap_or_default();
-        let text = format!("{node} gave up leadership{to} ({why})");
+        let text = format!("{node} gave up leadership{to} ({})", describe_handover(reason));
         let mut finding = self.finding(Cause::Planned, &[node], text);
         if matches!(reason, "unfit" | "failure" | "work_stalled") || revoked == Some("work_stalled")
         {
@@ -91,6 +78,27 @@ impl<'h> IncidentContext<'h> {
             );
         }
         Some(finding)
+    }
+
+    /// Uses the reason that the leader sent to a follower, if its own records lack the handover.
+    fn received_handover_finding(&self, node: &Name) -> Option<Finding> {
+        let era = self.before.filter(|era| era.leader == *node && era.end.is_none())?;
+        let mut of_term = self.events.iter().filter(|event| event.record.term == Some(era.term));
+        let (by, reason, has_stalled) = of_term.find_map(|event| match &event.record.fact {
+            Fact::HandoverReceived { from, reason, has_stalled } if from == node => {
+                Some((event.node(), reason, *has_stalled))
+            }
+            _ => None,
+        })?;
+        let (cause, why) = match &**reason {
+            "failure" if has_stalled => (Cause::WorkStalled, "its work stalled".to_owned()),
+            "failure" => (Cause::WorkFailed, "its work failed".to_owned()),
+            // The disk may be slow or failed.
+            "storage" => return None,
+            other => (Cause::Planned, describe_handover(other)),
+        };
+        let text = format!("{node} gave up leadership ({why}), as it told {by}");
+        Some(self.finding(cause, &[node], text))
     }
 
     fn exit_finding(&self, node: &Name) -> Option<Finding> {
@@ -297,5 +305,21 @@ impl<'h> IncidentContext<'h> {
             };
             raised.into_iter().map(|(code, about)| (event.node(), &**code, about))
         })
+    }
+}
+
+fn describe_handover(reason: &str) -> String {
+    match reason {
+        "drain" | "drained" => "it was drained".to_owned(),
+        "witness" => "it is a witness".to_owned(),
+        "failback" => "failback to a higher priority".to_owned(),
+        "removal" => "it was being removed".to_owned(),
+        "shutdown" => "it shut down".to_owned(),
+        "request" | "resigning" => "on request".to_owned(),
+        "api" => "a transfer".to_owned(),
+        "finished" => "its work finished".to_owned(),
+        "work_ended" => "its work ended".to_owned(),
+        "idle" => "it had no work".to_owned(),
+        other => plain(other),
     }
 }

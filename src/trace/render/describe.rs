@@ -163,6 +163,9 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("work of T{term} has shown no progress for {}", spoken(*silent_for))
         }
         Fact::Handover { reason } => format!("gives up leadership: {}", plain(reason)),
+        Fact::HandoverReceived { from, reason, .. } => {
+            format!("learns why {from} gave up leadership: {}", plain(reason))
+        }
         Fact::WorkDropped { term, cause, .. } => format!("drops work of T{term}: {}", plain(cause)),
         Fact::PeerRegained { peer } => format!("reaches {peer} again"),
         Fact::Condition { holds: true, text, .. } => format!("warns: {text}"),

@@ -21,6 +21,7 @@ use super::activity::Activity;
 use super::error::call_error;
 use super::frames::{Decoder, Encoder, Framed, Header, Kind, SLOTS_MAX};
 use crate::message::{CallError, Reply, Request};
+use crate::observer::HandoverNote;
 use crate::transport::PendingHeartbeat;
 use crate::types::TraceContext;
 
@@ -76,11 +77,12 @@ impl FrameClient {
         request: &Request,
         context: TraceContext,
         added_peers: Option<&MetadataValue<Ascii>>,
+        handover: Option<HandoverNote>,
     ) -> Outcome {
         let (sender, outcome) = oneshot::channel();
         let _guard = {
             let mut calls = self.lock();
-            let call = calls.send(request, context, added_peers)?;
+            let call = calls.send(request, context, added_peers, handover)?;
             calls.waiters.insert(call, sender);
             CallGuard { client: self, call }
         };
@@ -97,7 +99,7 @@ impl FrameClient {
     ) {
         let mut calls = self.lock();
         calls.expire_heartbeats(now);
-        match calls.send(heartbeat.request(), TraceContext::NONE, added_peers) {
+        match calls.send(heartbeat.request(), TraceContext::NONE, added_peers, None) {
             Ok(call) => calls.heartbeats.push_back((call, now + deadline, heartbeat)),
             Err(error) => heartbeat.end(Err(error)),
         }
@@ -115,6 +117,7 @@ impl Calls {
         request: &Request,
         context: TraceContext,
         added_peers: Option<&MetadataValue<Ascii>>,
+        handover: Option<HandoverNote>,
     ) -> Result<u64, CallError> {
         if self.is_closed {
             return Err(CallError::Closed);
@@ -130,6 +133,9 @@ impl Calls {
         let before = self.send_buffer.len();
         if let Some(traceparent) = context.to_traceparent() {
             Header::of(Kind::CONTEXT).write(traceparent.as_bytes(), &mut self.send_buffer);
+        }
+        if let Some(note) = handover {
+            Header::of(Kind::HANDOVER).write(note.code().as_bytes(), &mut self.send_buffer);
         }
         self.last_call += 1;
         if let Err(error) = self.encoder.write(self.last_call, request, &mut self.send_buffer) {

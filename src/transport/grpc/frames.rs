@@ -56,6 +56,8 @@ impl Kind {
     pub(super) const WELCOME: Kind = Kind(6);
     /// A keepalive from the server, which the client echoes.
     pub(super) const PING: Kind = Kind(7);
+    /// The reason for the handover that the next request completes.
+    pub(super) const HANDOVER: Kind = Kind(8);
 }
 
 /// A frame header without the length field.

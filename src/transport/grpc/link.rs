@@ -29,9 +29,9 @@ use super::net::Net;
 use super::security::Security;
 use super::service::election_client::ElectionClient;
 use super::tasks::ConnectionTasks;
-use super::{ADDED_PEERS, TRACEPARENT};
+use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
 use crate::message::{CallError, Reply, Request, RequestKind};
-use crate::observer::Traffic;
+use crate::observer::{HandoverNote, Traffic};
 use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
 
@@ -80,14 +80,15 @@ impl Protocol {
         request: Request,
         context: TraceContext,
         added_peers: Option<MetadataValue<Ascii>>,
+        handover: Option<HandoverNote>,
     ) -> Result<Reply, CallError> {
         match self {
             Protocol::Frames(frame_client) => {
-                frame_client.call(&request, context, added_peers.as_ref()).await
+                frame_client.call(&request, context, added_peers.as_ref(), handover).await
             }
             // Boxed: this future has several kilobytes, which would enlarge every call's future.
             Protocol::Grpc(client) => {
-                Box::pin(call_by_grpc(*client, request, context, added_peers)).await
+                Box::pin(call_by_grpc(*client, request, context, added_peers, handover)).await
             }
         }
     }
@@ -98,11 +99,15 @@ async fn call_by_grpc(
     request: Request,
     context: TraceContext,
     added_peers: Option<MetadataValue<Ascii>>,
+    handover: Option<HandoverNote>,
 ) -> Result<Reply, CallError> {
     let kind = request.body.kind();
     let mut request = tonic::Request::new(request);
     let traceparent = context.to_traceparent().and_then(|text| text.try_into().ok());
-    for (key, value) in [(ADDED_PEERS, added_peers), (TRACEPARENT, traceparent)] {
+    let handover = handover.map(|note| MetadataValue::from_static(note.code()));
+    for (key, value) in
+        [(ADDED_PEERS, added_peers), (TRACEPARENT, traceparent), (HANDOVER, handover)]
+    {
         if let Some(value) = value {
             request.metadata_mut().insert(key, value);
         }

@@ -152,7 +152,8 @@ impl Peer {
     ) -> Result<Reply, CallError> {
         let Connection { protocol, activity } = self.connection()?;
         let sender = request.from.clone();
-        let call = pin!(protocol.call(request, context, added_peers));
+        let handover = self.inbox.handover_of(&request);
+        let call = pin!(protocol.call(request, context, added_peers, handover));
         let reply = self.await_reply(call, &activity, deadline).await?;
         // The reply may come from another node than the expected one.
         activity.check_responder(&sender, &self.to.node, &reply);
@@ -169,7 +170,7 @@ impl Peer {
         traffic: &Arc<Traffic>,
     ) -> Result<Reply, CallError> {
         let link = self.attempt(traffic, 1).await.map_err(|error| connect_error(&error))?;
-        link.connection.protocol.clone().call(request, TraceContext::NONE, None).await
+        link.connection.protocol.clone().call(request, TraceContext::NONE, None, None).await
     }
 
     /// Sends a heartbeat. On a gRPC connection, drops it to have it resent by [`Peer::call`].

@@ -17,7 +17,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::sync::Notify;
 use tonic::Status;
 use tonic::codegen::{Service as _, http};
-use tonic::metadata::MetadataMap;
+use tonic::metadata::{MetadataMap, MetadataValue};
 
 use self::client::{Client, ServerState};
 use self::connections::Connections;
@@ -32,10 +32,11 @@ use super::peers::Peers;
 use super::security::{Caller, Rights};
 use super::service::election_server::{Election, ElectionServer};
 use super::tasks::{ConnectionTasks, Spawner};
-use super::{ADDED_PEERS, TRACEPARENT};
+use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
 use super::{health, response, routes};
 use crate::message::{Reason, Reply, Request, RequestKind, Verdict};
-use crate::transport::inbox::RateLimit;
+use crate::observer::HandoverNote;
+use crate::transport::inbox::{Extras, RateLimit};
 use crate::transport::{ADDRESSES_LEN_MAX, HandleError, Inbox};
 use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
@@ -300,8 +301,11 @@ impl Session {
         kind: RequestKind,
     ) -> Result<tonic::Response<Reply>, Status> {
         let context = trace_context(request.metadata());
-        let added_peers =
-            request.metadata().get(ADDED_PEERS).and_then(|text| addresses(text.as_bytes()));
+        let metadata = |key| request.metadata().get(key).map(MetadataValue::as_bytes);
+        let extras = Extras {
+            addresses: metadata(ADDED_PEERS).and_then(addresses),
+            handover: metadata(HANDOVER).and_then(HandoverNote::parse),
+        };
         let request = request.into_inner();
         if request.body.kind() != kind {
             return Err(Status::invalid_argument(format!(
@@ -310,7 +314,7 @@ impl Session {
             )));
         }
         let sender = self.authenticate(&request)?;
-        let reply = self.inbox.handle_with(request, context, sender, added_peers).await;
+        let reply = self.inbox.handle_with(request, context, sender, extras).await;
         if !self.may_reply_now(reply.as_ref()) {
             tokio::time::sleep(REFUSAL_DELAY).await;
         }

@@ -148,7 +148,7 @@ impl Admission {
         if self.state().groups.len() == 1 {
             return;
         }
-        self.list(group, std::iter::empty());
+        self.set_members(group, std::iter::empty());
         let state = &mut *self.state();
         state.groups.remove(group);
         if state.first.as_ref().is_some_and(|first| first.group == *group)

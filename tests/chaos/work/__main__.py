@@ -18,8 +18,7 @@ from kinds import KINDS
 from stage import ENV, HERE, HOST, OPEN, PORTS, Disturbed, Stage, read, until
 
 IN_JAEGER = ("fails_once", "exits_0", "stalls", "leader_killed", "transfer", "all_drained")
-# Survivors and a live cluster lack the journal of a dead leader, which alone shows why it went.
-RIGHT_MIN = {("journals", "spans", "jaeger"): 0.95, ("survivors", "live"): 0.75}
+RIGHT_MIN = 0.95
 
 
 @contextlib.contextmanager
@@ -54,8 +53,8 @@ def score(directory, page=None):
         ("journals", truth, 0, read(*end, *directory.glob("?.journal"))),
         ("spans", truth, 0, read(*end, directory / "spans.jsonl")),
     ]
+    is_all = len(truth["running"]) == len(list(directory.glob("?.journal")))
     if survivors := [directory / f"{node}.journal" for node in truth["running"]]:
-        is_all = len(survivors) == len(list(directory.glob("?.journal")))
         readings += [("survivors", truth, 0, readings[0][3] if is_all else read(*end, *survivors))]
         readings += [("live", truth, 0, truth["live"])]
     if page:
@@ -66,8 +65,9 @@ def score(directory, page=None):
         before = truth | {"causes": [[["cold_start"]]], "state": "running", "running": "abc"}
         query[-1], before["end"] = f"{calm - 6:.3f}", calm
         readings += [("jaeger", before, calm - 6, read(*query, "--until", f"{calm:.3f}"))]
+    partial = () if is_all else ("survivors", "live")
     return [
-        (source, *Reading(truth, log, since).judge(*answers))
+        (source, *Reading(truth, log, since, source not in partial).judge(*answers))
         for source, truth, since, answers in readings
     ]
 
@@ -117,10 +117,8 @@ def main():
         print(f"{source:10}", *(f"{count[it]:4} {it}" for it in ("right", "unknown", "false")))
     if total["false"]:
         sys.exit(f"FAILED: a false reading. The evidence is in {root}")
-    for sources, share in RIGHT_MIN.items():
-        count = sum((counts[source] for source in sources), Counter())
-        if count["right"] < share * sum(count.values()):
-            sys.exit(f"FAILED: below {share:.0%} right from {sources}. The evidence is in {root}")
+    if total["right"] < RIGHT_MIN * sum(total.values()):
+        sys.exit(f"FAILED: below {RIGHT_MIN:.0%} right. The evidence is in {root}")
     if not options.into:
         shutil.rmtree(root)
 

@@ -15,7 +15,8 @@ def unix(text):
 class Reading:
     """`since` is the start of the window, if there is one."""
 
-    def __init__(self, truth, log, since=0):
+    def __init__(self, truth, log, since=0, is_complete=True):
+        self.has_end_of_work = is_complete and "kill *" not in truth["steps"]
         self.truth, self.since, self.false, self.unknown = truth, since, [], []
         self.lines = [(float(at), *rest) for at, *rest in map(str.split, log.splitlines())]
         runs = {}
@@ -109,7 +110,8 @@ class Reading:
         self.expect(least - slack < idle < most + slack, f"{idle:.2f} s without work, not {gap}")
         if all(b - a < SLACK for a, b in gaps) and end < self.truth["mark"]:
             return None  # the first start
-        if most - least > WIDTH * slack / SLACK:
+        # No record shows when a killed process stopped working. A true bound is the right answer.
+        if most - least > WIDTH * slack / SLACK and self.has_end_of_work:
             self.unknown.append(f"the gap is {least:.2f} to {most:.2f} s")
         if self.truth["causes"][0][0][0] not in ROUTINE and gaps:
             gaps = [(gaps[0][0], gaps[-1][1])]

@@ -139,3 +139,19 @@ pub(super) const HANDOVER: Span = span(
     &["raft.election.id", "raft.role", "raft.leader.id", "raft.handover.reason"],
     &[],
 );
+
+pub(super) const HANDOVER_RECEIVED: Span = span(
+    "raft.handover.received",
+    Internal,
+    "",
+    "a follower learns why its leader gave up leadership",
+    &[
+        "raft.election.id",
+        "raft.role",
+        "raft.leader.id",
+        "raft.peer.id",
+        "raft.handover.reason",
+        "raft.work.failure",
+    ],
+    &[],
+);

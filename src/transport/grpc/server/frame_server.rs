@@ -21,7 +21,8 @@ use super::super::frames::{ACCEPT, Decoder, Encoder, Framed, Header, Kind, SLOTS
 use super::client::{BytePermit, Client, RequestPermit};
 use super::{KEEPALIVE, REFUSAL_DELAY, Session, addresses};
 use crate::message::{Reply, Request};
-use crate::transport::inbox::{NumberedReply, Responder};
+use crate::observer::HandoverNote;
+use crate::transport::inbox::{Extras, NumberedReply, Responder};
 use crate::types::TraceContext;
 use crate::wire::WireError;
 
@@ -43,6 +44,7 @@ pub(super) async fn serve(mut framed: Framed, session: Session, client: Arc<Clie
         encoder: Encoder::new(),
         context: TraceContext::NONE,
         added_peers: None,
+        handover: None,
         responder,
         answers,
         permits: Vec::new(),
@@ -63,6 +65,8 @@ struct FrameServer {
     /// The trace context of the next request.
     context: TraceContext,
     added_peers: Option<Arc<str>>,
+    /// The reason that comes with the next request.
+    handover: Option<HandoverNote>,
     responder: mpsc::UnboundedSender<NumberedReply>,
     answers: mpsc::UnboundedReceiver<NumberedReply>,
     /// One for each request that is not answered yet.
@@ -135,6 +139,7 @@ impl FrameServer {
                         text.and_then(TraceContext::from_traceparent).unwrap_or_default();
                 }
                 Kind::ADDED => self.added_peers = addresses(content),
+                Kind::HANDOVER => self.handover = HandoverNote::parse(content),
                 _ => {}
             }
         }
@@ -152,11 +157,12 @@ impl FrameServer {
 
     fn receive(&mut self, call: u64, request: Result<Request, WireError>) -> Result<(), Status> {
         let context = std::mem::take(&mut self.context);
+        let extras = Extras { addresses: self.added_peers.clone(), handover: self.handover.take() };
         let request = request.map_err(|error| status_of_wire(&error))?;
         let sender = self.session.authenticate(&request)?;
         self.permits.push(self.client.take_permit());
         let responder = Responder::numbered(call, self.responder.clone());
-        self.session.inbox.enqueue(request, context, sender, self.added_peers.clone(), responder);
+        self.session.inbox.enqueue(request, context, sender, extras, responder);
         Ok(())
     }
 
