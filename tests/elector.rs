@@ -1,4 +1,4 @@
-//! Electors as applications use them, with real threads and real time.
+//! Electors as applications use them, in virtual time unless a test needs real threads or sockets.
 
 mod support;
 

@@ -5,9 +5,9 @@ use hustings::elector::{Elector, MembershipError};
 use hustings::node::MembershipRefused;
 
 use crate::support::electors::{node, steady};
-use crate::support::ports;
 use crate::support::site::{Site, exclusively, lead, ready, remove, start_one, stop, voters};
 use crate::support::waiting::until_told;
+use crate::support::{ports, virtual_time};
 
 async fn address_of(elector: &Elector, at: usize) -> Option<String> {
     elector.status().await.member(&node(at))?.address.clone()
@@ -15,7 +15,7 @@ async fn address_of(elector: &Elector, at: usize) -> Option<String> {
 
 #[tokio::test]
 async fn an_added_member_is_found_after_a_restart_of_all_with_stale_lists() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let old = site.three().await;
     lead(&old[0]).await;
     let added = site.add(&old[0], 3, &[0]).await;
@@ -32,7 +32,7 @@ async fn an_added_member_is_found_after_a_restart_of_all_with_stale_lists() {
 
 #[tokio::test]
 async fn a_member_moves_and_one_that_was_away_learns_it() {
-    let mut site = Site::new();
+    let mut site = Site::in_virtual_time();
     let all = site.three().await;
     lead(&all[0]).await;
     stop([&all[2]]).await;
@@ -56,7 +56,7 @@ async fn a_member_moves_and_one_that_was_away_learns_it() {
 
 #[tokio::test]
 async fn a_member_that_has_moved_and_leads_tells_its_own_address() {
-    let mut site = Site::new();
+    let mut site = Site::in_virtual_time();
     let old = site.three().await;
     lead(&old[2]).await;
     let same = old[2].add_member(node(2), &site.addresses[2]).await;
@@ -72,7 +72,7 @@ async fn a_member_that_has_moved_and_leads_tells_its_own_address() {
 
 #[tokio::test]
 async fn a_member_that_was_removed_is_added_at_another_address_than_the_listed_one() {
-    let mut site = Site::new();
+    let mut site = Site::in_virtual_time();
     let all = site.three().await;
     lead(&all[0]).await;
     remove(&all[0], 2).await;
@@ -89,7 +89,7 @@ async fn a_member_that_was_removed_is_added_at_another_address_than_the_listed_o
 
 #[tokio::test]
 async fn a_wrong_address_for_a_member_changes_nothing() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let all = site.three().await;
     let fences = lead(&all[0]).await;
     // The leader's lease now depends on the member that is mistyped.
@@ -113,7 +113,7 @@ async fn a_wrong_address_for_a_member_changes_nothing() {
 
 #[tokio::test]
 async fn edited_lists_win_over_stored_addresses() {
-    let mut site = Site::new();
+    let mut site = Site::in_virtual_time();
     let first = start_one(site.member(0, &[])).await;
     lead(&first).await;
     let second = site.add(&first, 1, &[0]).await;
@@ -125,7 +125,7 @@ async fn edited_lists_win_over_stored_addresses() {
 
 #[tokio::test]
 async fn a_removal_right_after_a_death_is_refused() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let all = site.three().await;
     let fences = lead(&all[0]).await;
     stop([&all[2]]).await;
@@ -138,7 +138,7 @@ async fn a_removal_right_after_a_death_is_refused() {
 
 #[tokio::test]
 async fn the_stored_addresses_of_version_1_open_and_damaged_ones_are_named() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let fixture = include_str!("../storage/formats/addresses-v1/addresses.json");
     let file = site.disk(0).join("addresses.json");
     std::fs::create_dir(site.disk(0)).expect("a directory");
@@ -160,7 +160,7 @@ async fn the_stored_addresses_of_version_1_open_and_damaged_ones_are_named() {
 
 #[tokio::test]
 async fn an_earlier_peer_list_works_once_the_list_had_caught_up() {
-    let mut site = Site::new();
+    let mut site = Site::in_virtual_time();
     let (all, first) = (site.three().await, site.addresses[2].clone());
     lead(&all[0]).await;
     stop([&all[2]]).await;
@@ -178,14 +178,14 @@ async fn an_earlier_peer_list_works_once_the_list_had_caught_up() {
 
 #[tokio::test]
 async fn a_loopback_address_is_refused_while_a_peer_is_on_another_host() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let all = site.three().await;
     stop([&all[0]]).await;
     let peers =
         [("n0", &*site.addresses[0]), ("n1", &site.addresses[1]), ("n2", "n2.invalid:7300")];
     let leader = Elector::builder().cluster("site").node("n0").listen(&site.addresses[0]);
     let leader = leader.peers(peers).insecure().timing(steady()).data_dir(site.disk(0));
-    let leader = start_one(leader).await;
+    let leader = start_one(virtual_time::apply(leader)).await;
     lead(&leader).await;
     for (at, address) in [(0, &*site.addresses[0]), (3, &site.addresses[3]), (3, "0.0.0.0:7300")] {
         let refused = exclusively(async || leader.add_member(node(at), address).await).await;

@@ -31,7 +31,7 @@ async fn wipe_founders(
 }
 
 async fn members_joined_by_a_rule(founders: usize, replicas: usize) {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let list: Vec<usize> = (0..founders).collect();
     let builder = |at: usize| {
         let later = site.addresses.clone();
@@ -65,7 +65,7 @@ async fn three_wiped_founders_wait_beside_two_members_that_joined() {
 
 #[tokio::test]
 async fn a_member_that_listens_before_its_bootstrap_reports_nothing() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let alone = start_one(site.member(0, &[]).admit(|_| None)).await;
     until("it is ready", || {
         assert_eq!(alone.conditions(), []);
@@ -77,7 +77,7 @@ async fn a_member_that_listens_before_its_bootstrap_reports_nothing() {
 /// No rule and no list tells the founders of `n3`.
 #[tokio::test]
 async fn wiped_founders_with_their_first_list_wait_until_the_added_member_is_wiped_too() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let founders = site.three().await;
     lead(&founders[0]).await;
     let added = site.add(&founders[0], 3, &[0, 1, 2]).await;
@@ -96,7 +96,7 @@ async fn wiped_founders_with_their_first_list_wait_until_the_added_member_is_wip
 
 #[tokio::test]
 async fn a_wiped_founder_is_added_by_a_recovered_member_that_only_its_rule_names() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let later = site.addresses[1].clone();
     let builder = |at| {
         let later = later.clone();
@@ -116,7 +116,7 @@ async fn a_wiped_founder_is_added_by_a_recovered_member_that_only_its_rule_names
 
 #[tokio::test]
 async fn members_that_were_each_recovered_report_each_other() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     stop(&site.three().await).await;
     let mut recovered = Vec::new();
     for at in 0..2 {
@@ -133,7 +133,7 @@ async fn members_that_were_each_recovered_report_each_other() {
     site.wipe(1);
     lead(&recovered[0]).await;
     site.add(&recovered[0], 1, &[0]).await;
-    let begun = std::time::Instant::now();
+    let begun = tokio::time::Instant::now();
     until("no condition is left", || recovered[0].conditions().is_empty()).await;
     assert!(begun.elapsed().as_secs() < 5, "it has only expired");
 }

@@ -3,14 +3,17 @@
 
 use std::future::Future;
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::brake::{Brake, Braked};
-use crate::support::electors::{builder, members_with, node};
+use crate::support::electors::{builder, first_to_lead, members_with, node};
+use crate::support::fakes::Recorder;
+use crate::support::virtual_time;
 use crate::support::waiting::{patiently, until};
 use hustings::elector::{Elector, LeadError, Leadership, StartError};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;
+use tokio::time::Instant;
 
 /// A start whose future is dropped when the driver has reported already leaves no member behind:
 /// its lock is free again.
@@ -19,13 +22,13 @@ async fn a_start_that_is_dropped_leaves_nothing_running() {
     let directory = tempfile::tempdir().expect("a directory");
     let network = MemoryNetwork::new(1);
     let member = || builder(&network, 1, 0).data_dir(directory.path());
-    let mut start = Box::pin(member().start());
+    let recorder = Recorder::default();
+    let mut start = Box::pin(member().observer(recorder.clone()).start());
     let polled =
         std::future::poll_fn(|context| Poll::Ready(start.as_mut().poll(context).is_pending()))
             .await;
     assert!(polled, "it starts on a thread of its own");
-    // The driver reports meanwhile; nobody looks.
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    until("the driver runs", || recorder.saw(|_| true)).await;
     drop(start);
     let again = patiently(member().start()).await.expect("it waits for the one that leaves");
     patiently(again.campaign()).await.expect("it leads");
@@ -157,17 +160,7 @@ fn what_is_asked_of_a_leadership_that_is_over_is_answered() {
                 let builder = if at == 0 { builder.on_current_runtime() } else { builder };
                 electors.push(builder.start().await.expect("it starts"));
             }
-            let lead = loop {
-                match tokio::time::timeout(Duration::from_secs(1), electors[0].campaign()).await {
-                    Ok(lead) => break lead.expect("it runs"),
-                    Err(_) => {
-                        for elector in &electors[1..] {
-                            let hand_over = elector.transfer_to(Some(node(0)));
-                            let _ = tokio::time::timeout(Duration::from_secs(1), hand_over).await;
-                        }
-                    }
-                }
-            };
+            let lead = patiently(electors[0].campaign()).await.expect("it leads");
             network.isolate(&node(0), &[node(0), node(1), node(2)]);
             std::thread::sleep(Duration::from_millis(1000));
             match transfers {
@@ -200,7 +193,7 @@ async fn order(call: &str, elector: &Elector, lead: &Leadership) -> &'static str
 
 /// What would wait for the end of the work returns inside it, once the order is taken: else the
 /// work would be dropped in the call, at the drain limit, and say nothing.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn calls_from_inside_the_work_do_not_wait_for_its_end() {
     for (call, expected) in [
         ("resign", "after_this_work"),
@@ -208,11 +201,7 @@ async fn calls_from_inside_the_work_do_not_wait_for_its_end() {
         ("lead transfer", "after_this_work"),
         ("shutdown", "returned"),
     ] {
-        let network = MemoryNetwork::new(1);
-        let mut electors = Vec::new();
-        for at in 0..3 {
-            electors.push(builder(&network, 3, at).start().await.expect("it starts"));
-        }
+        let electors = virtual_time::members(&MemoryNetwork::new(1), 3).await;
         let (said, mut hears) = tokio::sync::mpsc::unbounded_channel();
         let elector = electors[0].clone();
         let task = tokio::spawn(async move {
@@ -240,24 +229,12 @@ async fn calls_from_inside_the_work_do_not_wait_for_its_end() {
 
 /// A hand-over that is awaited while the leadership is held waits for itself, and no longer than
 /// the drain limit.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_hand_over_awaited_by_the_holder_ends_at_the_drain_limit() {
     let network = MemoryNetwork::new(1);
-    let mut electors = Vec::new();
-    for at in 0..3 {
-        let builder = builder(&network, 3, at).drain_limit(Duration::from_millis(200));
-        electors.push(builder.start().await.expect("it starts"));
-    }
-    let mut campaigns = tokio::task::JoinSet::new();
-    for elector in &electors {
-        let elector = elector.clone();
-        campaigns.spawn(async move { elector.campaign().await });
-    }
-    let lead = patiently(campaigns.join_next())
-        .await
-        .expect("three")
-        .expect("no panic")
-        .expect("it leads");
+    let limit = Duration::from_millis(200);
+    let electors = virtual_time::members_with(&network, 3, |_, it| it.drain_limit(limit)).await;
+    let (_, lead) = first_to_lead(&electors).await;
     let began = Instant::now();
     let handed_over = patiently(lead.transfer_to(None)).await;
     assert!(handed_over.is_err() && !lead.is_valid());

@@ -1,9 +1,6 @@
 //! What a person is told without asking: log lines without telemetry, and what lasts with its
 //! cause.
 
-use std::collections::BTreeMap;
-use std::fmt::Debug;
-use std::sync::{Mutex, Once};
 use std::time::Duration;
 
 use hustings::config::Timing;
@@ -14,77 +11,23 @@ use hustings::telemetry::Spans;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;
 use tracing::Level;
-use tracing::field::{Field, Visit};
-use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+use tracing_subscriber::layer::Layer;
 
 use crate::support::electors::steady;
-use crate::support::ports;
+use crate::support::log::{self, Line};
 use crate::support::waiting::until;
+use crate::support::{ports, virtual_time};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
-// ---- a listener that keeps every line, told apart by its group
-// ------------------------------------------------------------
-
-#[derive(Debug, Clone)]
-struct Line {
-    level: Level,
-    fields: BTreeMap<String, String>,
-}
-
-impl Line {
-    fn field(&self, name: &str) -> &str {
-        self.fields.get(name).map_or("", String::as_str)
-    }
-}
-
-impl Visit for Line {
-    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
-        self.fields.insert(field.name().to_owned(), format!("{value:?}"));
-    }
-    fn record_str(&mut self, field: &Field, value: &str) {
-        self.fields.insert(field.name().to_owned(), value.to_owned());
-    }
-}
-
-static HEARD: Mutex<Vec<Line>> = Mutex::new(Vec::new());
-
-struct Listener;
-
-impl<S: tracing::Subscriber> Layer<S> for Listener {
-    fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
-        if event.metadata().target() == TARGET {
-            let mut line = Line { level: *event.metadata().level(), fields: BTreeMap::new() };
-            event.record(&mut line);
-            HEARD.lock().unwrap().push(line);
-        }
-    }
-}
-
-fn listen() {
-    static LISTENING: Once = Once::new();
-    LISTENING.call_once(|| {
-        let subscriber = tracing_subscriber::registry().with(Listener);
-        tracing::subscriber::set_global_default(subscriber)
-            .expect("no other subscriber in these tests");
-    });
-}
-
+/// The lines of one member with that event name, or all of them if `name` is empty. Each test has its
+/// own group.
 fn heard(group: &str, node: &str, name: &str) -> Vec<Line> {
-    let lines = HEARD.lock().unwrap();
-    let wanted = |line: &&Line| {
-        [("group", group), ("node", node)].iter().all(|(key, value)| line.field(key) == *value)
-    };
-    lines
-        .iter()
-        .filter(wanted)
-        .filter(|line| name.is_empty() || line.field("event") == name)
-        .cloned()
-        .collect()
+    log::lines(|line| {
+        (line.target, line.field("group"), line.field("node")) == (TARGET, group, node)
+            && (name.is_empty() || line.field("event") == name)
+    })
 }
-
-// ---- members
-// ----------------------------------------------------------------------------------------------------------
 
 fn timing() -> Timing {
     Timing::of(Duration::from_millis(100))
@@ -93,7 +36,7 @@ fn timing() -> Timing {
 fn in_memory(network: &MemoryNetwork, group: &str, name: &str) -> ElectorBuilder {
     let transport = network.transport(&NodeId::new(name).expect("a name"));
     let builder = Elector::builder().cluster("conditions").group(group).node(name).members(NAMES);
-    builder.volatile().timing(timing()).transport(transport)
+    virtual_time::apply(builder).volatile().timing(timing()).transport(transport)
 }
 
 /// As soon as there is one: lines are written on a thread of their own.
@@ -105,7 +48,7 @@ async fn first_heard(group: &str, node: &str, name: &str) -> Vec<Line> {
 /// Nobody has to ask for the log, and whoever asks for traces gets each line once.
 #[tokio::test]
 async fn lines_need_no_telemetry_and_are_written_once_with_it() {
-    listen();
+    log::start();
     let network = MemoryNetwork::new(1);
     let plain = in_memory(&network, "lines", "a").start().await.expect("it starts");
     let traced =
@@ -132,7 +75,7 @@ async fn lines_need_no_telemetry_and_are_written_once_with_it() {
 /// lasts.
 #[tokio::test]
 async fn a_quorum_that_cannot_be_reached_is_one_warning_and_no_flood() {
-    listen();
+    log::start();
     let network = MemoryNetwork::new(2);
     let mut electors = Vec::new();
     for name in NAMES {
@@ -188,10 +131,10 @@ async fn a_quorum_that_cannot_be_reached_is_one_warning_and_no_flood() {
 /// At the first start each member that is missing is named, with its address and the cause.
 #[tokio::test]
 async fn who_is_waited_for_is_named_with_the_cause() {
-    listen();
+    log::start();
     let (own, gone) = (ports::free(), ports::free());
     let directory = tempfile::tempdir().expect("a directory");
-    let a = Elector::builder()
+    let a = virtual_time::apply(Elector::builder())
         .cluster("conditions")
         .group("waits")
         .node("a")
@@ -261,19 +204,11 @@ fn the_page_lists_what_is_told_and_nothing_else() {
 /// what to do.
 #[tokio::test]
 async fn a_shutdown_that_waits_for_work_says_why() {
-    listen();
+    log::start();
     for polls in [false, true] {
         let group = if polls { "polled" } else { "unpolled" };
-        let (network, name) = (MemoryNetwork::new(1), "a");
-        let transport = network.transport(&NodeId::new(name).expect("a name"));
-        let builder = Elector::builder()
-            .cluster("conditions")
-            .group(group)
-            .node(name)
-            .members([name])
-            .volatile();
-        let elector =
-            builder.timing(timing()).transport(transport).start().await.expect("it starts");
+        let builder = in_memory(&MemoryNetwork::new(1), group, "a").members(["a"]);
+        let elector = builder.start().await.expect("it starts");
         let begun = tokio::sync::Notify::new();
         let mut work = Box::pin(elector.while_leader(|_| {
             begun.notify_one();
@@ -282,7 +217,7 @@ async fn a_shutdown_that_waits_for_work_says_why() {
         tokio::select! { _ = &mut work => panic!("it has no end"), () = begun.notified() => {} }
         let said = async {
             until("it says why", || {
-                let lines = heard(group, name, "");
+                let lines = heard(group, "a", "");
                 let (level, why) = if polls {
                     (Level::INFO, "draining")
                 } else {
@@ -303,7 +238,7 @@ async fn a_shutdown_that_waits_for_work_says_why() {
 /// A drain warns only if it drops the work. An error from `sleep` is an orderly end.
 #[tokio::test]
 async fn only_a_drain_that_drops_work_warns() {
-    listen();
+    log::start();
     for (group, job) in [("finishes", 1500), ("overruns", 3_600_000)] {
         let builder = in_memory(&MemoryNetwork::new(1), group, "a").members(["a"]);
         let builder = builder.timing(steady()).drain_limit(Duration::from_secs(3));
@@ -328,26 +263,18 @@ async fn only_a_drain_that_drops_work_warns() {
             ),
         }
     }
-    let is_failure = |line: &Line| line.field("error") == "shutting_down";
-    assert!(!HEARD.lock().unwrap().iter().any(is_failure));
+    let is_failure = |line: &Line| line.target == TARGET && line.field("error") == "shutting_down";
+    assert!(log::lines(is_failure).is_empty());
 }
 
 /// Who drops a leader says nothing to the others before its process may end.
 #[tokio::test]
 async fn a_leader_that_is_dropped_says_what_that_costs() {
-    listen();
+    log::start();
     for leaves in [true, false] {
         let group = if leaves { "left" } else { "dropped" };
-        let network = MemoryNetwork::new(1);
-        let transport = network.transport(&NodeId::new("a").expect("a name"));
-        let builder = Elector::builder()
-            .cluster("conditions")
-            .group(group)
-            .node("a")
-            .members(["a"])
-            .volatile();
-        let elector =
-            builder.timing(timing()).transport(transport).start().await.expect("it starts");
+        let builder = in_memory(&MemoryNetwork::new(1), group, "a").members(["a"]);
+        let elector = builder.start().await.expect("it starts");
         until("it leads", || elector.view().role == Role::Leader).await;
         if leaves {
             elector.shutdown().await;

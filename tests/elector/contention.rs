@@ -1,13 +1,13 @@
-//! Who contends is elected, and somebody always works (E12): electors over the network in memory,
-//! in real time. They wait for conditions, with generous limits.
+//! A member that contends is elected, and some member always works (E12).
 
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::support::electors::{members, members_with, node, steady};
-use crate::support::waiting::{PATIENCE, until};
+use crate::support::electors::{node, steady};
+use crate::support::virtual_time::{members, members_with};
+use crate::support::waiting::{until, until_told};
 use hustings::elector::{Elector, LeadError, Leadership, TransferDone, TransferError, Willingness};
 use hustings::event::Role;
 use hustings::transport::memory::MemoryNetwork;
@@ -42,34 +42,24 @@ fn leader(electors: &[Elector]) -> Option<usize> {
 
 /// Waits until the leader has heard that of a member.
 async fn heard(leader: &Elector, member: usize, willingness: Willingness) {
-    let began = Instant::now();
-    let said = async || {
-        leader.collective_state().await.and_then(|state| state.member(&node(member))?.willingness)
-    };
-    while said().await != Some(willingness) {
-        assert!(began.elapsed() < PATIENCE, "the leader hears that n{member} is {willingness:?}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    until_told(&format!("the leader hears that n{member} is {willingness:?}"), async || {
+        let state = leader.collective_state().await?;
+        state.member(&node(member))?.willingness.filter(|said| *said == willingness)
+    })
+    .await;
 }
 
 /// Hands over once the successor has been heard.
 async fn handed_over(leader: &Elector, to: Option<NodeId>) -> TransferDone {
-    let began = Instant::now();
-    loop {
-        match leader.transfer_to(to.clone()).await {
-            Ok(done) => return done,
-            Err(TransferError::NoSuccessor | TransferError::CalledOff)
-                if began.elapsed() < PATIENCE =>
-            {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-            Err(refused) => panic!("it hands over: {refused}"),
-        }
-    }
+    until_told("a successor", async || match leader.transfer_to(to.clone()).await {
+        Err(TransferError::NoSuccessor | TransferError::CalledOff) => None,
+        outcome => Some(outcome.expect("it hands over")),
+    })
+    .await
 }
 
 /// Three members, of which one contends: its work begins, in each of twenty rounds.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn the_one_that_contends_works() {
     for round in 0..20 {
         let network = MemoryNetwork::new(round);
@@ -86,7 +76,7 @@ async fn the_one_that_contends_works() {
 
 /// The work fails once on one member, which lives on: whoever hands over later, somebody always
 /// works.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn one_error_and_a_hand_over_leave_somebody_at_work() {
     let network = MemoryNetwork::new(1);
     let electors = members_with(&network, 3, |_, builder| builder.timing(steady())).await;
@@ -114,7 +104,7 @@ async fn one_error_and_a_hand_over_leave_somebody_at_work() {
 }
 
 /// With nobody who contends somebody leads all the same, and says that nobody works.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn without_contenders_somebody_leads_and_says_so() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
@@ -128,7 +118,7 @@ async fn without_contenders_somebody_leads_and_says_so() {
 }
 
 /// A wait that is dropped is none: the member stands back, and one that waits gets leadership.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_dropped_wait_contends_no_more() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
@@ -142,7 +132,7 @@ async fn a_dropped_wait_contends_no_more() {
 
 /// An application that is not fit gives leadership to one that is, and gets it back when it is the
 /// only fit one.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn leadership_goes_to_the_fit() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
@@ -168,7 +158,7 @@ async fn leadership_goes_to_the_fit() {
 }
 
 /// A node whose former work hangs is handed nothing, and does not lead: another works.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_node_whose_former_work_hangs_does_not_lead() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
@@ -181,15 +171,12 @@ async fn a_node_whose_former_work_hangs_does_not_lead() {
     let second = until("another works", || works_last(&works)).await;
     network.heal_all();
     until("it follows", || electors[0].view().leader == Some(node(second))).await;
-    let began = Instant::now();
-    loop {
-        match electors[second].transfer_to(Some(node(0))).await {
-            Err(TransferError::WorkRunning) => break,
-            Err(TransferError::NoSuccessor) if began.elapsed() < PATIENCE => {}
-            other => panic!("{other:?}"),
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    until_told("a refusal", async || match electors[second].transfer_to(Some(node(0))).await {
+        Err(TransferError::WorkRunning) => true,
+        Err(TransferError::NoSuccessor) => false,
+        other => panic!("{other:?}"),
+    })
+    .await;
     assert_eq!(electors[0].view().willingness, Willingness::WorkRunning);
     network.kill(&node(second));
     let third = until("the third works", || works_last(&works).filter(|now| *now != second)).await;
@@ -203,7 +190,7 @@ async fn a_node_whose_former_work_hangs_does_not_lead() {
 
 /// Between two rounds a member goes on contending: the loss of one leadership does not make it
 /// stand back.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_loss_does_not_make_it_stand_back() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
@@ -233,9 +220,7 @@ async fn a_loss_does_not_make_it_stand_back() {
             Err(TransferError::NoSuccessor | TransferError::CalledOff) => false,
             Err(refused) => panic!("it hands over: {refused}"),
         };
-        while !ended(last).await {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        until_told("its leadership ends", async || ended(last).await).await;
         let next = || works_last(&works).filter(|_| works.lock().expect("no panic").len() > begun);
         last = until("the next works", next).await;
     }

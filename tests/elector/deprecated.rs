@@ -14,7 +14,8 @@ use hustings::record::{Member, Record};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::DiskId;
 
-use crate::support::electors::{builder, node};
+use crate::support::electors::node;
+use crate::support::virtual_time::builder;
 use crate::support::waiting::{patiently, until};
 
 struct Attached(Arc<OnceLock<Holder>>);

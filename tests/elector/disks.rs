@@ -2,19 +2,21 @@
 //! memory.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Condvar, Mutex, mpsc};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::support::waiting::{PATIENCE, until};
-use hustings::config::{FENCE_FLOOR_MAX, Timing};
+use crate::support::electors::{calm, stop};
+use crate::support::fakes::{Call, Fault, Faults};
+use crate::support::virtual_time;
+use crate::support::waiting::{patiently, until};
+use hustings::config::FENCE_FLOOR_MAX;
 use hustings::elector::{Condition, Elector, ElectorBuilder, Health};
 use hustings::event::{Event, EventKind};
-use hustings::record::HardState;
 use hustings::storage::file::FileStorage;
 use hustings::storage::file::recovery::{read, recover};
-use hustings::storage::{Storage, StorageError};
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::{ClusterId, GroupId, NodeId};
+use hustings::types::{ClusterId, NodeId};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
@@ -24,11 +26,13 @@ fn node(name: &str) -> NodeId {
 struct Machines {
     network: MemoryNetwork,
     folder: tempfile::TempDir,
+    place: fn(ElectorBuilder) -> ElectorBuilder,
 }
 
 impl Machines {
     fn new() -> Machines {
-        Machines { network: MemoryNetwork::new(1), folder: tempfile::tempdir().expect("a folder") }
+        let folder = tempfile::tempdir().expect("a folder");
+        Machines { network: MemoryNetwork::new(1), folder, place: virtual_time::apply }
     }
 
     fn disk(&self, name: &str) -> PathBuf {
@@ -43,10 +47,7 @@ impl Machines {
         let builder = Elector::builder().cluster("test").node(name).members(["a", "b", "c"]);
         let builder =
             builder.data_dir(self.disk(name)).transport(self.network.transport(&node(name)));
-        // Calm: the machine that tests may be under load.
-        let builder = builder
-            .timing(Timing::of(Duration::from_millis(200)))
-            .drain_limit(Duration::from_secs(1));
+        let builder = (self.place)(builder).timing(calm()).drain_limit(Duration::from_secs(1));
         change(builder).start().await.expect("it starts")
     }
 
@@ -66,7 +67,7 @@ impl Machines {
 
 /// F1: whoever founds a cluster anew goes on above the fences of the one before; a new disk with a
 /// floor disturbs nobody.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_cluster_founded_anew_goes_on_above_its_floor() {
     let machines = Machines::new();
     let members = machines.start_all(0).await;
@@ -90,12 +91,12 @@ async fn a_cluster_founded_anew_goes_on_above_its_floor() {
 
 /// Two disks of three are lost for good: the third goes on alone, above every fence, and the others
 /// join it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn the_last_of_three_goes_on_alone() {
     recover_and_add_members(0, 1).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn members_can_be_added_after_repeated_recoveries_above_the_highest_floor() {
     recover_and_add_members(FENCE_FLOOR_MAX, 40).await;
 }
@@ -106,9 +107,7 @@ async fn recover_and_add_members(floor: u64, recoveries: usize) {
     let lead = members[1].campaign().await.expect("it leads");
     let highest = lead.fence().get();
     drop(lead);
-    for member in &members {
-        member.shutdown().await;
-    }
+    stop(&members).await;
     machines.lose("b");
     machines.lose("c");
 
@@ -133,10 +132,10 @@ async fn recover_and_add_members(floor: u64, recoveries: usize) {
 /// Somebody cleans up under a running member: it says so, and its votes are on the disk again
 /// before they count.
 #[cfg(unix)]
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_member_whose_directory_is_deleted_writes_it_anew() {
     let machines = Machines::new();
-    let (told, news) = mpsc::channel();
+    let (told, mut news) = mpsc::unbounded_channel();
     let observer = move |event: &Event| match &event.kind {
         EventKind::PersistFailed { error, .. } => drop(told.send(error.clone())),
         EventKind::StorageHealed { .. } => drop(told.send("healed".to_owned())),
@@ -151,93 +150,51 @@ async fn a_member_whose_directory_is_deleted_writes_it_anew() {
     until("all take part", || members.iter().all(|member| member.readiness().is_ready())).await;
     machines.lose("b");
     members[0].proclaim("after it").await.expect("a quorum holds it");
-    let error = news.recv_timeout(PATIENCE).expect("it is noticed");
+    let error = patiently(news.recv()).await.expect("it is noticed");
     assert!(
         error.contains("was deleted, renamed or replaced while this node was running"),
         "{error}"
     );
-    assert_eq!(news.recv_timeout(PATIENCE).expect("it heals"), "healed");
+    assert_eq!(patiently(news.recv()).await.expect("it heals"), "healed");
     until("it takes part again", || members[1].health() == Health::Serving).await;
     drop(lead);
-    for member in &members {
-        member.shutdown().await;
-    }
+    stop(&members).await;
     let state = read(&machines.disk("b")).expect("readable").states.swap_remove(0).state;
     assert_eq!(&state.record.expect("a record").proclaimed[..], b"after it");
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq)]
-enum Fault {
-    #[default]
-    None,
-    Fails,
-    Hangs,
-}
-
-/// Real files behind a fault that a test sets.
-struct Faulty(FileStorage, Arc<(Mutex<Fault>, Condvar)>);
-
-impl Faulty {
-    fn files(&mut self) -> Result<&mut FileStorage, StorageError> {
-        let (fault, changed) = &*self.1;
-        let fault = changed.wait_while(fault.lock().expect("unpoisoned"), |is| *is == Fault::Hangs);
-        match *fault.expect("unpoisoned") {
-            Fault::Fails => Err(StorageError::Other("read-only".to_owned())),
-            _ => Ok(&mut self.0),
-        }
-    }
-}
-
-impl Storage for Faulty {
-    fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
-        self.0.load(group)
-    }
-
-    fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
-        self.0.save(states)
-    }
-
-    fn verify(&mut self) -> Result<(), StorageError> {
-        self.files()?.verify()
-    }
-
-    fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
-        self.files()?.start_over(states)
-    }
-}
-
 /// Saves succeed, so that only the periodic check can find the fault.
-async fn idle_disk(fault: Fault, of: usize, words: &str) {
-    let (machines, switch) = (Machines::new(), Arc::<(Mutex<Fault>, Condvar)>::default());
+async fn idle_disk(machines: Machines, fault: Fault, of: usize, words: &str) {
+    let faults: [Faults; 3] = Default::default();
     let mut members = Vec::new();
     for (at, name) in ["a", "b", "c"].into_iter().enumerate() {
         let cluster = ClusterId::new("test").expect("a name");
         let files = FileStorage::open(machines.disk(name), &cluster, &node(name)).expect("a disk");
-        let storage = Faulty(files, if at == of { switch.clone() } else { Arc::default() });
-        members.push(machines.start(name, |builder| builder.storage(storage)).await);
+        members.push(machines.start(name, |it| it.storage(faults[at].wrap(files))).await);
     }
     let _lead = members[0].campaign().await.expect("it leads");
     until("all take part", || members.iter().all(|member| member.readiness().is_ready())).await;
-    let set = |fault| {
-        *switch.0.lock().expect("unpoisoned") = fault;
-        switch.1.notify_all();
-    };
-    set(fault);
+    faults[of].set(&[Call::Verify, Call::StartOver], fault);
     let began = Instant::now();
     let names_it = |condition: &Condition| format!("{condition:?}").contains(words);
     until("it is noticed", || members[of].conditions().iter().any(names_it)).await;
     assert!(began.elapsed() < Duration::from_secs(30), "{fault:?}: {:?}", began.elapsed());
     assert_eq!(members[of].health(), Health::StorageFailed);
-    set(Fault::None);
+    faults[of].clear();
     until("it has healed", || members[of].readiness().is_ready()).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idle_disk_that_fails_or_hangs_is_noticed_on_leader_and_follower() {
-    tokio::join!(
-        idle_disk(Fault::Fails, 0, "read-only"),
-        idle_disk(Fault::Fails, 1, "read-only"),
-        idle_disk(Fault::Hangs, 0, "has not answered"),
-        idle_disk(Fault::Hangs, 1, "has not answered"),
-    );
+#[tokio::test]
+async fn an_idle_disk_that_fails_is_noticed_on_leader_and_follower() {
+    for of in [0, 1] {
+        idle_disk(Machines::new(), Fault::Fails, of, "input/output error").await;
+    }
+}
+
+/// In real time, since the call blocks its thread.
+#[tokio::test]
+async fn an_idle_disk_that_hangs_is_noticed_on_leader_and_follower() {
+    let real = || Machines { place: |builder| builder, ..Machines::new() };
+    let hangs = |of| idle_disk(real(), Fault::Hangs, of, "has not answered");
+    tokio::join!(hangs(0), hangs(1));
 }

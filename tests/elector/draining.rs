@@ -2,25 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hustings::elector::{Elector, ElectorBuilder, Fence, Leadership, LossCause, OnStall};
 use hustings::event::Event;
 use hustings::message::{Request, RequestBody, RequestId};
-use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{Term, Time, TraceContext};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::support::electors::{members_with, node, steady};
+use crate::support::cluster::Cluster;
+use crate::support::electors::{node, steady};
+use crate::support::virtual_time;
 use crate::support::waiting::{patiently, until};
+use tokio::time::Instant;
 
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// Three members whose work is one job, which runs until the test finishes it.
-struct Cluster {
-    network: MemoryNetwork,
-    electors: Vec<Elector>,
+struct Jobs {
+    cluster: Cluster,
     begun: mpsc::UnboundedReceiver<Job>,
 }
 
@@ -37,13 +38,12 @@ enum Stop {
     Transfer,
 }
 
-impl Cluster {
-    async fn start(change: impl Fn(ElectorBuilder) -> ElectorBuilder) -> (Cluster, Job) {
-        let network = MemoryNetwork::new(1);
+impl Jobs {
+    async fn start(change: impl Fn(ElectorBuilder) -> ElectorBuilder) -> (Jobs, Job) {
         let build = |_, builder: ElectorBuilder| change(builder.timing(steady()).drain_limit(HOUR));
-        let electors = members_with(&network, 3, build).await;
+        let cluster = Cluster::start_with(3, build).await;
         let (begin, begun) = mpsc::unbounded_channel();
-        for (at, elector) in electors.iter().cloned().enumerate() {
+        for (at, elector) in cluster.electors.iter().cloned().enumerate() {
             let begin = begin.clone();
             let work = move |lead| {
                 let finish = CancellationToken::new();
@@ -55,13 +55,13 @@ impl Cluster {
             };
             tokio::spawn(async move { elector.while_leader(work).await });
         }
-        let mut cluster = Cluster { network, electors, begun };
-        let job = patiently(cluster.begun.recv()).await.expect("work begins");
-        (cluster, job)
+        let mut jobs = Jobs { cluster, begun };
+        let job = patiently(jobs.begun.recv()).await.expect("work begins");
+        (jobs, job)
     }
 
     async fn ask(&self, job: &Job, stop: Stop) {
-        let elector = self.electors[job.at].clone();
+        let elector = self.cluster.electors[job.at].clone();
         match stop {
             Stop::Shutdown => drop(tokio::spawn(async move { elector.shutdown().await })),
             Stop::Resign => job.lead.resign(),
@@ -85,32 +85,28 @@ impl Cluster {
         assert_eq!(former.lead.lease_lost().await, cause);
         cause
     }
-
-    fn isolate(&self, at: usize) {
-        self.network.isolate(&node(at), &[node((at + 1) % 3), node((at + 2) % 3)]);
-    }
 }
 
 async fn finishes_after(stop: Stop, length: Duration) {
-    let (mut cluster, job) = Cluster::start(|builder| builder).await;
-    cluster.ask(&job, stop).await;
+    let (mut jobs, job) = Jobs::start(|builder| builder).await;
+    jobs.ask(&job, stop).await;
     tokio::select! {
         cause = job.lead.lease_lost() => panic!("{stop:?}: lost for {cause}"),
-        _ = cluster.begun.recv() => panic!("{stop:?}: other work began"),
+        _ = jobs.begun.recv() => panic!("{stop:?}: other work began"),
         () = tokio::time::sleep(length) => {}
     }
     let lead = &job.lead;
     assert!(lead.holds_lease());
-    for elector in &cluster.electors {
+    for elector in &jobs.cluster.electors {
         assert_eq!(elector.view().leader, Some(node(job.at)), "{stop:?}: no hand-over yet");
     }
     let mut headers = BTreeMap::new();
     lead.inject(&mut headers);
     assert_eq!(Fence::from_carrier("test", "main", &headers), Ok(lead.fence()));
     assert!(!lead.is_exclusive() && lead.valid_until() == Time::ZERO);
-    assert!(lead.verify().await.is_err() && cluster.electors[job.at].leadership().is_none());
+    assert!(lead.verify().await.is_err() && jobs.cluster.electors[job.at].leadership().is_none());
     job.finish.cancel();
-    assert_eq!(cluster.succeed(&job).await, LossCause::WorkEnded);
+    assert_eq!(jobs.succeed(&job).await, LossCause::WorkEnded);
 }
 
 #[tokio::test]
@@ -123,24 +119,20 @@ async fn the_lease_is_renewed_until_the_job_has_finished() {
     );
 }
 
-mod long {
-    use super::*;
-
-    #[tokio::test]
-    async fn a_job_of_twenty_seconds_finishes_during_a_shutdown() {
-        finishes_after(Stop::Shutdown, Duration::from_secs(20)).await;
-    }
+#[tokio::test]
+async fn a_job_of_twenty_seconds_finishes_during_a_shutdown() {
+    finishes_after(Stop::Shutdown, Duration::from_secs(20)).await;
 }
 
 #[tokio::test]
 async fn a_partition_ends_the_lease_before_a_successor_works() {
     let cut = async |stop: Option<Stop>| {
-        let (mut cluster, job) = Cluster::start(|builder| builder).await;
+        let (mut jobs, job) = Jobs::start(|builder| builder).await;
         if let Some(stop) = stop {
-            cluster.ask(&job, stop).await;
+            jobs.ask(&job, stop).await;
         }
-        cluster.isolate(job.at);
-        let cause = cluster.succeed(&job).await;
+        jobs.cluster.isolate(job.at);
+        let cause = jobs.succeed(&job).await;
         assert!(matches!(cause, LossCause::LeaseLapsed | LossCause::Ended(_)), "{stop:?}: {cause}");
     };
     tokio::join!(
@@ -154,10 +146,10 @@ async fn a_partition_ends_the_lease_before_a_successor_works() {
 #[tokio::test]
 async fn the_drain_limit_ends_the_lease() {
     let limit = Duration::from_secs(1);
-    let (mut cluster, job) = Cluster::start(|builder| builder.drain_limit(limit)).await;
+    let (mut jobs, job) = Jobs::start(|builder| builder.drain_limit(limit)).await;
     let asked = Instant::now();
-    cluster.ask(&job, Stop::Shutdown).await;
-    assert_eq!(cluster.succeed(&job).await, LossCause::DrainLimit);
+    jobs.ask(&job, Stop::Shutdown).await;
+    assert_eq!(jobs.succeed(&job).await, LossCause::DrainLimit);
     assert!(asked.elapsed() >= limit);
 }
 
@@ -166,10 +158,10 @@ async fn stalled_work_holds_its_lease_until_the_drain_limit() {
     let limit = Duration::from_secs(1);
     let change =
         |builder: ElectorBuilder| builder.drain_limit(limit).work_timeout(limit, OnStall::HandOver);
-    let (mut cluster, job) = Cluster::start(change).await;
+    let (mut jobs, job) = Jobs::start(change).await;
     assert_eq!(patiently(job.lead.lost()).await, LossCause::WorkStalled);
     assert!(job.lead.holds_lease());
-    assert_eq!(cluster.succeed(&job).await, LossCause::DrainLimit);
+    assert_eq!(jobs.succeed(&job).await, LossCause::DrainLimit);
 }
 
 #[tokio::test]
@@ -181,10 +173,10 @@ async fn a_higher_term_ends_the_lease_before_the_leader_answers() {
             identities.lock().unwrap().insert(event.who.node.clone(), event.who.clone());
         })
     };
-    let (cluster, job) = Cluster::start(note).await;
-    cluster.ask(&job, Stop::Resign).await;
+    let (jobs, job) = Jobs::start(note).await;
+    jobs.ask(&job, Stop::Resign).await;
     let other = node((job.at + 1) % 3);
-    until("it follows", || cluster.electors[(job.at + 1) % 3].view().leader.is_some()).await;
+    until("it follows", || jobs.cluster.electors[(job.at + 1) % 3].view().leader.is_some()).await;
     let from = until("it is known", || identities.lock().unwrap().get(&other).cloned()).await;
     let body = RequestBody::AppendEntries {
         promise: steady().promise,
@@ -198,16 +190,14 @@ async fn a_higher_term_ends_the_lease_before_the_leader_answers() {
     let term = Term(job.lead.fence().get() + 1);
     let request =
         Request { from, to: node(job.at), id: RequestId(1), term, body, newer_start: None };
-    let leader = &cluster.electors[job.at];
+    let leader = &jobs.cluster.electors[job.at];
     leader.handle(request, TraceContext::NONE, Some(other)).await.expect("an answer");
     assert!(!job.lead.holds_lease());
     assert!(matches!(job.lead.lease_lost().await, LossCause::Ended(_)));
 }
 
 async fn alone() -> Elector {
-    members_with(&MemoryNetwork::new(1), 1, |_, builder| builder.timing(steady()).drain_limit(HOUR))
-        .await
-        .remove(0)
+    virtual_time::single(|builder| builder.timing(steady()).drain_limit(HOUR)).await
 }
 
 #[tokio::test]

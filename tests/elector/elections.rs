@@ -1,11 +1,13 @@
-//! Electors over the network in memory, in real time: they wait for conditions, with generous
-//! limits.
+//! Elections, work and leadership on an in-memory network.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::support::brake::{Brake, Braked};
+use crate::support::cluster::Cluster;
+use crate::support::electors::{calm, first_to_lead, first_to_lead_among, node};
+use crate::support::fakes::{Call, Fault, Faults, Recorder};
 use crate::support::waiting::{PATIENCE, patiently, until, until_told};
 use hustings::config::Timing;
 use hustings::elector::{
@@ -15,100 +17,16 @@ use hustings::elector::{
 use hustings::event::{Ballot, Event, EventKind, Role, StopCause};
 use hustings::message::Verdict;
 use hustings::observer::explain::{Answered, ElectionSummary, Perspective, Question};
-use hustings::record::HardState;
-use hustings::storage::{Storage, StorageError};
+use hustings::storage::Storage;
+use hustings::storage::memory::VolatileStorage;
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::{GroupId, NodeId};
+use hustings::types::NodeId;
 use tokio::sync::{mpsc, oneshot};
-
-fn node(at: usize) -> NodeId {
-    NodeId::new(format!("n{at}")).expect("a name")
-}
-
-struct Cluster {
-    network: MemoryNetwork,
-    electors: Vec<Elector>,
-}
-
-impl Cluster {
-    async fn start(size: usize) -> Cluster {
-        Cluster::start_with(size, |_, builder| builder).await
-    }
-
-    async fn start_with(
-        size: usize,
-        change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
-    ) -> Cluster {
-        Cluster::start_on(&MemoryNetwork::new(1), size, change).await
-    }
-
-    async fn start_on(
-        network: &MemoryNetwork,
-        size: usize,
-        change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
-    ) -> Cluster {
-        let mut electors = Vec::new();
-        for at in 0..size {
-            let builder = change(at, builder(network, size, at));
-            electors.push(builder.start().await.expect("an elector starts"));
-        }
-        Cluster { network: network.clone(), electors }
-    }
-
-    /// Waits until one node leads and every other one that is asked knows it.
-    async fn leader(&self, among: &[usize]) -> usize {
-        until("one leads, and all know it", || {
-            let views: Vec<_> = among.iter().map(|at| self.electors[*at].view()).collect();
-            let leader = among
-                .iter()
-                .zip(&views)
-                .find(|(_, view)| view.role == Role::Leader)
-                .map(|(at, _)| *at)?;
-            views.iter().all(|view| view.leader == Some(node(leader))).then_some(leader)
-        })
-        .await
-    }
-
-    fn others(&self, than: usize) -> Vec<usize> {
-        (0..self.electors.len()).filter(|at| *at != than).collect()
-    }
-}
-
-fn builder(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
-    Elector::builder()
-        .cluster("test")
-        .node(node(at).as_str())
-        .members((0..size).map(|at| node(at).to_string()))
-        .volatile()
-        .timing(calm())
-        .transport(network.transport(&node(at)))
-}
-
-/// Slow enough that a busy machine costs no leader its leadership: what is tested here is order, not
-/// speed.
-fn calm() -> Timing {
-    Timing::of(Duration::from_millis(200))
-}
-
-/// The first of several campaigns that ends: whoever leads.
-async fn first_to_lead(electors: &[Elector], among: &[usize]) -> (usize, Leadership) {
-    let (sender, mut leaders) = mpsc::channel(1);
-    let mut tasks = tokio::task::JoinSet::new();
-    for at in among.iter().copied() {
-        let (elector, sender) = (electors[at].clone(), sender.clone());
-        tasks.spawn(async move {
-            if let Ok(lead) = elector.campaign().await {
-                let _ = sender.send((at, lead)).await;
-            }
-        });
-    }
-    patiently(leaders.recv()).await.expect("one leads")
-}
 
 #[tokio::test]
 async fn three_electors_elect_one() {
     let cluster = Cluster::start(3).await;
-    let leader = cluster.leader(&[0, 1, 2]).await;
+    let leader = cluster.leader().await;
     let view = cluster.electors[leader].view();
     assert_eq!(view.election_id.as_deref(), Some(format!("test/main/{}", view.term.0).as_str()));
     let lead = patiently(cluster.electors[leader].campaign()).await.expect("the leader leads");
@@ -145,7 +63,7 @@ async fn work_runs_on_exactly_one() {
         });
     }
     let first = patiently(begun.recv()).await.expect("work runs");
-    let leader = cluster.leader(&[0, 1, 2]).await;
+    let leader = cluster.leader().await;
     patiently(cluster.electors[leader].resign()).await.expect("the leader resigns");
     let second = patiently(begun.recv()).await.expect("work runs again");
     assert!(second > first);
@@ -155,9 +73,9 @@ async fn work_runs_on_exactly_one() {
 #[tokio::test]
 async fn another_takes_over_from_a_killed_leader_and_the_fence_grows() {
     let cluster = Cluster::start(3).await;
-    let (old, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let (old, lead) = first_to_lead(&cluster.electors).await;
     cluster.network.kill(&node(old));
-    let (new, successor) = first_to_lead(&cluster.electors, &cluster.others(old)).await;
+    let (new, successor) = first_to_lead_among(&cluster.electors, &cluster.others(old)).await;
     assert!(new != old && successor.fence() > lead.fence());
     assert!(!lead.is_valid(), "exclusive means that the old lease is over");
     let cause = patiently(lead.lost()).await;
@@ -167,15 +85,15 @@ async fn another_takes_over_from_a_killed_leader_and_the_fence_grows() {
 #[tokio::test]
 async fn a_cut_off_leader_loses_its_work_before_its_lease_ends() {
     let cluster = Cluster::start(3).await;
-    let leader = cluster.leader(&[0, 1, 2]).await;
+    let leader = cluster.leader().await;
     let lead = patiently(cluster.electors[leader].campaign()).await.expect("it leads");
-    let (dropped, was_dropped) = oneshot::channel();
+    let (dropped, was_dropped) = oneshot::channel::<()>();
     let elector = cluster.electors[leader].clone();
     let mut dropped = Some(dropped);
     let work = tokio::spawn(async move {
         elector
             .while_leader(|lead| {
-                let alarm = dropped.take().map(|sender| OnDrop(Some(sender)));
+                let alarm = dropped.take();
                 async move {
                     let _alarm = alarm;
                     let _lead = lead;
@@ -184,27 +102,17 @@ async fn a_cut_off_leader_loses_its_work_before_its_lease_ends() {
             })
             .await
     });
-    cluster.network.isolate(&node(leader), &[node(0), node(1), node(2)]);
-    patiently(was_dropped).await.expect("the work is dropped although it ignores its token");
+    cluster.isolate(leader);
+    patiently(was_dropped).await.expect_err("the work is dropped although it ignores its token");
     assert!(lead.token().is_cancelled() && !lead.is_valid());
+    assert!(!work.is_finished(), "the work was dropped, and not the whole call");
     work.abort();
-}
-
-/// Reports its drop.
-struct OnDrop(Option<oneshot::Sender<()>>);
-
-impl Drop for OnDrop {
-    fn drop(&mut self) {
-        if let Some(sender) = self.0.take() {
-            let _ = sender.send(());
-        }
-    }
 }
 
 #[tokio::test]
 async fn resigning_is_refused_to_a_follower_and_waits_for_the_work() {
     let cluster = Cluster::start(3).await;
-    let (leader, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let (leader, lead) = first_to_lead(&cluster.electors).await;
     let follower = cluster.others(leader)[0];
     let refused = patiently(cluster.electors[follower].resign()).await;
     assert!(matches!(refused, Err(ResignError::NotLeader { .. })), "{refused:?}");
@@ -225,13 +133,13 @@ async fn resigning_is_refused_to_a_follower_and_waits_for_the_work() {
 #[tokio::test]
 async fn transfers_have_typed_outcomes() {
     let cluster = Cluster::start(3).await;
-    let leader = cluster.leader(&[0, 1, 2]).await;
+    let leader = cluster.leader().await;
     let (follower, other) = (cluster.others(leader)[0], cluster.others(leader)[1]);
     let refused = patiently(cluster.electors[follower].transfer_to(None)).await;
     assert!(matches!(refused, Err(TransferError::NotLeader { .. })), "{refused:?}");
     let stranger = NodeId::new("stranger").expect("a name");
     // Only an established leader looks at the successor.
-    let (leader, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let (leader, lead) = first_to_lead(&cluster.electors).await;
     let refused = patiently(cluster.electors[leader].transfer_to(Some(stranger))).await;
     assert_eq!(refused, Err(TransferError::NotAVoter));
     assert!(lead.is_valid(), "a refused transfer changes nothing");
@@ -239,7 +147,7 @@ async fn transfers_have_typed_outcomes() {
     drop(lead);
 
     // Dropping the guard resigned: transfer from whoever leads next.
-    let (leader, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let (leader, lead) = first_to_lead(&cluster.electors).await;
     assert!(lead.fence() > fence);
     let to = if leader == other { follower } else { other };
     // Exclusive takes one voter's promise; the successor may be the other one, whose first answer
@@ -262,14 +170,14 @@ async fn transfers_have_typed_outcomes() {
     let done = patiently(transfer).await.expect("no panic").expect("it completes");
     assert_eq!(done.to, node(to));
     // Whom it was handed to; or, on a starved machine, whoever came after.
-    let (_, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let (_, lead) = first_to_lead(&cluster.electors).await;
     assert!(lead.fence() > fence);
 }
 
 #[tokio::test]
 async fn shutdown_drains_the_work_first_and_hands_over() {
     let cluster = Cluster::start(3).await;
-    let leader = cluster.leader(&[0, 1, 2]).await;
+    let leader = cluster.leader().await;
     let order = Arc::new(Mutex::new(Vec::new()));
     let (began, begun) = oneshot::channel();
     let mut began = Some(began);
@@ -311,7 +219,7 @@ async fn shutdown_drains_the_work_first_and_hands_over() {
 #[tokio::test]
 async fn work_that_fails_resigns_and_returns_its_error() {
     let cluster = Cluster::start(3).await;
-    let leader = cluster.leader(&[0, 1, 2]).await;
+    let leader = cluster.leader().await;
     let elector = &cluster.electors[leader];
     let term = elector.view().term;
     let failed = patiently(elector.while_leader(async |_| Err("the disk is on fire".into()))).await;
@@ -342,7 +250,7 @@ async fn work_that_finishes_resigns_and_returns() {
 async fn a_panic_drops_the_work_and_then_resigns() {
     let cluster = Cluster::start(1).await;
     let elector = cluster.electors[0].clone();
-    let (dropped, was_dropped) = oneshot::channel();
+    let (dropped, was_dropped) = oneshot::channel::<()>();
     let mut dropped = Some(dropped);
     let (told, fence) = oneshot::channel();
     let mut told = Some(told);
@@ -350,7 +258,7 @@ async fn a_panic_drops_the_work_and_then_resigns() {
         elector
             .while_leader(|lead| {
                 let _ = told.take().map(|told| told.send(lead.fence()));
-                let alarm = OnDrop(dropped.take());
+                let alarm = dropped.take();
                 async move {
                     let _alarm = alarm;
                     panic!("on purpose")
@@ -359,7 +267,7 @@ async fn a_panic_drops_the_work_and_then_resigns() {
             .await
     });
     assert!(patiently(work).await.expect_err("it panicked").is_panic());
-    patiently(was_dropped).await.expect("the work was dropped");
+    patiently(was_dropped).await.expect_err("the work was dropped");
     let fence = patiently(fence).await.expect("it led");
     let next = patiently(cluster.electors[0].campaign()).await.expect("it leads again");
     assert!(next.fence() > fence, "it resigned");
@@ -394,7 +302,7 @@ async fn dropping_while_leader_resigns() {
 #[tokio::test]
 async fn the_last_elector_dropped_leaves_in_the_background() {
     let mut cluster = Cluster::start(3).await;
-    let leader = cluster.leader(&[0, 1, 2]).await;
+    let leader = cluster.leader().await;
     let mut watch = cluster.electors[leader].watch();
     drop(cluster.electors.remove(leader));
     while patiently(watch.changed()).await.is_some() {}
@@ -489,8 +397,8 @@ async fn a_lost_guard_that_is_held_keeps_the_next_one_back() {
 #[tokio::test]
 async fn a_guard_of_a_lapsed_leadership_keeps_the_next_one_back() {
     let cluster = Cluster::start(2).await;
-    let (a, lead) = first_to_lead(&cluster.electors, &[0, 1]).await;
-    cluster.network.isolate(&node(a), &[node(0), node(1)]);
+    let (a, lead) = first_to_lead(&cluster.electors).await;
+    cluster.isolate(a);
     patiently(lead.lost()).await;
     let mut watch = cluster.electors[a].watch();
     patiently(watch.wait_for(|view| view.role != Role::Leader)).await.expect("it steps down");
@@ -515,7 +423,7 @@ async fn a_guard_of_a_lapsed_leadership_keeps_the_next_one_back() {
 #[tokio::test]
 async fn what_is_proclaimed_reaches_everyone() {
     let cluster = Cluster::start(3).await;
-    let (leader, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let (leader, lead) = first_to_lead(&cluster.electors).await;
     let follower = cluster.others(leader)[0];
     until("the follower knows who leads", || cluster.electors[follower].view().leader).await;
     let refused = patiently(cluster.electors[follower].proclaim("x")).await;
@@ -551,18 +459,13 @@ async fn an_observer_that_panics_is_dismissed() {
 
 #[tokio::test]
 async fn events_come_in_order_without_gaps() {
-    let events = Arc::new(Mutex::new(Vec::new()));
-    let cluster = Cluster::start_with(1, |_, builder| {
-        let events = events.clone();
-        builder
-            .observer(move |event: &Event| events.lock().expect("unpoisoned").push(event.clone()))
-    })
-    .await;
+    let recorder = Recorder::default();
+    let cluster = Cluster::start_with(1, |_, builder| builder.observer(recorder.clone())).await;
     for _ in 0..3 {
         patiently(cluster.electors[0].campaign()).await.expect("it leads");
     }
     patiently(cluster.electors[0].shutdown()).await;
-    let events = events.lock().expect("unpoisoned");
+    let events = recorder.events();
     assert!(events.iter().map(|event| event.sequence).eq(1..=events.len() as u64));
     assert!(matches!(events.first().map(|event| &event.kind), Some(EventKind::Started { .. })));
     assert!(matches!(events.last().map(|event| &event.kind), Some(EventKind::Stopped { .. })));
@@ -570,15 +473,17 @@ async fn events_come_in_order_without_gaps() {
 
 #[tokio::test]
 async fn it_runs_on_the_callers_runtime_too() {
-    let cluster = Cluster::start_with(3, |_, builder| builder.on_current_runtime()).await;
-    let (_, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let cluster =
+        Cluster::start_in_real_time(&MemoryNetwork::new(1), 3, |_, it| it.on_current_runtime())
+            .await;
+    let (_, lead) = first_to_lead(&cluster.electors).await;
     assert!(lead.is_valid());
 }
 
 #[tokio::test]
 async fn work_may_start_once_elected() {
     let cluster = Cluster::start_with(3, |_, builder| builder.start_when(StartWhen::Elected)).await;
-    let (_, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let (_, lead) = first_to_lead(&cluster.electors).await;
     assert_eq!(lead.started_when(), StartWhen::Elected);
 }
 
@@ -590,15 +495,13 @@ async fn a_cluster_on_disk_survives_a_restart_of_everyone() {
         builder.data_dir(directory.path().join(node(at).as_str()))
     };
     let cluster = Cluster::start_with(3, on_disk).await;
-    let (leader, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let (leader, lead) = first_to_lead(&cluster.electors).await;
     let fence = lead.fence();
     patiently(cluster.electors[leader].proclaim("kept")).await.expect("committed");
     drop(lead);
-    for elector in &cluster.electors {
-        patiently(elector.shutdown()).await;
-    }
+    cluster.stop().await;
     let cluster = Cluster::start_with(3, on_disk).await;
-    let (leader, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let (leader, lead) = first_to_lead(&cluster.electors).await;
     assert!(lead.fence() > fence);
     assert_eq!(cluster.electors[leader].proclaimed().as_deref(), Some(b"kept".as_slice()));
 }
@@ -639,7 +542,7 @@ async fn what_is_missing_is_named() {
 #[tokio::test]
 async fn an_election_is_explained_with_each_voters_verdict() {
     let cluster = Cluster::start(3).await;
-    let leader = cluster.leader(&[0, 1, 2]).await;
+    let leader = cluster.leader().await;
     let won = |election: &ElectionSummary| {
         let campaign = election.campaign()?;
         let votes = campaign.rounds.iter().find(|round| round.ballot == Ballot::Vote)?;
@@ -686,25 +589,18 @@ async fn the_journal_holds_every_event_when_shutdown_returns() {
 #[tokio::test]
 async fn a_leader_that_stood_still_wakes_without_its_guard_and_disturbs_nobody() {
     let brakes = [Brake::default(), Brake::default(), Brake::default()];
-    let paused = Arc::new(AtomicUsize::new(0));
-    let network = MemoryNetwork::new(1);
-    let cluster = Cluster::start_on(&network, 3, |at, builder| {
-        let paused = paused.clone();
-        builder.transport(Braked(network.transport(&node(at)), brakes[at].clone())).observer(
-            move |event: &Event| {
-                if matches!(event.kind, EventKind::Paused { .. }) {
-                    paused.fetch_add(1, Ordering::SeqCst);
-                }
-            },
-        )
+    let (network, recorder) = (MemoryNetwork::new(1), <[Recorder; 3]>::default());
+    let cluster = Cluster::start_in_real_time(&network, 3, |at, builder| {
+        let transport = Braked(network.transport(&node(at)), brakes[at].clone());
+        builder.transport(transport).observer(recorder[at].clone())
     })
     .await;
-    let (old, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let (old, lead) = first_to_lead(&cluster.electors).await;
     brakes[old].set(true);
     until("it stands still", || brakes[old].stands()).await;
     let elector = cluster.electors[old].clone();
     let proclaimed = tokio::spawn(async move { elector.proclaim("late").await });
-    let (new, successor) = first_to_lead(&cluster.electors, &cluster.others(old)).await;
+    let (new, successor) = first_to_lead_among(&cluster.electors, &cluster.others(old)).await;
     assert!(!lead.is_valid(), "no driver had to say it");
     brakes[old].set(false);
     let mut watch = cluster.electors[old].watch();
@@ -718,14 +614,15 @@ async fn a_leader_that_stood_still_wakes_without_its_guard_and_disturbs_nobody()
         successor.fence().term(),
         "it campaigned before it read"
     );
-    until("it says why", || paused.load(Ordering::SeqCst) > 0).await;
+    until("it says why", || recorder[old].saw(|kind| matches!(kind, EventKind::Paused { .. })))
+        .await;
 }
 
 /// Work that blocks its thread cannot be dropped; its guard says no all the same.
 #[tokio::test]
 async fn work_that_blocks_its_thread_hears_no_from_its_guard() {
-    let cluster = Cluster::start(3).await;
-    let (leader, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let cluster = Cluster::start_in_real_time(&MemoryNetwork::new(1), 3, |_, it| it).await;
+    let (leader, lead) = first_to_lead(&cluster.electors).await;
     let (told, heard) = oneshot::channel();
     std::thread::spawn(move || {
         let began = Instant::now();
@@ -734,47 +631,29 @@ async fn work_that_blocks_its_thread_hears_no_from_its_guard() {
         }
         let _ = told.send(lead.is_valid());
     });
-    cluster.network.isolate(&node(leader), &[node(0), node(1), node(2)]);
+    cluster.isolate(leader);
     assert!(!patiently(heard).await.expect("the thread ends"));
-}
-
-/// A storage whose disk fails when it is told to.
-struct Failing(Arc<AtomicUsize>);
-
-impl Storage for Failing {
-    fn load(&mut self, _: &GroupId) -> Result<Option<HardState>, StorageError> {
-        Ok(None)
-    }
-
-    fn save(&mut self, _: &[(GroupId, HardState)]) -> Result<(), StorageError> {
-        match self.0.load(Ordering::SeqCst) {
-            0 => Ok(()),
-            1 => Err(StorageError::Other("the disk is full".into())),
-            _ => panic!("on purpose"),
-        }
-    }
-
-    fn is_volatile(&self) -> bool {
-        true
-    }
 }
 
 /// V9: a leader whose write fails resigns at once, and another takes over; so it does if the
 /// storage panics.
 #[tokio::test]
 async fn a_leader_whose_disk_fails_gives_way() {
-    for failure in [1, 2] {
-        let disks: [Arc<AtomicUsize>; 3] = Default::default();
-        let cluster =
-            Cluster::start_with(3, |at, builder| builder.storage(Failing(disks[at].clone()))).await;
-        let (old, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
-        disks[old].store(failure, Ordering::SeqCst);
+    for fault in [Fault::Fails, Fault::Panics] {
+        let disks: [Faults; 3] = Default::default();
+        let cluster = Cluster::start_with(3, |at, builder| {
+            builder.storage(disks[at].wrap(VolatileStorage::new()))
+        })
+        .await;
+        let (old, lead) = first_to_lead(&cluster.electors).await;
+        cluster.add_latency();
+        disks[old].set(&[Call::Save, Call::StartOver], fault);
         let elector = cluster.electors[old].clone();
         let proclaimed = tokio::spawn(async move { elector.proclaim("x").await });
         patiently(lead.lost()).await;
         drop(lead);
         drop(patiently(proclaimed).await);
-        let (new, _) = first_to_lead(&cluster.electors, &cluster.others(old)).await;
+        let (new, _) = first_to_lead_among(&cluster.electors, &cluster.others(old)).await;
         assert_ne!(new, old);
     }
 }
@@ -820,8 +699,8 @@ async fn a_guard_that_is_never_dropped_does_not_hang_a_shutdown() {
 #[tokio::test]
 async fn a_leader_that_is_cut_off_cannot_verify_its_guard() {
     let cluster = Cluster::start(3).await;
-    let (leader, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
-    cluster.network.isolate(&node(leader), &[node(0), node(1), node(2)]);
+    let (leader, lead) = first_to_lead(&cluster.electors).await;
+    cluster.isolate(leader);
     assert!(patiently(lead.verify()).await.is_err());
 }
 
@@ -860,10 +739,10 @@ async fn a_guard_is_revoked_before_anybody_hears_of_it() {
 async fn a_leadership_is_lost_before_its_end_is_told() {
     let held: Arc<Mutex<Option<Leadership>>> = Arc::default();
     let (seen, late) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
-    let disk = Arc::new(AtomicUsize::new(0));
+    let disk = Faults::default();
     let cluster = Cluster::start_with(1, |_, builder| {
         let (held, seen, late) = (held.clone(), seen.clone(), late.clone());
-        builder.storage(Failing(disk.clone())).observer(move |event: &Event| {
+        builder.storage(disk.wrap(VolatileStorage::new())).observer(move |event: &Event| {
             if matches!(event.kind, EventKind::LeadershipEnded { .. }) {
                 let valid =
                     held.lock().expect("unpoisoned").as_ref().is_some_and(Leadership::is_valid);
@@ -875,7 +754,7 @@ async fn a_leadership_is_lost_before_its_end_is_told() {
     .await;
     let lead = patiently(cluster.electors[0].campaign()).await.expect("it leads");
     *held.lock().expect("unpoisoned") = Some(lead);
-    disk.store(1, Ordering::SeqCst);
+    disk.set(&[Call::Save, Call::StartOver], Fault::Fails);
     let elector = cluster.electors[0].clone();
     let proclaimed = tokio::spawn(async move { elector.proclaim("x").await });
     until("the leadership ends", || seen.load(Ordering::SeqCst) > 0).await;
@@ -898,18 +777,17 @@ async fn a_follower_that_stalled_listens_also_when_a_command_is_waiting() {
 /// times are its own, so a busy machine can only make the wait longer.
 async fn assert_listens_after_a_stall(meanwhile: impl FnOnce(&Elector)) {
     let brakes: [Brake; 3] = Default::default();
-    let events: [Arc<Mutex<Vec<Event>>>; 3] = Default::default();
+    let recorders: [Recorder; 3] = Default::default();
     let network = MemoryNetwork::new(1);
-    let cluster = Cluster::start_on(&network, 3, |at, builder| {
-        let events = events[at].clone();
+    let cluster = Cluster::start_in_real_time(&network, 3, |at, builder| {
         builder
             .fastest_heartbeat(calm().heartbeat)
             .transport(Braked(network.transport(&node(at)), brakes[at].clone()))
-            .observer(move |event: &Event| events.lock().expect("unpoisoned").push(event.clone()))
+            .observer(recorders[at].clone())
     })
     .await;
-    let (leader, _lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
-    cluster.leader(&[0, 1, 2]).await;
+    let (leader, _lead) = first_to_lead(&cluster.electors).await;
+    cluster.leader().await;
     let still = cluster.others(leader)[0];
     // No heartbeat reaches it any more, so only the wait can delay its campaign.
     network.cut(&node(leader), &node(still));
@@ -924,15 +802,14 @@ async fn assert_listens_after_a_stall(meanwhile: impl FnOnce(&Elector)) {
     .await;
     brakes[still].set(false);
     let campaigned = until("it campaigns", || {
-        let events = events[still].lock().expect("unpoisoned");
+        let events = recorders[still].events();
         let mut later = events.iter().filter(|event| event.at >= resumed);
         later
             .find(|event| matches!(event.kind, EventKind::ElectionStarted { .. }))
             .map(|event| event.at)
     })
     .await;
-    let log: Vec<String> =
-        events[still].lock().expect("unpoisoned").iter().map(Event::to_string).collect();
+    let log: Vec<String> = recorders[still].events().iter().map(Event::to_string).collect();
     let waited = campaigned.since(resumed);
     assert!(
         waited >= calm().heartbeat + calm().round_trip_max,

@@ -11,7 +11,8 @@ use hustings::transport::memory::MemoryNetwork;
 use hustings::types::Time;
 use tokio::sync::Notify;
 
-use crate::support::electors::{members, members_with, node, steady};
+use crate::support::electors::{node, steady};
+use crate::support::virtual_time::{members, members_with};
 use crate::support::waiting::{patiently, until, until_told};
 use crate::support::{log, process};
 
@@ -183,11 +184,11 @@ async fn a_member_whose_work_panicked_is_not_ready_until_it_works_again() {
 #[tokio::test]
 async fn the_signal_ends_the_pause_after_a_failure() {
     let (elector, signal, mut runs) = (alone().await, Notify::new(), 0);
-    let mut failed_at = std::time::Instant::now();
+    let mut failed_at = tokio::time::Instant::now();
     let work = |_: Leadership| {
         runs += 1;
         if runs == 6 {
-            failed_at = std::time::Instant::now();
+            failed_at = tokio::time::Instant::now();
             signal.notify_one();
         }
         async { Err("the database is away".into()) }
@@ -196,26 +197,24 @@ async fn the_signal_ends_the_pause_after_a_failure() {
     assert!(failed_at.elapsed() < Duration::from_millis(3200), "it waited for the sixth pause");
 }
 
-#[test]
-fn leaving_for_finished_work_says_what_remains_of_the_quorum() {
+#[tokio::test]
+async fn leaving_for_finished_work_says_what_remains_of_the_quorum() {
     if process::passed_in_child() {
         return;
     }
     log::start();
-    tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
-        let (elector, signal) = (alone().await, Notify::new());
-        let work = async |lead: Leadership| {
-            signal.notify_one();
-            lead.lost().await;
-            Ok(())
-        };
-        patiently(elector.while_leader_until(signal.notified(), work)).await.expect("a clean end");
-        assert!(!log::all().contains("returned Ok"), "{}", log::all());
+    let (elector, signal) = (alone().await, Notify::new());
+    let work = async |lead: Leadership| {
+        signal.notify_one();
+        lead.lost().await;
+        Ok(())
+    };
+    patiently(elector.while_leader_until(signal.notified(), work)).await.expect("a clean end");
+    assert!(!log::all().contains("returned Ok"), "{}", log::all());
 
-        let electors = members(&MemoryNetwork::new(1), 3).await;
-        let finishes = electors[0].while_leader_until(pending::<()>(), async |_| Ok(()));
-        patiently(finishes).await.expect("it finishes");
-        let words = "2 of 3 voters remain, and a quorum needs 2: if one more stops";
-        assert!(log::all().contains(words), "{}", log::all());
-    });
+    let electors = members(&MemoryNetwork::new(1), 3).await;
+    let finishes = electors[0].while_leader_until(pending::<()>(), async |_| Ok(()));
+    patiently(finishes).await.expect("it finishes");
+    let words = "2 of 3 voters remain, and a quorum needs 2: if one more stops";
+    assert!(log::all().contains(words), "{}", log::all());
 }

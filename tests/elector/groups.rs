@@ -10,7 +10,8 @@ use hustings::transport::memory::MemoryNetwork;
 use hustings::transport::{Inbox, Transport, TransportError};
 use hustings::types::{GroupId, NodeId, TraceContext};
 
-use crate::support::electors::{builder, node, steady};
+use crate::support::electors::{node, steady, stop};
+use crate::support::virtual_time::{self, builder};
 use crate::support::waiting::{patiently, until, until_told};
 
 const GROUPS: [&str; 4] = ["billing", "mail", "reports", "search"];
@@ -40,15 +41,14 @@ async fn led(members: &[Vec<Elector>]) -> BTreeMap<NodeId, usize> {
     .await
 }
 
-/// Has the first member lead that group. On a busy machine its leader may change meanwhile.
+/// Makes the first member lead that group.
 async fn hand_over(members: &[Vec<Elector>], group: usize) {
-    loop {
-        let leader = until("somebody leads it", || members[0][group].leader()).await.node;
+    until_told("the first member takes over", async || {
+        let leader = members[0][group].leader()?.node;
         let at = (0..3).find(|at| node(*at) == leader).expect("a member");
-        if at == 0 || patiently(members[at][group].transfer_to(Some(node(0)))).await.is_ok() {
-            return;
-        }
-    }
+        (at == 0 || members[at][group].transfer_to(Some(node(0))).await.is_ok()).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -74,9 +74,7 @@ async fn each_group_has_a_leader_and_no_member_leads_them_all() {
     let shares: Vec<usize> = led(&members).await.into_values().collect();
     assert_eq!(shares.iter().sum::<usize>(), 4);
     assert!(shares.iter().all(|share| *share <= 2), "{shares:?}");
-    for elector in members.iter().flatten() {
-        patiently(elector.shutdown()).await;
-    }
+    stop(members.iter().flatten()).await;
 }
 
 /// The group alone leaves: the others go on, and the member with them.
@@ -97,9 +95,7 @@ async fn a_group_leaves_on_its_own() {
         patiently(members[0][group].shutdown()).await;
     }
     assert!(!members[0][0].health().is_alive(), "the member has left with its last group");
-    for elector in members[1..].iter().flatten() {
-        patiently(elector.shutdown()).await;
-    }
+    stop(members[1..].iter().flatten()).await;
 }
 
 #[tokio::test]
@@ -162,7 +158,8 @@ async fn many_groups_send_fewer_heartbeats_unless_a_timing_is_given() {
     let given = builder(&MemoryNetwork::new(1), 1, 0);
     for (builder, groups, ms) in [(alone(), 200, 50), (alone(), 401, 150), (given, 401, 100)] {
         let names = (0..groups).map(|at| at.to_string());
-        let electors = builder.transport(Unanswered::default()).start_groups(names).await;
+        let electors =
+            virtual_time::apply(builder).transport(Unanswered::default()).start_groups(names).await;
         let state = electors.expect("they start")[0].collective_state().await.expect("it runs");
         assert_eq!((state.heartbeat.as_millis(), state.promise.as_millis()), (ms, 3 * ms));
     }

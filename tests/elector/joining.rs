@@ -1,12 +1,12 @@
-//! Nodes that join by themselves, and leave for good, over real sockets and real disks.
+//! Nodes that join by themselves, and leave for good, over gRPC and with real disks.
 #![cfg(feature = "grpc")]
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::support::ports;
 use crate::support::waiting::until;
+use crate::support::{ports, virtual_time};
 use hustings::config::Timing;
 use hustings::elector::Elector;
 use hustings::event::Role;
@@ -28,7 +28,7 @@ impl Places {
         let listed = NAMES[..3].iter().copied().chain(joins.then_some(name));
         let later: BTreeMap<_, _> =
             NAMES[3..].iter().map(|name| (*name, self.0[name].clone())).collect();
-        let builder = Elector::builder()
+        let builder = virtual_time::apply(Elector::builder())
             .cluster(cluster)
             .node(name)
             .listen(self.0[name].clone())

@@ -1,10 +1,11 @@
 //! Who leads, for whatever runs beside the work.
 
-use hustings::elector::{Elector, StartError};
+use hustings::elector::{Elector, StartError, TransferError};
 use hustings::message::ADVERTISED_LEN_MAX;
 use hustings::transport::memory::MemoryNetwork;
 
-use crate::support::electors::{builder, members_with, node};
+use crate::support::electors::{node, stop};
+use crate::support::virtual_time::{builder, members_with};
 use crate::support::waiting::{patiently, until, until_told};
 
 async fn work_until_lost(elector: Elector) {
@@ -54,11 +55,14 @@ async fn what_a_leader_advertises_is_known_wherever_it_is_known() {
 
     // The next leader has an address of its own.
     let next = (0..3).find(|at| *at != leader && *at != anew).expect("a third");
-    patiently(electors[leader].transfer_to(Some(node(next)))).await.expect("it hands over");
+    // The leader refuses until it has heard that the successor is willing.
+    let transfer = async || match electors[leader].transfer_to(Some(node(next))).await {
+        Err(TransferError::NoSuccessor) => None,
+        outcome => Some(outcome),
+    };
+    until_told("a successor", transfer).await.expect("it hands over");
     assert_eq!(agreed(&all).await, next);
-    for elector in &electors {
-        patiently(elector.shutdown()).await;
-    }
+    stop(&electors).await;
     for work in work {
         patiently(work).await.expect("no panic");
     }
@@ -123,7 +127,5 @@ async fn what_each_application_says_reaches_the_leader() {
         elector.set_status("").expect("it runs");
     }
     says([None, None, Some("queue 9")]).await;
-    for elector in &electors {
-        patiently(elector.shutdown()).await;
-    }
+    stop(&electors).await;
 }

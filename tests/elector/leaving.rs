@@ -13,7 +13,8 @@ use hustings::event::{Event, EventKind, Role};
 use hustings::transport::memory::MemoryNetwork;
 use tokio::sync::Notify;
 
-use crate::support::electors::{builder, members, members_with, node};
+use crate::support::electors::{builder, node};
+use crate::support::virtual_time::{self, members, members_with};
 use crate::support::waiting::{patiently, until};
 
 /// Works until it should end, whenever this member leads.
@@ -111,7 +112,7 @@ async fn a_signal_ends_the_work_and_then_the_member() {
 #[tokio::test]
 async fn a_signal_ends_a_member_that_does_not_lead() {
     let network = MemoryNetwork::new(1);
-    let alone = builder(&network, 3, 0).start().await.expect("it starts");
+    let alone = virtual_time::builder(&network, 3, 0).start().await.expect("it starts");
     let work = |_: Leadership| async { panic!("nobody elects it") };
     patiently(alone.while_leader_until(async {}, work)).await.expect("a clean end");
     assert_eq!(alone.health(), Health::Stopped);
@@ -172,7 +173,7 @@ async fn failed_work_begins_again_unless_it_gives_up() {
 #[tokio::test]
 async fn a_shutdown_elsewhere_ends_it() {
     let network = MemoryNetwork::new(1);
-    let elector = builder(&network, 1, 0).start().await.expect("it starts");
+    let elector = virtual_time::builder(&network, 1, 0).start().await.expect("it starts");
     let work = |lead: Leadership| {
         let elector = elector.clone();
         async move {

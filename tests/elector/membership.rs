@@ -8,10 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::support::ports;
+use crate::support::site::voters;
 use crate::support::waiting::{PATIENCE, until};
+use crate::support::{ports, virtual_time};
 use hustings::config::Timing;
-use hustings::elector::{Elector, MembershipError};
+use hustings::elector::{Elector, ElectorBuilder, MembershipError};
 use hustings::event::{Event, EventKind, Role};
 use hustings::node::MembershipRefused;
 use hustings::types::NodeId;
@@ -39,20 +40,19 @@ struct Machine {
     name: &'static str,
     address: String,
     disk: PathBuf,
+    place: fn(ElectorBuilder) -> ElectorBuilder,
 }
 
 impl Machine {
-    /// `port` is kept free by nobody between here and the start: good enough on a machine of one's
-    /// own.
     fn new(name: &'static str, root: &std::path::Path) -> Machine {
-        Machine { name, address: ports::free(), disk: root.join(name) }
+        Machine { name, address: ports::free(), disk: root.join(name), place: |builder| builder }
     }
 
     async fn start(&self, list: &[&Machine], joins: bool) -> Member {
         let exclusive = Arc::new(AtomicBool::new(false));
         let seen = exclusive.clone();
         // Calm: these are builds and machines under load.
-        let builder = Elector::builder()
+        let builder = (self.place)(Elector::builder())
             .cluster("membership")
             .node(self.name)
             .listen(self.address.clone())
@@ -101,17 +101,8 @@ async fn change(members: &[&Member], add: Option<&Machine>, remove: Option<&str>
             )) => return,
             Err(error) => assert!(Instant::now() < end, "{error}"),
         }
-        tokio::task::yield_now().await;
+        tokio::time::sleep(Duration::from_millis(2)).await;
     }
-}
-
-fn voters(elector: &Elector) -> Vec<String> {
-    elector
-        .members()
-        .iter()
-        .filter(|member| member.voter)
-        .map(|member| member.node.to_string())
-        .collect()
 }
 
 /// Three electors, a fourth is added, the leader dies, the four elect: the two who stayed reach the
@@ -173,7 +164,8 @@ async fn a_fourth_member_comes_and_counts_and_one_goes() {
 #[tokio::test]
 async fn a_newcomer_that_is_not_there_is_not_added() {
     let root = tempfile::tempdir().expect("a directory");
-    let [a, b] = ["a", "b"].map(|name| Machine::new(name, root.path()));
+    let [a, b] = ["a", "b"]
+        .map(|name| Machine { place: virtual_time::apply, ..Machine::new(name, root.path()) });
     let elector = a.start(&[&a], false).await;
     let alone = [&elector];
     leader(&alone).await;

@@ -22,7 +22,7 @@ async fn roll(site: &Site, all: &mut [Vec<Elector>], order: &[usize], groups: &[
 async fn a_group_that_ended_elsewhere_disturbs_no_other() {
     // The group that ends is the first, which answers for absent ones, or the last.
     for (groups, main, job) in [(["main", "job"], 0, 1), (["job", "main"], 1, 0)] {
-        let all = Site::new();
+        let all = Site::in_virtual_time();
         let (all, _site) = (all.three_with(&groups).await, all);
         let fences = lead(&all[0][main]).await;
         lead(&all[0][job]).await;
@@ -41,7 +41,7 @@ async fn a_group_that_ended_elsewhere_disturbs_no_other() {
 
 #[tokio::test]
 async fn a_rollout_adds_a_group_removes_it_and_adds_it_again() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let mut all = site.three_with(&["main"]).await;
     roll(&site, &mut all, &[2, 1, 0], &["new", "main"]).await;
     let first = lead(&all[0][0]).await.lock().expect("unpoisoned")[0];
@@ -52,7 +52,7 @@ async fn a_rollout_adds_a_group_removes_it_and_adds_it_again() {
 
 #[tokio::test]
 async fn a_new_group_gets_the_present_members_and_not_those_of_the_list() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let mut all = site.three_with(&["main"]).await;
     lead(&all[0][0]).await;
     all.push(vec![site.add(&all[0][0], 3, &[0, 1, 2]).await]);
@@ -66,7 +66,7 @@ async fn a_new_group_gets_the_present_members_and_not_those_of_the_list() {
 /// Otherwise a rollout would go on to empty the next disk.
 #[tokio::test]
 async fn a_group_that_exists_and_has_not_admitted_the_member_keeps_it_unready() {
-    let site = Site::new();
+    let site = Site::in_virtual_time();
     let all = site.three_with(&["main", "job"]).await;
     lead(&all[0][0]).await;
     let newcomer = start(site.member(3, &[0, 1, 2]).join_existing(), &["main", "job"]).await;

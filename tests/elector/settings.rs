@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::support::waiting::patiently;
-use crate::support::{log, ports, process};
+use crate::support::{log, ports, process, virtual_time};
 
 const GUIDE: &str = include_str!("../../docs/configuration.md");
 const PEERS: &str = "a=127.0.0.1:7301,b=127.0.0.1:7302,c=127.0.0.1:7303";
@@ -38,7 +38,8 @@ fn checked(data: &Path, changes: &str) -> Result<(), String> {
 }
 
 async fn started(settings: &Settings) -> Elector {
-    settings.builder().expect("valid settings").start().await.expect("it starts")
+    let builder = settings.builder().expect("valid settings");
+    virtual_time::apply(builder).start().await.expect("it starts")
 }
 
 async fn fence(elector: &Elector) -> u64 {

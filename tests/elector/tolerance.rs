@@ -9,14 +9,15 @@ use hustings::elector::{Elector, ElectorBuilder, StartError};
 use hustings::transport::memory::MemoryNetwork;
 
 use crate::support::electors::node;
-use crate::support::waiting::poll;
+use crate::support::virtual_time;
+use crate::support::waiting::{until, until_told};
 
 const fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
 fn plain(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
-    Elector::builder()
+    virtual_time::apply(Elector::builder())
         .cluster("test")
         .node(node(at).as_str())
         .members((0..size).map(|at| node(at).to_string()))
@@ -108,36 +109,33 @@ async fn work(elector: Elector, workers: Arc<Workers>) {
         .await;
 }
 
-#[test]
-fn a_rolling_restart_moves_a_cluster_to_a_tolerance_and_back() {
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+#[tokio::test]
+async fn a_rolling_restart_moves_a_cluster_to_a_tolerance_and_back() {
     let (network, workers) = (MemoryNetwork::new(1), Arc::new(Workers::default()));
     let data = tempfile::tempdir().expect("a directory");
-    let start = |at: usize, tolerates: bool| {
+    let start = async |at: usize, tolerates: bool| {
         let builder = plain(&network, 3, at).data_dir(data.path().join(at.to_string()));
         let builder = if tolerates { builder.tolerate_pauses(ms(600)) } else { builder };
-        let elector = runtime.block_on(builder.start()).expect("it starts");
-        runtime.spawn(work(elector.clone(), workers.clone()));
+        let elector = builder.start().await.expect("it starts");
+        tokio::spawn(work(elector.clone(), workers.clone()));
         elector
     };
-    let settle = |electors: &[Elector]| {
-        poll("ready members and work", || {
-            let are_ready = electors.iter().all(|elector| elector.readiness().is_ready());
-            (are_ready && workers.now.load(Ordering::SeqCst) == 1).then_some(())
-        });
+    let is_settled = |electors: &[Elector]| {
+        let are_ready = electors.iter().all(|elector| elector.readiness().is_ready());
+        are_ready && workers.now.load(Ordering::SeqCst) == 1
     };
-    let mut electors = [0, 1, 2].map(|at| start(at, false));
+    let mut electors = [start(0, false).await, start(1, false).await, start(2, false).await];
     for (tolerates, heartbeats) in [(true, 75..=75), (false, 10..=50)] {
         for at in 0..3 {
-            settle(&electors);
-            runtime.block_on(electors[at].shutdown());
-            electors[at] = start(at, tolerates);
+            until("ready members and work", || is_settled(&electors)).await;
+            electors[at].shutdown().await;
+            electors[at] = start(at, tolerates).await;
         }
-        settle(&electors);
+        until("ready members and work", || is_settled(&electors)).await;
         for elector in &electors {
-            poll("the new timing", || {
-                runtime.block_on(elector.status()).heartbeat_ms.filter(|ms| heartbeats.contains(ms))
-            });
+            let heartbeat =
+                async || elector.status().await.heartbeat_ms.filter(|ms| heartbeats.contains(ms));
+            until_told("the new timing", heartbeat).await;
         }
     }
     assert_eq!(workers.overlaps.load(Ordering::SeqCst), 0);

@@ -3,84 +3,45 @@
 
 use std::future::Future;
 use std::io::Write;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use hustings::config::{Config, Timing};
 use hustings::elector::{Elector, ElectorBuilder, Health, Leadership, MembershipError};
 use hustings::event::{Event, EventKind};
-use hustings::message::{
-    CallError, Identity, PROTOCOL_VERSION, Reason, Reply, Request, RequestBody, RequestId, Verdict,
-};
-use hustings::observer::{DriverGauges, Gauges, Notice, Observer, Propagator};
+use hustings::message::{CallError, Reason, Reply, Request, RequestId, Verdict};
+use hustings::observer::{Observer, Propagator};
 #[cfg(feature = "grpc")]
 use hustings::transport::contract;
 use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
 use hustings::transport::{HandleError, Inbox, PendingHeartbeat, Transport, TransportError};
-use hustings::types::{
-    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
-};
-use tokio::sync::mpsc;
+use hustings::types::{ClusterId, GroupId, NodeId, TraceContext};
 
 use crate::support::brake::{Brake, Braked};
+use crate::support::electors::{calm, first_to_lead, members_with, node, request, stop};
+use crate::support::fakes::Recorder;
 #[cfg(feature = "grpc")]
 use crate::support::ports;
-use crate::support::process;
 use crate::support::waiting::{patiently, until};
+use crate::support::{process, virtual_time};
 
 /// More requests than may wait for a driver that stands still.
 const LANE_LEN: usize = 4096;
 /// For how long a leader must bear with it.
 const HEARTBEATS: u32 = 15;
 
-fn node(at: usize) -> NodeId {
-    NodeId::new(format!("n{at}")).expect("a name")
-}
-
-/// Slow enough that a busy machine costs no leader its leadership.
-fn calm() -> Timing {
-    Timing::of(Duration::from_millis(200))
-}
-
+/// Accepts requests from unauthenticated senders, in real time.
 async fn start(change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder) -> Vec<Elector> {
-    let network = MemoryNetwork::new(1);
-    start_on(&network, change).await
+    start_on(&MemoryNetwork::new(1), change).await
 }
 
 async fn start_on(
     network: &MemoryNetwork,
     change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
 ) -> Vec<Elector> {
-    let mut electors = Vec::new();
-    for at in 0..3 {
-        let builder = Elector::builder()
-            .cluster("test")
-            .node(node(at).as_str())
-            .members((0..3).map(|at| node(at).to_string()))
-            .volatile()
-            .timing(calm())
-            // Whoever asks is let in here, strangers among them.
-            .insecure()
-            .transport(network.transport(&node(at)));
-        electors.push(change(at, builder).start().await.expect("an elector starts"));
-    }
-    electors
-}
-
-async fn first_to_lead(electors: &[Elector]) -> (usize, Leadership) {
-    let (sender, mut leaders) = mpsc::channel(1);
-    let mut tasks = tokio::task::JoinSet::new();
-    for (at, elector) in electors.iter().cloned().enumerate() {
-        let sender = sender.clone();
-        tasks.spawn(async move {
-            if let Ok(lead) = elector.campaign().await {
-                let _ = sender.send((at, lead)).await;
-            }
-        });
-    }
-    patiently(leaders.recv()).await.expect("one leads")
+    members_with(network, 3, |at, builder| change(at, builder.timing(calm()).insecure())).await
 }
 
 /// The leader keeps its leadership for that many heartbeats.
@@ -91,31 +52,6 @@ async fn keeps(lead: &Leadership, electors: &[Elector]) {
     assert!(lead.is_valid());
     for elector in electors {
         assert_eq!(elector.view().term, lead.fence().term(), "nobody campaigned");
-    }
-}
-
-fn request(cluster: &str, from: &str, to: usize) -> Request {
-    let from = Identity {
-        version: PROTOCOL_VERSION,
-        cluster: ClusterId::new(cluster).expect("a name"),
-        cluster_hash: ClusterHash(1),
-        group: GroupId::default(),
-        node: NodeId::new(from).expect("a name"),
-        disk: DiskId(7),
-        incarnation: Incarnation(1),
-        start_id: StartId(1),
-        timing: 0,
-        priority: 1,
-        amnesiac: false,
-    };
-    let body = RequestBody::PreVote { last: None };
-    Request {
-        from: Arc::new(from),
-        to: node(to),
-        id: RequestId(1),
-        term: Term(1),
-        body,
-        newer_start: None,
     }
 }
 
@@ -202,24 +138,23 @@ async fn one_name_cannot_fill_the_queue() {
 
 /// Requests of another cluster, or to another node, are refused before the core sees them: but for
 /// a few, which it tells of.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn what_is_foreign_is_refused_at_the_door() {
     const MANY: u64 = 2000;
     for (cluster, to) in [("other", 0), ("test", 2)] {
-        let watches: [Slow; 3] = Default::default();
-        let electors = start(|at, builder| builder.observer(watches[at].clone())).await;
+        let watches: [Recorder; 3] = Default::default();
+        let electors =
+            start(|at, builder| virtual_time::apply(builder).observer(watches[at].clone())).await;
         for _ in 0..MANY {
             let reply =
                 patiently(electors[0].handle(request(cluster, "n1", to), TraceContext::NONE, None))
                     .await;
             assert_eq!(reply.expect("an answer").verdict, Verdict::Refused(Reason::WrongCluster));
         }
-        let refused = watches[0].driver_gauges(DriverGauges::turned_away);
+        until("an alarm", || watches[0].saw(|kind| matches!(kind, EventKind::Alarmed { .. })))
+            .await;
+        let refused = watches[0].gauges().driver_gauges().turned_away();
         assert!((MANY * 9 / 10..MANY).contains(&refused), "{refused}");
-        until("it tells of them", || {
-            watches[0].saw(|kind| matches!(kind, EventKind::Alarmed { .. })).then_some(())
-        })
-        .await;
     }
 }
 
@@ -329,28 +264,7 @@ async fn a_flood_at_the_port_costs_no_lease() {
     }
 }
 
-/// Blocks in every event while its brake is pulled, and counts what it sees.
-#[derive(Clone, Default)]
-struct Slow {
-    brake: Brake,
-    seen: Arc<Mutex<Vec<Event>>>,
-    gauges: Arc<Mutex<Option<Arc<Gauges>>>>,
-}
-
-impl Observer for Slow {
-    fn observe(&mut self, event: &Event) {
-        self.brake.pass();
-        self.seen.lock().expect("unpoisoned").push(event.clone());
-    }
-
-    fn notice(&mut self, notice: &Notice) {
-        if let Notice::Gauges(gauges) = notice {
-            *self.gauges.lock().expect("unpoisoned") = Some(gauges.clone());
-        }
-    }
-}
-
-impl Propagator for Slow {
+impl Propagator for Recorder {
     fn request(&mut self, _: &GroupId, _: RequestId) -> TraceContext {
         TraceContext { trace_id: 1, span_id: 1, flags: 1 }
     }
@@ -360,22 +274,11 @@ impl Propagator for Slow {
     }
 }
 
-impl Slow {
-    fn saw(&self, what: impl Fn(&EventKind) -> bool) -> bool {
-        self.seen.lock().expect("unpoisoned").iter().any(|event| what(&event.kind))
-    }
-
-    fn driver_gauges<T>(&self, read: impl Fn(&DriverGauges) -> T) -> T {
-        let gauges = self.gauges.lock().expect("unpoisoned");
-        read(gauges.as_ref().expect("attached").driver_gauges())
-    }
-}
-
 /// Every observer stands still, for longer than any lease; what is proclaimed meanwhile is
 /// committed, and shown later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn observers_that_stand_still_cost_no_lease_and_miss_nothing() {
-    let slow: [Slow; 3] = Default::default();
+    let slow: [Recorder; 3] = Default::default();
     let electors = start(|at, builder| builder.telemetry(slow[at].clone())).await;
     let (leader, lead) = first_to_lead(&electors).await;
     for slow in &slow {
@@ -385,38 +288,35 @@ async fn observers_that_stand_still_cost_no_lease_and_miss_nothing() {
     until("they stand still", || slow[leader].brake.stands()).await;
     keeps(&lead, &electors).await;
     patiently(electors[leader].proclaim("y")).await.expect("it leads");
-    let missed =
-        slow[leader].driver_gauges(|driver_gauges| driver_gauges.observers().contexts_missed());
+    let missed = slow[leader].gauges().driver_gauges().observers().contexts_missed();
     assert!(missed > 0, "requests that an event announced left without their contexts");
-    let seen = slow[leader].seen.lock().expect("unpoisoned").len();
+    let seen = slow[leader].events().len();
     for slow in &slow {
         slow.brake.set(false);
     }
     // A failed election of the one that is told to, and the end: all of it is there once it has
     // stopped.
     drop(lead);
-    for elector in &electors {
-        patiently(elector.shutdown()).await;
-    }
+    stop(&electors).await;
     for slow in &slow {
         assert!(
             slow.saw(|kind| matches!(kind, EventKind::Stopped { .. })),
             "shutdown waits for the observers"
         );
-        let seen = slow.seen.lock().expect("unpoisoned");
+        let seen = slow.events();
         assert!(seen.is_sorted_by(|a, b| a.sequence < b.sequence), "in order");
         assert!(
             seen.windows(2).all(|pair| pair[0].sequence + 1 == pair[1].sequence),
             "without a gap"
         );
     }
-    assert!(slow[leader].seen.lock().expect("unpoisoned").len() > seen);
+    assert!(slow[leader].events().len() > seen);
 }
 
 /// An observer that never comes back: the shutdown gives it a moment, and goes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_observer_that_never_comes_back_holds_no_shutdown() {
-    let slow: [Slow; 3] = Default::default();
+    let slow: [Recorder; 3] = Default::default();
     let electors = start(|at, builder| builder.observer(slow[at].clone())).await;
     slow[0].brake.set(true);
     patiently(electors[0].shutdown()).await;
@@ -494,7 +394,7 @@ fn spare_drivers_their_backtraces() {
     }));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_transport_that_panics_costs_no_lease() {
     if process::passed_in_child() {
         return;
@@ -505,7 +405,9 @@ async fn a_transport_that_panics_costs_no_lease() {
     let disks = tempfile::tempdir().expect("a directory");
     let electors = start_on(&network, |at, builder| {
         let transport = Fragile(network.transport(&node(at)), forgotten.clone());
-        builder.data_dir(disks.path().join(node(at).as_str())).transport(transport)
+        virtual_time::apply(builder)
+            .data_dir(disks.path().join(node(at).as_str()))
+            .transport(transport)
     })
     .await;
     let (leader, lead) = first_to_lead(&electors).await;
@@ -526,6 +428,18 @@ async fn a_transport_that_panics_costs_no_lease() {
         patiently(elector.shutdown()).await;
         assert_eq!(elector.health(), Health::Stopped);
     }
+}
+
+/// A panic of the user's transport on the driver's loop costs the leader nothing.
+#[tokio::test]
+async fn a_transport_that_panics_refuses_the_address_and_ends_nothing() {
+    let disk = tempfile::tempdir().expect("a directory");
+    let transport = Fragile(MemoryNetwork::new(1).transport(&node(0)), Arc::default());
+    let elector = virtual_time::single(|it| it.data_dir(disk.path()).transport(transport)).await;
+    let lead = patiently(elector.campaign()).await.expect("it leads");
+    let added = patiently(elector.add_member(NodeId::new("d").expect("a name"), "d:1")).await;
+    assert_eq!(added.expect_err("it panicked").code(), "address");
+    assert!(lead.is_valid() && elector.health().is_serving());
 }
 
 /// E10: neither leaves the guard's margins room: the work would end though nothing is wrong.

@@ -5,19 +5,20 @@ use std::future::{Future, poll_fn};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::brake::{Brake, Braked};
-use crate::support::electors::{builder, members, members_with, node};
+use crate::support::electors::{builder, first_to_lead, members_with, node};
 use crate::support::ports;
-use crate::support::waiting::{PATIENCE, patiently, until};
+use crate::support::virtual_time;
+use crate::support::waiting::{patiently, until, wait_for};
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder, Leadership, LossCause};
 use hustings::event::{Event, EventKind, LeadershipEnd, Revocation, Role};
-use hustings::message::{CallError, Reply, Request};
-use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
-use hustings::transport::{Inbox, Transport, TransportError};
-use hustings::types::{NodeId, Term, Time, TraceContext};
+use hustings::transport::Transport;
+use hustings::transport::memory::MemoryNetwork;
+use hustings::types::{Term, Time};
+use tokio::time::Instant;
 
 /// Who acted, and when: by the children of works that end when their token is cancelled, and by
 /// those that end when the work is dropped.
@@ -138,38 +139,12 @@ async fn work_ends_with_its_lease_while_the_driver_stands_still() {
     works.iter().for_each(tokio::task::JoinHandle::abort);
 }
 
-/// Panics where the user's transport would.
-struct Fragile(MemoryTransport);
-
-impl Transport for Fragile {
-    async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
-        self.0.start(inbox).await
-    }
-
-    async fn call(
-        &self,
-        request: Request,
-        context: TraceContext,
-        deadline: Duration,
-    ) -> Result<Reply, CallError> {
-        self.0.call(request, context, deadline).await
-    }
-
-    async fn stop(&self) {
-        self.0.stop().await;
-    }
-
-    fn reach(&self, _: &NodeId, _: &str) -> Result<(), TransportError> {
-        panic!("a fault of the user's transport");
-    }
-}
-
 /// A call on a runtime that was blocked while its member came to lead and lost it again returns
 /// leadership, and not what was lost on its way.
 #[tokio::test]
 async fn leadership_that_was_lost_on_its_way_is_not_handed_out() {
     let network = MemoryNetwork::new(1);
-    let electors = members(&network, 3).await;
+    let electors = virtual_time::members(&network, 3).await;
     let mut waits = Box::pin(electors[0].campaign());
     let once = poll_fn(|context| Poll::Ready(waits.as_mut().poll(context).is_pending()));
     assert!(once.await, "nobody leads yet");
@@ -180,21 +155,6 @@ async fn leadership_that_was_lost_on_its_way_is_not_handed_out() {
     network.heal_all();
     let lead = patiently(waits).await.expect("it leads again");
     assert!(lead.fence().get() > view.term.0, "{} was lost", view.term.0);
-}
-
-/// A panic of the user's transport on the driver's loop costs the leader nothing.
-#[tokio::test]
-async fn a_transport_that_panics_refuses_the_address_and_ends_nothing() {
-    let dirs: Vec<_> = (0..1).map(|_| tempfile::tempdir().expect("a directory")).collect();
-    let network = MemoryNetwork::new(1);
-    let electors = members_with(&network, 1, |at, builder| {
-        builder.data_dir(dirs[at].path()).transport(Fragile(network.transport(&node(at))))
-    })
-    .await;
-    let lead = patiently(electors[0].campaign()).await.expect("it leads");
-    let added = patiently(electors[0].add_member(NodeId::new("d").expect("a name"), "d:1")).await;
-    assert_eq!(added.expect_err("it panicked").code(), "address");
-    assert!(lead.is_valid() && electors[0].health().is_serving());
 }
 
 /// E13: a driver that is dropped, with the runtime that it runs on.
@@ -275,12 +235,8 @@ async fn a_bare_token_is_cancelled_while_the_driver_stands_and_the_runtime_is_bl
     let elector = electors[old].clone();
     let write = tokio::spawn(async move { elector.proclaim("x").await });
     tokio::task::yield_now().await;
-    let (token, began) = (lead.token(), Instant::now());
-    // On the only thread of the runtime.
-    while !token.is_cancelled() {
-        assert!(began.elapsed() < PATIENCE, "nobody cancels the token");
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    let token = lead.token();
+    wait_for("the token is cancelled while the runtime is blocked", || token.is_cancelled());
     assert!(!lead.is_valid() && brake.stands());
     assert_eq!(patiently(lead.lost()).await, LossCause::LeaseLapsed);
     brake.set(false);
@@ -289,11 +245,11 @@ async fn a_bare_token_is_cancelled_while_the_driver_stands_and_the_runtime_is_bl
 
 /// E11: what is acknowledged after the guard said no renews nothing. The node that led gives way,
 /// and says why.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_guard_that_has_lapsed_ends_the_leadership() {
     let seen: Arc<Mutex<Vec<(Term, EventKind)>>> = Arc::default();
     let network = MemoryNetwork::new(1);
-    let electors = members_with(&network, 3, |_, builder| {
+    let electors = virtual_time::members_with(&network, 3, |_, builder| {
         let seen = seen.clone();
         builder.observer(move |event: &Event| {
             if matches!(
@@ -307,13 +263,7 @@ async fn a_guard_that_has_lapsed_ends_the_leadership() {
     .await;
     let mut lapsed = 0;
     for _ in 0..20 {
-        let mut campaigns = tokio::task::JoinSet::new();
-        for (at, elector) in electors.iter().cloned().enumerate() {
-            campaigns.spawn(async move { (at, elector.campaign().await) });
-        }
-        let (at, lead) = patiently(campaigns.join_next()).await.expect("three").expect("no panic");
-        let lead = lead.expect("it leads");
-        drop(campaigns);
+        let (at, lead) = first_to_lead(&electors).await;
         network.isolate(&node(at), &[node(0), node(1), node(2)]);
         // The guard says no two margins before the end of the lease: in that time the others answer
         // again.
@@ -344,10 +294,10 @@ async fn a_guard_that_has_lapsed_ends_the_leadership() {
 
 /// Work that waits to be dropped is dropped at the end that it was told, although the lease was
 /// renewed meanwhile, and somebody works soon after.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn no_leader_is_left_without_work_after_a_lapse() {
     let network = MemoryNetwork::new(1);
-    let electors = members(&network, 3).await;
+    let electors = virtual_time::members(&network, 3).await;
     let current: Arc<Mutex<Option<(usize, Leadership)>>> = Arc::default();
     let mut works = tokio::task::JoinSet::new();
     for (at, elector) in electors.iter().cloned().enumerate() {
@@ -373,11 +323,11 @@ async fn no_leader_is_left_without_work_after_a_lapse() {
 }
 
 /// What becomes of clones of the leadership that outlive the work, in every way out of it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn clones_that_outlive_the_work_hold_nothing() {
     for way in ["returns", "fails", "panics", "is aborted", "resigns"] {
         let network = MemoryNetwork::new(1);
-        let electors = members(&network, 3).await;
+        let electors = virtual_time::members(&network, 3).await;
         let kept: Arc<Mutex<Vec<(usize, Leadership)>>> = Arc::default();
         let mut works = tokio::task::JoinSet::new();
         let mut handles = Vec::new();
@@ -431,12 +381,13 @@ async fn clones_that_outlive_the_work_hold_nothing() {
 }
 
 /// Handles of `campaign` that are never dropped count for nothing from the drain limit on.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn handles_that_are_never_dropped_expire_at_the_drain_limit() {
     let network = MemoryNetwork::new(1);
-    let electors =
-        members_with(&network, 1, |_, builder| builder.drain_limit(Duration::from_millis(200)))
-            .await;
+    let electors = virtual_time::members_with(&network, 1, |_, builder| {
+        builder.drain_limit(Duration::from_millis(200))
+    })
+    .await;
     let lead = patiently(electors[0].campaign()).await.expect("it leads");
     let kept = lead.clone();
     let began = Instant::now();
@@ -452,10 +403,10 @@ async fn handles_that_are_never_dropped_expire_at_the_drain_limit() {
 
 /// Two works on one elector hold the leadership each for itself: the first that finishes ends nothing
 /// of the other's.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn two_works_hold_the_leadership_each_for_itself() {
     let network = MemoryNetwork::new(1);
-    let electors = members(&network, 1).await;
+    let electors = virtual_time::members(&network, 1).await;
     let (finish, finished) = tokio::sync::watch::channel(false);
     let began = Arc::new(AtomicUsize::new(0));
     let work = || {

@@ -1,12 +1,16 @@
-//! Electors over the network in memory, in real time: who waits, waits for a condition, with a
-//! generous limit.
+//! Electors on an in-memory network, in real time. `virtual_time` has the same constructors.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use hustings::config::Timing;
-use hustings::elector::{Elector, ElectorBuilder};
+use hustings::elector::{Elector, ElectorBuilder, Leadership};
+use hustings::event::Role;
+use hustings::message::{Identity, PROTOCOL_VERSION, Request, RequestBody, RequestId};
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::NodeId;
+use hustings::types::{ClusterHash, DiskId, GroupId, Incarnation, NodeId, StartId, Term};
+
+use super::waiting::{patiently, until};
 
 pub(crate) fn node(at: usize) -> NodeId {
     NodeId::new(format!("n{at}")).expect("a name")
@@ -17,7 +21,12 @@ pub(crate) fn steady() -> Timing {
     Timing::of(Duration::from_millis(400))
 }
 
-/// One of so many members, that forgets at a restart.
+/// Half of [`steady`].
+pub(crate) fn calm() -> Timing {
+    Timing::of(Duration::from_millis(200))
+}
+
+/// Volatile member `at` of a cluster of `size`.
 pub(crate) fn builder(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
     Elector::builder()
         .cluster("test")
@@ -44,4 +53,51 @@ pub(crate) async fn members_with(
             .push(change(at, builder(network, size, at)).start().await.expect("an elector starts"));
     }
     electors
+}
+
+pub(crate) async fn stop(electors: impl IntoIterator<Item = &Elector>) {
+    for elector in electors {
+        patiently(elector.shutdown()).await;
+    }
+}
+
+/// Waits until one of these members leads and all of them know it.
+pub(crate) async fn leader_among(electors: &[Elector], among: &[usize]) -> usize {
+    until("one leads, and all know it", || {
+        let leader = *among.iter().find(|at| electors[**at].view().role == Role::Leader)?;
+        among.iter().all(|at| electors[*at].view().leader == Some(node(leader))).then_some(leader)
+    })
+    .await
+}
+
+/// Campaigns on all members, and returns the first leadership.
+pub(crate) async fn first_to_lead(electors: &[Elector]) -> (usize, Leadership) {
+    first_to_lead_among(electors, &Vec::from_iter(0..electors.len())).await
+}
+
+pub(crate) async fn first_to_lead_among(all: &[Elector], among: &[usize]) -> (usize, Leadership) {
+    let mut campaigns = tokio::task::JoinSet::new();
+    for (at, elector) in among.iter().map(|at| (*at, all[*at].clone())) {
+        campaigns.spawn(async move { (at, elector.campaign().await.expect("it runs")) });
+    }
+    patiently(campaigns.join_next()).await.expect("a member").expect("no panic")
+}
+
+/// A pre-vote request with a made-up sender.
+pub(crate) fn request(cluster: &str, from: &str, to: usize) -> Request {
+    let from = Arc::new(Identity {
+        version: PROTOCOL_VERSION,
+        cluster: cluster.parse().expect("a name"),
+        cluster_hash: ClusterHash(1),
+        group: GroupId::default(),
+        node: NodeId::new(from).expect("a name"),
+        disk: DiskId(7),
+        incarnation: Incarnation(1),
+        start_id: StartId(1),
+        timing: 0,
+        priority: 1,
+        amnesiac: false,
+    });
+    let body = RequestBody::PreVote { last: None };
+    Request { from, to: node(to), id: RequestId(1), term: Term(1), body, newer_start: None }
 }

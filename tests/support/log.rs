@@ -1,37 +1,77 @@
-//! What the library says of its exporting: the subscriber of this test, for all its threads.
+//! Captures the library's log lines, from all threads of the process.
 
-use std::fmt::Write;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::io;
+use std::sync::{Arc, Mutex, Once, PoisonError};
 
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
-use tracing::{Event, Metadata, Subscriber};
+use tracing::{Event, Level, Metadata, Subscriber};
 
-static LINES: Mutex<Vec<String>> = Mutex::new(Vec::new());
+use super::brake::Brake;
 
-/// From now on lines are kept.
+static LINES: Mutex<Vec<Line>> = Mutex::new(Vec::new());
+
+/// Installs the global subscriber that keeps the lines.
 pub(crate) fn start() {
-    static ONCE: OnceLock<()> = OnceLock::new();
-    ONCE.get_or_init(|| tracing::subscriber::set_global_default(Keeper).expect("the only one"));
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| tracing::subscriber::set_global_default(Capture).expect("the only one"));
 }
 
-pub(crate) fn all() -> String {
-    LINES.lock().unwrap_or_else(PoisonError::into_inner).join("\n")
-}
-
-/// The newest line about an export to that address that failed.
-pub(crate) fn about(address: &str) -> Option<String> {
+/// The matching lines, including those that were still queued.
+pub(crate) fn lines(wanted: impl Fn(&Line) -> bool) -> Vec<Line> {
+    hustings::logging::flush();
     let lines = LINES.lock().unwrap_or_else(PoisonError::into_inner);
-    lines
-        .iter()
-        .rev()
-        .find(|line| line.contains("cannot be exported") && line.contains(address))
-        .cloned()
+    lines.iter().filter(|line| wanted(line)).cloned().collect()
 }
 
-struct Keeper;
+/// All messages, one per line.
+pub(crate) fn all() -> String {
+    lines(|_| true).iter().map(|line| line.field("message")).collect::<Vec<_>>().join("\n")
+}
 
-impl Subscriber for Keeper {
+/// The newest message about a failed export to that address.
+pub(crate) fn about(address: &str) -> Option<String> {
+    let is_it = |text: &str| text.contains("cannot be exported") && text.contains(address);
+    Some(lines(|line| is_it(line.field("message"))).pop()?.field("message").to_owned())
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Line {
+    pub(crate) name: &'static str,
+    pub(crate) target: &'static str,
+    pub(crate) level: Level,
+    pub(crate) fields: BTreeMap<&'static str, String>,
+}
+
+impl Line {
+    pub(crate) fn of(event: &Event<'_>) -> Line {
+        let (about, fields) = (event.metadata(), BTreeMap::new());
+        let mut line =
+            Line { name: about.name(), target: about.target(), level: *about.level(), fields };
+        event.record(&mut line);
+        line
+    }
+
+    /// Empty if the line has no such field.
+    pub(crate) fn field(&self, name: &str) -> &str {
+        self.fields.get(name).map_or("", String::as_str)
+    }
+}
+
+impl Visit for Line {
+    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
+        self.fields.insert(field.name(), format!("{value:?}"));
+    }
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.fields.insert(field.name(), value.to_owned());
+    }
+}
+
+struct Capture;
+
+impl Subscriber for Capture {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         metadata.is_event() && metadata.target().starts_with("hustings")
     }
@@ -41,20 +81,32 @@ impl Subscriber for Keeper {
     fn record(&self, _: &Id, _: &Record<'_>) {}
     fn record_follows_from(&self, _: &Id, _: &Id) {}
     fn event(&self, event: &Event<'_>) {
-        let mut line = Line(String::new());
-        event.record(&mut line);
-        LINES.lock().unwrap_or_else(PoisonError::into_inner).push(line.0);
+        let line = Line::of(event);
+        LINES.lock().unwrap_or_else(PoisonError::into_inner).push(line);
     }
     fn enter(&self, _: &Id) {}
     fn exit(&self, _: &Id) {}
 }
 
-struct Line(String);
+/// An in-memory writer, which blocks like a full pipe while its brake is set. Clones share both.
+#[derive(Clone, Default)]
+pub(crate) struct Buffer {
+    pub(crate) brake: Brake,
+    bytes: Arc<Mutex<Vec<u8>>>,
+}
 
-impl Visit for Line {
-    fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
-        if field.name() == "message" {
-            let _ = write!(self.0, "{value:?}");
-        }
+impl Buffer {
+    pub(crate) fn text(&self) -> String {
+        String::from_utf8(self.bytes.lock().unwrap().clone()).expect("UTF-8")
+    }
+}
+
+impl io::Write for Buffer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.brake.pass();
+        self.bytes.lock().unwrap().write(bytes)
+    }
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }

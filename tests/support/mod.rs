@@ -9,7 +9,9 @@ pub(crate) mod backends;
 pub(crate) mod bench;
 pub(crate) mod brake;
 pub(crate) mod browser;
+pub(crate) mod cluster;
 pub(crate) mod electors;
+pub(crate) mod fakes;
 pub(crate) mod log;
 pub(crate) mod ports;
 #[cfg(feature = "grpc")]
@@ -19,4 +21,5 @@ pub(crate) mod process;
 pub(crate) mod samples;
 #[cfg(feature = "grpc")]
 pub(crate) mod site;
+pub(crate) mod virtual_time;
 pub(crate) mod waiting;

@@ -7,22 +7,31 @@ use hustings::elector::{ConditionKind, Elector, ElectorBuilder, MembershipError}
 use hustings::node::MembershipRefused;
 use tempfile::TempDir;
 
+#[allow(unused_imports, reason = "each test binary uses only some of the helpers")]
+pub(crate) use super::electors::stop;
 use super::electors::{node, steady};
-use super::ports;
-use super::waiting::{patiently, until, until_told};
+use super::waiting::{until, until_told};
+use super::{ports, virtual_time};
 
 /// More hosts than any test needs.
 const HOSTS: usize = 9;
 
 pub(crate) struct Site {
     disks: TempDir,
+    place: fn(ElectorBuilder) -> ElectorBuilder,
     pub(crate) addresses: Vec<String>,
 }
 
 impl Site {
     pub(crate) fn new() -> Site {
         let disks = tempfile::tempdir().expect("a directory");
-        Site { disks, addresses: (0..HOSTS).map(|_| ports::free()).collect() }
+        let addresses = (0..HOSTS).map(|_| ports::free()).collect();
+        Site { disks, place: |builder| builder, addresses }
+    }
+
+    /// The same with sockets in memory, which only its members can reach.
+    pub(crate) fn in_virtual_time() -> Site {
+        Site { place: virtual_time::apply, ..Site::new() }
     }
 
     pub(crate) fn disk(&self, at: usize) -> PathBuf {
@@ -37,7 +46,7 @@ impl Site {
     pub(crate) fn member(&self, at: usize, peers: &[usize]) -> ElectorBuilder {
         let others = peers.iter().copied().filter(|peer| *peer != at);
         let list = others.chain([at]).map(|at| (node(at).to_string(), self.addresses[at].clone()));
-        Elector::builder()
+        (self.place)(Elector::builder())
             .cluster("site")
             .node(node(at).as_str())
             .listen(&self.addresses[at])
@@ -78,12 +87,6 @@ pub(crate) async fn start(builder: ElectorBuilder, groups: &[&str]) -> Vec<Elect
 
 pub(crate) async fn start_one(builder: ElectorBuilder) -> Elector {
     builder.start().await.expect("it starts")
-}
-
-pub(crate) async fn stop(electors: impl IntoIterator<Item = &Elector>) {
-    for elector in electors {
-        patiently(elector.shutdown()).await;
-    }
 }
 
 pub(crate) async fn ready(electors: impl IntoIterator<Item = &Elector>) {

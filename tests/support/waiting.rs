@@ -47,28 +47,47 @@ impl Wait<'_> {
         let Wait(what, began, patience) = self;
         assert!(began.elapsed() < *patience, "not in {patience:?}: {what}");
     }
+
+    /// In virtual time, polls less often as the wait goes on. The limit applies to virtual time too:
+    /// from then on the clock stands still, and only a real thread can make the condition hold.
+    async fn sleep(&self, began: tokio::time::Instant) {
+        self.check();
+        if !is_clock_paused() {
+            tokio::time::sleep(LOOK).await;
+        } else if began.elapsed() < self.2 {
+            tokio::time::sleep((began.elapsed() / 20).clamp(LOOK, 50 * LOOK)).await;
+        } else {
+            std::thread::park_timeout(LOOK);
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+/// Whether the current runtime is in virtual time.
+pub(crate) fn is_clock_paused() -> bool {
+    let (before, real) = (tokio::time::Instant::now(), Instant::now());
+    while Instant::now() == real {}
+    tokio::time::Instant::now() == before
 }
 
 pub(crate) async fn until<S: Seen>(what: &str, mut holds: impl FnMut() -> S) -> S::Found {
-    let wait = Wait::begin(what);
+    let (wait, began) = (Wait::begin(what), tokio::time::Instant::now());
     loop {
         if let Some(found) = holds().found() {
             return found;
         }
-        wait.check();
-        tokio::time::sleep(LOOK).await;
+        wait.sleep(began).await;
     }
 }
 
 /// The same for a condition that has to ask.
 pub(crate) async fn until_told<S: Seen>(what: &str, mut holds: impl AsyncFnMut() -> S) -> S::Found {
-    let wait = Wait::begin(what);
+    let (wait, began) = (Wait::begin(what), tokio::time::Instant::now());
     loop {
         if let Some(found) = holds().await.found() {
             return found;
         }
-        wait.check();
-        tokio::time::sleep(LOOK).await;
+        wait.sleep(began).await;
     }
 }
 

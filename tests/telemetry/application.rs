@@ -3,14 +3,11 @@
 
 use std::time::Duration;
 
-use hustings::elector::{
-    CarrierError, Elector, Fence, LeadError, Leadership, LinkOutcome, TransferError,
-};
-use hustings::event::{Ballot, EventKind, Outcome, Role, Trigger};
+use hustings::elector::{CarrierError, Fence, LeadError, Leadership, LinkOutcome, TransferError};
+use hustings::event::{Ballot, EventKind, Outcome, Trigger};
 use hustings::observer::UserCommandKind;
 use hustings::telemetry::Spans;
-use hustings::transport::memory::MemoryNetwork;
-use hustings::types::{NodeId, TraceContext};
+use hustings::types::TraceContext;
 use opentelemetry::trace::{
     SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState, TracerProvider,
 };
@@ -25,7 +22,9 @@ use tracing_subscriber::layer::{Layer, SubscriberExt};
 
 use super::logs::{Listener, listen, told};
 use super::stage::*;
-use crate::support::electors::steady;
+use crate::support::cluster::Cluster;
+use crate::support::electors::{node as member, steady};
+use crate::support::virtual_time::single;
 use crate::support::waiting::{patiently, until};
 
 /// Members of a cluster, where their elections are exported, and where the application's own spans
@@ -33,32 +32,26 @@ use crate::support::waiting::{patiently, until};
 pub(crate) struct World {
     pub(crate) elections: Exported,
     pub(crate) application: Exported,
-    pub(crate) electors: Vec<Elector>,
-    pub(crate) network: MemoryNetwork,
+    cluster: Cluster,
 }
 
-pub(crate) fn member(at: usize) -> NodeId {
-    node(&format!("n{at}"))
+impl std::ops::Deref for World {
+    type Target = Cluster;
+
+    fn deref(&self) -> &Cluster {
+        &self.cluster
+    }
 }
 
 impl World {
     pub(crate) async fn of(size: usize) -> World {
-        let (elections, network) = (Exported::default(), MemoryNetwork::new(9));
-        let mut electors = Vec::new();
-        for at in 0..size {
-            let spans = Spans::builder().provider(elections.provider()).without_metrics().build();
-            let builder = Elector::builder()
-                .cluster("planner")
-                .node(member(at).as_str())
-                .members((0..size).map(|at| member(at).to_string()))
-                .volatile()
-                .timing(steady())
-                .transport(network.transport(&member(at)))
-                .heartbeats_per_trace(2)
-                .telemetry(spans);
-            electors.push(builder.start().await.expect("it starts"));
-        }
-        World { elections, application: Exported::default(), electors, network }
+        let elections = Exported::default();
+        let cluster = Cluster::start_with(size, |_, builder| {
+            let spans = Spans::builder().provider(elections.provider()).anchor(anchor);
+            let spans = spans.without_metrics().build();
+            builder.cluster("planner").timing(steady()).heartbeats_per_trace(2).telemetry(spans)
+        });
+        World { cluster: cluster.await, elections, application: Exported::default() }
     }
 
     /// A subscriber with the layer, for this thread.
@@ -66,23 +59,9 @@ impl World {
         bridge_of(&self.application.provider())
     }
 
-    pub(crate) async fn leader(&self) -> usize {
-        let known =
-            |leader: &usize| self.electors.iter().all(|e| e.view().leader == Some(member(*leader)));
-        let leads =
-            || (0..self.electors.len()).find(|at| self.electors[*at].view().role == Role::Leader);
-        until("one leads, and all know it", || leads().filter(known)).await
-    }
-
     async fn lead(&self) -> Leadership {
         let leader = self.leader().await;
         patiently(self.electors[leader].campaign()).await.expect("it leads")
-    }
-
-    pub(crate) async fn stop(&self) {
-        for elector in &self.electors {
-            patiently(elector.shutdown()).await;
-        }
     }
 }
 
@@ -198,7 +177,7 @@ async fn who_bears_no_link_says_why() {
     });
     let warned = lines.named("raft.telemetry.layer_missing");
     assert_eq!(warned.len(), 1, "two spans, one line: {warned:?}");
-    assert_eq!(warned[0].level, Some(tracing::Level::WARN));
+    assert_eq!(warned[0].level, tracing::Level::WARN);
     assert_eq!(
         warned[0].fields["tracing_opentelemetry"],
         hustings::telemetry::TRACING_OPENTELEMETRY_VERSION
@@ -231,10 +210,7 @@ async fn who_bears_no_link_says_why() {
 
 #[tokio::test]
 async fn an_election_that_nobody_traced_is_not_linked_to() {
-    let network = MemoryNetwork::new(2);
-    let elector = Elector::builder().cluster("planner").node("n0").members(["n0"]).volatile();
-    let elector =
-        elector.transport(network.transport(&member(0))).start().await.expect("it starts");
+    let elector = single(|builder| builder.cluster("planner")).await;
     let lead = patiently(elector.campaign()).await.expect("it leads");
     let application = Exported::default();
     let _bridge = bridge_of(&application.provider());
@@ -473,11 +449,8 @@ async fn who_the_agent_is_stands_on_the_resource() {
         .with_resource(resource)
         .build();
     // One provider for both, as in an application that has one: its resource is on elections, too.
-    let (network, spans) =
-        (MemoryNetwork::new(4), Spans::builder().provider(provider.clone()).without_metrics());
-    let elector = Elector::builder().cluster("planner").node("n0").members(["n0"]).volatile();
-    let elector = elector.transport(network.transport(&member(0))).telemetry(spans.build());
-    let elector = elector.start().await.expect("it starts");
+    let spans = Spans::builder().provider(provider.clone()).without_metrics();
+    let elector = single(|builder| builder.cluster("planner").telemetry(spans.build())).await;
     let _bridge = bridge_of(&provider);
     let lead = patiently(elector.campaign()).await.expect("it leads");
     let span = tracing::info_span!("agent.task");

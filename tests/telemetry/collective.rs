@@ -9,9 +9,10 @@ use hustings::trace::explain::{History, ImpasseKind, impasses};
 use opentelemetry::{Array, Value};
 use opentelemetry_sdk::trace::SpanData;
 
-use super::application::{World, member};
+use super::application::World;
 use super::stage::*;
-use crate::support::waiting::{patiently, until};
+use crate::support::electors::node as member;
+use crate::support::waiting::{patiently, until, until_told};
 
 /// The events that tell of the group, each with its span.
 fn told(exported: &Exported) -> Vec<(SpanData, opentelemetry::trace::Event)> {
@@ -51,13 +52,9 @@ pub(crate) async fn a_leader_knows_every_member_and_a_follower_its_leader() {
     let world = World::of(3).await;
     let leader = world.leader().await;
     let ready = |state: &CollectiveState| state.members.iter().all(|member| member.lag == Some(0));
-    let seen = loop {
-        let seen = state(&world, leader).await;
-        if ready(&seen) {
-            break seen;
-        }
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    };
+    let seen =
+        until_told("all are up to date", async || Some(state(&world, leader).await).filter(ready))
+            .await;
     assert_eq!(
         (seen.leader.as_ref(), seen.who.node.clone()),
         (Some(&member(leader)), member(leader))

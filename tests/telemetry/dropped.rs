@@ -13,7 +13,8 @@ use tracing::Instrument;
 use tracing_subscriber::layer::SubscriberExt;
 
 use super::stage::{Exported, text};
-use crate::support::electors::{members_with, node, steady};
+use crate::support::electors::{node, steady};
+use crate::support::virtual_time::members_with;
 use crate::support::waiting::patiently;
 
 #[tokio::test]

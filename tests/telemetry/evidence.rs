@@ -1,12 +1,11 @@
 //! Real members record signs of life, peers and conditions, and journals and spans give the same back.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder};
-use hustings::observer::journal::{self, Line};
+use hustings::observer::journal::{self, Journal, Line};
 use hustings::telemetry::{ElectionSampler, Spans};
 use hustings::trace::{Checker, Evidence, Fact, Peer, Reader, Record, Role, SignOfLife};
 use hustings::transport::memory::MemoryNetwork;
@@ -14,14 +13,18 @@ use hustings::types::NodeId;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
 use super::stage::{Exported, node};
-use crate::support::electors::steady;
+use crate::support::electors::{steady, stop};
+use crate::support::log::Buffer;
+use crate::support::virtual_time;
 use crate::support::waiting::{patiently, until, until_told};
+use tokio::time::Instant;
 
 /// Members with disks, journals and spans.
 struct Recorded {
     directory: tempfile::TempDir,
     network: MemoryNetwork,
     exported: Exported,
+    journals: Vec<(Journal, Buffer)>,
     size: usize,
     timing: Timing,
 }
@@ -34,11 +37,10 @@ impl Recorded {
     fn new(size: usize, timing: Timing) -> Recorded {
         let directory = tempfile::tempdir().expect("a directory");
         let (network, exported) = (MemoryNetwork::new(3), Exported::default());
-        Recorded { directory, network, exported, size, timing }
-    }
-
-    fn file(&self, at: usize) -> PathBuf {
-        self.directory.path().join(format!("{at}.journal"))
+        let journal =
+            |text: Buffer| (Journal::to_writer(text.clone(), 4096).expect("a thread"), text);
+        let journals = (0..size).map(|_| journal(Buffer::default())).collect();
+        Recorded { directory, network, exported, journals, size, timing }
     }
 
     fn builder(&self, at: usize) -> ElectorBuilder {
@@ -46,14 +48,14 @@ impl Recorded {
             .with_sampler(ElectionSampler::new(Sampler::AlwaysOff).heartbeats(0.0))
             .with_simple_exporter(self.exported.clone())
             .build();
-        Elector::builder()
+        virtual_time::apply(Elector::builder())
             .cluster("planner")
             .node(name(at).as_str())
             .members((0..self.size).map(|at| name(at).to_string()))
             .data_dir(self.directory.path().join(at.to_string()))
             .timing(self.timing.clone())
             .transport(self.network.transport(&name(at)))
-            .journal(self.file(at))
+            .observer(self.journals[at].0.clone())
             .telemetry(Spans::builder().provider(provider).without_metrics().build())
     }
 
@@ -69,18 +71,19 @@ impl Recorded {
         elector
     }
 
-    async fn start_all(&self, change: fn(ElectorBuilder) -> ElectorBuilder) -> Vec<Elector> {
+    async fn start_all(&self) -> Vec<Elector> {
         let mut electors = Vec::new();
         for at in 0..self.size {
-            electors.push(self.start(change(self.builder(at))).await);
+            electors.push(self.start(self.builder(at)).await);
         }
         electors
     }
 
+    /// Flushes first, since the journal's thread runs in real time. That ends a count of repeats.
     fn text(&self, at: usize) -> String {
-        let mut text = std::fs::read_to_string(self.file(at)).unwrap_or_default();
-        text.truncate(text.rfind('\n').map_or(0, |end| end + 1));
-        text
+        let (journal, text) = &self.journals[at];
+        journal.flush().expect("it is written");
+        text.text()
     }
 
     fn journal(&self, at: usize) -> Vec<Record> {
@@ -114,9 +117,7 @@ impl Recorded {
 
     /// Stops the members. Both recordings then hold the same reports, of the same starts.
     async fn assert_alike(&self, electors: Vec<Elector>) {
-        for elector in electors {
-            patiently(elector.shutdown()).await;
-        }
+        stop(&electors).await;
         let journals: Vec<Record> = (0..self.size).flat_map(|at| self.journal(at)).collect();
         let mut spans = Vec::new();
         self.exported.all().read(&mut Reader::new(), &mut |read| spans.push(read.expect("a span")));
@@ -183,7 +184,7 @@ pub(crate) async fn a_leader_reports_a_follower_that_is_cut_off_returns_and_dies
     let cluster = Recorded::new(3, steady());
     let delay = Duration::from_millis(10);
     cluster.network.shape_all(|link| link.delay = delay..delay + Duration::from_micros(1));
-    let electors = cluster.start_all(|builder| builder).await;
+    let electors = cluster.start_all().await;
     let leader = cluster.settled().await;
     let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
 
@@ -271,7 +272,7 @@ async fn a_member_of_another_cluster_is_reported_once() {
 #[tokio::test]
 async fn a_peer_that_flaps_is_reported_ten_times_and_then_rarely() {
     let (began, cluster) = (Instant::now(), Recorded::new(3, steady()));
-    let mut electors = cluster.start_all(|builder| builder).await;
+    let mut electors = cluster.start_all().await;
     let leader = cluster.settled().await;
     let (at, leading) = ((leader + 1) % 3, electors[leader].clone());
     let is_silent = async || {
@@ -292,29 +293,29 @@ async fn a_peer_that_flaps_is_reported_ten_times_and_then_rarely() {
 #[tokio::test]
 async fn signs_of_life_end_no_count_of_repeated_elections() {
     let cluster = Recorded::new(3, Timing::of(Duration::from_millis(100)));
-    let mut electors = cluster.start_all(|builder| builder).await;
+    let mut electors = cluster.start_all().await;
     until("it follows or leads", || electors[0].view().leader.is_some()).await;
     (1..3).for_each(|at| cluster.network.kill(&name(at)));
     let is_alone = |sign: &SignOfLife| sign.conditions.iter().any(|code| *code == "no_quorum");
-    cluster.sign(0, 0, is_alone).await;
-    cluster.sign(0, cluster.journal(0).len(), is_alone).await;
-    let known = cluster.journal(0).len();
-    cluster.sign(0, known, is_alone).await;
-    assert!(cluster.journal(0)[known..].iter().all(|read| read.sequence.is_none()));
+    tokio::time::sleep(Duration::from_secs(20)).await;
     patiently(electors.remove(0).shutdown()).await;
-    let counts = cluster.journal(0).split_off(known).into_iter();
+    let mut journal = cluster.journal(0);
+    let is_sign = |at: &usize| sign_of(&journal[*at].fact).is_some_and(is_alone);
+    let signs: Vec<usize> = (0..journal.len()).filter(is_sign).collect();
+    assert!(journal[signs[1]..=signs[2]].iter().all(|read| read.sequence.is_none()));
+    let counts = journal.split_off(signs[1]).into_iter();
     assert_eq!(counts.filter(|read| matches!(read.fact, Fact::Repeated { .. })).count(), 1);
 }
 
-/// The drivers run on this thread, and stall with it.
+/// The clock jumps, as it does for a process that was stopped.
 #[tokio::test]
 async fn every_role_records_a_stall_and_blames_nobody() {
     let cluster = Recorded::new(3, steady());
-    let electors = cluster.start_all(ElectorBuilder::on_current_runtime).await;
+    let electors = cluster.start_all().await;
     cluster.settled().await;
     let known = [0, 1, 2].map(|at| cluster.journal(at).len());
     let timeout = steady().election_timeout_min;
-    std::thread::sleep(timeout + Duration::from_millis(10));
+    tokio::time::advance(timeout + Duration::from_millis(10)).await;
     for (at, known) in known.into_iter().enumerate() {
         cluster.next(at, known, |fact| matches!(fact, Fact::Paused { .. }).then_some(())).await;
         cluster.sign(at, known, |sign| sign.stall >= timeout / 2).await;
@@ -328,7 +329,7 @@ async fn every_role_records_a_stall_and_blames_nobody() {
 #[tokio::test]
 async fn an_idle_member_writes_at_most_300_kilobytes_an_hour_and_each_line_stands_alone() {
     let cluster = Recorded::new(5, steady());
-    let electors = cluster.start_all(|builder| builder).await;
+    let electors = cluster.start_all().await;
     cluster.settled().await;
     for at in 0..5 {
         // Two signs of life in a row, a whole interval apart.
@@ -380,7 +381,7 @@ async fn long_names_and_several_groups_lengthen_the_interval() {
 #[tokio::test]
 async fn what_a_running_leader_has_exported_shows_its_start_its_election_and_its_work() {
     let cluster = Recorded::new(3, steady());
-    let electors = cluster.start_all(|builder| builder).await;
+    let electors = cluster.start_all().await;
     let leader = name(cluster.settled().await);
     let mut facts = Vec::new();
     cluster.exported.all().read(&mut Reader::new(), &mut |read| {

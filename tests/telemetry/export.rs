@@ -39,7 +39,11 @@ enum By {
 
 impl By {
     fn receiver(self) -> Receiver {
-        if self == By::Grpc { Receiver::grpc(None) } else { Receiver::http(None) }
+        self.receiver_with(None)
+    }
+
+    fn receiver_with(self, tls: Option<&Authority>) -> Receiver {
+        if self == By::Grpc { Receiver::grpc(tls) } else { Receiver::http(tls) }
     }
 }
 
@@ -180,10 +184,7 @@ fn by_tls_everything_arrives_and_each_side_shows_who_it_is() {
     log::start();
     let authority = Authority::new();
     for by in [By::Grpc, By::Http] {
-        let receiver = match by {
-            By::Grpc => Receiver::grpc(Some(&authority)),
-            By::Http => Receiver::http(Some(&authority)),
-        };
+        let receiver = by.receiver_with(Some(&authority));
         let [certificate, key] = authority.client();
         let address = format!("https://{}", receiver.address());
         assert_arrives(
@@ -203,30 +204,30 @@ fn by_tls_strangers_get_nothing_across_and_are_told_why() {
     log::start();
     let (authority, stranger) = (Authority::new(), Authority::new());
     let [certificate, key] = stranger.client();
-    for by in [By::Grpc, By::Http] {
-        let receiver = match by {
-            By::Grpc => Receiver::grpc(Some(&authority)),
-            By::Http => Receiver::http(Some(&authority)),
-        };
-        let address = format!("https://{}", receiver.address());
-        for (init_with, why) in [
-            (to(&address, by).trust(stranger.file()), "invalid peer certificate"),
+    let refuse = |by: By, is_trusted: bool| {
+        let receiver = by.receiver_with(Some(&authority));
+        let init_with = to(&format!("https://{}", receiver.address()), by);
+        let (init_with, why) = if is_trusted {
             // A refusal of this side's certificate may look like any end of a connection.
-            (
-                to(&address, by).trust(authority.file()).identity(&certificate, &key),
-                "cannot be exported",
-            ),
-        ] {
-            let guard = init(init_with).expect("it is set up");
-            let crew = Crew::start(Some(&guard));
-            crew.wait_for_leader();
-            crew.stop();
-            assert!(!guard.shutdown(), "nothing can have left");
-            assert_eq!(receiver.spans(), []);
-            let told = wait_for("a word about it", || log::about(&receiver.address()));
-            assert!(told.contains(why), "{by:?}: {told}");
+            (init_with.trust(authority.file()).identity(&certificate, &key), "cannot be exported")
+        } else {
+            (init_with.trust(stranger.file()), "invalid peer certificate")
+        };
+        let guard = init(init_with).expect("it is set up");
+        let crew = Crew::start(Some(&guard));
+        crew.wait_for_leader();
+        crew.stop();
+        assert!(!guard.shutdown(), "nothing can have left");
+        assert_eq!(receiver.spans(), []);
+        let told = wait_for("a word about it", || log::about(&receiver.address()));
+        assert!(told.contains(why), "{by:?}: {told}");
+    };
+    std::thread::scope(|scope| {
+        for by in [By::Grpc, By::Http] {
+            scope.spawn(move || refuse(by, false));
+            scope.spawn(move || refuse(by, true));
         }
-    }
+    });
 }
 
 #[test]
@@ -320,7 +321,7 @@ fn why_an_export_fails_is_said_once() {
         return;
     }
     log::start();
-    for (failure, why) in [(Failure::Refuses, "503"), (Failure::Down, "refused")] {
+    let fails = |failure: Failure, why: &str| {
         let collector = Collector::start(failure);
         let guard = init(to(collector.address(), By::Http)).expect("it is set up");
         let crew = Crew::start(Some(&guard));
@@ -329,7 +330,11 @@ fn why_an_export_fails_is_said_once() {
         guard.shutdown();
         let told = log::about(collector.address()).expect("something failed");
         assert!(told.contains(why), "{told}");
-    }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| fails(Failure::Refuses, "503"));
+        fails(Failure::Down, "refused");
+    });
 }
 
 /// As an application does it that has one thread and forgets nothing: from within its runtime.

@@ -1,9 +1,6 @@
 //! The log lines, and the ids by which they find their trace.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
-use std::fmt::Debug;
-use std::io;
 use std::sync::Once;
 
 use hustings::event::{Alarm, EventKind, Outcome};
@@ -11,48 +8,20 @@ use hustings::telemetry::{OPENTELEMETRY_VERSION, Spans, TARGET};
 use opentelemetry_sdk::trace::SpanData;
 use serde_json::Value as Json;
 use tracing::Level;
-use tracing::field::{Field, Visit};
 use tracing::subscriber::set_global_default;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 use super::elections::elect;
 use super::stage::*;
-
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Line {
-    pub(crate) name: String,
-    pub(crate) level: Option<Level>,
-    pub(crate) fields: BTreeMap<String, String>,
-}
-
-impl Visit for Line {
-    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
-        self.fields.insert(field.name().to_owned(), format!("{value:?}"));
-    }
-    fn record_str(&mut self, field: &Field, value: &str) {
-        self.fields.insert(field.name().to_owned(), value.to_owned());
-    }
-}
+use crate::support::log::{Buffer, Line};
 
 #[derive(Default)]
 pub(crate) struct Lines(Vec<Line>);
 
 thread_local! {
     static HEARD: RefCell<Option<Lines>> = const { RefCell::new(None) };
-    static WRITTEN: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
-}
-
-/// Where the JSON goes, a thread's own.
-struct Paper;
-
-impl io::Write for Paper {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        WRITTEN.with_borrow_mut(|written| written.extend_from_slice(bytes));
-        Ok(bytes.len())
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+    /// The JSON lines of this thread.
+    static WRITTEN: RefCell<Buffer> = RefCell::default();
 }
 
 /// Keeps each thread's lines apart. One subscriber serves the whole process: with one of a single
@@ -64,11 +33,7 @@ impl<S: tracing::Subscriber> Layer<S> for Listener {
         if event.metadata().target() != TARGET {
             return;
         }
-        let name = event.metadata().name().to_owned();
-        let mut line = Line { name, level: Some(*event.metadata().level()), ..Line::default() };
-        event.record(&mut line);
-        HEARD
-            .with_borrow_mut(|heard| heard.iter_mut().for_each(|lines| lines.0.push(line.clone())));
+        HEARD.with_borrow_mut(|heard| heard.iter_mut().for_each(|it| it.0.push(Line::of(event))));
     }
 }
 
@@ -82,8 +47,10 @@ impl Lines {
 pub(crate) fn listen() {
     static LISTENING: Once = Once::new();
     LISTENING.call_once(|| {
-        let json =
-            tracing_subscriber::fmt::layer().json().flatten_event(true).with_writer(|| Paper);
+        let json = tracing_subscriber::fmt::layer()
+            .json()
+            .flatten_event(true)
+            .with_writer(|| WRITTEN.with_borrow(Buffer::clone));
         let subscriber = tracing_subscriber::registry().with(Listener).with(json);
         set_global_default(subscriber).expect("no other subscriber in these tests");
     });
@@ -100,7 +67,7 @@ pub(crate) fn told(play: impl FnOnce()) -> Lines {
 /// The same as a log file has it: a line of JSON each.
 fn written(play: impl FnOnce()) -> Vec<Json> {
     told(play);
-    let text = String::from_utf8(WRITTEN.take()).unwrap();
+    let text = WRITTEN.take().text();
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
@@ -127,9 +94,9 @@ fn a_line_names_its_span_and_says_what_happened() {
     assert_eq!(started.fields["trace_id"], root.span_context.trace_id().to_string());
     assert_eq!(started.fields["span_id"], root.span_context.span_id().to_string());
     assert_eq!((started.fields["node"].as_str(), started.fields["term"].as_str()), ("a", "4"));
-    assert_eq!(started.level, Some(Level::INFO));
+    assert_eq!(started.level, Level::INFO);
     assert!(started.fields["message"].starts_with("campaign 1 (election timeout"), "{started:?}");
-    assert_eq!(lines.named("raft.alarm.raised")[0].level, Some(Level::WARN));
+    assert_eq!(lines.named("raft.alarm.raised")[0].level, Level::WARN);
     assert!(lines.named("raft.telemetry.provider_missing").is_empty());
 }
 

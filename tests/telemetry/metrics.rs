@@ -5,14 +5,12 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use hustings::config::Timing;
-use hustings::elector::Elector;
 use hustings::elector::{BoxError, Leadership};
-use hustings::event::{Alarm, LeadershipEnd, Outcome, Role, Trigger};
+use hustings::elector::{Elector, ElectorBuilder};
+use hustings::event::{Alarm, LeadershipEnd, Outcome, Trigger};
 use hustings::telemetry::registry::{Instrument, METRICS};
 use hustings::telemetry::{Metrics, SCOPE, Spans};
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::NodeId;
 use opentelemetry::{KeyValue, Value};
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::metrics::data::{AggregatedMetrics, MetricData, ResourceMetrics};
@@ -20,9 +18,9 @@ use opentelemetry_sdk::metrics::exporter::PushMetricExporter;
 use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider, Temporality};
 
 use super::stage::*;
-use crate::support::electors::steady;
-use crate::support::process;
+use crate::support::electors::{leader_among, members_with, node as member, steady, stop};
 use crate::support::waiting::until;
+use crate::support::{process, virtual_time};
 
 /// One data point, whatever its type.
 #[derive(Debug, Clone)]
@@ -139,53 +137,21 @@ pub(crate) fn sum(seen: &BTreeMap<String, Seen>, name: &str, wanted: &[(&str, &s
         .sum()
 }
 
-fn member(at: usize) -> NodeId {
-    node(&format!("n{at}"))
-}
-
-async fn start(network: &MemoryNetwork, at: usize, metrics: &Metrics) -> Elector {
-    start_with(network, at, metrics, Timing::of(Duration::from_millis(50))).await
-}
-
-async fn start_with(
-    network: &MemoryNetwork,
-    at: usize,
-    metrics: &Metrics,
-    timing: Timing,
-) -> Elector {
-    Elector::builder()
-        .cluster("planner")
-        .node(member(at).as_str())
-        .members((0..3).map(|at| member(at).to_string()))
-        .volatile()
-        .timing(timing)
-        .transport(network.transport(&member(at)))
-        .heartbeats_per_trace(2)
-        .telemetry(Spans::builder().metrics(metrics.clone()).build())
-        .start()
-        .await
-        .expect("it starts")
-}
-
-fn leader(electors: &[Elector], among: &[usize]) -> Option<usize> {
-    let led = among.iter().copied().find(|at| electors[*at].view().role == Role::Leader)?;
-    let known = |at: &usize| electors[*at].view().leader == Some(member(led));
-    among.iter().all(known).then_some(led)
+/// A member's builder, with metrics for that provider.
+fn measured_by(provider: &SdkMeterProvider, builder: ElectorBuilder) -> ElectorBuilder {
+    let spans = Spans::builder().metrics(Metrics::with_provider(provider.clone()));
+    builder.timing(steady()).heartbeats_per_trace(2).telemetry(spans.build())
 }
 
 #[tokio::test]
 async fn every_metric_has_data_after_a_kill() {
     let (measured, network) = (Measured::default(), MemoryNetwork::new(3));
     let provider = measured.provider();
-    let mut electors = Vec::new();
-    let metrics: Vec<Metrics> = (0..3).map(|_| Metrics::with_provider(provider.clone())).collect();
-    for (at, metrics) in metrics.iter().enumerate() {
-        let elector = start(&network, at, metrics).await;
-        let member = elector.clone();
-        tokio::spawn(async move { member.while_leader(work).await });
-        electors.push(elector);
+    let electors = members_with(&network, 3, |_, builder| measured_by(&provider, builder)).await;
+    for elector in electors.clone() {
+        tokio::spawn(async move { elector.while_leader(work).await });
     }
-    let first = until("one leads", || leader(&electors, &[0, 1, 2])).await;
+    let first = leader_among(&electors, &[0, 1, 2]).await;
     // A follower that is silent for a while, and heard again.
     let silent = (first + 1) % 3;
     network.cut(&member(silent), &member(first));
@@ -200,10 +166,10 @@ async fn every_metric_has_data_after_a_kill() {
     })
     .await;
 
-    let first = until("one leads", || leader(&electors, &[0, 1, 2])).await;
+    let first = leader_among(&electors, &[0, 1, 2]).await;
     network.kill(&member(first));
     let others: Vec<usize> = (0..3).filter(|at| *at != first).collect();
-    let second = until("another leads", || leader(&electors, &others)).await;
+    let second = leader_among(&electors, &others).await;
     until("heartbeats flow", || {
         let seen = measured.read(&provider);
         let (led, rtt) = (member(second).to_string(), "raft.heartbeat.rtt");
@@ -213,12 +179,14 @@ async fn every_metric_has_data_after_a_kill() {
             .then_some(())
     })
     .await;
-    let seen = measured.read(&provider);
+    // Each member's observers run on a thread of their own, and may lag.
+    let seen = until("the failover is counted", || {
+        Some(measured.read(&provider)).filter(|seen| has_counted_failover(seen, second, &others))
+    })
+    .await;
     assert_complete(&seen);
-    assert_meaningful(&seen, &electors, second, &others);
-    for elector in &electors {
-        elector.shutdown().await;
-    }
+    assert_meaningful(&seen, &electors, second);
+    stop(&electors).await;
 }
 
 /// Every metric of the table, with the unit, the type and the attributes that it says.
@@ -259,38 +227,35 @@ fn assert_complete(seen: &BTreeMap<String, Seen>) {
     }
 }
 
-fn assert_meaningful(
-    seen: &BTreeMap<String, Seen>,
-    electors: &[Elector],
-    leader: usize,
-    others: &[usize],
-) {
+fn has_counted_failover(seen: &BTreeMap<String, Seen>, leader: usize, survivors: &[usize]) -> bool {
+    let led = member(leader).to_string();
+    // The kill follows a cut, so the successor may have acted on its timeout.
+    let won = |trigger| {
+        let won = ("raft.election.outcome", "won");
+        sum(
+            seen,
+            "raft.elections",
+            &[("raft.node.id", &led), won, ("raft.election.trigger", trigger)],
+        )
+    };
+    let granted =
+        [("raft.vote.role", "voter"), ("raft.vote.pre", "false"), ("raft.vote.granted", "true")];
+    let unanswered = [("raft.vote.role", "candidate"), ("raft.vote.reason", "unanswered")];
+    survivors.iter().all(|at| says(seen, *at, "raft.leader.changes") >= 2.0)
+        && won("connection_lost") + won("election_timeout") >= 1.0
+        && sum(seen, "raft.votes", &granted) >= 2.0
+        && sum(seen, "raft.votes", &unanswered) >= 1.0
+}
+
+fn assert_meaningful(seen: &BTreeMap<String, Seen>, electors: &[Elector], leader: usize) {
     let led = member(leader).to_string();
     let leads = [("raft.node.id", led.as_str()), ("raft.role", "leader")];
     assert_eq!(sum(seen, "raft.node.status", &leads), 1.0);
     assert_eq!(sum(seen, "raft.node.status", &[("raft.node.id", &led)]), 1.0, "one role at a time");
     let term = electors[leader].view().term.0 as f64;
     assert_eq!(sum(seen, "raft.node.term", &[("raft.node.id", &led)]), term);
-    for at in others {
-        let node = member(*at).to_string();
-        assert!(
-            sum(seen, "raft.leader.changes", &[("raft.node.id", &node)]) >= 2.0,
-            "{node} knew two leaders"
-        );
-    }
-    // The kill follows a cut, so the successor may have acted on its timeout.
-    let won = |trigger| {
-        let won = [leads[0], ("raft.election.outcome", "won"), ("raft.election.trigger", trigger)];
-        sum(seen, "raft.elections", &won)
-    };
-    assert!(won("connection_lost") + won("election_timeout") >= 1.0);
     let lease = sum(seen, "raft.lease.remaining", &[("raft.node.id", &led)]);
-    assert!(lease > 0.0 && lease <= 0.15, "{lease}");
-    let granted =
-        [("raft.vote.role", "voter"), ("raft.vote.pre", "false"), ("raft.vote.granted", "true")];
-    assert!(sum(seen, "raft.votes", &granted) >= 2.0);
-    let unanswered = [("raft.vote.role", "candidate"), ("raft.vote.reason", "unanswered")];
-    assert!(sum(seen, "raft.votes", &unanswered) >= 1.0, "the dead one");
+    assert!(lease > 0.0 && lease <= steady().promise.as_secs_f64(), "{lease}");
     for direction in ["transmit", "receive"] {
         assert!(sum(seen, "raft.rpc.bytes", &[("network.io.direction", direction)]) > 0.0);
     }
@@ -313,13 +278,8 @@ fn says(seen: &BTreeMap<String, Seen>, at: usize, name: &str) -> f64 {
 async fn an_outage_shows_while_it_lasts() {
     let (measured, network) = (Measured::default(), MemoryNetwork::new(7));
     let provider = measured.provider();
-    let mut electors = Vec::new();
-    for at in 0..3 {
-        electors.push(
-            start_with(&network, at, &Metrics::with_provider(provider.clone()), steady()).await,
-        );
-    }
-    let leads = until("one leads", || leader(&electors, &[0, 1, 2])).await;
+    let electors = members_with(&network, 3, |_, builder| measured_by(&provider, builder)).await;
+    let leads = leader_among(&electors, &[0, 1, 2]).await;
     let others: Vec<usize> = (0..3).filter(|at| *at != leads).collect();
     let (dead, last) = (others[0], others[1]);
     until("the leader hears all", || {
@@ -365,9 +325,7 @@ async fn an_outage_shows_while_it_lasts() {
         (reads == [0.0; 3]).then_some(())
     })
     .await;
-    for elector in &electors {
-        elector.shutdown().await;
-    }
+    stop(&electors).await;
 }
 
 /// Users miss work, and not a leader.
@@ -375,13 +333,9 @@ async fn an_outage_shows_while_it_lasts() {
 async fn the_time_without_work_is_measured_apart_from_leadership() {
     let (measured, network) = (Measured::default(), MemoryNetwork::new(9));
     let provider = measured.provider();
-    let mut electors = Vec::new();
-    for at in 0..3 {
-        electors.push(
-            start_with(&network, at, &Metrics::with_provider(provider.clone()), steady()).await,
-        );
-    }
-    let first = until("one leads", || leader(&electors, &[0, 1, 2])).await;
+    let electors =
+        virtual_time::members_with(&network, 3, |_, builder| measured_by(&provider, builder)).await;
+    let first = leader_among(&electors, &[0, 1, 2]).await;
     let idle = measured.read(&provider);
     assert_eq!(sum(&idle, "raft.work.running", &[]), 0.0, "nobody has asked for work");
     for elector in electors.clone() {
@@ -393,7 +347,7 @@ async fn the_time_without_work_is_measured_apart_from_leadership() {
     .await;
     network.kill(&member(first));
     let others: Vec<usize> = (0..3).filter(|at| *at != first).collect();
-    let second = until("another leads", || leader(&electors, &others)).await;
+    let second = leader_among(&electors, &others).await;
     let seen = until("its work runs", || {
         let seen = measured.read(&provider);
         let works = says(&seen, second, "raft.work.running") == 1.0;
@@ -406,9 +360,7 @@ async fn the_time_without_work_is_measured_apart_from_leadership() {
     assert!(
         says(&seen, second, "raft.exclusive.after") > 0.0 && says(&seen, second, leaderless) > 0.0
     );
-    for elector in &electors {
-        elector.shutdown().await;
-    }
+    stop(&electors).await;
 }
 
 /// A first failure counts for a backend only if it has seen a zero before.

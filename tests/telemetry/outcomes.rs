@@ -1,7 +1,7 @@
 //! Work that finishes, fails or stalls under `campaign`: its spans, its journal lines, and `why`.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hustings::elector::{ElectorBuilder, OnStall, WorkEnd, WorkFailure, WorkState};
 use hustings::telemetry::Spans;
@@ -13,8 +13,10 @@ use opentelemetry::trace::Status;
 use opentelemetry_sdk::trace::SpanData;
 
 use super::stage::{Exported, text};
-use crate::support::electors::{members_with, steady};
+use crate::support::electors::steady;
+use crate::support::virtual_time::members_with;
 use crate::support::waiting::{patiently, until};
+use tokio::time::Instant;
 
 #[tokio::test]
 pub(crate) async fn outcomes_of_work_are_in_spans_and_journals() {

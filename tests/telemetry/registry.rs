@@ -60,8 +60,7 @@ const PLAYS: &[fn()] = &[
     plays::requests_of_strangers,
     plays::a_leader_and_its_user,
     plays::heartbeats,
-    // In real time, since only a driver knows the group, and only the bridge an application's
-    // spans.
+    // With electors, since only a driver knows the group, and only the bridge an application's spans.
     collective::what_the_application_says_stands_in_its_own_entry_and_event,
     evidence::a_leader_reports_a_follower_that_is_cut_off_returns_and_dies,
     dropped::work_that_is_dropped_at_the_drain_limit_is_reported,

@@ -2,7 +2,7 @@
 //! each test runs in a process of its own.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
+use std::sync::LazyLock;
 
 use hustings::elector::{Elector, ElectorBuilder};
 use hustings::event::Event;
@@ -19,31 +19,21 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use super::stage::{Exported, text};
+use crate::support::log::Buffer;
 use crate::support::waiting::until;
-use crate::support::{electors, process};
+use crate::support::{electors, process, virtual_time};
 
-static LOG: Mutex<Vec<u8>> = Mutex::new(Vec::new());
-
-struct Log;
-
-impl std::io::Write for Log {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        LOG.lock().unwrap().write(bytes)
-    }
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
-}
+static LOG: LazyLock<Buffer> = LazyLock::new(Buffer::default);
 
 fn subscribe(layer_of: Option<&SdkTracerProvider>) {
     let layer = layer_of.map(|it| tracing_opentelemetry::layer().with_tracer(it.tracer("app")));
-    let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(|| Log);
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(|| LOG.clone());
     tracing_subscriber::registry().with(LevelFilter::INFO).with(layer).with(lines).init();
 }
 
 fn lines(with: &str) -> Vec<String> {
-    let log = String::from_utf8(LOG.lock().unwrap().clone()).unwrap();
-    log.lines().filter(|line| line.contains(with)).map(str::to_owned).collect()
+    hustings::logging::flush();
+    LOG.text().lines().filter(|line| line.contains(with)).map(str::to_owned).collect()
 }
 
 /// Those about telemetry: a starved test may get others.
@@ -114,7 +104,7 @@ fn elect(change: impl Fn(ElectorBuilder) -> ElectorBuilder) -> TelemetryStatus {
     runtime.block_on(async {
         let network = MemoryNetwork::new(1);
         let steady = |_, builder: ElectorBuilder| change(builder.timing(electors::steady()));
-        let members = electors::members_with(&network, 3, steady).await;
+        let members = virtual_time::members_with(&network, 3, steady).await;
         let has_seen = |member: &Elector| member.leader().is_some() && !member.explain().is_empty();
         until("all know the leader", || members.iter().all(has_seen)).await;
         for member in &members {

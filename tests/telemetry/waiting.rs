@@ -1,54 +1,22 @@
 //! What waits for the observers' thread, and what that thread waits for. Tests of the global provider
 //! run in a process of their own.
 
-use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use hustings::config::Timing;
 use hustings::elector::{Elector, Leadership, TransferError};
-use hustings::event::{Event, EventKind};
-use hustings::observer::{Gauges, Notice, Observer};
+use hustings::event::EventKind;
 use hustings::transport::memory::MemoryNetwork;
 use opentelemetry::trace::SpanKind;
 
 use super::stage::{Exported, attribute};
-use crate::support::brake::Brake;
-use crate::support::electors::{builder, members_with, node, steady};
-use crate::support::process;
+use crate::support::electors::{first_to_lead, members_with, node, steady};
+use crate::support::fakes::Recorder;
 use crate::support::waiting::{patiently, until, until_told};
+use crate::support::{process, virtual_time};
 
-/// An observer that can be made to block.
-#[derive(Clone, Default)]
-struct Blocking(Brake, Arc<OnceLock<Arc<Gauges>>>);
-
-impl Observer for Blocking {
-    fn observe(&mut self, _: &Event) {
-        self.0.pass();
-    }
-
-    fn notice(&mut self, notice: &Notice) {
-        if let Notice::Gauges(gauges) = notice {
-            self.1.get_or_init(|| gauges.clone());
-        }
-    }
-}
-
-impl Blocking {
-    fn contexts_missed(&self) -> u64 {
-        self.1.get().expect("attached").driver_gauges().observers().contexts_missed()
-    }
-}
-
-async fn leader(electors: &[Elector]) -> (usize, Leadership) {
-    let first = async {
-        tokio::select! {
-            lead = electors[0].campaign() => (0, lead),
-            lead = electors[1].campaign() => (1, lead),
-            lead = electors[2].campaign() => (2, lead),
-        }
-    };
-    let (at, lead) = patiently(first).await;
-    (at, lead.expect("it leads"))
+fn contexts_missed(recorder: &Recorder) -> u64 {
+    recorder.gauges().driver_gauges().observers().contexts_missed()
 }
 
 #[tokio::test]
@@ -56,18 +24,18 @@ async fn requests_wait_for_no_observer_without_a_provider() {
     if process::passed_in_child() {
         return;
     }
-    let (network, blocking) = (MemoryNetwork::new(1), <[Blocking; 3]>::default());
+    let (network, blocking) = (MemoryNetwork::new(1), <[Recorder; 3]>::default());
     let electors = members_with(&network, 3, |at, builder| {
         builder.timing(steady()).observer(blocking[at].clone())
     })
     .await;
-    let (at, _lead) = leader(&electors).await;
-    let before = blocking[at].contexts_missed();
-    blocking[at].0.set(true);
+    let (at, _lead) = first_to_lead(&electors).await;
+    let before = contexts_missed(&blocking[at]);
+    blocking[at].brake.set(true);
     patiently(electors[at].proclaim("x")).await.expect("it leads");
-    until("the observer blocks", || blocking[at].0.stands()).await;
-    assert_eq!(blocking[at].contexts_missed(), before, "a request has waited in vain");
-    blocking[at].0.set(false);
+    until("the observer blocks", || blocking[at].brake.stands()).await;
+    assert_eq!(contexts_missed(&blocking[at]), before, "a request has waited in vain");
+    blocking[at].brake.set(false);
 }
 
 /// Three members that have elected without a provider, their leader, and what the provider that is
@@ -76,7 +44,7 @@ async fn with_a_late_provider(
     network: &MemoryNetwork,
 ) -> (Vec<Elector>, (usize, Leadership), Exported) {
     let electors = members_with(network, 3, |_, builder| builder.timing(steady())).await;
-    let leader = leader(&electors).await;
+    let leader = first_to_lead(&electors).await;
     until("all take part", || electors.iter().all(|member| member.readiness().is_ready())).await;
     let exported = Exported::default();
     opentelemetry::global::set_tracer_provider(exported.provider());
@@ -145,14 +113,10 @@ async fn the_first_transfer_after_a_provider_is_installed_is_traced_whole() {
 /// Its timeouts are longer than the test waits, so nothing else brings the event to the observers.
 #[tokio::test]
 async fn events_are_not_held_back_until_a_leader_is_known() {
-    let (network, started) = (MemoryNetwork::new(1), Arc::new(OnceLock::new()));
-    let seen = started.clone();
-    let observer = move |event: &Event| {
-        if matches!(event.kind, EventKind::Started { .. }) {
-            seen.get_or_init(|| ());
-        }
-    };
-    let alone = builder(&network, 3, 0).timing(Timing::of(Duration::from_secs(600)));
-    let _elector = alone.observer(observer).start().await.expect("it starts");
-    until("the first event", || started.get().is_some()).await;
+    let recorder = Recorder::default();
+    let alone = virtual_time::builder(&MemoryNetwork::new(1), 3, 0);
+    let alone = alone.timing(Timing::of(Duration::from_secs(600)));
+    let _elector = alone.observer(recorder.clone()).start().await.expect("it starts");
+    until("the first event", || recorder.saw(|kind| matches!(kind, EventKind::Started { .. })))
+        .await;
 }

@@ -7,7 +7,7 @@ use hustings::elector::{Fence, FenceGate};
 use hustings::transport::memory::MemoryNetwork;
 
 use super::spans::exported;
-use crate::support::electors::builder;
+use crate::support::virtual_time::builder;
 use crate::support::waiting::patiently;
 use crate::support::{log, process};
 

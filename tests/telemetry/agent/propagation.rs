@@ -11,7 +11,7 @@ use opentelemetry::{Context, KeyValue};
 use tracing::Span;
 
 use super::spans::{exported, named};
-use crate::support::electors::builder;
+use crate::support::virtual_time::builder;
 use crate::support::waiting::patiently;
 
 type Message = BTreeMap<String, String>;

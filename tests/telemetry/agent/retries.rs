@@ -71,7 +71,7 @@ async fn a_failing_step_ends_its_task_after_the_limit_and_a_failover_keeps_the_c
     sleep(5 * SECOND).await;
     assert_eq!(store.lock().unwrap().outcomes, [("good".to_owned(), "done")]);
     cluster.kill(&first).await;
-    sleep(600 * SECOND).await;
+    sleep(90 * SECOND).await;
 
     let store = store.lock().unwrap();
     assert_eq!(store.outcomes[1..], [("bad".to_owned(), "failed")]);

@@ -10,7 +10,7 @@ use hustings::transport::memory::MemoryNetwork;
 use tokio::time::sleep;
 
 use super::spans::{attributes, exported};
-use crate::support::electors::builder;
+use crate::support::virtual_time::builder;
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -13,9 +13,9 @@ use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider, SpanData
 use tracing_subscriber::layer::SubscriberExt;
 
 use super::spans::{attributes, named};
-use crate::support::electors::{builder, members_with, node, steady};
-use crate::support::process;
+use crate::support::electors::{first_to_lead, members_with, node, steady};
 use crate::support::waiting::patiently;
+use crate::support::{process, virtual_time};
 
 /// Installs global telemetry, and returns a reader of one task's spans.
 pub(super) fn record() -> impl Fn(&str) -> Vec<SpanData> {
@@ -36,18 +36,9 @@ fn names(spans: &[SpanData]) -> Vec<&str> {
 }
 
 pub(super) async fn alone() -> (Elector, Leadership) {
-    let elector = builder(&MemoryNetwork::new(1), 1, 0).timing(steady()).start().await.unwrap();
+    let elector = virtual_time::single(|builder| builder.timing(steady())).await;
     let lead = patiently(elector.campaign()).await.unwrap();
     (elector, lead)
-}
-
-/// The first of these members to lead.
-async fn leader(electors: &[Elector]) -> (usize, Leadership) {
-    let mut campaigns = tokio::task::JoinSet::new();
-    for (at, elector) in electors.iter().cloned().enumerate() {
-        campaigns.spawn(async move { (at, elector.campaign().await.unwrap()) });
-    }
-    patiently(campaigns.join_next()).await.unwrap().unwrap()
 }
 
 fn step_error<T>(result: Result<T, BoxError>) -> StepError {
@@ -132,7 +123,7 @@ async fn a_lost_lease_ends_the_step_and_the_successor_records_only_the_outage() 
     let (spans, network) = (record(), MemoryNetwork::new(1));
     let mut electors = members_with(&network, 3, |_, builder| builder.timing(steady())).await;
     let early = Task::announce("early");
-    let (at, old) = leader(&electors).await;
+    let (at, old) = first_to_lead(&electors).await;
     early.take_over(&old);
     assert_eq!(names(&spans("early")), ["task.announce"], "the first leader resumes nothing");
 
@@ -148,7 +139,7 @@ async fn a_lost_lease_ends_the_step_and_the_successor_records_only_the_outage() 
     assert_eq!(named(&spans("trip"), "task.step").status, Status::error("lease_lost"));
 
     let (_cut_off, during) = (electors.remove(at), Task::announce("during"));
-    let (_, new) = leader(&electors).await;
+    let (_, new) = first_to_lead(&electors).await;
     let (began_by, after) = (SystemTime::now(), Task::announce("after"));
     let stored: Task = serde_json::from_str(&serde_json::to_string(&task).unwrap()).unwrap();
     let undated = Task::recall("undated", &task.traceparent());

@@ -1,58 +1,31 @@
 //! With the built-in exporter, vote requests have their trace context without waiting for observers.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
-
 use hustings::elector::{Cause, Elector};
-use hustings::event::Event;
-use hustings::observer::{Gauges, Notice, Observer};
 use hustings::telemetry::init;
 use hustings::transport::memory::MemoryNetwork;
 
 use super::receiver::Receiver;
 use super::{By, to};
-use crate::support::brake::Brake;
 use crate::support::electors::{members_with, node, steady};
+use crate::support::fakes::Recorder;
 use crate::support::process;
 use crate::support::waiting::until;
 
-#[derive(Clone, Default)]
-struct Blocking {
-    brake: Brake,
-    gauges: Arc<OnceLock<Arc<Gauges>>>,
-    saw_leader: Arc<AtomicBool>,
-}
-
-impl Observer for Blocking {
-    fn observe(&mut self, event: &Event) {
-        self.brake.pass();
-        self.saw_leader.fetch_or(event.leader.is_some(), Ordering::SeqCst);
-    }
-
-    fn notice(&mut self, notice: &Notice) {
-        if let Notice::Gauges(gauges) = notice {
-            self.gauges.get_or_init(|| gauges.clone());
-        }
-    }
-}
-
-impl Blocking {
-    fn has_caught_up(&self) -> bool {
-        self.saw_leader.load(Ordering::SeqCst)
-            && self.gauges.get().unwrap().driver_gauges().observers().waiting() == 0
-    }
+fn has_caught_up(recorder: &Recorder) -> bool {
+    recorder.events().iter().any(|event| event.leader.is_some())
+        && recorder.gauges().driver_gauges().observers().waiting() == 0
 }
 
 /// Returns the successor's term.
 async fn fail_over_while_blocked() -> u64 {
-    let (network, blocking) = (MemoryNetwork::new(1), <[Blocking; 3]>::default());
+    let (network, blocking) = (MemoryNetwork::new(1), <[Recorder; 3]>::default());
     let all = members_with(&network, 3, |at, builder| {
         builder.timing(steady()).observer(blocking[at].clone())
     })
     .await;
     let is_ready = |member: &Elector| member.readiness().is_ready();
     until("all take part", || all.iter().all(is_ready)).await;
-    until("the observers", || blocking.iter().all(Blocking::has_caught_up)).await;
+    until("the observers", || blocking.iter().all(has_caught_up)).await;
     let old = all[0].leader().expect("a leader").node;
     let survivor = (0..3).find(|at| node(*at) != old).unwrap();
     blocking.iter().for_each(|observer| observer.brake.set(true));

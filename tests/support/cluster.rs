@@ -1,0 +1,62 @@
+//! Members `n0`, `n1`, ... and their in-memory network.
+
+use std::time::Duration;
+
+use hustings::elector::{Elector, ElectorBuilder};
+use hustings::transport::memory::MemoryNetwork;
+
+use super::electors::{calm, leader_among, members_with, node, stop};
+use super::virtual_time;
+
+pub(crate) struct Cluster {
+    pub(crate) network: MemoryNetwork,
+    pub(crate) electors: Vec<Elector>,
+}
+
+impl Cluster {
+    /// Starts volatile members in virtual time.
+    pub(crate) async fn start(size: usize) -> Cluster {
+        Cluster::start_with(size, |_, builder| builder).await
+    }
+
+    pub(crate) async fn start_with(
+        size: usize,
+        change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
+    ) -> Cluster {
+        let change = |at, builder| change(at, virtual_time::apply(builder));
+        Cluster::start_in_real_time(&MemoryNetwork::new(1), size, change).await
+    }
+
+    pub(crate) async fn start_in_real_time(
+        network: &MemoryNetwork,
+        size: usize,
+        change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
+    ) -> Cluster {
+        let electors = members_with(network, size, |at, it| change(at, it.timing(calm()))).await;
+        Cluster { network: network.clone(), electors }
+    }
+
+    /// Waits until one member leads and all know it.
+    pub(crate) async fn leader(&self) -> usize {
+        leader_among(&self.electors, &Vec::from_iter(0..self.electors.len())).await
+    }
+
+    pub(crate) fn others(&self, than: usize) -> Vec<usize> {
+        (0..self.electors.len()).filter(|at| *at != than).collect()
+    }
+
+    pub(crate) fn isolate(&self, at: usize) {
+        self.network.isolate(&node(at), &Vec::from_iter((0..self.electors.len()).map(node)));
+    }
+
+    /// A leader resends its record at once to a follower whose storage has failed. Without latency,
+    /// that exchange never lets virtual time advance.
+    pub(crate) fn add_latency(&self) {
+        self.network
+            .shape_all(|link| link.delay = Duration::from_millis(1)..Duration::from_millis(2));
+    }
+
+    pub(crate) async fn stop(&self) {
+        stop(&self.electors).await;
+    }
+}

@@ -1,0 +1,170 @@
+//! A storage that fails, a transport that shifts clocks, and an observer that records.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Condvar, Mutex, OnceLock};
+use std::time::Duration;
+
+use hustings::event::{Event, EventKind};
+use hustings::message::{CallError, Reply, ReplyBody, Request};
+use hustings::observer::{Gauges, HeartbeatSample, Notice, Observer, SampleKind};
+use hustings::record::HardState;
+use hustings::storage::{Storage, StorageError};
+use hustings::transport::memory::MemoryTransport;
+use hustings::transport::{Inbox, Transport, TransportError};
+use hustings::types::{GroupId, TraceContext};
+
+use super::brake::Brake;
+use super::waiting::wait_for;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Call {
+    Save,
+    Settle,
+    Verify,
+    StartOver,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Fault {
+    Fails,
+    Panics,
+    /// Blocks its thread, so it needs real time.
+    Hangs,
+}
+
+/// The faults of one storage. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Faults {
+    active: Arc<Mutex<Vec<(Call, Fault)>>>,
+    changed: Arc<Condvar>,
+    started_over: Arc<AtomicUsize>,
+}
+
+impl Faults {
+    pub(crate) fn wrap<S: Storage>(&self, storage: S) -> FaultyStorage<S> {
+        FaultyStorage(storage, self.clone())
+    }
+
+    pub(crate) fn set(&self, calls: &[Call], fault: Fault) {
+        *self.active.lock().unwrap() = calls.iter().map(|call| (*call, fault)).collect();
+        self.changed.notify_all();
+    }
+
+    pub(crate) fn clear(&self) {
+        self.set(&[], Fault::Fails);
+    }
+
+    /// The number of successful calls of `start_over`.
+    pub(crate) fn started_over(&self) -> usize {
+        self.started_over.load(Ordering::SeqCst)
+    }
+
+    fn check(&self, call: Call) -> Result<(), StorageError> {
+        let hangs = |active: &mut Vec<_>| active.contains(&(call, Fault::Hangs));
+        let active = self.changed.wait_while(self.active.lock().unwrap(), hangs).unwrap().clone();
+        assert!(!active.contains(&(call, Fault::Panics)), "on purpose");
+        if active.contains(&(call, Fault::Fails)) {
+            return Err(StorageError::Other("input/output error".to_owned()));
+        }
+        Ok(())
+    }
+}
+
+/// A failed call does not reach the inner storage.
+pub(crate) struct FaultyStorage<S>(S, Faults);
+
+impl<S: Storage> Storage for FaultyStorage<S> {
+    fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
+        self.0.load(group)
+    }
+
+    fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        self.1.check(Call::Save).and_then(|()| self.0.save(states))
+    }
+
+    fn settle(&mut self) -> Result<(), StorageError> {
+        self.1.check(Call::Settle).and_then(|()| self.0.settle())
+    }
+
+    fn verify(&mut self) -> Result<(), StorageError> {
+        self.1.check(Call::Verify).and_then(|()| self.0.verify())
+    }
+
+    fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        self.1.check(Call::StartOver).and_then(|()| self.0.start_over(states))?;
+        self.1.started_over.fetch_add(1, Ordering::SeqCst);
+        Ok(())
+    }
+
+    fn is_volatile(&self) -> bool {
+        self.0.is_volatile()
+    }
+}
+
+/// Changes the wall clock in the reply to a request. A process cannot set its own.
+pub(crate) struct ShiftedClocks(pub MemoryTransport, pub fn(&Request, Duration) -> Duration);
+
+impl Transport for ShiftedClocks {
+    async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
+        self.0.start(inbox).await
+    }
+
+    async fn call(
+        &self,
+        request: Request,
+        context: TraceContext,
+        deadline: Duration,
+    ) -> Result<Reply, CallError> {
+        let mut reply = self.0.call(request.clone(), context, deadline).await?;
+        if let ReplyBody::Append { clock: Some(clock), .. } = &mut reply.body {
+            *clock = self.1(&request, *clock);
+        }
+        Ok(reply)
+    }
+
+    async fn stop(&self) {
+        self.0.stop().await;
+    }
+}
+
+/// An observer that keeps what it gets, and blocks in each event while its brake is set.
+#[derive(Clone, Default)]
+pub(crate) struct Recorder {
+    pub(crate) brake: Brake,
+    pub(crate) events: Arc<Mutex<Vec<Event>>>,
+    pub(crate) gauges: Arc<OnceLock<Arc<Gauges>>>,
+    /// The times between received heartbeats, of those that were sampled.
+    pub(crate) intervals: Arc<Mutex<Vec<Duration>>>,
+}
+
+impl Recorder {
+    pub(crate) fn events(&self) -> Vec<Event> {
+        self.events.lock().unwrap().clone()
+    }
+
+    pub(crate) fn saw(&self, what: impl Fn(&EventKind) -> bool) -> bool {
+        self.events.lock().unwrap().iter().any(|event| what(&event.kind))
+    }
+
+    pub(crate) fn gauges(&self) -> &Gauges {
+        wait_for("the gauges", || self.gauges.get())
+    }
+}
+
+impl Observer for Recorder {
+    fn observe(&mut self, event: &Event) {
+        self.brake.pass();
+        self.events.lock().unwrap().push(event.clone());
+    }
+
+    fn notice(&mut self, notice: &Notice) {
+        match notice {
+            Notice::Gauges(gauges) => self.gauges.set(gauges.clone()).expect("they come once"),
+            Notice::Heartbeat(HeartbeatSample {
+                kind: SampleKind::Received { interval: Some(interval), .. },
+                ..
+            }) => self.intervals.lock().unwrap().push(*interval),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Electors in virtual time: their threads are tasks of the test's runtime, whose clock is paused.
+//!
+//! Unlike `hustings::testing::TestCluster`, this runs no work by itself and accepts any builder. The
+//! first member pauses the clock, so a test needs only `#[tokio::test]`, with its single thread.
+//! Without the features `sim` and `grpc`, the same tests run on real threads in real time.
+//!
+//! Tests stay in real time if they block a thread, compare wall clocks, or read a metric that is an
+//! age: those metrics use the machine's clock.
+
+use hustings::elector::{Elector, ElectorBuilder};
+use hustings::transport::memory::MemoryNetwork;
+
+use super::electors;
+
+#[cfg(all(feature = "sim", feature = "grpc"))]
+mod machine;
+#[cfg(all(feature = "sim", feature = "grpc"))]
+pub(crate) use machine::apply;
+
+#[cfg(not(all(feature = "sim", feature = "grpc")))]
+pub(crate) fn apply(builder: ElectorBuilder) -> ElectorBuilder {
+    builder
+}
+
+pub(crate) fn builder(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
+    apply(electors::builder(network, size, at))
+}
+
+pub(crate) async fn members(network: &MemoryNetwork, size: usize) -> Vec<Elector> {
+    members_with(network, size, |_, builder| builder).await
+}
+
+pub(crate) async fn members_with(
+    network: &MemoryNetwork,
+    size: usize,
+    change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
+) -> Vec<Elector> {
+    electors::members_with(network, size, |at, builder| change(at, apply(builder))).await
+}
+
+/// Starts the only member of a cluster.
+pub(crate) async fn single(change: impl FnOnce(ElectorBuilder) -> ElectorBuilder) -> Elector {
+    change(builder(&MemoryNetwork::new(1), 1, 0)).start().await.expect("an elector starts")
+}
