@@ -31,7 +31,7 @@ async fn an_added_member_is_found_after_a_restart_of_all_with_stale_lists() {
 }
 
 #[tokio::test]
-async fn a_member_moves_and_one_that_was_away_learns_it() {
+async fn a_member_that_was_down_learns_the_new_address_of_a_moved_peer() {
     let mut site = Site::in_virtual_time();
     let all = site.three().await;
     lead(&all[0]).await;
@@ -55,7 +55,7 @@ async fn a_member_moves_and_one_that_was_away_learns_it() {
 }
 
 #[tokio::test]
-async fn a_member_that_has_moved_and_leads_tells_its_own_address() {
+async fn a_moved_leader_announces_its_new_address() {
     let mut site = Site::in_virtual_time();
     let old = site.three().await;
     lead(&old[2]).await;
@@ -137,7 +137,7 @@ async fn a_removal_right_after_a_death_is_refused() {
 }
 
 #[tokio::test]
-async fn the_stored_addresses_of_version_1_open_and_damaged_ones_are_named() {
+async fn a_version_1_address_file_loads_and_a_damaged_one_fails_the_start() {
     let site = Site::in_virtual_time();
     let fixture = include_str!("../storage/formats/addresses-v1/addresses.json");
     let file = site.disk(0).join("addresses.json");
@@ -159,7 +159,7 @@ async fn the_stored_addresses_of_version_1_open_and_damaged_ones_are_named() {
 }
 
 #[tokio::test]
-async fn an_earlier_peer_list_works_once_the_list_had_caught_up() {
+async fn a_reverted_peer_list_applies_after_it_matched_the_stored_address() {
     let mut site = Site::in_virtual_time();
     let (all, first) = (site.three().await, site.addresses[2].clone());
     lead(&all[0]).await;

@@ -25,7 +25,7 @@ fn blockable_log() -> Brake {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_that_nobody_reads_costs_no_lease() {
+async fn a_blocked_log_does_not_end_the_lease() {
     if process::passed_in_child() {
         return;
     }

@@ -72,7 +72,7 @@ async fn call(what: &str, elector: &Elector, lead: &Leadership) {
 
 /// Whoever waits for a driver that dies is told, and so is whoever asks after its death.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_call_ends_with_the_driver() {
+async fn every_call_returns_when_the_driver_is_dropped() {
     let mut calls = tokio::task::JoinSet::new();
     for what in CALLS {
         calls.spawn(async move {
@@ -107,7 +107,7 @@ async fn every_call_ends_with_the_driver() {
 
 /// What was asked while the driver stood still, beyond every lease, is answered when it goes on.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_call_ends_after_a_stall() {
+async fn every_call_returns_after_a_driver_stall() {
     let mut calls = tokio::task::JoinSet::new();
     for what in CALLS {
         calls.spawn(async move {
@@ -146,7 +146,7 @@ async fn every_call_ends_after_a_stall() {
 /// On the caller's runtime, which was blocked beyond the lease: what is asked right after is
 /// answered.
 #[test]
-fn what_is_asked_of_a_leadership_that_is_over_is_answered() {
+fn calls_after_a_blocked_runtime_lost_the_lease_return_errors() {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {

@@ -22,7 +22,7 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 
 /// The lines of one member with that event name, or all of them if `name` is empty. Each test has its
 /// own group.
-fn heard(group: &str, node: &str, name: &str) -> Vec<Line> {
+fn logged(group: &str, node: &str, name: &str) -> Vec<Line> {
     log::lines(|line| {
         (line.target, line.field("group"), line.field("node")) == (TARGET, group, node)
             && (name.is_empty() || line.field("event") == name)
@@ -40,9 +40,9 @@ fn in_memory(network: &MemoryNetwork, group: &str, name: &str) -> ElectorBuilder
 }
 
 /// As soon as there is one: lines are written on a thread of their own.
-async fn first_heard(group: &str, node: &str, name: &str) -> Vec<Line> {
-    until(name, || !heard(group, node, name).is_empty()).await;
-    heard(group, node, name)
+async fn wait_for_lines(group: &str, node: &str, name: &str) -> Vec<Line> {
+    until(name, || !logged(group, node, name).is_empty()).await;
+    logged(group, node, name)
 }
 
 /// Nobody has to ask for the log, and whoever asks for traces gets each line once.
@@ -58,23 +58,23 @@ async fn lines_need_no_telemetry_and_are_written_once_with_it() {
     })
     .await;
     for node in ["a", "b"] {
-        let started = first_heard("lines", node, "raft.started").await;
+        let started = wait_for_lines("lines", node, "raft.started").await;
         assert_eq!(started.len(), 1, "{started:?}");
         assert_eq!(started[0].level, Level::INFO);
         assert!(
-            heard("lines", node, "raft.driver.paused").is_empty(),
+            logged("lines", node, "raft.driver.paused").is_empty(),
             "nobody stands still before the start"
         );
     }
     plain.shutdown().await;
     traced.shutdown().await;
-    assert_eq!(heard("lines", "a", "raft.stopped").len(), 1);
+    assert_eq!(logged("lines", "a", "raft.stopped").len(), 1);
 }
 
 /// Two of three are gone: one WARN that says what is with each, and no flood of lines while it
 /// lasts.
 #[tokio::test]
-async fn a_quorum_that_cannot_be_reached_is_one_warning_and_no_flood() {
+async fn an_unreachable_quorum_logs_one_warning_and_few_other_lines() {
     log::start();
     let network = MemoryNetwork::new(2);
     let mut electors = Vec::new();
@@ -97,13 +97,13 @@ async fn a_quorum_that_cannot_be_reached_is_one_warning_and_no_flood() {
     assert!(condition.peers.iter().all(|peer| peer.cause != PeerCause::Untried), "{condition}");
 
     // Two campaigns are told in full, and the log may lag behind: a dozen would be seventy lines.
-    let campaigns = || heard("quorum", "a", "raft.election.started").len();
-    let (before, lines) = (campaigns(), heard("quorum", "a", "").len());
+    let campaigns = || logged("quorum", "a", "raft.election.started").len();
+    let (before, lines) = (campaigns(), logged("quorum", "a", "").len());
     until("a dozen more campaigns", || campaigns() > before + 12).await;
-    let later = heard("quorum", "a", "").split_off(lines);
+    let later = logged("quorum", "a", "").split_off(lines);
     let loud: Vec<_> = later.iter().filter(|line| line.level <= Level::INFO).collect();
     assert!(loud.len() <= 18, "{loud:#?}");
-    let told = heard("quorum", "a", "raft.condition");
+    let told = logged("quorum", "a", "raft.condition");
     let told: Vec<_> = told.iter().filter(|line| line.field("condition") == "no_quorum").collect();
     assert_eq!(told.iter().filter(|line| line.field("stage") == "began").count(), 1, "{told:#?}");
     assert_eq!(told[0].level, Level::WARN);
@@ -116,7 +116,7 @@ async fn a_quorum_that_cannot_be_reached_is_one_warning_and_no_flood() {
     let b = in_memory(&network, "quorum", "b").start().await.expect("it starts");
     until("the condition is over", || no_quorum().is_none()).await;
     until("that is said", || {
-        let told = heard("quorum", "a", "raft.condition");
+        let told = logged("quorum", "a", "raft.condition");
         told.iter().any(|line| {
             line.field("stage") == "ended"
                 && line.field("condition") == "no_quorum"
@@ -130,7 +130,7 @@ async fn a_quorum_that_cannot_be_reached_is_one_warning_and_no_flood() {
 
 /// At the first start each member that is missing is named, with its address and the cause.
 #[tokio::test]
-async fn who_is_waited_for_is_named_with_the_cause() {
+async fn missing_bootstrap_members_are_reported_with_address_and_cause() {
     log::start();
     let (own, gone) = (ports::free(), ports::free());
     let directory = tempfile::tempdir().expect("a directory");
@@ -161,7 +161,7 @@ async fn who_is_waited_for_is_named_with_the_cause() {
         cause("c").is_some_and(|c| c.cause == PeerCause::Unresolved)
     })
     .await;
-    let told = first_heard("waits", "a", "raft.condition").await;
+    let told = wait_for_lines("waits", "a", "raft.condition").await;
     assert_eq!((told[0].level, told[0].field("condition")), (Level::WARN, "waits_for_members"));
     assert!(
         told[0].field("message").contains(&format!("b ({gone}): connection refused")),
@@ -172,7 +172,7 @@ async fn who_is_waited_for_is_named_with_the_cause() {
 
 /// The page has a row for every condition and for every alarm, and for nothing else.
 #[test]
-fn the_page_lists_what_is_told_and_nothing_else() {
+fn the_conditions_page_lists_exactly_the_conditions_and_alarms() {
     let page = include_str!("../../src/observer/conditions.md");
     let mut tables: Vec<Vec<&str>> = Vec::new();
     for line in page.lines() {
@@ -203,7 +203,7 @@ fn the_page_lists_what_is_told_and_nothing_else() {
 /// The shutdown that most write first: nobody polls the work that it waits for. It says so, and
 /// what to do.
 #[tokio::test]
-async fn a_shutdown_that_waits_for_work_says_why() {
+async fn a_shutdown_that_waits_for_work_logs_the_reason() {
     log::start();
     for polls in [false, true] {
         let group = if polls { "polled" } else { "unpolled" };
@@ -217,7 +217,7 @@ async fn a_shutdown_that_waits_for_work_says_why() {
         tokio::select! { _ = &mut work => panic!("it has no end"), () = begun.notified() => {} }
         let said = async {
             until("it says why", || {
-                let lines = heard(group, "a", "");
+                let lines = logged(group, "a", "");
                 let (level, why) = if polls {
                     (Level::INFO, "draining")
                 } else {
@@ -250,7 +250,7 @@ async fn only_a_drain_that_drops_work_warns() {
             lead.sleep(Duration::from_secs(60)).await?;
         };
         elector.while_leader_until(begun.notified(), work).await.expect("an orderly end");
-        let lines = heard(group, "a", "");
+        let lines = logged(group, "a", "");
         let warnings =
             lines.iter().filter(|line| line.level <= Level::WARN).map(|line| line.field("message"));
         let warnings: Vec<_> =
@@ -269,7 +269,7 @@ async fn only_a_drain_that_drops_work_warns() {
 
 /// Who drops a leader says nothing to the others before its process may end.
 #[tokio::test]
-async fn a_leader_that_is_dropped_says_what_that_costs() {
+async fn dropping_a_leader_without_shutdown_logs_the_lease_wait() {
     log::start();
     for leaves in [true, false] {
         let group = if leaves { "left" } else { "dropped" };
@@ -280,7 +280,7 @@ async fn a_leader_that_is_dropped_says_what_that_costs() {
             elector.shutdown().await;
         }
         drop(elector);
-        let told = heard(group, "a", "")
+        let told = logged(group, "a", "")
             .iter()
             .any(|line| line.field("message").contains("wait for the lease to expire"));
         assert_eq!(told, !leaves);

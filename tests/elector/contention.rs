@@ -32,7 +32,7 @@ fn contend(
     })
 }
 
-fn works_last(works: &Arc<Mutex<Vec<usize>>>) -> Option<usize> {
+fn last_worker(works: &Arc<Mutex<Vec<usize>>>) -> Option<usize> {
     works.lock().expect("no panic").last().copied()
 }
 
@@ -60,7 +60,7 @@ async fn handed_over(leader: &Elector, to: Option<NodeId>) -> TransferDone {
 
 /// Three members, of which one contends: its work begins, in each of twenty rounds.
 #[tokio::test]
-async fn the_one_that_contends_works() {
+async fn the_only_contender_runs_the_work() {
     for round in 0..20 {
         let network = MemoryNetwork::new(round);
         let electors = members(&network, 3).await;
@@ -68,7 +68,7 @@ async fn the_one_that_contends_works() {
         // Sometimes before the first election, sometimes after it.
         tokio::time::sleep(Duration::from_millis(round * 40)).await;
         let task = contend(&electors[2], 2, &works);
-        until("the contender works", || works_last(&works)).await;
+        until("the contender works", || last_worker(&works)).await;
         assert!(electors[2].view().works && electors[2].view().willingness == Willingness::Willing);
         task.abort();
     }
@@ -77,21 +77,21 @@ async fn the_one_that_contends_works() {
 /// The work fails once on one member, which lives on: whoever hands over later, somebody always
 /// works.
 #[tokio::test]
-async fn one_error_and_a_hand_over_leave_somebody_at_work() {
+async fn transfers_skip_a_member_whose_work_failed() {
     let network = MemoryNetwork::new(1);
     let electors = members_with(&network, 3, |_, builder| builder.timing(steady())).await;
     let works = Arc::default();
     let first = electors[0].while_leader(|_lead| async { Err("away for a moment".into()) }).await;
     assert!(matches!(first, Err(LeadError::Work(_))), "{first:?}");
     let _tasks = [contend(&electors[1], 1, &works), contend(&electors[2], 2, &works)];
-    let mut last = until("somebody works", || works_last(&works)).await;
+    let mut last = until("somebody works", || last_worker(&works)).await;
     for _ in 0..6 {
         // A leader knows what it was told, and no more.
         heard(&electors[last], 0, Willingness::Idle).await;
         heard(&electors[last], 3 - last, Willingness::Willing).await;
         let done = handed_over(&electors[last], None).await;
         assert_ne!(done.to, node(0), "not to the one where nobody waits");
-        last = until("the other works", || works_last(&works).filter(|now| *now != last)).await;
+        last = until("the other works", || last_worker(&works).filter(|now| *now != last)).await;
     }
     // By name it goes there all the same, and comes back by itself.
     handed_over(&electors[last], Some(node(0))).await;
@@ -105,7 +105,7 @@ async fn one_error_and_a_hand_over_leave_somebody_at_work() {
 
 /// With nobody who contends somebody leads all the same, and says that nobody works.
 #[tokio::test]
-async fn without_contenders_somebody_leads_and_says_so() {
+async fn without_contenders_a_leader_is_elected_and_reports_no_work() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
     let at = until("one leads", || leader(&electors)).await;
@@ -119,7 +119,7 @@ async fn without_contenders_somebody_leads_and_says_so() {
 
 /// A wait that is dropped is none: the member stands back, and one that waits gets leadership.
 #[tokio::test]
-async fn a_dropped_wait_contends_no_more() {
+async fn a_dropped_campaign_makes_the_member_idle() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
     let works = Arc::default();
@@ -127,33 +127,33 @@ async fn a_dropped_wait_contends_no_more() {
     assert!(waits.is_err(), "no election is that fast");
     until("it stands back", || electors[0].view().willingness == Willingness::Idle).await;
     let _task = contend(&electors[1], 1, &works);
-    assert_eq!(until("the other works", || works_last(&works)).await, 1);
+    assert_eq!(until("the other works", || last_worker(&works)).await, 1);
 }
 
 /// An application that is not fit gives leadership to one that is, and gets it back when it is the
 /// only fit one.
 #[tokio::test]
-async fn leadership_goes_to_the_fit() {
+async fn an_unfit_leader_hands_over_to_a_fit_member() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
     let works = Arc::default();
     let _tasks: Vec<_> =
         electors.iter().enumerate().map(|(at, elector)| contend(elector, at, &works)).collect();
-    let first = until("somebody works", || works_last(&works)).await;
+    let first = until("somebody works", || last_worker(&works)).await;
     electors[first].set_fit(false, "warming up").expect("it runs");
-    let second = until("another works", || works_last(&works).filter(|now| *now != first)).await;
+    let second = until("another works", || last_worker(&works).filter(|now| *now != first)).await;
     let third = 3 - first - second;
     electors[second].set_fit(false, "overloaded").expect("it runs");
-    until("the last fit one works", || works_last(&works).filter(|now| *now == third)).await;
+    until("the last fit one works", || last_worker(&works).filter(|now| *now == third)).await;
     electors[third].set_fit(false, "").expect("it runs");
     tokio::time::sleep(Duration::from_millis(1500)).await;
     assert_eq!(
-        (works_last(&works), leader(&electors)),
+        (last_worker(&works), leader(&electors)),
         (Some(third), Some(third)),
         "nobody is better off"
     );
     electors[first].set_fit(true, "").expect("it runs");
-    until("it works again", || works_last(&works).filter(|now| *now == first)).await;
+    until("it works again", || last_worker(&works).filter(|now| *now == first)).await;
     assert!(electors[0].set_fit(false, "x".repeat(300)).is_err());
 }
 
@@ -168,7 +168,7 @@ async fn a_node_whose_former_work_hangs_does_not_lead() {
     let works = Arc::default();
     let _tasks: Vec<_> =
         electors.iter().enumerate().map(|(at, elector)| contend(elector, at, &works)).collect();
-    let second = until("another works", || works_last(&works)).await;
+    let second = until("another works", || last_worker(&works)).await;
     network.heal_all();
     until("it follows", || electors[0].view().leader == Some(node(second))).await;
     until_told("a refusal", async || match electors[second].transfer_to(Some(node(0))).await {
@@ -179,7 +179,7 @@ async fn a_node_whose_former_work_hangs_does_not_lead() {
     .await;
     assert_eq!(electors[0].view().willingness, Willingness::WorkRunning);
     network.kill(&node(second));
-    let third = until("the third works", || works_last(&works).filter(|now| *now != second)).await;
+    let third = until("the third works", || last_worker(&works).filter(|now| *now != second)).await;
     assert_eq!(third, 3 - second, "and not the one that can begin nothing");
     drop(stuck);
     until("it contends again", || {
@@ -191,7 +191,7 @@ async fn a_node_whose_former_work_hangs_does_not_lead() {
 /// Between two rounds a member goes on contending: the loss of one leadership does not make it
 /// stand back.
 #[tokio::test]
-async fn a_loss_does_not_make_it_stand_back() {
+async fn losing_leadership_does_not_change_willingness() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
     let (works, changes) = (Arc::default(), Arc::new(AtomicUsize::new(0)));
@@ -206,7 +206,7 @@ async fn a_loss_does_not_make_it_stand_back() {
     });
     let _tasks: Vec<_> =
         electors.iter().enumerate().map(|(at, elector)| contend(elector, at, &works)).collect();
-    let mut last = until("somebody works", || works_last(&works)).await;
+    let mut last = until("somebody works", || last_worker(&works)).await;
     until("it contends", || electors[1].view().willingness == Willingness::Willing).await;
     for _ in 0..6 {
         let begun = works.lock().expect("no panic").len();
@@ -221,7 +221,7 @@ async fn a_loss_does_not_make_it_stand_back() {
             Err(refused) => panic!("it hands over: {refused}"),
         };
         until_told("its leadership ends", async || ended(last).await).await;
-        let next = || works_last(&works).filter(|_| works.lock().expect("no panic").len() > begun);
+        let next = || last_worker(&works).filter(|_| works.lock().expect("no panic").len() > begun);
         last = until("the next works", next).await;
     }
     assert!(changes.load(Ordering::SeqCst) <= 1, "it began to contend, and that was all");

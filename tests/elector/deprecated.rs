@@ -29,7 +29,7 @@ impl Observer for Attached {
 }
 
 #[tokio::test]
-async fn an_elector_works_by_its_former_names() {
+async fn an_elector_works_through_deprecated_names() {
     let holder = Arc::new(OnceLock::new());
     let builder = builder(&MemoryNetwork::new(1), 1, 0).observer(Attached(holder.clone()));
     let elector = builder.start().await.expect("it starts");
@@ -41,7 +41,7 @@ async fn an_elector_works_by_its_former_names() {
 }
 
 #[test]
-fn former_names_keep_their_meaning() {
+fn deprecated_names_keep_their_meaning() {
     assert_eq!((quorum(4), Tally::of(2, 0, 3)), (3, Tally::Won));
     let learner = Record::first(vec![Member { node: node(0), disk: DiskId(1), voter: false }]);
     assert!(learner.lists(&node(0), DiskId(1)) && !learner.names(&node(0), DiskId(1)));

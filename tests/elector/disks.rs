@@ -68,7 +68,7 @@ impl Machines {
 /// F1: whoever founds a cluster anew goes on above the fences of the one before; a new disk with a
 /// floor disturbs nobody.
 #[tokio::test]
-async fn a_cluster_founded_anew_goes_on_above_its_floor() {
+async fn a_new_bootstrap_issues_fences_above_the_fence_floor() {
     let machines = Machines::new();
     let members = machines.start_all(0).await;
     let highest = members[0].campaign().await.expect("it leads").fence().get();
@@ -92,7 +92,7 @@ async fn a_cluster_founded_anew_goes_on_above_its_floor() {
 /// Two disks of three are lost for good: the third goes on alone, above every fence, and the others
 /// join it.
 #[tokio::test]
-async fn the_last_of_three_goes_on_alone() {
+async fn a_recovered_member_leads_alone_with_higher_fences_and_adds_members() {
     recover_and_add_members(0, 1).await;
 }
 
@@ -133,7 +133,7 @@ async fn recover_and_add_members(floor: u64, recoveries: usize) {
 /// before they count.
 #[cfg(unix)]
 #[tokio::test]
-async fn a_member_whose_directory_is_deleted_writes_it_anew() {
+async fn a_member_whose_directory_is_deleted_rewrites_it() {
     let machines = Machines::new();
     let (told, mut news) = mpsc::unbounded_channel();
     let observer = move |event: &Event| match &event.kind {

@@ -24,7 +24,7 @@ use hustings::types::NodeId;
 use tokio::sync::{mpsc, oneshot};
 
 #[tokio::test]
-async fn three_electors_elect_one() {
+async fn three_members_elect_one_exclusive_leader() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let view = cluster.electors[leader].view();
@@ -36,7 +36,7 @@ async fn three_electors_elect_one() {
 }
 
 #[tokio::test]
-async fn work_runs_on_exactly_one() {
+async fn work_runs_on_one_member_at_a_time() {
     let cluster = Cluster::start(3).await;
     let running = Arc::new(AtomicUsize::new(0));
     let most = Arc::new(AtomicUsize::new(0));
@@ -314,7 +314,7 @@ async fn the_last_elector_dropped_leaves_in_the_background() {
 
 /// SCENARIOS 35: a slow subscriber sees the newest state, and the core does not wait for it.
 #[tokio::test]
-async fn a_slow_watcher_sees_the_newest_and_the_stream_counts_what_it_dropped() {
+async fn a_slow_watcher_gets_the_newest_view_and_a_slow_stream_counts_drops() {
     let fast = |_, builder: ElectorBuilder| builder.timing(Timing::of(Duration::from_millis(5)));
     let cluster = Cluster::start_with(1, fast).await;
     let elector = &cluster.electors[0];
@@ -334,7 +334,7 @@ async fn a_slow_watcher_sees_the_newest_and_the_stream_counts_what_it_dropped() 
 
 /// SCENARIOS 37: no stop without a start. F2: what is lost is lost before anything new begins.
 #[tokio::test]
-async fn stop_completes_before_start_and_never_comes_alone() {
+async fn each_run_of_the_work_ends_before_the_next_begins() {
     let cluster = Cluster::start(1).await;
     let log = Arc::new(Mutex::new(Vec::new()));
     let work = tokio::spawn({
@@ -379,7 +379,7 @@ async fn stop_completes_before_start_and_never_comes_alone() {
 
 /// A term whose guard is still held is not followed by another one in the same process.
 #[tokio::test]
-async fn a_lost_guard_that_is_held_keeps_the_next_one_back() {
+async fn a_held_guard_blocks_the_next_campaign_after_a_resignation() {
     let cluster = Cluster::start(1).await;
     let lead = patiently(cluster.electors[0].campaign()).await.expect("it leads");
     lead.resign();
@@ -395,7 +395,7 @@ async fn a_lost_guard_that_is_held_keeps_the_next_one_back() {
 /// Nor where the leadership lapsed: as long as the old guard is held, the same process does not lead
 /// again.
 #[tokio::test]
-async fn a_guard_of_a_lapsed_leadership_keeps_the_next_one_back() {
+async fn a_held_guard_blocks_the_next_campaign_after_a_lapsed_lease() {
     let cluster = Cluster::start(2).await;
     let (a, lead) = first_to_lead(&cluster.electors).await;
     cluster.isolate(a);
@@ -421,7 +421,7 @@ async fn a_guard_of_a_lapsed_leadership_keeps_the_next_one_back() {
 }
 
 #[tokio::test]
-async fn what_is_proclaimed_reaches_everyone() {
+async fn a_proclaimed_value_reaches_every_member() {
     let cluster = Cluster::start(3).await;
     let (leader, lead) = first_to_lead(&cluster.electors).await;
     let follower = cluster.others(leader)[0];
@@ -439,7 +439,7 @@ async fn what_is_proclaimed_reaches_everyone() {
 
 /// SCENARIOS 35, 37 and the dismissal of observers: a panic in one harms nobody.
 #[tokio::test]
-async fn an_observer_that_panics_is_dismissed() {
+async fn an_observer_that_panics_is_removed_and_the_others_continue() {
     let (seen, panicked) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let cluster = Cluster::start_with(1, |_, builder| {
         let (seen, panicked) = (seen.clone(), panicked.clone());
@@ -472,7 +472,7 @@ async fn events_come_in_order_without_gaps() {
 }
 
 #[tokio::test]
-async fn it_runs_on_the_callers_runtime_too() {
+async fn electors_on_the_current_runtime_elect_a_leader() {
     let cluster =
         Cluster::start_in_real_time(&MemoryNetwork::new(1), 3, |_, it| it.on_current_runtime())
             .await;
@@ -507,7 +507,7 @@ async fn a_cluster_on_disk_survives_a_restart_of_everyone() {
 }
 
 #[tokio::test]
-async fn what_is_missing_is_named() {
+async fn an_incomplete_builder_names_the_missing_setting() {
     let network = MemoryNetwork::new(1);
     let missing =
         |builder: ElectorBuilder| async { builder.start().await.expect_err("incomplete") };
@@ -587,7 +587,7 @@ async fn the_journal_holds_every_event_when_shutdown_returns() {
 /// SCENARIOS 22: a leader that stood still has lost its guard when it wakes, says why, and reads
 /// before it campaigns.
 #[tokio::test]
-async fn a_leader_that_stood_still_wakes_without_its_guard_and_disturbs_nobody() {
+async fn a_stalled_leader_resumes_as_a_follower_without_campaigning() {
     let brakes = [Brake::default(), Brake::default(), Brake::default()];
     let (network, recorder) = (MemoryNetwork::new(1), <[Recorder; 3]>::default());
     let cluster = Cluster::start_in_real_time(&network, 3, |at, builder| {
@@ -620,7 +620,7 @@ async fn a_leader_that_stood_still_wakes_without_its_guard_and_disturbs_nobody()
 
 /// Work that blocks its thread cannot be dropped; its guard says no all the same.
 #[tokio::test]
-async fn work_that_blocks_its_thread_hears_no_from_its_guard() {
+async fn a_busy_thread_sees_its_guard_become_invalid_after_a_partition() {
     let cluster = Cluster::start_in_real_time(&MemoryNetwork::new(1), 3, |_, it| it).await;
     let (leader, lead) = first_to_lead(&cluster.electors).await;
     let (told, heard) = oneshot::channel();
@@ -638,7 +638,7 @@ async fn work_that_blocks_its_thread_hears_no_from_its_guard() {
 /// V9: a leader whose write fails resigns at once, and another takes over; so it does if the
 /// storage panics.
 #[tokio::test]
-async fn a_leader_whose_disk_fails_gives_way() {
+async fn a_leader_whose_storage_fails_or_panics_is_replaced() {
     for fault in [Fault::Fails, Fault::Panics] {
         let disks: [Faults; 3] = Default::default();
         let cluster = Cluster::start_with(3, |at, builder| {
@@ -707,7 +707,7 @@ async fn a_leader_that_is_cut_off_cannot_verify_its_guard() {
 /// E5: whoever hears that a guard is revoked, be it an observer of the same process, finds it
 /// revoked.
 #[tokio::test]
-async fn a_guard_is_revoked_before_anybody_hears_of_it() {
+async fn a_guard_is_invalid_before_its_revocation_is_observed() {
     let held: Arc<Mutex<Option<Leadership>>> = Arc::default();
     let (seen, late) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let cluster = Cluster::start_with(1, |_, builder| {
@@ -736,7 +736,7 @@ async fn a_guard_is_revoked_before_anybody_hears_of_it() {
 /// F2: when the end of a leadership is told, its guard says no already, however long its lease would
 /// have lasted.
 #[tokio::test]
-async fn a_leadership_is_lost_before_its_end_is_told() {
+async fn a_guard_is_invalid_before_the_end_of_leadership_is_observed() {
     let held: Arc<Mutex<Option<Leadership>>> = Arc::default();
     let (seen, late) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let disk = Faults::default();
@@ -764,18 +764,18 @@ async fn a_leadership_is_lost_before_its_end_is_told() {
 }
 
 #[tokio::test]
-async fn a_follower_that_stalled_listens_before_it_campaigns() {
-    assert_listens_after_a_stall(|_| {}).await;
+async fn a_stalled_follower_waits_for_a_heartbeat_before_it_campaigns() {
+    assert_waits_after_a_stall(|_| {}).await;
 }
 
 #[tokio::test]
-async fn a_follower_that_stalled_listens_also_when_a_command_is_waiting() {
-    assert_listens_after_a_stall(|follower| follower.set_status("busy").expect("it fits")).await;
+async fn a_stalled_follower_waits_for_a_heartbeat_despite_a_queued_command() {
+    assert_waits_after_a_stall(|follower| follower.set_status("busy").expect("it fits")).await;
 }
 
 /// After a stall, a follower waits one heartbeat and a round trip before it acts on its deadline. The
 /// times are its own, so a busy machine can only make the wait longer.
-async fn assert_listens_after_a_stall(meanwhile: impl FnOnce(&Elector)) {
+async fn assert_waits_after_a_stall(meanwhile: impl FnOnce(&Elector)) {
     let brakes: [Brake; 3] = Default::default();
     let recorders: [Recorder; 3] = Default::default();
     let network = MemoryNetwork::new(1);

@@ -117,7 +117,7 @@ async fn work_can_finish_after_it_saw_its_transfer_refused() {
 struct Context(#[source] GiveUp);
 
 #[tokio::test]
-async fn giving_up_counts_after_the_loss_after_the_signal_and_as_a_cause() {
+async fn give_up_stops_the_member_after_a_loss_after_the_signal_or_when_wrapped() {
     for (signals, wraps) in [(false, false), (true, false), (false, true)] {
         let (elector, signal) = (alone().await, Notify::new());
         let work = async |lead: Leadership| -> Result<(), BoxError> {
@@ -198,7 +198,7 @@ async fn the_signal_ends_the_pause_after_a_failure() {
 }
 
 #[tokio::test]
-async fn leaving_for_finished_work_says_what_remains_of_the_quorum() {
+async fn leaving_after_finished_work_logs_the_remaining_quorum() {
     if process::passed_in_child() {
         return;
     }

@@ -79,7 +79,7 @@ async fn each_group_has_a_leader_and_no_member_leads_them_all() {
 
 /// The group alone leaves: the others go on, and the member with them.
 #[tokio::test]
-async fn a_group_leaves_on_its_own() {
+async fn shutting_down_one_group_leaves_the_others_running() {
     let network = MemoryNetwork::new(1);
     let members = members(&network).await;
     led(&members).await;
@@ -99,7 +99,7 @@ async fn a_group_leaves_on_its_own() {
 }
 
 #[tokio::test]
-async fn groups_that_cannot_be_are_refused() {
+async fn empty_duplicate_and_invalid_group_names_are_refused() {
     let network = MemoryNetwork::new(1);
     let refused = async |groups: &[&str]| {
         let started = builder(&network, 1, 0).start_groups(groups.iter().copied()).await;
@@ -138,7 +138,7 @@ impl Transport for Unanswered {
 }
 
 #[tokio::test]
-async fn many_groups_campaign_by_turns_and_each_has_its_turn() {
+async fn many_groups_limit_concurrent_campaigns_and_none_starves() {
     const MANY: usize = 600;
     let transport = Unanswered::default();
     let builder = builder(&MemoryNetwork::new(1), 3, 0).transport(transport.clone());

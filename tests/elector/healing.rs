@@ -50,7 +50,7 @@ async fn wait_for_disk_state(leader: &Elector, at: usize, wanted: DiskState) {
 /// One failed sync on a follower. With another member down its vote is needed, and it is there
 /// again without a restart.
 #[tokio::test]
-async fn a_disk_that_is_well_again_votes_again() {
+async fn a_follower_votes_again_after_its_storage_recovers() {
     for call in [Call::Save, Call::Settle] {
         let disks = Disks::new();
         let cluster = Cluster::start_with(3, |at, builder| disks.attach(at, builder)).await;
@@ -82,7 +82,7 @@ async fn a_disk_that_is_well_again_votes_again() {
 
 /// V9: a leader whose write fails gives way, and follows once its disk is well again.
 #[tokio::test]
-async fn a_leader_whose_disk_fails_gives_way_and_follows() {
+async fn a_leader_whose_storage_fails_steps_down_and_follows_after_recovery() {
     let disks = Disks::new();
     let cluster = Cluster::start_with(3, |at, builder| disks.attach(at, builder)).await;
     cluster.add_latency();

@@ -16,11 +16,11 @@ use hustings::types::NodeId;
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
 /// Where each of them is.
-struct Places(BTreeMap<&'static str, String>);
+struct Addresses(BTreeMap<&'static str, String>);
 
-impl Places {
-    fn new() -> Places {
-        Places(NAMES.into_iter().map(|name| (name, ports::free())).collect())
+impl Addresses {
+    fn new() -> Addresses {
+        Addresses(NAMES.into_iter().map(|name| (name, ports::free())).collect())
     }
 
     async fn start(&self, name: &'static str, cluster: &str, disks: &Path) -> Elector {
@@ -51,8 +51,8 @@ fn vote(electors: &[Elector], names: &[&str]) -> bool {
 }
 
 #[tokio::test]
-async fn nodes_join_and_leave_by_themselves_and_strangers_stay_outside() {
-    let (places, disks) = (Places::new(), tempfile::tempdir().expect("a directory"));
+async fn members_join_and_leave_automatically_and_another_cluster_is_refused() {
+    let (places, disks) = (Addresses::new(), tempfile::tempdir().expect("a directory"));
     let mut electors = Vec::new();
     for name in &NAMES[..3] {
         electors.push(places.start(name, "town", disks.path()).await);

@@ -35,7 +35,7 @@ async fn agreed(electors: &[&Elector]) -> usize {
 }
 
 #[tokio::test]
-async fn what_a_leader_advertises_is_known_wherever_it_is_known() {
+async fn the_advertised_value_is_known_after_a_restart_and_a_transfer() {
     let network = MemoryNetwork::new(1);
     let advertising =
         |at: usize, builder: hustings::ElectorBuilder| builder.advertise(format!("http://n{at}"));
@@ -69,7 +69,7 @@ async fn what_a_leader_advertises_is_known_wherever_it_is_known() {
 }
 
 #[tokio::test]
-async fn a_text_that_is_too_long_is_refused() {
+async fn an_advertised_value_that_is_too_long_is_refused() {
     let network = MemoryNetwork::new(1);
     let long = "x".repeat(ADVERTISED_LEN_MAX + 1);
     let error = builder(&network, 1, 0).advertise(long).start().await.expect_err("too long");
@@ -77,7 +77,7 @@ async fn a_text_that_is_too_long_is_refused() {
 }
 
 #[tokio::test]
-async fn the_leadership_is_there_for_as_long_as_the_work_runs() {
+async fn the_elector_exposes_the_leadership_only_while_the_work_runs() {
     let network = MemoryNetwork::new(1);
     let elector = builder(&network, 1, 0).start().await.expect("it starts");
     assert!(elector.leadership().is_none());
@@ -103,7 +103,7 @@ async fn the_leadership_is_there_for_as_long_as_the_work_runs() {
 
 /// The leader knows what each application says, until it says nothing any more.
 #[tokio::test]
-async fn what_each_application_says_reaches_the_leader() {
+async fn the_status_of_each_member_reaches_the_leader() {
     let network = MemoryNetwork::new(1);
     let electors = members_with(&network, 3, |_, builder| builder).await;
     let leader = until("a leader", || {

@@ -32,7 +32,7 @@ async fn contend(elector: Elector, works: Arc<AtomicUsize>) {
 /// E4: a `main` that returns right after `while_leader`, and takes the driver with it, has told the
 /// others that it resigned: its successor owes nobody a promise.
 #[test]
-fn a_program_that_ends_with_its_work_costs_its_successor_nothing() {
+fn an_exit_right_after_the_work_lets_the_successor_start_without_waiting() {
     let network = MemoryNetwork::new(1);
     // An order that is only given is lost with the process.
     network.shape_all(|link| link.delay = Duration::from_millis(15)..Duration::from_millis(20));
@@ -171,7 +171,7 @@ async fn failed_work_begins_again_unless_it_gives_up() {
 
 /// A shutdown elsewhere is a clean end as well.
 #[tokio::test]
-async fn a_shutdown_elsewhere_ends_it() {
+async fn a_shutdown_from_another_handle_ends_while_leader_until_cleanly() {
     let network = MemoryNetwork::new(1);
     let elector = virtual_time::builder(&network, 1, 0).start().await.expect("it starts");
     let work = |lead: Leadership| {
@@ -224,7 +224,7 @@ async fn a_member_that_was_dropped_can_be_started_again_at_once() {
 /// A program that this process has just begun holds for a moment what it has inherited.
 #[cfg(unix)]
 #[tokio::test]
-async fn a_lock_that_somebody_else_holds_for_a_moment_is_waited_for() {
+async fn a_start_waits_for_a_briefly_held_directory_lock() {
     let (network, directory) = (MemoryNetwork::new(1), tempfile::tempdir().expect("a directory"));
     let held = std::fs::File::create(directory.path().join("lock")).expect("a file");
     held.lock().expect("nobody has it");
@@ -237,7 +237,7 @@ async fn a_lock_that_somebody_else_holds_for_a_moment_is_waited_for() {
 
 /// Work that says nothing is told, and is no longer once it says something; its leadership lasts.
 #[tokio::test]
-async fn silent_work_is_told_and_goes_on() {
+async fn work_without_progress_is_reported_and_keeps_its_leadership() {
     let network = MemoryNetwork::new(1);
     let limit = Duration::from_millis(200);
     let elector =
@@ -267,7 +267,7 @@ async fn silent_work_is_told_and_goes_on() {
 
 /// Where the user wants it, work that hangs costs its member the leadership, and another works.
 #[tokio::test]
-async fn work_that_hangs_gives_way() {
+async fn stalled_work_is_handed_over_if_configured() {
     let network = MemoryNetwork::new(1);
     let electors = members_with(&network, 3, |_, builder| {
         builder

@@ -20,18 +20,18 @@ const STABLE: Duration = Duration::from_secs(3);
 /// How long the work takes to end.
 const ENDING: Duration = Duration::from_millis(400);
 
-struct Stage {
+struct Scenario {
     cluster: TestCluster,
     /// `+node-0` when work begins there, `-node-0` when it has ended in order.
     log: Arc<Mutex<Vec<String>>>,
     fails_on_a: Arc<AtomicBool>,
 }
 
-impl Stage {
+impl Scenario {
     async fn new(
         seed: u64,
         configure: impl Fn(&str, ElectorBuilder) -> ElectorBuilder + Send + Sync + 'static,
-    ) -> Stage {
+    ) -> Scenario {
         let (log, fails_on_a) =
             (Arc::<Mutex<Vec<String>>>::default(), Arc::<AtomicBool>::default());
         let (written, fails) = (log.clone(), fails_on_a.clone());
@@ -53,18 +53,18 @@ impl Stage {
                 Ok(())
             }
         });
-        let stage = Stage { cluster: cluster.await.expect("it starts"), log, fails_on_a };
-        stage.cluster.leader().await;
+        let scenario = Scenario { cluster: cluster.await.expect("it starts"), log, fails_on_a };
+        scenario.cluster.leader().await;
         sleep(SECOND).await;
-        stage
+        scenario
     }
 
-    async fn plain() -> Stage {
-        Stage::new(0, |_, builder| builder).await
+    async fn plain() -> Scenario {
+        Scenario::new(0, |_, builder| builder).await
     }
 
-    async fn with_witness(seed: u64, witness: &'static str) -> Stage {
-        Stage::new(seed, move |node, builder| match node == witness {
+    async fn with_witness(seed: u64, witness: &'static str) -> Scenario {
+        Scenario::new(seed, move |node, builder| match node == witness {
             true => builder.witness().priority(255),
             false => builder,
         })
@@ -72,16 +72,16 @@ impl Stage {
     }
 
     /// A has the highest priority, and C the lowest.
-    async fn with_failback() -> Stage {
+    async fn with_failback() -> Scenario {
         let priority = |node: &str| [C, B, A].iter().position(|it| *it == node).expect("a member");
-        let stage = Stage::new(0, move |node, builder| {
+        let scenario = Scenario::new(0, move |node, builder| {
             builder
                 .priority(u8::try_from(100 + priority(node)).expect("small"))
                 .failback_after(STABLE)
         });
-        let stage = stage.await;
-        stage.move_to(A).await;
-        stage
+        let scenario = scenario.await;
+        scenario.move_to(A).await;
+        scenario
     }
 
     async fn move_to(&self, node: &str) {
@@ -116,30 +116,30 @@ fn name(node: &str) -> NodeId {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drained_leader_ends_its_work_hands_over_and_is_no_fault() {
-    let stage = Stage::plain().await;
-    stage.move_to(A).await;
-    let a = stage.cluster.elector(A);
+async fn a_drained_leader_ends_its_work_hands_over_and_raises_no_condition() {
+    let scenario = Scenario::plain().await;
+    scenario.move_to(A).await;
+    let a = scenario.cluster.elector(A);
     a.set_status("x".repeat(250) + "ééé").expect("it fits");
     let done = a.drain().await.expect("drained");
-    let leader = stage.cluster.leader().await;
+    let leader = scenario.cluster.leader().await;
     assert_eq!(done.leaders, [(a.group().clone(), Some(leader.clone()))]);
-    assert_eq!(stage.take(), [format!("-{A}"), format!("+{leader}")]);
+    assert_eq!(scenario.take(), [format!("-{A}"), format!("+{leader}")]);
     assert!(a.status().await.drained && done.is_durable && done.without_work.is_empty());
     assert_eq!(a.drain().await, Ok(done), "a second drain changes nothing");
 
     a.set_fit(true, "").expect("it runs");
-    let leading = stage.cluster.elector(&leader);
+    let leading = scenario.cluster.elector(&leader);
     assert_eq!(leading.transfer_to(Some(name(A))).await, Err(TransferError::RunsNoWork));
     a.campaign_now().expect("it runs");
     sleep(LONG).await;
-    assert!(stage.take().is_empty() && a.readiness().is_ready());
+    assert!(scenario.take().is_empty() && a.readiness().is_ready());
     assert!(a.conditions().is_empty() && leading.conditions().is_empty());
     let says = leading.status().await.member(&name(A)).and_then(|it| it.says.clone());
     assert_eq!(says, Some(format!("[drained] {}", "x".repeat(246))));
 
     a.undrain().await.expect("undrained");
-    stage.move_to(A).await;
+    scenario.move_to(A).await;
     let says = a.status().await.member(&name(A)).and_then(|it| it.says.clone());
     assert_eq!(says, Some("x".repeat(250) + "ééé"));
 }
@@ -147,47 +147,51 @@ async fn a_drained_leader_ends_its_work_hands_over_and_is_no_fault() {
 #[tokio::test(start_paused = true)]
 async fn a_drained_member_votes_and_the_work_goes_to_an_unfit_one() {
     for seed in 0..3 {
-        let stage = Stage::new(seed, |node, it| it.priority(if node == B { 200 } else { 1 })).await;
-        stage.move_to(A).await;
-        stage.cluster.elector(C).set_fit(false, "warming up").expect("it runs");
-        stage.cluster.elector(B).drain().await.expect("drained");
-        stage.cluster.kill(A).await;
-        stage.cluster.leader().await;
+        let scenario =
+            Scenario::new(seed, |node, it| it.priority(if node == B { 200 } else { 1 })).await;
+        scenario.move_to(A).await;
+        scenario.cluster.elector(C).set_fit(false, "warming up").expect("it runs");
+        scenario.cluster.elector(B).drain().await.expect("drained");
+        scenario.cluster.kill(A).await;
+        scenario.cluster.leader().await;
         sleep(LONG).await;
-        assert_eq!(stage.take(), [format!("+{C}")]);
+        assert_eq!(scenario.take(), [format!("+{C}")]);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_last_member_that_can_work_is_drained_only_by_force() {
-    let stage = Stage::with_witness(0, C).await;
-    stage.move_to(A).await;
-    let (a, b) = (stage.cluster.elector(A), stage.cluster.elector(B));
+    let scenario = Scenario::with_witness(0, C).await;
+    scenario.move_to(A).await;
+    let (a, b) = (scenario.cluster.elector(A), scenario.cluster.elector(B));
     b.drain().await.expect("drained");
     assert_eq!(a.drain().await, Err(DrainError::LastMember { group: a.group().clone() }));
-    assert!(!a.is_drained() && stage.take().is_empty());
+    assert!(!a.is_drained() && scenario.take().is_empty());
 
     let done = a.force_drain().await.expect("drained");
-    assert_eq!((stage.take(), done.without_work), (vec![format!("-{A}")], vec![a.group().clone()]));
+    assert_eq!(
+        (scenario.take(), done.without_work),
+        (vec![format!("-{A}")], vec![a.group().clone()])
+    );
     sleep(SECOND).await;
-    let term = stage.term(A);
+    let term = scenario.term(A);
     sleep(LONG).await;
-    assert_eq!((stage.take(), stage.term(A)), (vec![], term));
-    assert!(stage.idle_condition(A).contains("no other member can take over"));
+    assert_eq!((scenario.take(), scenario.term(A)), (vec![], term));
+    assert!(scenario.idle_condition(A).contains("no other member can take over"));
 
     b.undrain().await.expect("undrained");
-    assert_eq!(stage.cluster.leader().await, name(B));
+    assert_eq!(scenario.cluster.leader().await, name(B));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_member_that_has_just_died_is_no_successor() {
-    let stage = Stage::with_witness(0, C).await;
-    stage.move_to(A).await;
-    stage.cluster.kill(B).await;
-    let a = stage.cluster.elector(A);
+    let scenario = Scenario::with_witness(0, C).await;
+    scenario.move_to(A).await;
+    scenario.cluster.kill(B).await;
+    let a = scenario.cluster.elector(A);
     assert!(matches!(a.drain().await, Err(DrainError::LastMember { .. })));
 
-    stage.cluster.kill(C).await;
+    scenario.cluster.kill(C).await;
     sleep(LONG).await;
     assert!(matches!(a.drain().await, Err(DrainError::LastMember { .. })));
     let done = a.force_drain().await.expect("drained");
@@ -198,45 +202,45 @@ async fn a_member_that_has_just_died_is_no_successor() {
 async fn a_drain_survives_crashes_even_if_only_that_member_can_be_elected() {
     let disks = tempfile::tempdir().expect("a directory");
     let root = disks.path().to_owned();
-    let stage = Stage::new(0, move |node, builder| builder.data_dir(root.join(node))).await;
-    stage.move_to(B).await;
-    assert!(stage.cluster.elector(A).drain().await.expect("drained").is_durable);
-    stage.cluster.kill(C).await;
-    stage.cluster.elector(B).proclaim("newer than C's").await.expect("committed");
+    let scenario = Scenario::new(0, move |node, builder| builder.data_dir(root.join(node))).await;
+    scenario.move_to(B).await;
+    assert!(scenario.cluster.elector(A).drain().await.expect("drained").is_durable);
+    scenario.cluster.kill(C).await;
+    scenario.cluster.elector(B).proclaim("newer than C's").await.expect("committed");
     for node in [B, A] {
-        stage.cluster.kill(node).await;
+        scenario.cluster.kill(node).await;
     }
     for node in [A, C] {
-        stage.cluster.restart(node).await.expect("it starts");
+        scenario.cluster.restart(node).await.expect("it starts");
     }
-    assert!(stage.cluster.elector(A).is_drained());
-    stage.cluster.leader().await;
-    assert_eq!(stage.take(), [format!("+{C}")]);
+    assert!(scenario.cluster.elector(A).is_drained());
+    scenario.cluster.leader().await;
+    assert_eq!(scenario.take(), [format!("+{C}")]);
 
-    stage.cluster.elector(A).undrain().await.expect("undrained");
-    stage.cluster.kill(A).await;
-    stage.cluster.restart(A).await.expect("it starts");
-    assert!(!stage.cluster.elector(A).is_drained());
+    scenario.cluster.elector(A).undrain().await.expect("undrained");
+    scenario.cluster.kill(A).await;
+    scenario.cluster.restart(A).await.expect("it starts");
+    assert!(!scenario.cluster.elector(A).is_drained());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_volatile_member_says_that_its_drain_is_not_durable() {
-    let stage = Stage::new(0, |_, builder| builder.volatile()).await;
-    let a = stage.cluster.elector(A);
+    let scenario = Scenario::new(0, |_, builder| builder.volatile()).await;
+    let a = scenario.cluster.elector(A);
     assert!(!a.drain().await.expect("drained").is_durable && a.is_drained());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_witness_does_not_slow_a_takeover() {
-    let takeover = async |stage: Stage, lost| {
-        stage.move_to(lost).await;
+    let takeover = async |scenario: Scenario, lost| {
+        scenario.move_to(lost).await;
         let began = Instant::now();
-        stage.cluster.kill(lost).await;
-        (stage.cluster.leader().await, began.elapsed())
+        scenario.cluster.kill(lost).await;
+        (scenario.cluster.leader().await, began.elapsed())
     };
     for (seed, (lost, left)) in (0..4).zip([(B, C), (C, B)].into_iter().cycle()) {
-        let (leader, with) = takeover(Stage::with_witness(seed, A).await, lost).await;
-        let (_, without) = takeover(Stage::new(seed, |_, it| it).await, lost).await;
+        let (leader, with) = takeover(Scenario::with_witness(seed, A).await, lost).await;
+        let (_, without) = takeover(Scenario::new(seed, |_, it| it).await, lost).await;
         assert_eq!(leader, name(left));
         assert!(with <= without + without / 4, "{with:?} against {without:?}");
     }
@@ -244,14 +248,14 @@ async fn a_witness_does_not_slow_a_takeover() {
 
 #[tokio::test(start_paused = true)]
 async fn a_witness_with_the_newest_record_wins_and_hands_over_at_once() {
-    let stage = Stage::with_witness(0, C).await;
-    stage.move_to(A).await;
-    stage.cluster.kill(B).await;
-    stage.cluster.elector(A).proclaim("only A and C have it").await.expect("committed");
-    stage.cluster.kill(A).await;
+    let scenario = Scenario::with_witness(0, C).await;
+    scenario.move_to(A).await;
+    scenario.cluster.kill(B).await;
+    scenario.cluster.elector(A).proclaim("only A and C have it").await.expect("committed");
+    scenario.cluster.kill(A).await;
     sleep(SECOND).await;
-    stage.cluster.restart(B).await.expect("it starts");
-    let (b, c) = (stage.cluster.elector(B), stage.cluster.elector(C));
+    scenario.cluster.restart(B).await.expect("it starts");
+    let (b, c) = (scenario.cluster.elector(B), scenario.cluster.elector(C));
     let (mut events, mut won) = (c.events(), None);
     let elected = async {
         while let Some(event) = events.next().await {
@@ -263,69 +267,69 @@ async fn a_witness_with_the_newest_record_wins_and_hands_over_at_once() {
         }
         panic!("the witness has stopped");
     };
-    let handed_over = stage.cluster.within(LONG, elected).await;
+    let handed_over = scenario.cluster.within(LONG, elected).await;
     let took = handed_over.since(won.expect("it has won"));
     assert!(took < Timing::default().heartbeat, "{took:?}");
-    stage.cluster.leader().await;
-    assert_eq!(stage.take(), [format!("+{B}")]);
+    scenario.cluster.leader().await;
+    assert_eq!(scenario.take(), [format!("+{B}")]);
     assert_eq!(b.proclaimed().as_deref(), Some(&b"only A and C have it"[..]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_witness_beside_no_working_member_keeps_its_term() {
-    let stage = Stage::with_witness(0, C).await;
-    stage.move_to(A).await;
-    stage.cluster.elector(B).drain().await.expect("drained");
-    stage.cluster.kill(A).await;
+    let scenario = Scenario::with_witness(0, C).await;
+    scenario.move_to(A).await;
+    scenario.cluster.elector(B).drain().await.expect("drained");
+    scenario.cluster.kill(A).await;
     sleep(5 * SECOND).await;
-    let term = stage.term(C);
+    let term = scenario.term(C);
     sleep(2 * LONG).await;
-    assert_eq!((stage.take(), stage.term(C)), (vec![], term));
-    assert!(stage.idle_condition(C).contains("it is a witness"));
-    assert!(stage.cluster.elector(C).leadership().is_none());
-    assert!(stage.cluster.elector(C).status().await.witness);
+    assert_eq!((scenario.take(), scenario.term(C)), (vec![], term));
+    assert!(scenario.idle_condition(C).contains("it is a witness"));
+    assert!(scenario.cluster.elector(C).leadership().is_none());
+    assert!(scenario.cluster.elector(C).status().await.witness);
 }
 
 #[tokio::test(start_paused = true)]
 async fn failback_waits_for_an_unbroken_period_and_for_the_work() {
-    let stage = Stage::with_failback().await;
-    stage.cluster.kill(A).await;
-    assert_eq!(stage.cluster.leader().await, name(B));
-    stage.cluster.restart(A).await.expect("it starts");
-    stage.take();
+    let scenario = Scenario::with_failback().await;
+    scenario.cluster.kill(A).await;
+    assert_eq!(scenario.cluster.leader().await, name(B));
+    scenario.cluster.restart(A).await.expect("it starts");
+    scenario.take();
     for interruption in 0..3 {
         sleep(STABLE - SECOND).await;
         match interruption {
-            0 => stage.cluster.partition([A]),
-            1 => stage.cluster.elector(A).set_fit(false, "").expect("it runs"),
+            0 => scenario.cluster.partition([A]),
+            1 => scenario.cluster.elector(A).set_fit(false, "").expect("it runs"),
             _ => {
-                stage.cluster.kill(A).await;
-                stage.cluster.restart(A).await.expect("it starts");
+                scenario.cluster.kill(A).await;
+                scenario.cluster.restart(A).await.expect("it starts");
                 continue;
             }
         }
         sleep(SECOND / 2).await;
-        stage.cluster.heal();
-        stage.cluster.elector(A).set_fit(true, "").expect("it runs");
+        scenario.cluster.heal();
+        scenario.cluster.elector(A).set_fit(true, "").expect("it runs");
     }
     sleep(STABLE - SECOND).await;
-    assert!(stage.take().is_empty());
+    assert!(scenario.take().is_empty());
     sleep(3 * SECOND).await;
-    assert_eq!(stage.take(), [format!("-{B}"), format!("+{A}")]);
+    assert_eq!(scenario.take(), [format!("-{B}"), format!("+{A}")]);
     sleep(LONG).await;
-    assert!(stage.take().is_empty());
+    assert!(scenario.take().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn failback_passes_over_a_drained_member_until_it_is_undrained() {
-    let stage = Stage::with_failback().await;
-    stage.move_to(C).await;
-    stage.cluster.elector(A).drain().await.expect("drained");
+    let scenario = Scenario::with_failback().await;
+    scenario.move_to(C).await;
+    scenario.cluster.elector(A).drain().await.expect("drained");
     sleep(LONG).await;
-    assert_eq!(stage.take(), [format!("-{C}"), format!("+{B}")]);
-    stage.cluster.elector(A).undrain().await.expect("undrained");
+    assert_eq!(scenario.take(), [format!("-{C}"), format!("+{B}")]);
+    scenario.cluster.elector(A).undrain().await.expect("undrained");
     sleep(LONG).await;
-    assert_eq!(stage.take(), [format!("-{B}"), format!("+{A}")]);
+    assert_eq!(scenario.take(), [format!("-{B}"), format!("+{A}")]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -336,19 +340,19 @@ async fn no_failback_by_default_between_equals_or_to_a_witness() {
         |node, it| if node == A { it.witness().priority(200) } else { it.failback_after(STABLE) },
     ];
     for configure in configurations {
-        let stage = Stage::new(0, configure).await;
-        stage.move_to(C).await;
+        let scenario = Scenario::new(0, configure).await;
+        scenario.move_to(C).await;
         sleep(LONG).await;
-        assert!(stage.take().is_empty());
+        assert!(scenario.take().is_empty());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn failback_to_a_member_whose_work_fails_backs_off() {
-    let stage = Stage::with_failback().await;
-    stage.move_to(B).await;
-    stage.fails_on_a.store(true, Ordering::Relaxed);
+    let scenario = Scenario::with_failback().await;
+    scenario.move_to(B).await;
+    scenario.fails_on_a.store(true, Ordering::Relaxed);
     // The waits are 1, 2, 4 and 8 periods.
     sleep(12 * STABLE).await;
-    assert_eq!(stage.take().iter().filter(|line| **line == format!("-{B}")).count(), 3);
+    assert_eq!(scenario.take().iter().filter(|line| **line == format!("-{B}")).count(), 3);
 }

@@ -108,7 +108,7 @@ async fn change(members: &[&Member], add: Option<&Machine>, remove: Option<&str>
 /// Three electors, a fourth is added, the leader dies, the four elect: the two who stayed reach the
 /// newcomer although it is on neither's list. Then one is removed.
 #[tokio::test]
-async fn a_fourth_member_comes_and_counts_and_one_goes() {
+async fn an_added_member_counts_for_the_quorum_and_a_stopped_one_is_removed() {
     let root = tempfile::tempdir().expect("a directory");
     let [a, b, c, d] = ["a", "b", "c", "d"].map(|name| Machine::new(name, root.path()));
     let list = [&a, &b, &c];
@@ -162,7 +162,7 @@ async fn a_fourth_member_comes_and_counts_and_one_goes() {
 
 /// What was refused or timed out has changed nothing that counts.
 #[tokio::test]
-async fn a_newcomer_that_is_not_there_is_not_added() {
+async fn an_unreachable_member_is_not_added() {
     let root = tempfile::tempdir().expect("a directory");
     let [a, b] = ["a", "b"]
         .map(|name| Machine { place: virtual_time::apply, ..Machine::new(name, root.path()) });

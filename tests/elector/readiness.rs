@@ -200,7 +200,7 @@ async fn a_member_that_reaches_the_wrong_members_is_not_ready() {
 
 /// A leader that is told to leave while it names a disk leaves a cluster that goes on without it.
 #[tokio::test]
-async fn a_leader_does_not_leave_before_the_disk_that_it_names_has_its_vote() {
+async fn a_leader_that_shuts_down_during_a_disk_admission_leaves_a_quorum() {
     let rollout = Rollout::new();
     let mut electors = rollout.all().await;
     for round in 0..3 {
@@ -231,7 +231,7 @@ async fn a_leader_does_not_leave_before_the_disk_that_it_names_has_its_vote() {
 /// While the record that names it cannot be committed, since the only other disk that remembers
 /// writes nothing.
 #[tokio::test]
-async fn an_emptied_disk_is_not_ready_before_a_committed_record_names_it() {
+async fn an_emptied_disk_is_not_ready_until_its_admission_is_committed() {
     let (network, disks) = (MemoryNetwork::new(3), <[Faults; 3]>::default());
     let root = tempfile::tempdir().expect("a directory");
     let start = async |at: usize, directory: &str| {
@@ -273,7 +273,7 @@ async fn an_emptied_disk_is_not_ready_before_a_committed_record_names_it() {
 /// What each step on the way lacks, over the network in memory: a transport that reports
 /// connections to nobody who counts them.
 #[tokio::test]
-async fn the_reason_says_what_is_lacking() {
+async fn readiness_gives_the_reason_at_each_stage() {
     let network = MemoryNetwork::new(7);
     let builder = |name: &str, timing: Timing| {
         let transport = network.transport(&NodeId::new(name).expect("a name"));

@@ -19,7 +19,7 @@ async fn roll(site: &Site, all: &mut [Vec<Elector>], order: &[usize], groups: &[
 }
 
 #[tokio::test]
-async fn a_group_that_ended_elsewhere_disturbs_no_other() {
+async fn a_group_stopped_on_the_peers_does_not_affect_another_group() {
     // The group that ends is the first, which answers for absent ones, or the last.
     for (groups, main, job) in [(["main", "job"], 0, 1), (["job", "main"], 1, 0)] {
         let all = Site::in_virtual_time();

@@ -72,7 +72,7 @@ fn the_guide_lists_every_key() {
 
 #[cfg(feature = "trace")]
 #[test]
-fn the_guides_file_nests_and_serves_every_replica() {
+fn the_example_file_parses_as_a_nested_table_for_every_replica() {
     #[derive(Deserialize)]
     struct Config {
         election: Settings,
@@ -157,7 +157,7 @@ fn a_wrong_document_names_the_key_and_a_remedy() {
 }
 
 #[test]
-fn variables_are_read_as_env_files_leave_them() {
+fn variables_tolerate_quotes_whitespace_and_unrelated_names() {
     let clean = from_variables("ID=a;HEARTBEAT=1s;JOIN=true;PEERS=b=b:1,c=c:1");
     let untidy = "ID=\"a\"\r;HEARTBEAT= '1s' ;JOIN=TRUE\r;PEERS=b=b:1, c=c:1,;TLS=;DATA=\"\"";
     assert_eq!(from_variables(untidy), clean);
@@ -337,7 +337,7 @@ fn listing(names: &[&str]) -> ElectorBuilder {
 }
 
 #[tokio::test]
-async fn the_builder_refuses_before_it_writes() {
+async fn invalid_settings_are_refused_before_anything_is_written() {
     let directory = tempfile::tempdir().expect("a directory");
     let data = directory.path().join("data");
     let error = listing(&["a"]).data_dir(&data).expect_members(3).start().await.expect_err("alone");

@@ -68,7 +68,7 @@ async fn a_contradiction_is_refused_in_either_order_with_a_value_that_works() {
 }
 
 #[tokio::test]
-async fn groups_get_the_tolerance() {
+async fn the_tolerance_applies_to_every_group() {
     for (count, promise) in [(2, 2_635), (60, 2_828)] {
         let names = (0..count).map(|at| format!("g{at}"));
         let groups = alone().tolerate_pauses(ms(2_000)).start_groups(names).await.expect("a start");

@@ -45,7 +45,7 @@ async fn start_on(
 }
 
 /// The leader keeps its leadership for that many heartbeats.
-async fn keeps(lead: &Leadership, electors: &[Elector]) {
+async fn assert_keeps_lease(lead: &Leadership, electors: &[Elector]) {
     let lost = tokio::time::timeout(calm().heartbeat * HEARTBEATS, lead.lost()).await;
     let lags: Vec<_> = electors.iter().map(Elector::lag).collect();
     assert!(lost.is_err(), "lost: {lost:?}; lags {lags:?}");
@@ -94,8 +94,8 @@ impl Flood {
     }
 
     /// The leader keeps its lease, at least until that many requests have been served.
-    async fn costs_no_lease(&self, requests: u64, lead: &Leadership, electors: &[Elector]) {
-        keeps(lead, electors).await;
+    async fn assert_lease_survives(&self, requests: u64, lead: &Leadership, electors: &[Elector]) {
+        assert_keeps_lease(lead, electors).await;
         until("a flood", || self.served.load(Ordering::Relaxed) > requests).await;
         assert!(lead.is_valid());
     }
@@ -139,7 +139,7 @@ async fn one_name_cannot_fill_the_queue() {
 /// Requests of another cluster, or to another node, are refused before the core sees them: but for
 /// a few, which it tells of.
 #[tokio::test]
-async fn what_is_foreign_is_refused_at_the_door() {
+async fn foreign_requests_are_refused_before_they_reach_the_core() {
     const MANY: u64 = 2000;
     for (cluster, to) in [("other", 0), ("test", 2)] {
         let watches: [Recorder; 3] = Default::default();
@@ -161,7 +161,7 @@ async fn what_is_foreign_is_refused_at_the_door() {
 /// Whoever asks, and whatever they claim: another cluster, a stranger of this one, a member of this
 /// one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_costs_no_lease() {
+async fn a_request_flood_at_the_leader_does_not_end_its_lease() {
     for (cluster, name, width) in
         [("other", "x", 64), ("test", "x", 1024), ("test", "member", 1024)]
     {
@@ -170,19 +170,19 @@ async fn a_flood_costs_no_lease() {
         let name = if name == "member" { node((leader + 1) % 3).to_string() } else { name.into() };
         let flood =
             Flood::begin(vec![(electors[leader].clone(), request(cluster, &name, leader))], width);
-        flood.costs_no_lease(1000, &lead, &electors).await;
+        flood.assert_lease_survives(1000, &lead, &electors).await;
     }
 }
 
 /// More than every inbox holds, at those whom the leader needs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn flooded_followers_hear_their_leader() {
+async fn a_request_flood_at_the_followers_does_not_end_the_lease() {
     let electors = start(|_, builder| builder).await;
     let (leader, lead) = first_to_lead(&electors).await;
     let followers = (0..3).filter(|at| *at != leader);
     let flood = followers.map(|at| (electors[at].clone(), request("other", "x", at))).collect();
     let flood = Flood::begin(flood, 6000);
-    flood.costs_no_lease(12_000, &lead, &electors).await;
+    flood.assert_lease_survives(12_000, &lead, &electors).await;
 }
 
 /// Three members that talk through real ports, and their addresses.
@@ -244,7 +244,7 @@ async fn flood_ports(targets: Vec<(usize, String)>, stop: Arc<AtomicBool>, serve
 /// after the other, are the tasks of strangers on the same thread.
 #[cfg(feature = "grpc")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_at_the_port_costs_no_lease() {
+async fn a_grpc_flood_does_not_end_the_lease() {
     for at_the_leader in [true, false] {
         let (electors, addresses) = start_on_ports().await;
         let (leader, lead) = first_to_lead(&electors).await;
@@ -260,7 +260,7 @@ async fn a_flood_at_the_port_costs_no_lease() {
                 .block_on(flood);
         });
         let flood = Flood { stop, served, thread: Some(thread) };
-        flood.costs_no_lease(1000, &lead, &electors).await;
+        flood.assert_lease_survives(1000, &lead, &electors).await;
     }
 }
 
@@ -277,7 +277,7 @@ impl Propagator for Recorder {
 /// Every observer stands still, for longer than any lease; what is proclaimed meanwhile is
 /// committed, and shown later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn observers_that_stand_still_cost_no_lease_and_miss_nothing() {
+async fn blocked_observers_do_not_end_the_lease_and_miss_no_event() {
     let slow: [Recorder; 3] = Default::default();
     let electors = start(|at, builder| builder.telemetry(slow[at].clone())).await;
     let (leader, lead) = first_to_lead(&electors).await;
@@ -286,7 +286,7 @@ async fn observers_that_stand_still_cost_no_lease_and_miss_nothing() {
     }
     patiently(electors[leader].proclaim("x")).await.expect("it leads");
     until("they stand still", || slow[leader].brake.stands()).await;
-    keeps(&lead, &electors).await;
+    assert_keeps_lease(&lead, &electors).await;
     patiently(electors[leader].proclaim("y")).await.expect("it leads");
     let missed = slow[leader].gauges().driver_gauges().observers().contexts_missed();
     assert!(missed > 0, "requests that an event announced left without their contexts");
@@ -315,7 +315,7 @@ async fn observers_that_stand_still_cost_no_lease_and_miss_nothing() {
 
 /// An observer that never comes back: the shutdown gives it a moment, and goes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_observer_that_never_comes_back_holds_no_shutdown() {
+async fn a_blocked_observer_does_not_hang_the_shutdown() {
     let slow: [Recorder; 3] = Default::default();
     let electors = start(|at, builder| builder.observer(slow[at].clone())).await;
     slow[0].brake.set(true);
@@ -326,7 +326,7 @@ async fn an_observer_that_never_comes_back_holds_no_shutdown() {
 
 /// A propagator that blocks: votes leave without a context, and one is elected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_propagator_that_stands_still_prevents_no_election() {
+async fn a_blocked_propagator_does_not_prevent_an_election() {
     #[derive(Clone)]
     struct Hung(Brake);
     impl Observer for Hung {
@@ -351,9 +351,9 @@ async fn a_propagator_that_stands_still_prevents_no_election() {
 }
 
 /// A transport of a user that panics wherever it can once the cluster stands.
-struct Fragile(MemoryTransport, Arc<AtomicUsize>);
+struct PanickingTransport(MemoryTransport, Arc<AtomicUsize>);
 
-impl Transport for Fragile {
+impl Transport for PanickingTransport {
     async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
         self.0.start(inbox).await
     }
@@ -386,7 +386,7 @@ impl Transport for Fragile {
 
 /// Has panics of drivers say one line. The first backtrace of a process reads its symbols, and takes
 /// the thread that panics longer than a lease lasts.
-fn spare_drivers_their_backtraces() {
+fn suppress_driver_backtraces() {
     let usual = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| match std::thread::current().name() {
         Some("hustings") => drop(writeln!(std::io::stderr(), "{panic}")),
@@ -395,16 +395,16 @@ fn spare_drivers_their_backtraces() {
 }
 
 #[tokio::test]
-async fn a_transport_that_panics_costs_no_lease() {
+async fn a_transport_that_panics_does_not_end_the_lease() {
     if process::passed_in_child() {
         return;
     }
-    spare_drivers_their_backtraces();
+    suppress_driver_backtraces();
     let network = MemoryNetwork::new(1);
     let forgotten = Arc::new(AtomicUsize::new(0));
     let disks = tempfile::tempdir().expect("a directory");
     let electors = start_on(&network, |at, builder| {
-        let transport = Fragile(network.transport(&node(at)), forgotten.clone());
+        let transport = PanickingTransport(network.transport(&node(at)), forgotten.clone());
         virtual_time::apply(builder)
             .data_dir(disks.path().join(node(at).as_str()))
             .transport(transport)
@@ -422,7 +422,7 @@ async fn a_transport_that_panics_costs_no_lease() {
     let timed_out = patiently(electors[leader].add_member(newcomer, "good:1")).await;
     assert!(matches!(timed_out, Err(MembershipError::TimedOut(_))), "{timed_out:?}");
     until("it is forgotten", || forgotten.load(Ordering::SeqCst) > 0).await;
-    keeps(&lead, &electors).await;
+    assert_keeps_lease(&lead, &electors).await;
     drop(lead);
     for elector in &electors {
         patiently(elector.shutdown()).await;
@@ -432,9 +432,9 @@ async fn a_transport_that_panics_costs_no_lease() {
 
 /// A panic of the user's transport on the driver's loop costs the leader nothing.
 #[tokio::test]
-async fn a_transport_that_panics_refuses_the_address_and_ends_nothing() {
+async fn a_panic_in_reach_refuses_the_address_and_keeps_the_leadership() {
     let disk = tempfile::tempdir().expect("a directory");
-    let transport = Fragile(MemoryNetwork::new(1).transport(&node(0)), Arc::default());
+    let transport = PanickingTransport(MemoryNetwork::new(1).transport(&node(0)), Arc::default());
     let elector = virtual_time::single(|it| it.data_dir(disk.path()).transport(transport)).await;
     let lead = patiently(elector.campaign()).await.expect("it leads");
     let added = patiently(elector.add_member(NodeId::new("d").expect("a name"), "d:1")).await;

@@ -23,12 +23,12 @@ use tokio::time::Instant;
 /// Who acted, and when: by the children of works that end when their token is cancelled, and by
 /// those that end when the work is dropped.
 #[derive(Clone, Default)]
-struct Acts {
+struct Activity {
     until_told: Arc<Mutex<Vec<(usize, Time)>>>,
     until_dropped: Arc<Mutex<Vec<(usize, Time)>>>,
 }
 
-impl Acts {
+impl Activity {
     fn first(&self) -> Option<usize> {
         self.until_dropped.lock().expect("unpoisoned").first().map(|(at, _)| *at)
     }
@@ -122,11 +122,11 @@ fn braked(
 
 /// E13: a driver that stands still.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn work_ends_with_its_lease_while_the_driver_stands_still() {
+async fn work_ends_with_its_lease_while_the_driver_is_blocked() {
     let brakes: [Brake; 3] = Default::default();
     let network = MemoryNetwork::new(1);
     let electors = members_with(&network, 3, braked(&network, &brakes)).await;
-    let acts = Acts::default();
+    let acts = Activity::default();
     let works = acts.contend(&electors);
     let old = until("somebody works", || acts.first()).await;
     brakes[old].set(true);
@@ -142,7 +142,7 @@ async fn work_ends_with_its_lease_while_the_driver_stands_still() {
 /// A call on a runtime that was blocked while its member came to lead and lost it again returns
 /// leadership, and not what was lost on its way.
 #[tokio::test]
-async fn leadership_that_was_lost_on_its_way_is_not_handed_out() {
+async fn a_campaign_does_not_return_a_leadership_that_was_already_lost() {
     let network = MemoryNetwork::new(1);
     let electors = virtual_time::members(&network, 3).await;
     let mut waits = Box::pin(electors[0].campaign());
@@ -169,7 +169,7 @@ async fn work_ends_with_its_lease_when_the_driver_is_dropped() {
         let started = runtime.spawn(builder.start()).await.expect("no panic");
         electors.push(started.expect("an elector starts"));
     }
-    let acts = Acts::default();
+    let acts = Activity::default();
     let works = acts.contend(&electors);
     let old = until("somebody works", || acts.first()).await;
     for (at, runtime) in runtimes.into_iter().enumerate() {
@@ -187,7 +187,7 @@ async fn work_ends_with_its_lease_when_the_driver_is_dropped() {
 #[cfg(feature = "grpc")]
 /// E13: a member that stops for good because a newer start of its disk is about.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn work_ends_with_its_lease_when_the_node_stops_for_good() {
+async fn work_ends_with_its_lease_when_a_copy_of_the_disk_starts() {
     let dirs: Vec<_> = (0..4).map(|_| tempfile::tempdir().expect("a directory")).collect();
     let places: Vec<_> = (0..4).map(|_| ports::free()).collect();
     let member = |at: usize, place: usize| {
@@ -204,7 +204,7 @@ async fn work_ends_with_its_lease_when_the_node_stops_for_good() {
     for at in 0..3 {
         electors.push(member(at, at).await.expect("it starts"));
     }
-    let acts = Acts::default();
+    let acts = Activity::default();
     let works = acts.contend(&electors);
     let old = until("somebody works", || acts.first()).await;
     for file in std::fs::read_dir(dirs[old].path()).expect("it reads") {
@@ -221,7 +221,7 @@ async fn work_ends_with_its_lease_when_the_node_stops_for_good() {
 /// A bare leadership hears of its end on a thread that looks, while the driver stands and the
 /// runtime is blocked.
 #[tokio::test]
-async fn a_bare_token_is_cancelled_while_the_driver_stands_and_the_runtime_is_blocked() {
+async fn the_token_is_cancelled_while_driver_and_runtime_are_blocked() {
     let brakes: [Brake; 3] = Default::default();
     let network = MemoryNetwork::new(1);
     let electors = members_with(&network, 3, braked(&network, &brakes)).await;
@@ -295,7 +295,7 @@ async fn a_guard_that_has_lapsed_ends_the_leadership() {
 /// Work that waits to be dropped is dropped at the end that it was told, although the lease was
 /// renewed meanwhile, and somebody works soon after.
 #[tokio::test]
-async fn no_leader_is_left_without_work_after_a_lapse() {
+async fn work_starts_again_after_each_lapsed_lease() {
     let network = MemoryNetwork::new(1);
     let electors = virtual_time::members(&network, 3).await;
     let current: Arc<Mutex<Option<(usize, Leadership)>>> = Arc::default();
@@ -324,7 +324,7 @@ async fn no_leader_is_left_without_work_after_a_lapse() {
 
 /// What becomes of clones of the leadership that outlive the work, in every way out of it.
 #[tokio::test]
-async fn clones_that_outlive_the_work_hold_nothing() {
+async fn leadership_clones_are_invalid_after_the_work_ends() {
     for way in ["returns", "fails", "panics", "is aborted", "resigns"] {
         let network = MemoryNetwork::new(1);
         let electors = virtual_time::members(&network, 3).await;
@@ -404,7 +404,7 @@ async fn handles_that_are_never_dropped_expire_at_the_drain_limit() {
 /// Two works on one elector hold the leadership each for itself: the first that finishes ends nothing
 /// of the other's.
 #[tokio::test]
-async fn two_works_hold_the_leadership_each_for_itself() {
+async fn one_of_two_works_finishing_does_not_end_the_other() {
     let network = MemoryNetwork::new(1);
     let electors = virtual_time::members(&network, 1).await;
     let (finish, finished) = tokio::sync::watch::channel(false);

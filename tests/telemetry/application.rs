@@ -20,7 +20,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 
-use super::logs::{Listener, listen, told};
+use super::logs::{Listener, listen, logged_by};
 use super::stage::*;
 use crate::support::cluster::Cluster;
 use crate::support::electors::{node as member, steady};
@@ -29,13 +29,13 @@ use crate::support::waiting::{patiently, until};
 
 /// Members of a cluster, where their elections are exported, and where the application's own spans
 /// are.
-pub(crate) struct World {
+pub(crate) struct TracedCluster {
     pub(crate) elections: Exported,
     pub(crate) application: Exported,
     cluster: Cluster,
 }
 
-impl std::ops::Deref for World {
+impl std::ops::Deref for TracedCluster {
     type Target = Cluster;
 
     fn deref(&self) -> &Cluster {
@@ -43,15 +43,15 @@ impl std::ops::Deref for World {
     }
 }
 
-impl World {
-    pub(crate) async fn of(size: usize) -> World {
+impl TracedCluster {
+    pub(crate) async fn of(size: usize) -> TracedCluster {
         let elections = Exported::default();
         let cluster = Cluster::start_with(size, |_, builder| {
             let spans = Spans::builder().provider(elections.provider()).anchor(anchor);
             let spans = spans.without_metrics().build();
             builder.cluster("planner").timing(steady()).heartbeats_per_trace(2).telemetry(spans)
         });
-        World { cluster: cluster.await, elections, application: Exported::default() }
+        TracedCluster { cluster: cluster.await, elections, application: Exported::default() }
     }
 
     /// A subscriber with the layer, for this thread.
@@ -111,10 +111,10 @@ fn assert_named(span: &SpanData, lead: &Leadership) {
 }
 
 #[tokio::test]
-pub(crate) async fn an_act_links_to_the_election_that_authorized_it() {
-    let world = World::of(1).await;
-    let _bridge = world.bridge();
-    let lead = world.lead().await;
+pub(crate) async fn an_application_span_links_to_the_election_that_authorized_it() {
+    let traced = TracedCluster::of(1).await;
+    let _bridge = traced.bridge();
+    let lead = traced.lead().await;
 
     let task = tracing::info_span!("agent.task");
     assert_eq!(lead.link(&task), LinkOutcome::Linked);
@@ -127,12 +127,12 @@ pub(crate) async fn an_act_links_to_the_election_that_authorized_it() {
     .instrument(running)
     .await;
 
-    assert_authorized(&world.application.one("agent.task"), &lead);
-    assert_authorized(&world.application.one("agent.running"), &lead);
+    assert_authorized(&traced.application.one("agent.task"), &lead);
+    assert_authorized(&traced.application.one("agent.running"), &lead);
     let context = lead.election_context();
     drop(lead);
-    let elections = world.elections.clone();
-    world.stop().await;
+    let elections = traced.elections.clone();
+    traced.stop().await;
     assert_eq!(
         id(&elections.one("raft.election")),
         ids(context),
@@ -144,9 +144,9 @@ pub(crate) async fn an_act_links_to_the_election_that_authorized_it() {
 /// refused.
 #[tokio::test]
 async fn a_link_does_not_start_the_span() {
-    let world = World::of(1).await;
-    let _bridge = world.bridge();
-    let lead = world.lead().await;
+    let traced = TracedCluster::of(1).await;
+    let _bridge = traced.bridge();
+    let lead = traced.lead().await;
     let (trace, parent) = (TraceId::from(0xabc_u128), SpanId::from(0xdef_u64));
     let caller = SpanContext::new(trace, parent, TraceFlags::SAMPLED, true, TraceState::default());
 
@@ -155,20 +155,20 @@ async fn a_link_does_not_start_the_span() {
     task.set_parent(Context::new().with_remote_span_context(caller))
         .expect("it has not been started");
     drop(task);
-    let task = world.application.one("agent.task");
+    let task = traced.application.one("agent.task");
     assert_eq!((task.span_context.trace_id(), task.parent_span_id), (trace, parent));
     assert_authorized(&task, &lead);
     drop(lead);
-    world.stop().await;
+    traced.stop().await;
 }
 
 #[tokio::test]
-async fn who_bears_no_link_says_why() {
-    let world = World::of(1).await;
-    let lead = world.lead().await;
+async fn a_span_that_cannot_be_linked_returns_the_reason() {
+    let traced = TracedCluster::of(1).await;
+    let lead = traced.lead().await;
     assert_eq!(lead.link(&tracing::Span::none()), LinkOutcome::Disabled);
 
-    let lines = told(|| {
+    let lines = logged_by(|| {
         let only_logs = tracing_subscriber::registry().with(Listener);
         tracing::subscriber::with_default(only_logs, || {
             assert_eq!(lead.link(&tracing::info_span!("agent.task")), LinkOutcome::NoLayer);
@@ -183,7 +183,7 @@ async fn who_bears_no_link_says_why() {
         hustings::telemetry::TRACING_OPENTELEMETRY_VERSION
     );
 
-    let provider = world.application.provider();
+    let provider = traced.application.provider();
     let tracer = || tracing_opentelemetry::layer().with_tracer(provider.tracer("application"));
     let (reloaded, _handle) = tracing_subscriber::reload::Layer::new(tracer());
     let outcome =
@@ -205,7 +205,7 @@ async fn who_bears_no_link_says_why() {
     let outcome = span.in_scope(|| lead.link(&span));
     assert_eq!(outcome, LinkOutcome::NotRecorded);
     drop(lead);
-    world.stop().await;
+    traced.stop().await;
 }
 
 #[tokio::test]
@@ -230,10 +230,10 @@ async fn an_election_that_nobody_traced_is_not_linked_to() {
 }
 
 #[tokio::test]
-async fn a_message_carries_the_fence_and_goes_on_with_the_caller_s_trace() {
-    let world = World::of(1).await;
-    let _bridge = world.bridge();
-    let lead = world.lead().await;
+async fn a_carrier_has_the_fence_and_continues_the_callers_trace() {
+    let traced = TracedCluster::of(1).await;
+    let _bridge = traced.bridge();
+    let lead = traced.lead().await;
     let election = lead.election_context().to_traceparent().expect("it is traced");
 
     let alone = lead.carrier();
@@ -243,7 +243,7 @@ async fn a_message_carries_the_fence_and_goes_on_with_the_caller_s_trace() {
         "no span, no parent: acts do not pile up in the election's trace: {alone:?}"
     );
     let act = async { lead.carrier() }.instrument(tracing::info_span!("agent.task")).await;
-    let task = world.application.one("agent.task");
+    let task = traced.application.one("agent.task");
     let (trace, span) = id(&task);
     assert_eq!(act[0], ("traceparent", format!("00-{trace}-{span}-01")));
 
@@ -258,17 +258,17 @@ async fn a_message_carries_the_fence_and_goes_on_with_the_caller_s_trace() {
         );
     }
     drop(lead);
-    world.stop().await;
+    traced.stop().await;
 }
 
 /// What a propagator of the application injected stays, its baggage is there once, and the fence is
 /// beside it.
 #[tokio::test]
-async fn a_leadership_is_merged_into_what_a_message_carries_already() {
+async fn inject_merges_the_fence_into_existing_headers() {
     use opentelemetry::baggage::BaggageExt;
 
-    let world = World::of(1).await;
-    let lead = world.lead().await;
+    let traced = TracedCluster::of(1).await;
+    let lead = traced.lead().await;
     let context = opentelemetry::Context::current_with_baggage([opentelemetry::KeyValue::new(
         "user", "alice",
     )]);
@@ -299,31 +299,31 @@ async fn a_leadership_is_merged_into_what_a_message_carries_already() {
     );
     assert_eq!(Fence::from_carrier("planner", "main", &headers), Ok(lead.fence()));
     drop(lead);
-    world.stop().await;
+    traced.stop().await;
 }
 
 #[tokio::test]
-pub(crate) async fn a_campaign_by_order_links_to_its_caller() {
-    let world = World::of(3).await;
-    let _bridge = world.bridge();
-    let leader = world.leader().await;
+pub(crate) async fn a_manual_campaign_links_to_its_caller() {
+    let traced = TracedCluster::of(3).await;
+    let _bridge = traced.bridge();
+    let leader = traced.leader().await;
     let ordering = tracing::info_span!("operator.orders");
-    ordering.in_scope(|| world.electors[(leader + 1) % 3].campaign_now()).expect("it runs");
+    ordering.in_scope(|| traced.electors[(leader + 1) % 3].campaign_now()).expect("it runs");
     drop(ordering);
-    let caller = id(&world.application.one("operator.orders"));
+    let caller = id(&traced.application.one("operator.orders"));
 
     let manual = || {
-        let mut found = world.elections.named("raft.election");
+        let mut found = traced.elections.named("raft.election");
         found.retain(|election| text(election, "raft.election.trigger") == "manual");
         found.pop()
     };
     let election = until("the election is over", manual).await;
     assert_eq!(text(&election, "raft.node.id"), member((leader + 1) % 3).as_str());
-    let round = &world.elections.below(&election)[0];
+    let round = &traced.elections.below(&election)[0];
     assert_eq!(linked(round, "triggered_by"), Some(caller));
     assert_eq!(text(&election, "raft.link.triggered_by"), caller.0.to_string());
-    world.stop().await;
-    world.elections.assert_sound();
+    traced.stop().await;
+    traced.elections.assert_sound();
 }
 
 /// Where the span leads that relation's link.
@@ -335,7 +335,7 @@ fn linked(span: &SpanData, relation: &str) -> Option<(TraceId, SpanId)> {
 
 #[tokio::test]
 pub(crate) async fn a_transfer_links_to_its_caller() {
-    let world = World::of(3).await;
+    let traced = TracedCluster::of(3).await;
     // Without a bridge, by OpenTelemetry's own context.
     let caller = SpanContext::new(
         0xabc_u128.into(),
@@ -348,7 +348,7 @@ pub(crate) async fn a_transfer_links_to_its_caller() {
         let _caller = Context::new().with_remote_span_context(caller.clone()).attach();
         // It may be elected and not established yet, and its followers may not have been heard.
         while let Err(refused) =
-            patiently(world.electors[world.leader().await].transfer_to(None)).await
+            patiently(traced.electors[traced.leader().await].transfer_to(None)).await
         {
             assert!(
                 matches!(refused, TransferError::NotLeader { .. } | TransferError::NoSuccessor),
@@ -358,29 +358,29 @@ pub(crate) async fn a_transfer_links_to_its_caller() {
         }
     }
     let transfer =
-        until("the transfer is told", || world.elections.named("raft.transfer").pop()).await;
+        until("the transfer is told", || traced.elections.named("raft.transfer").pop()).await;
     let ordered_by = |transfer: &SpanData| text(transfer, "raft.link.triggered_by");
     assert_eq!(ordered_by(&transfer), caller.trace_id().to_string());
 
     // With one, by the holder of the leadership.
-    let _bridge = world.bridge();
-    let lead = world.lead().await;
+    let _bridge = traced.bridge();
+    let lead = traced.lead().await;
     let ordering = tracing::info_span!("operator.orders");
     let handing_over = ordering.in_scope(|| lead.transfer_to(None));
     drop((lead, ordering));
     patiently(handing_over).await.expect("it hands over");
-    let caller = id(&world.application.one("operator.orders"));
+    let caller = id(&traced.application.one("operator.orders"));
     let transfers =
-        || Some(world.elections.named("raft.transfer")).filter(|transfers| transfers.len() == 2);
+        || Some(traced.elections.named("raft.transfer")).filter(|transfers| transfers.len() == 2);
     let transfers = until("the second transfer is told", transfers).await;
     assert_eq!(ordered_by(&transfers[1]), caller.0.to_string());
-    world.stop().await;
-    world.elections.assert_sound();
+    traced.stop().await;
+    traced.elections.assert_sound();
 }
 
 /// The caller belongs to what comes at once, and to nothing later.
 #[test]
-fn an_order_of_which_nothing_came_is_forgotten() {
+fn a_command_without_effect_is_not_linked_to_a_later_election() {
     let context = TraceContext { trace_id: 0xabc, span_id: 0xdef, flags: 1 };
     let stands = |between: &dyn Fn(&mut Player)| {
         let exported = Exported::default();
@@ -433,7 +433,7 @@ fn an_event_without_a_message_keeps_its_name() {
 /// Which agent acts stands on the application's resource, once, and not on each span of an
 /// election.
 #[tokio::test]
-async fn who_the_agent_is_stands_on_the_resource() {
+async fn the_agent_identity_is_on_the_resource_and_on_no_span() {
     let identity = [
         ("gen_ai.agent.id", "agent-7"),
         ("gen_ai.agent.name", "planner"),
@@ -475,9 +475,9 @@ async fn who_the_agent_is_stands_on_the_resource() {
 }
 
 #[tokio::test]
-async fn an_order_to_one_who_has_left_says_so() {
-    let world = World::of(1).await;
-    world.leader().await;
-    world.stop().await;
-    assert!(matches!(world.electors[0].campaign_now(), Err(LeadError::Stopped)));
+async fn campaign_now_on_a_stopped_member_returns_stopped() {
+    let traced = TracedCluster::of(1).await;
+    traced.leader().await;
+    traced.stop().await;
+    assert!(matches!(traced.electors[0].campaign_now(), Err(LeadError::Stopped)));
 }

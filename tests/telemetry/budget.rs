@@ -9,7 +9,7 @@ use super::elections::elect;
 use super::stage::*;
 
 /// May begin two traces at once, and then one a minute.
-fn thrifty(name: &str, exported: &Exported) -> Player {
+fn rate_limited(name: &str, exported: &Exported) -> Player {
     let spans = Spans::builder().provider(exported.provider()).anchor(anchor);
     Player::with(name, spans.elections_per_minute(1).build())
 }
@@ -34,9 +34,9 @@ fn stop(a: &mut Player, at: u64) {
 }
 
 #[test]
-pub(crate) fn the_same_failure_without_end_is_traced_now_and_then() {
+pub(crate) fn repeated_identical_failures_are_rate_limited() {
     let exported = Exported::default();
-    let mut a = thrifty("a", &exported);
+    let mut a = rate_limited("a", &exported);
     let contexts: Vec<_> = (0..20).map(|n| campaign(&mut a, 1_000 + n * 100, None)).collect();
     assert!(contexts.iter().all(TraceContext::is_valid));
     let sampled = contexts.iter().filter(|context| context.is_sampled()).count();
@@ -51,9 +51,9 @@ pub(crate) fn the_same_failure_without_end_is_traced_now_and_then() {
 }
 
 #[test]
-pub(crate) fn a_failure_of_another_kind_is_told_at_once() {
+pub(crate) fn a_new_kind_of_failure_is_traced_despite_the_rate_limit() {
     let exported = Exported::default();
-    let mut a = thrifty("a", &exported);
+    let mut a = rate_limited("a", &exported);
     for n in 0..10 {
         campaign(&mut a, 1_000 + n * 100, None);
     }
@@ -71,9 +71,9 @@ pub(crate) fn a_failure_of_another_kind_is_told_at_once() {
 
 /// The one that the person on call looks for.
 #[test]
-pub(crate) fn the_election_that_ends_an_outage_is_whole_however_many_failed_before() {
+pub(crate) fn the_election_that_ends_an_outage_is_traced_despite_the_rate_limit() {
     let exported = Exported::default();
-    let mut a = thrifty("a", &exported);
+    let mut a = rate_limited("a", &exported);
     let (mut b, mut c) = (Player::new("b", &exported), Player::new("c", &exported));
     for n in 0..100 {
         campaign(&mut a, 1_000 + n * 100, None);
@@ -110,9 +110,9 @@ a: raft.election.won
 
 /// Nor however many came to a vote and had no leader: then its voters are silent, and it is there.
 #[test]
-pub(crate) fn a_won_election_is_there_however_many_votes_failed_before() {
+pub(crate) fn a_won_election_is_exported_after_many_failed_votes() {
     let exported = Exported::default();
-    let mut a = thrifty("a", &exported);
+    let mut a = rate_limited("a", &exported);
     let (mut b, mut c) = (Player::new("b", &exported), Player::new("c", &exported));
     for n in 0..100 {
         let at = 1_000 + n * 100;
@@ -136,10 +136,10 @@ pub(crate) fn a_won_election_is_there_however_many_votes_failed_before() {
 
 /// A member that is cut off from its leader campaigns without end.
 #[test]
-pub(crate) fn one_candidate_without_end_does_not_hide_the_others() {
+pub(crate) fn the_rate_limit_of_a_voter_is_per_candidate() {
     let exported = Exported::default();
     let (a, q) = (Player::new("a", &exported), Player::new("q", &exported));
-    let mut b = thrifty("b", &exported);
+    let mut b = rate_limited("b", &exported);
     let mut ask = |from: &Player, at, trace_id| {
         let id = hustings::message::RequestId(at);
         let context = TraceContext { trace_id, span_id: 1, flags: 1 };

@@ -16,7 +16,7 @@ use crate::support::waiting::until;
 const AHEAD: Duration = Duration::from_secs(2);
 
 #[tokio::test]
-async fn a_clock_that_is_ahead_is_told_with_its_offset() {
+async fn a_clock_offset_is_reported_as_condition_attribute_and_metric() {
     let (network, exported) = (MemoryNetwork::new(3), Exported::default());
     let measured = Measured::default();
     let meters = measured.provider();

@@ -9,13 +9,13 @@ use hustings::trace::explain::{History, ImpasseKind, impasses};
 use opentelemetry::{Array, Value};
 use opentelemetry_sdk::trace::SpanData;
 
-use super::application::World;
+use super::application::TracedCluster;
 use super::stage::*;
 use crate::support::electors::node as member;
 use crate::support::waiting::{patiently, until, until_told};
 
 /// The events that tell of the group, each with its span.
-fn told(exported: &Exported) -> Vec<(SpanData, opentelemetry::trace::Event)> {
+fn state_events(exported: &Exported) -> Vec<(SpanData, opentelemetry::trace::Event)> {
     let mut found = Vec::new();
     for span in exported.all() {
         let events =
@@ -43,17 +43,17 @@ fn members(event: &opentelemetry::trace::Event) -> Vec<String> {
     }
 }
 
-async fn state(world: &World, at: usize) -> CollectiveState {
-    patiently(world.electors[at].collective_state()).await.expect("it runs")
+async fn state(traced: &TracedCluster, at: usize) -> CollectiveState {
+    patiently(traced.electors[at].collective_state()).await.expect("it runs")
 }
 
 #[tokio::test]
 pub(crate) async fn a_leader_knows_every_member_and_a_follower_its_leader() {
-    let world = World::of(3).await;
-    let leader = world.leader().await;
+    let traced = TracedCluster::of(3).await;
+    let leader = traced.leader().await;
     let ready = |state: &CollectiveState| state.members.iter().all(|member| member.lag == Some(0));
     let seen =
-        until_told("all are up to date", async || Some(state(&world, leader).await).filter(ready))
+        until_told("all are up to date", async || Some(state(&traced, leader).await).filter(ready))
             .await;
     assert_eq!(
         (seen.leader.as_ref(), seen.who.node.clone()),
@@ -71,23 +71,24 @@ pub(crate) async fn a_leader_knows_every_member_and_a_follower_its_leader() {
     }
 
     let follower = (leader + 1) % 3;
-    let seen = state(&world, follower).await;
+    let seen = state(&traced, follower).await;
     let led = seen.member(&member(leader)).expect("a member");
     assert_eq!((led.role, led.in_contact), (Some(Role::Leader), Some(true)));
     let other = seen.member(&member((leader + 2) % 3)).expect("a member");
     assert_eq!(other.in_contact, None, "nobody speaks to it here: its silence says nothing");
-    world.stop().await;
-    assert_eq!(world.electors[0].collective_state().await, None);
+    traced.stop().await;
+    assert_eq!(traced.electors[0].collective_state().await, None);
 }
 
 #[tokio::test]
-pub(crate) async fn it_is_told_at_establishment_and_when_it_changes() {
-    let world = World::of(3).await;
-    let leader = world.leader().await;
+pub(crate) async fn the_collective_state_is_exported_at_establishment_and_on_change() {
+    let traced = TracedCluster::of(3).await;
+    let leader = traced.leader().await;
     let of_leader =
         |(span, _): &(SpanData, _)| text(span, "raft.node.id") == member(leader).as_str();
     let first =
-        until("the first is told", || told(&world.elections).into_iter().find(of_leader)).await;
+        until("the first is told", || state_events(&traced.elections).into_iter().find(of_leader))
+            .await;
     assert_eq!(first.0.name, "raft.election.won", "in the trace of the election that was won");
     assert_eq!(
         (of(&first.1, "raft.members"), of(&first.1, "raft.voters")),
@@ -103,44 +104,44 @@ pub(crate) async fn it_is_told_at_establishment_and_when_it_changes() {
     let silent = (leader + 1) % 3;
     let latest = |what: &str| {
         let line = format!("n{silent} ");
-        let newest = told(&world.elections).into_iter().rfind(of_leader);
+        let newest = state_events(&traced.elections).into_iter().rfind(of_leader);
         newest.filter(|(_, event)| {
             members(event).iter().any(|member| member.starts_with(&line) && member.contains(what))
         })
     };
     until("all are heard", || latest(" in_contact")).await;
-    world.network.cut(&member(silent), &member(leader));
+    traced.network.cut(&member(silent), &member(leader));
     let (span, event) = until("it is missed", || latest(" silent")).await;
     assert_eq!(span.name, "raft.transition");
     assert_eq!(of(&event, "raft.members.in_contact"), Some(&2.into()));
     assert_eq!(leads_to(&span)[0].0, "elected_by");
-    world.network.heal(&member(silent), &member(leader));
+    traced.network.heal(&member(silent), &member(leader));
     until("it is heard again", || latest(" in_contact")).await;
 
-    let rounds = || world.elections.named("raft.heartbeat").len();
+    let rounds = || traced.elections.named("raft.heartbeat").len();
     let before = rounds();
     until("heartbeats flow", || rounds() >= before + 40).await;
-    let all: Vec<_> = told(&world.elections).into_iter().filter(of_leader).collect();
+    let all: Vec<_> = state_events(&traced.elections).into_iter().filter(of_leader).collect();
     for pair in
         all.windows(2).filter(|pair| of(&pair[0].1, "raft.term") == of(&pair[1].1, "raft.term"))
     {
         assert_ne!(members(&pair[0].1), members(&pair[1].1), "told again, and nothing changed");
     }
-    world.stop().await;
-    world.elections.assert_sound();
+    traced.stop().await;
+    traced.elections.assert_sound();
 }
 
 #[tokio::test]
-pub(crate) async fn what_the_application_says_stands_in_its_own_entry_and_event() {
-    let world = World::of(3).await;
-    let leader = world.leader().await;
+pub(crate) async fn a_status_appears_in_its_members_entry_and_event() {
+    let traced = TracedCluster::of(3).await;
+    let leader = traced.leader().await;
     let follower = (leader + 1) % 3;
     let long = "x".repeat(STATUS_LEN_MAX + 1);
-    let refused = world.electors[follower].set_status(&long);
+    let refused = traced.electors[follower].set_status(&long);
     assert_eq!(refused, Err(StatusError::TooLong { len: 257, max: 256 }));
-    world.electors[follower].set_status("warming \"up\"").expect("it runs");
+    traced.electors[follower].set_status("warming \"up\"").expect("it runs");
 
-    let seen = state(&world, follower).await;
+    let seen = state(&traced, follower).await;
     let said =
         |state: &CollectiveState, at| state.member(&member(at)).and_then(|m| m.status.clone());
     assert_eq!(said(&seen, follower).as_deref(), Some("warming \"up\""));
@@ -153,7 +154,7 @@ pub(crate) async fn what_the_application_says_stands_in_its_own_entry_and_event(
     let by_follower =
         |(span, _): &(SpanData, _)| text(span, "raft.node.id") == member(follower).as_str();
     let (span, event) =
-        until("it is told", || told(&world.elections).into_iter().find(by_follower)).await;
+        until("it is told", || state_events(&traced.elections).into_iter().find(by_follower)).await;
     assert_eq!(
         (span.name.as_ref(), text(&span, "raft.role").as_str()),
         ("raft.transition", "follower")
@@ -168,41 +169,41 @@ pub(crate) async fn what_the_application_says_stands_in_its_own_entry_and_event(
     // Whoever changes its mind a thousand times is told of once a second, and the last word is
     // told.
     for at in 0..1000 {
-        world.electors[follower].set_status(format!("step {at}")).expect("it runs");
+        traced.electors[follower].set_status(format!("step {at}")).expect("it runs");
     }
     let last = |(_, event): &(SpanData, opentelemetry::trace::Event)| {
         of(event, "raft.application.status") == Some(&"step 999".into())
     };
-    until("the last is told", || told(&world.elections).into_iter().find(last)).await;
-    let count = told(&world.elections).into_iter().filter(by_follower).count();
+    until("the last is told", || state_events(&traced.elections).into_iter().find(last)).await;
+    let count = state_events(&traced.elections).into_iter().filter(by_follower).count();
     assert!(count <= 5, "{count} events of 1001 words");
-    world.electors[follower].set_status("").expect("it runs");
-    assert_eq!(said(&state(&world, follower).await, follower), None, "it is taken back");
-    world.stop().await;
-    world.elections.assert_sound();
+    traced.electors[follower].set_status("").expect("it runs");
+    assert_eq!(said(&state(&traced, follower).await, follower), None, "it is taken back");
+    traced.stop().await;
+    traced.elections.assert_sound();
 }
 
 /// What agents say of themselves comes back from what their members export.
 #[tokio::test]
 pub(crate) async fn agents_that_wait_for_each_other_are_found_in_the_trace() {
-    let world = World::of(3).await;
-    world.leader().await;
+    let traced = TracedCluster::of(3).await;
+    traced.leader().await;
     for at in 0..3 {
         let (state, next) = (AgentState::new(Activity::Working).queue(1), member((at + 1) % 3));
         let state = state.goal("book trip-44").waiting_for(next.as_str());
-        world.electors[at].set_status(state.to_string()).expect("it runs");
+        traced.electors[at].set_status(state.to_string()).expect("it runs");
     }
     let speakers = || -> std::collections::BTreeSet<String> {
-        let told = told(&world.elections);
+        let told = state_events(&traced.elections);
         let said = told.iter().filter(|(_, event)| of(event, "raft.application.status").is_some());
         said.map(|(span, _)| text(span, "raft.node.id")).collect()
     };
     until("all have said so", || (speakers().len() == 3).then_some(())).await;
-    let history = History::read(world.elections.all()).expect("a trace").remove(0);
+    let history = History::read(traced.elections.all()).expect("a trace").remove(0);
     // None of them takes it back.
     let found = impasses(&history, history.span().1.after(Duration::from_secs(10)));
     assert_eq!(found.len(), 1, "{found:?}");
     assert_eq!((found[0].kind, found[0].members.len()), (ImpasseKind::Deadlock, 3));
     assert!(found[0].to_string().contains("(book trip-44)"), "{}", found[0]);
-    world.stop().await;
+    traced.stop().await;
 }

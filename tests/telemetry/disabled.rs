@@ -22,7 +22,7 @@ fn write_lines() {
 }
 
 #[test]
-fn a_disabled_sdk_leaves_the_lines() {
+fn a_disabled_sdk_still_writes_log_lines() {
     if process::is_child() {
         return write_lines();
     }

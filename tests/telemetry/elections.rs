@@ -166,7 +166,7 @@ a: raft.election.won
 }
 
 #[test]
-pub(crate) fn an_election_says_what_it_was_about() {
+pub(crate) fn an_election_span_has_its_summary_attributes() {
     let exported = Exported::default();
     let (mut a, mut b, mut c) = three(&exported);
     elect(&mut a, &mut b, &mut c);
@@ -260,7 +260,7 @@ pub(crate) fn requests_name_their_peer_and_voters_their_verdict() {
 }
 
 #[test]
-pub(crate) fn who_did_not_answer_ends_with_the_round() {
+pub(crate) fn an_unanswered_request_span_ends_with_its_round() {
     let exported = Exported::default();
     let (mut a, mut b, mut c) = three(&exported);
     elect(&mut a, &mut b, &mut c);
@@ -404,7 +404,7 @@ pub(crate) fn a_lost_election_is_no_error_and_the_next_links_to_it() {
 }
 
 #[test]
-pub(crate) fn a_voter_tells_how_long_leaderless_it_was_and_a_candidate_what_it_waited_for() {
+pub(crate) fn spans_record_the_leaderless_time_of_a_voter_and_the_wait_of_a_candidate() {
     let exported = Exported::default();
     let (mut a, mut b, mut c) = three(&exported);
     elect(&mut a, &mut b, &mut c);
@@ -536,7 +536,7 @@ pub(crate) fn a_voter_that_is_down_is_asked_again_in_one_span_and_is_an_error_on
 
 /// A voter's disk takes 300 ms, and nobody waits that long.
 #[test]
-pub(crate) fn a_slow_write_is_seen_at_its_full_length() {
+pub(crate) fn the_span_of_a_slow_write_covers_the_whole_write() {
     let exported = Exported::default();
     let (mut a, mut c) = (Player::new("a", &exported), Player::new("c", &exported));
     a.stand(0, 1);
@@ -557,7 +557,7 @@ pub(crate) fn a_slow_write_is_seen_at_its_full_length() {
 
 /// One row tells of an outage, whatever the number of its elections.
 #[test]
-pub(crate) fn the_time_without_a_leader_says_why_it_lasted() {
+pub(crate) fn the_leaderless_span_records_why_it_lasted() {
     let causes = [(4, "isolated", "z"), (5, "no_quorum", "b")];
     for (term, cause, leader) in causes {
         let exported = Exported::default();

@@ -291,7 +291,7 @@ async fn a_peer_that_flaps_is_reported_ten_times_and_then_rarely() {
 }
 
 #[tokio::test]
-async fn signs_of_life_end_no_count_of_repeated_elections() {
+async fn signs_of_life_do_not_reset_the_count_of_repeated_elections() {
     let cluster = Recorded::new(3, Timing::of(Duration::from_millis(100)));
     let mut electors = cluster.start_all().await;
     until("it follows or leads", || electors[0].view().leader.is_some()).await;
@@ -309,7 +309,7 @@ async fn signs_of_life_end_no_count_of_repeated_elections() {
 
 /// The clock jumps, as it does for a process that was stopped.
 #[tokio::test]
-async fn every_role_records_a_stall_and_blames_nobody() {
+async fn every_role_records_its_own_stall_and_reports_no_lost_peer() {
     let cluster = Recorded::new(3, steady());
     let electors = cluster.start_all().await;
     cluster.settled().await;
@@ -379,7 +379,7 @@ async fn long_names_and_several_groups_lengthen_the_interval() {
 
 /// A process that is killed exports no open span.
 #[tokio::test]
-async fn what_a_running_leader_has_exported_shows_its_start_its_election_and_its_work() {
+async fn a_running_leader_has_exported_its_start_election_and_work() {
     let cluster = Recorded::new(3, steady());
     let electors = cluster.start_all().await;
     let leader = name(cluster.settled().await);

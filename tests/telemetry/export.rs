@@ -4,10 +4,10 @@
 #![cfg(unix)]
 
 mod certificates;
-mod crew;
 mod failing;
 mod jaeger;
 mod measure;
+mod members;
 mod metrics;
 mod outage;
 mod receiver;
@@ -20,8 +20,8 @@ use std::time::{Duration, Instant};
 use hustings::telemetry::{Init, InitError, init};
 
 use certificates::Authority;
-use crew::Crew;
 use failing::{Collector, Failure};
+use members::Members;
 use receiver::{Receiver, Refusal};
 
 use crate::support::log;
@@ -55,9 +55,9 @@ fn to(address: &str, by: By) -> Init {
 /// An election by three members arrives whole, and so do its metrics.
 fn assert_arrives(receiver: &Receiver, init_with: Init) {
     let guard = init(init_with).expect("it is set up");
-    let crew = Crew::start(Some(&guard));
-    crew.wait_for_leader();
-    crew.stop();
+    let members = Members::start(Some(&guard));
+    members.wait_for_leader();
+    members.stop();
     assert!(guard.shutdown(), "everything has left: {}", log::all());
     let spans = receiver.spans();
     for wanted in
@@ -76,7 +76,7 @@ fn assert_arrives(receiver: &Receiver, init_with: Init) {
 }
 
 #[test]
-fn by_http_everything_arrives() {
+fn spans_and_metrics_arrive_over_http() {
     if process::passed_in_child() {
         return;
     }
@@ -91,7 +91,7 @@ fn by_http_everything_arrives() {
 }
 
 #[test]
-fn by_grpc_everything_arrives() {
+fn spans_and_metrics_arrive_over_grpc() {
     if process::passed_in_child() {
         return;
     }
@@ -110,9 +110,9 @@ fn a_collector_that_takes_spans_only_gets_all_of_them() {
     for by in [By::Grpc, By::Http] {
         let receiver = Receiver::without_metrics(by == By::Grpc, Refusal::Unknown);
         let guard = init(to(&receiver.address(), by)).expect("it is set up");
-        let crew = Crew::start(Some(&guard));
-        crew.wait_for_leader();
-        crew.stop();
+        let members = Members::start(Some(&guard));
+        members.wait_for_leader();
+        members.stop();
         assert!(guard.shutdown(), "{by:?}: whatever is taken has left: {}", log::all());
         let names: Vec<String> = receiver.spans().into_iter().map(|(_, name)| name).collect();
         assert!(names.iter().any(|name| name == "raft.election.won"), "{by:?}: {names:?}");
@@ -127,7 +127,7 @@ fn a_collector_that_takes_spans_only_gets_all_of_them() {
 
 /// Metrics that fail at once take no spans with them that are still under way.
 #[test]
-fn metrics_that_are_refused_cost_no_spans() {
+fn spans_arrive_although_metrics_are_refused() {
     if process::passed_in_child() {
         return;
     }
@@ -135,9 +135,9 @@ fn metrics_that_are_refused_cost_no_spans() {
     for by in [By::Grpc, By::Http] {
         let receiver = Receiver::without_metrics(by == By::Grpc, Refusal::Unauthorized);
         let guard = init(to(&receiver.address(), by)).expect("it is set up");
-        let crew = Crew::start(Some(&guard));
-        crew.wait_for_leader();
-        crew.stop();
+        let members = Members::start(Some(&guard));
+        members.wait_for_leader();
+        members.stop();
         assert!(!guard.shutdown(), "metrics are lost");
         let services: BTreeSet<String> =
             receiver.spans().into_iter().map(|(service, _)| service).collect();
@@ -160,11 +160,11 @@ fn spans_that_cannot_be_exported_are_counted() {
     for by in [By::Grpc, By::Http] {
         let receiver = Receiver::without_spans(by == By::Grpc);
         let guard = init(to(&receiver.address(), by)).expect("it is set up");
-        let crew = Crew::start(Some(&guard));
-        crew.wait_for_leader();
+        let members = Members::start(Some(&guard));
+        members.wait_for_leader();
         wait_for("a word about it", || log::about(&receiver.address()));
         assert!(!guard.shutdown(), "spans are lost");
-        crew.stop();
+        members.stop();
         assert_eq!(receiver.spans(), []);
         let lost = receiver.lost();
         assert!(lost.get("main").is_some_and(|count| *count > 0), "{by:?}: {lost:?}");
@@ -177,7 +177,7 @@ fn address_of(receiver: &Receiver, by: By) -> String {
 }
 
 #[test]
-fn by_tls_everything_arrives_and_each_side_shows_who_it_is() {
+fn spans_and_metrics_arrive_over_mutual_tls() {
     if process::passed_in_child() {
         return;
     }
@@ -197,7 +197,7 @@ fn by_tls_everything_arrives_and_each_side_shows_who_it_is() {
 /// The receiver asks for a certificate of its own authority: who has none, or trusts another, gets
 /// nothing across, is told why, and goes on.
 #[test]
-fn by_tls_strangers_get_nothing_across_and_are_told_why() {
+fn an_untrusted_certificate_fails_the_export_and_is_logged() {
     if process::passed_in_child() {
         return;
     }
@@ -214,9 +214,9 @@ fn by_tls_strangers_get_nothing_across_and_are_told_why() {
             (init_with.trust(stranger.file()), "invalid peer certificate")
         };
         let guard = init(init_with).expect("it is set up");
-        let crew = Crew::start(Some(&guard));
-        crew.wait_for_leader();
-        crew.stop();
+        let members = Members::start(Some(&guard));
+        members.wait_for_leader();
+        members.stop();
         assert!(!guard.shutdown(), "nothing can have left");
         assert_eq!(receiver.spans(), []);
         let told = wait_for("a word about it", || log::about(&receiver.address()));
@@ -231,7 +231,7 @@ fn by_tls_strangers_get_nothing_across_and_are_told_why() {
 }
 
 #[test]
-fn certificates_that_are_none_are_refused_at_once() {
+fn invalid_certificate_files_are_refused_at_init() {
     if process::passed_in_child() {
         return;
     }
@@ -276,10 +276,10 @@ fn assert_harmless(failure: Failure, by: By) {
     log::start();
     let (collector, authority) = (Collector::start(failure), Authority::new());
     let guard = init(to_failing(&collector, by, &authority)).expect("it is set up");
-    let crew = Crew::start(Some(&guard));
-    crew.wait_for_leader();
+    let members = Members::start(Some(&guard));
+    members.wait_for_leader();
     // Each heartbeat is a span. The first export begins after five seconds.
-    let intervals = crew.listen_to_heartbeats(60);
+    let intervals = members.listen_to_heartbeats(60);
     let (usual, longest) = (intervals[intervals.len() / 2], intervals[intervals.len() - 1]);
     // Not as long as an export waits, which is ten seconds; a busy machine alone may cost two or
     // three.
@@ -289,7 +289,7 @@ fn assert_harmless(failure: Failure, by: By) {
         "{failure:?} {by:?}: a follower waited {longest:?} for a heartbeat, and {usual:?} for most"
     );
     collector.assert_was_asked();
-    crew.stop();
+    members.stop();
     // On a thread of its own, so that a hang is seen as one.
     let (done, ended) = std::sync::mpsc::channel();
     std::thread::spawn(move || done.send(guard.shutdown()));
@@ -301,7 +301,7 @@ fn assert_harmless(failure: Failure, by: By) {
 
 /// All at once: each of them mostly waits.
 #[test]
-fn whatever_a_collector_does_heartbeats_come_on_time_and_the_shutdown_ends() {
+fn a_failing_collector_delays_no_heartbeat_and_hangs_no_shutdown() {
     if process::passed_in_child() {
         return;
     }
@@ -316,7 +316,7 @@ fn whatever_a_collector_does_heartbeats_come_on_time_and_the_shutdown_ends() {
 
 /// The reason is the collector's own, and not that something failed.
 #[test]
-fn why_an_export_fails_is_said_once() {
+fn a_failed_export_logs_the_collectors_reason() {
     if process::passed_in_child() {
         return;
     }
@@ -324,9 +324,9 @@ fn why_an_export_fails_is_said_once() {
     let fails = |failure: Failure, why: &str| {
         let collector = Collector::start(failure);
         let guard = init(to(collector.address(), By::Http)).expect("it is set up");
-        let crew = Crew::start(Some(&guard));
-        crew.wait_for_leader();
-        crew.stop();
+        let members = Members::start(Some(&guard));
+        members.wait_for_leader();
+        members.stop();
         guard.shutdown();
         let told = log::about(collector.address()).expect("something failed");
         assert!(told.contains(why), "{told}");
@@ -347,9 +347,9 @@ async fn a_shutdown_on_the_only_thread_of_a_runtime_ends() {
     let guard = init(to(collector.address(), By::Grpc)).expect("it is set up");
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            let crew = Crew::start(Some(&guard));
-            crew.wait_for_leader();
-            crew.stop();
+            let members = Members::start(Some(&guard));
+            members.wait_for_leader();
+            members.stop();
         });
     });
     let began = Instant::now();

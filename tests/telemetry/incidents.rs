@@ -167,7 +167,7 @@ fn assert_reads(story: &str, election: &str, expected: &str) {
 }
 
 #[test]
-fn a_first_election() {
+fn the_trace_shows_a_first_election() {
     assert_reads(
         &led(""),
         "raft.election.won",
@@ -183,7 +183,7 @@ who works under it: a",
 }
 
 #[test]
-fn a_leader_is_killed() {
+fn the_trace_shows_a_killed_leader() {
     assert_reads(&led("crash a\nrun until exclusive b\nrun 50ms"), "raft.election.won", "\
 who asked whom: b asked a and c
 who answered what: a connection_refused, c ok
@@ -195,7 +195,7 @@ who works under it: b");
 }
 
 #[test]
-fn a_leader_is_stopped_and_goes_on() {
+fn the_trace_shows_a_leader_that_was_paused() {
     assert_reads(&led("pause a 1s\nrun until exclusive b\nrun 2s"), "raft.election.won", "\
 who asked whom: b asked a and c
 who answered what: a unanswered, c ok
@@ -207,7 +207,7 @@ who works under it: b");
 }
 
 #[test]
-fn a_leader_is_asked_to_leave() {
+fn the_trace_shows_a_leader_that_was_asked_to_leave() {
     assert_reads(&led("shutdown a\nrun until exclusive b\nrun 50ms"), "raft.election.won", "\
 who asked whom: b asked a and c
 who answered what: a ok, c unanswered
@@ -219,7 +219,7 @@ who works under it: b");
 }
 
 #[test]
-fn a_follower_does_not_hear_the_leader() {
+fn the_trace_shows_a_follower_that_does_not_hear_the_leader() {
     assert_reads(&led("cut a -> c\nrun 1s"), "raft.election.pre_vote_refused", "\
 who asked whom: c asked a and b
 who answered what: a unanswered, b leader_alive
@@ -230,7 +230,7 @@ in one sentence: T1: leader a of T1 silent for 165ms; c asked for a pre-vote; a 
 }
 
 #[test]
-fn a_leader_hears_and_is_not_heard() {
+fn the_trace_shows_a_leader_whose_messages_are_lost() {
     assert_reads(&led("cut a -> b c\nrun until exclusive b\nrun 1s"), "raft.election.won", "\
 who asked whom: b asked a and c
 who answered what: a unanswered, c ok
@@ -242,7 +242,7 @@ who works under it: b");
 }
 
 #[test]
-fn the_disk_of_the_last_voter_is_slow() {
+fn the_trace_shows_a_slow_disk_of_the_last_voter() {
     let story = led("disk c 400ms\ncrash a\nrun 3s");
     assert_reads(&story, "raft.election.votes_late", "\
 who asked whom: b asked a and c
@@ -254,7 +254,7 @@ in one sentence: T2: leader a of T1 silent for 5ms, connection closed; b asked; 
 }
 
 #[test]
-fn the_votes_are_split() {
+fn the_trace_shows_a_split_vote() {
     let story = "nodes a b c\ntiming slot=0ms\nstart a b c\nrun until exclusive b\nrun 100ms\n\
          delay a - c 10ms\nvanish b\nrun until leader within 600ms\nrun 50ms";
     assert_reads(story, "raft.election.split_vote", "\
@@ -267,7 +267,7 @@ in one sentence: T1: no leader before; a asked; b voted for b, c voted for c; sp
 }
 
 #[test]
-fn nobody_leads_for_a_while() {
+fn the_trace_shows_a_long_time_without_a_leader() {
     let story = led("crash a c\nrun 45s\nstart c\nrun until exclusive b\nrun 50ms");
     assert_reads(&story, "raft.election.won", "\
 who asked whom: b asked a and c
@@ -280,7 +280,7 @@ who works under it: b");
 }
 
 #[test]
-fn the_disk_of_the_leader_fails() {
+fn the_trace_shows_a_failed_disk_of_the_leader() {
     let story = led("fail disk a\nproclaim a \"x\"\nrun until exclusive b\nrun 50ms");
     assert_reads(&story, "raft.election.won", "\
 who asked whom: b asked a and c

@@ -12,7 +12,7 @@ use super::elections::elect;
 use super::stage::*;
 
 #[test]
-pub(crate) fn a_leadership_is_told_at_its_end() {
+pub(crate) fn a_leadership_span_is_exported_at_its_end() {
     let exported = Exported::default();
     let (mut a, mut b, mut c) = three(&exported);
     elect(&mut a, &mut b, &mut c);
@@ -112,7 +112,7 @@ pub(crate) fn a_resignation_is_a_transition_with_a_pair_for_each_peer() {
 }
 
 #[test]
-pub(crate) fn a_leader_that_stops_says_so_in_its_own_trace() {
+pub(crate) fn a_leader_that_stops_records_that_in_its_own_trace() {
     let exported = Exported::default();
     let (mut a, mut b, _) = three(&exported);
     a.tell(10, EventKind::Resigned { resigned_term: Term(4) });
@@ -130,7 +130,7 @@ pub(crate) fn a_leader_that_stops_says_so_in_its_own_trace() {
 }
 
 #[test]
-pub(crate) fn a_record_that_is_sent_round_is_a_transition_until_it_is_committed() {
+pub(crate) fn replicating_a_record_is_one_transition_until_the_commit() {
     let exported = Exported::default();
     let mut a = Player::new("a", &exported);
     let (id, parent) =
@@ -147,7 +147,7 @@ pub(crate) fn a_record_that_is_sent_round_is_a_transition_until_it_is_committed(
 }
 
 #[test]
-pub(crate) fn what_led_to_a_campaign_is_linked_from_it() {
+pub(crate) fn a_campaign_links_to_the_loss_of_the_leader() {
     let exported = Exported::default();
     let mut a = Player::new("a", &exported);
     a.tell(500, leader_lost());
@@ -164,7 +164,7 @@ pub(crate) fn what_led_to_a_campaign_is_linked_from_it() {
 }
 
 #[test]
-pub(crate) fn an_election_that_changes_leader_at_a_restart_starts_afresh() {
+pub(crate) fn an_election_after_a_restart_has_no_link_to_earlier_ones() {
     let exported = Exported::default();
     let (mut a, mut b, mut c) = three(&exported);
     elect(&mut a, &mut b, &mut c);

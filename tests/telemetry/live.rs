@@ -253,7 +253,7 @@ fn failed(request: &Request, error: CallError) -> Parcel {
 }
 
 #[test]
-pub(crate) fn a_cold_start_is_told_without_a_gap() {
+pub(crate) fn every_event_of_a_cold_start_is_in_a_span() {
     let mut world = World::of(&["a", "b", "c"]);
     world.run_until(|world| world.exclusive().is_some());
     world.run_for(300_000);
@@ -279,7 +279,7 @@ pub(crate) fn a_cold_start_is_told_without_a_gap() {
 }
 
 #[test]
-pub(crate) fn a_killed_leader_is_remembered_by_the_next_election() {
+pub(crate) fn the_election_after_a_kill_names_the_previous_leader() {
     let mut world = World::of(&["a", "b", "c"]);
     world.run_until(|world| world.exclusive().is_some());
     world.run_for(200_000);
@@ -315,7 +315,7 @@ pub(crate) fn a_killed_leader_is_remembered_by_the_next_election() {
 }
 
 #[test]
-pub(crate) fn a_transfer_leads_to_the_election_that_it_caused() {
+pub(crate) fn a_transfer_links_to_the_election_that_it_caused() {
     let mut world = World::of(&["a", "b", "c"]);
     world.run_until(|world| world.exclusive().is_some());
     world.run_for(200_000);

@@ -56,7 +56,7 @@ pub(crate) fn listen() {
     });
 }
 
-pub(crate) fn told(play: impl FnOnce()) -> Lines {
+pub(crate) fn logged_by(play: impl FnOnce()) -> Lines {
     listen();
     HEARD.set(Some(Lines::default()));
     WRITTEN.take();
@@ -66,7 +66,7 @@ pub(crate) fn told(play: impl FnOnce()) -> Lines {
 
 /// The same as a log file has it: a line of JSON each.
 fn written(play: impl FnOnce()) -> Vec<Json> {
-    told(play);
+    logged_by(play);
     let text = WRITTEN.take().text();
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
@@ -86,9 +86,9 @@ fn stand(a: &mut Player) {
 }
 
 #[test]
-fn a_line_names_its_span_and_says_what_happened() {
+fn a_log_line_has_its_span_ids_fields_and_level() {
     let exported = Exported::default();
-    let lines = told(|| stand(&mut Player::new("a", &exported)));
+    let lines = logged_by(|| stand(&mut Player::new("a", &exported)));
     let started = &lines.named("raft.election.started")[0];
     let root = &exported.named("raft.election")[0];
     assert_eq!(started.fields["trace_id"], root.span_context.trace_id().to_string());
@@ -101,11 +101,12 @@ fn a_line_names_its_span_and_says_what_happened() {
 }
 
 #[test]
-fn without_a_provider_one_line_says_which_version_it_would_take() {
+fn a_missing_provider_is_logged_once_with_the_required_version() {
     if crate::support::process::passed_in_child() {
         return;
     }
-    let lines = told(|| stand(&mut Player::with("a", Spans::builder().anchor(anchor).build())));
+    let lines =
+        logged_by(|| stand(&mut Player::with("a", Spans::builder().anchor(anchor).build())));
     let missing = lines.named("raft.telemetry.provider_missing");
     assert_eq!(missing.len(), 1, "two elections, one line");
     assert_eq!(missing[0].fields["opentelemetry"], OPENTELEMETRY_VERSION);

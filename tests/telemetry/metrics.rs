@@ -275,7 +275,7 @@ fn says(seen: &BTreeMap<String, Seen>, at: usize, name: &str) -> f64 {
 /// A leader dies, and then the quorum: the last member says so while it lasts. The leader had said
 /// whom it hears.
 #[tokio::test]
-async fn an_outage_shows_while_it_lasts() {
+async fn gauges_show_an_outage_while_it_lasts() {
     let (measured, network) = (Measured::default(), MemoryNetwork::new(7));
     let provider = measured.provider();
     let electors = members_with(&network, 3, |_, builder| measured_by(&provider, builder)).await;
@@ -415,7 +415,7 @@ fn a_provider_that_is_installed_later_is_seen() {
 
 /// What was exported last is what a backend shows for minutes.
 #[test]
-fn a_node_that_is_gone_says_once_that_it_has_stopped() {
+fn a_dropped_node_exports_the_stopped_role_once() {
     let measured = Measured::default();
     let provider = measured.provider();
     let metrics = Metrics::with_provider(provider.clone());

@@ -16,7 +16,7 @@ use super::elections::elect;
 use super::stage::*;
 
 /// What mostly is an event of some transition.
-pub(crate) fn what_is_rarely_seen() {
+pub(crate) fn rare_events() {
     let exported = Exported::default();
     let mut a = Player::new("a", &exported);
     let (b, id, parent) =
@@ -159,7 +159,7 @@ pub(crate) fn requests_of_strangers() {
 }
 
 /// Orders of an application, a second attempt without a pre-vote, and a member that lags behind.
-pub(crate) fn a_leader_and_its_user() {
+pub(crate) fn application_commands() {
     let exported = Exported::default();
     let names = ["a", "b", "c"];
     let [mut a, mut b, mut c] = names.map(|name| Player::new(name, &exported));

@@ -22,52 +22,52 @@ use super::{
 /// Everything that the tests of the trace play.
 const PLAYS: &[fn()] = &[
     elections::a_won_election_is_one_trace_across_the_nodes,
-    elections::an_election_says_what_it_was_about,
+    elections::an_election_span_has_its_summary_attributes,
     elections::requests_name_their_peer_and_voters_their_verdict,
-    elections::who_did_not_answer_ends_with_the_round,
+    elections::an_unanswered_request_span_ends_with_its_round,
     elections::a_call_that_failed_is_an_error_with_a_type,
     elections::a_lost_election_is_no_error_and_the_next_links_to_it,
-    elections::a_voter_tells_how_long_leaderless_it_was_and_a_candidate_what_it_waited_for,
+    elections::spans_record_the_leaderless_time_of_a_voter_and_the_wait_of_a_candidate,
     elections::an_ordered_election_links_to_the_order,
     elections::a_voter_that_is_down_is_asked_again_in_one_span_and_is_an_error_once,
-    elections::the_time_without_a_leader_says_why_it_lasted,
-    elections::a_slow_write_is_seen_at_its_full_length,
-    leaderships::a_leadership_is_told_at_its_end,
+    elections::the_leaderless_span_records_why_it_lasted,
+    elections::the_span_of_a_slow_write_covers_the_whole_write,
+    leaderships::a_leadership_span_is_exported_at_its_end,
     leaderships::a_resignation_is_a_transition_with_a_pair_for_each_peer,
-    leaderships::a_leader_that_stops_says_so_in_its_own_trace,
-    leaderships::a_record_that_is_sent_round_is_a_transition_until_it_is_committed,
-    leaderships::what_led_to_a_campaign_is_linked_from_it,
-    leaderships::an_election_that_changes_leader_at_a_restart_starts_afresh,
-    live::a_cold_start_is_told_without_a_gap,
-    live::a_killed_leader_is_remembered_by_the_next_election,
-    live::a_transfer_leads_to_the_election_that_it_caused,
-    traps::without_a_provider_nothing_nonsensical_is_handed_on,
+    leaderships::a_leader_that_stops_records_that_in_its_own_trace,
+    leaderships::replicating_a_record_is_one_transition_until_the_commit,
+    leaderships::a_campaign_links_to_the_loss_of_the_leader,
+    leaderships::an_election_after_a_restart_has_no_link_to_earlier_ones,
+    live::every_event_of_a_cold_start_is_in_a_span,
+    live::the_election_after_a_kill_names_the_previous_leader,
+    live::a_transfer_links_to_the_election_that_it_caused,
+    traps::without_a_provider_no_invalid_context_is_propagated,
     traps::a_follower_without_a_provider_does_not_pose_as_its_candidate,
     traps::a_hostile_context_is_only_a_parent,
-    traps::a_node_that_stops_ends_what_it_was_asked,
-    traps::a_candidate_that_asks_again_ends_what_it_asked_before,
-    traps::a_failed_write_is_an_error_of_whoever_waited_for_it,
-    traps::one_write_is_shown_to_each_who_waits_for_it,
+    traps::a_node_that_stops_ends_its_open_request_spans,
+    traps::a_repeated_request_ends_the_span_of_the_earlier_one,
+    traps::a_failed_write_marks_the_waiting_span_as_an_error,
+    traps::one_write_appears_under_each_span_that_waits_for_it,
     traps::a_span_holds_sixty_events_and_counts_the_rest,
-    traps::memory_is_bounded_and_what_is_given_up_says_so,
-    traps::a_provider_that_was_shut_down_is_as_none,
-    sampling::a_voter_tells_its_part_where_the_candidate_tells_its_own,
+    traps::open_spans_are_bounded_and_evicted_ones_are_marked,
+    traps::a_provider_that_was_shut_down_counts_as_missing,
+    sampling::a_voter_is_sampled_whenever_its_candidate_is,
     sampling::other_spans_are_left_to_the_other_sampler,
     sampling::heartbeats_are_kept_by_share,
-    budget::the_same_failure_without_end_is_traced_now_and_then,
-    budget::the_election_that_ends_an_outage_is_whole_however_many_failed_before,
-    plays::what_is_rarely_seen,
+    budget::repeated_identical_failures_are_rate_limited,
+    budget::the_election_that_ends_an_outage_is_traced_despite_the_rate_limit,
+    plays::rare_events,
     plays::requests_of_strangers,
-    plays::a_leader_and_its_user,
+    plays::application_commands,
     plays::heartbeats,
     // With electors, since only a driver knows the group, and only the bridge an application's spans.
-    collective::what_the_application_says_stands_in_its_own_entry_and_event,
+    collective::a_status_appears_in_its_members_entry_and_event,
     evidence::a_leader_reports_a_follower_that_is_cut_off_returns_and_dies,
     dropped::work_that_is_dropped_at_the_drain_limit_is_reported,
     dropped::work_that_is_dropped_with_its_lease_is_reported,
     outcomes::a_stall_counts_from_the_last_progress_until_the_next,
     outcomes::outcomes_of_work_are_in_spans_and_journals,
-    application::an_act_links_to_the_election_that_authorized_it,
+    application::an_application_span_links_to_the_election_that_authorized_it,
 ];
 
 fn play_all() -> Vec<SpanData> {
@@ -81,7 +81,7 @@ fn play_all() -> Vec<SpanData> {
 }
 
 #[test]
-fn what_is_emitted_is_in_the_table_and_what_is_in_the_table_is_emitted() {
+fn emitted_spans_match_the_registry() {
     let audit = Audit::of(&play_all());
     audit.assert_known();
     let missing: Vec<_> = Audit::promised().difference(&audit.seen).cloned().collect();
@@ -90,7 +90,7 @@ fn what_is_emitted_is_in_the_table_and_what_is_in_the_table_is_emitted() {
 
 /// A name once, and each that is used explained.
 #[test]
-fn the_table_is_whole() {
+fn registry_names_are_unique_and_every_attribute_is_used() {
     let names: Vec<&str> = ATTRIBUTES.iter().map(|entry| entry.name).collect();
     let known: BTreeSet<&str> = names.iter().copied().collect();
     assert_eq!(names.len(), known.len(), "an attribute stands there twice");
@@ -129,7 +129,7 @@ fn the_table_is_whole() {
 
 /// Also what no test happens to run.
 #[test]
-fn the_sources_name_what_is_in_the_table_and_nothing_else() {
+fn names_in_the_sources_match_the_registry() {
     let mut named = BTreeSet::new();
     for sources in ["src/telemetry", "src/event/table.rs"] {
         read_names(&Path::new(env!("CARGO_MANIFEST_DIR")).join(sources), &mut named);
@@ -182,7 +182,7 @@ fn read_names(path: &Path, named: &mut BTreeSet<String>) {
 
 /// `HUSTINGS_REWRITE=1 cargo test -F agent,otel-sdk,sim,trace --test telemetry registry` writes the page.
 #[test]
-fn the_page_is_that_of_the_table() {
+fn the_registry_page_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/telemetry/registry.md");
     let page = registry::page();
     if std::env::var_os("HUSTINGS_REWRITE").is_some_and(|value| value == "1") {

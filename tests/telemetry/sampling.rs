@@ -20,7 +20,7 @@ fn provider(exported: &Exported, sampler: impl ShouldSample + 'static) -> SdkTra
 
 /// A trace without the candidate's part would only be a fragment.
 #[test]
-pub(crate) fn a_voter_tells_its_part_where_the_candidate_tells_its_own() {
+pub(crate) fn a_voter_is_sampled_whenever_its_candidate_is() {
     for (flags, expected) in [(0, 0), (1, 1)] {
         let exported = Exported::default();
         let provider = provider(&exported, ElectionSampler::new(Sampler::AlwaysOff));

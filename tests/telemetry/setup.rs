@@ -210,7 +210,7 @@ isolated! {
         assert_one_warning(&["ElectionSampler"]);
     }
 
-    fn the_election_sampler_cures_it() {
+    fn the_election_sampler_keeps_elections_that_the_inner_sampler_drops() {
         let application = application();
         let sampler = ElectionSampler::new(Sampler::AlwaysOff).heartbeats(0.0);
         let provider = SdkTracerProvider::builder().with_simple_exporter(application.spans.clone());

@@ -12,7 +12,7 @@ use super::stage::*;
 const VOTE: RequestKind = RequestKind::RequestVote;
 
 #[test]
-pub(crate) fn without_a_provider_nothing_nonsensical_is_handed_on() {
+pub(crate) fn without_a_provider_no_invalid_context_is_propagated() {
     let exported = Exported::default();
     let mut a = Player::with("a", Spans::builder().anchor(anchor).build());
     let (mut b, mut c) = (Player::new("b", &exported), Player::new("c", &exported));
@@ -64,7 +64,7 @@ pub(crate) fn a_hostile_context_is_only_a_parent() {
 }
 
 #[test]
-pub(crate) fn a_node_that_stops_ends_what_it_was_asked() {
+pub(crate) fn a_node_that_stops_ends_its_open_request_spans() {
     let exported = Exported::default();
     let (mut a, mut b) = (Player::new("a", &exported), Player::new("b", &exported));
     a.stand(0, 1);
@@ -87,7 +87,7 @@ pub(crate) fn a_node_that_stops_ends_what_it_was_asked() {
 }
 
 #[test]
-pub(crate) fn a_candidate_that_asks_again_ends_what_it_asked_before() {
+pub(crate) fn a_repeated_request_ends_the_span_of_the_earlier_one() {
     let exported = Exported::default();
     let (mut a, mut b) = (Player::new("a", &exported), Player::new("b", &exported));
     a.stand(0, 1);
@@ -112,7 +112,7 @@ pub(crate) fn a_candidate_that_asks_again_ends_what_it_asked_before() {
 }
 
 #[test]
-pub(crate) fn a_failed_write_is_an_error_of_whoever_waited_for_it() {
+pub(crate) fn a_failed_write_marks_the_waiting_span_as_an_error() {
     let exported = Exported::default();
     let (a, mut b) = (Player::new("a", &exported), Player::new("b", &exported));
     let id = hustings::message::RequestId(1);
@@ -137,7 +137,7 @@ pub(crate) fn a_failed_write_is_an_error_of_whoever_waited_for_it() {
 }
 
 #[test]
-pub(crate) fn one_write_is_shown_to_each_who_waits_for_it() {
+pub(crate) fn one_write_appears_under_each_span_that_waits_for_it() {
     let exported = Exported::default();
     let (a, mut b) = (Player::new("a", &exported), Player::new("b", &exported));
     let context = |span_id| TraceContext { trace_id: 1, span_id, flags: 1 };
@@ -170,7 +170,7 @@ pub(crate) fn a_span_holds_sixty_events_and_counts_the_rest() {
 }
 
 #[test]
-pub(crate) fn memory_is_bounded_and_what_is_given_up_says_so() {
+pub(crate) fn open_spans_are_bounded_and_evicted_ones_are_marked() {
     let exported = Exported::default();
     let (a, mut b) = (Player::new("a", &exported), Player::new("b", &exported));
     let context = TraceContext { trace_id: 1, span_id: 2, flags: 1 };
@@ -205,7 +205,7 @@ pub(crate) fn memory_is_bounded_and_what_is_given_up_says_so() {
 }
 
 #[test]
-pub(crate) fn a_provider_that_was_shut_down_is_as_none() {
+pub(crate) fn a_provider_that_was_shut_down_counts_as_missing() {
     let exported = Exported::default();
     let provider = exported.provider();
     let mut a =

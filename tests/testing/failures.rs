@@ -65,19 +65,19 @@ async fn a_refused_configuration_is_an_error_and_leaves_nothing_running() {
 
 #[test]
 #[should_panic(expected = "needs at least 1 member")]
-fn no_members() {
+fn a_cluster_without_members_panics() {
     drop(TestCluster::builder(0));
 }
 
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "no member is named \"node-3\": the members are node-0 to node-2")]
-async fn an_unknown_member() {
+async fn an_unknown_member_name_panics() {
     idle().await.pause("node-3", SECOND);
 }
 
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "cannot kill node-1: it was killed. Restart it first")]
-async fn killing_twice() {
+async fn killing_a_member_twice_panics() {
     let cluster = idle().await;
     cluster.kill("node-1").await;
     cluster.kill("node-1").await;
@@ -85,20 +85,20 @@ async fn killing_twice() {
 
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "cannot restart node-1: it is running")]
-async fn restarting_a_running_member() {
+async fn restarting_a_running_member_panics() {
     let _ = idle().await.restart("node-1").await;
 }
 
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "a partition needs members on both sides")]
-async fn a_partition_with_one_side() {
+async fn a_partition_with_one_side_panics() {
     let cluster = idle().await;
     cluster.partition(cluster.members());
 }
 
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "leader_timeout of 5s: {\n    \"node-0\": \"was killed\"")]
-async fn waiting_for_a_leader_without_a_quorum() {
+async fn waiting_for_a_leader_without_a_quorum_panics_at_the_timeout() {
     let builder = TestCluster::builder(2).leader_timeout(5 * SECOND);
     let cluster = builder.start(|_| pending()).await.expect("it starts");
     cluster.kill("node-0").await;
@@ -107,6 +107,6 @@ async fn waiting_for_a_leader_without_a_quorum() {
 
 #[tokio::test(start_paused = true)]
 #[should_panic(expected = "not ready within 1s")]
-async fn waiting_for_what_never_comes() {
+async fn within_panics_at_its_limit() {
     idle().await.within(SECOND, pending::<()>()).await;
 }

@@ -22,7 +22,7 @@ enum Job {
     Hangs,
 }
 
-struct Stage {
+struct Scenario {
     cluster: TestCluster,
     jobs: Arc<Mutex<Vec<Job>>>,
     /// The member and the time of each start.
@@ -73,12 +73,12 @@ async fn run(lead: Leadership, jobs: Arc<Mutex<Vec<Job>>>) -> Result<(), BoxErro
     }
 }
 
-impl Stage {
+impl Scenario {
     /// Member 0 works, and all are ready.
     async fn new(
         size: usize,
         configure: impl Fn(usize, ElectorBuilder) -> ElectorBuilder + Send + Sync + 'static,
-    ) -> Stage {
+    ) -> Scenario {
         let jobs = Arc::new(Mutex::new(vec![Job::Works; size]));
         let (starts, reports) = (Arc::<Mutex<Vec<_>>>::default(), Reports::default());
         let (planned, started, observer) = (jobs.clone(), starts.clone(), reports.clone());
@@ -89,21 +89,21 @@ impl Stage {
             started.lock().unwrap().push((number(lead.node()), Instant::now()));
             run(lead, planned.clone())
         });
-        let stage = Stage { cluster: cluster.await.unwrap(), jobs, starts, reports };
-        stage.cluster.leader().await;
+        let scenario = Scenario { cluster: cluster.await.unwrap(), jobs, starts, reports };
+        scenario.cluster.leader().await;
         sleep(5 * SECOND).await;
-        let leader = stage.cluster.leader().await;
+        let leader = scenario.cluster.leader().await;
         if leader != name(0) {
-            stage.cluster.elector(leader).transfer_to(Some(name(0))).await.unwrap();
+            scenario.cluster.elector(leader).transfer_to(Some(name(0))).await.unwrap();
         }
         sleep(SECOND).await;
-        stage.take_starts();
-        stage.take_reports();
-        stage
+        scenario.take_starts();
+        scenario.take_reports();
+        scenario
     }
 
-    async fn plain(size: usize) -> Stage {
-        Stage::new(size, |_, builder| builder).await
+    async fn plain(size: usize) -> Scenario {
+        Scenario::new(size, |_, builder| builder).await
     }
 
     fn set(&self, members: impl IntoIterator<Item = usize>, job: Job) {
@@ -135,136 +135,137 @@ impl Stage {
 #[tokio::test(start_paused = true)]
 async fn every_member_is_tried_before_any_is_tried_twice() {
     for length in [Duration::ZERO, 1500 * MS, 20 * SECOND] {
-        let stage = Stage::plain(5).await;
-        stage.set(0..4, Job::FailsAfter(length));
+        let scenario = Scenario::plain(5).await;
+        scenario.set(0..4, Job::FailsAfter(length));
         sleep(4 * length + 2 * SECOND).await;
-        assert_eq!(stage.take_starts(), [1, 2, 3, 4], "after {length:?}");
+        assert_eq!(scenario.take_starts(), [1, 2, 3, 4], "after {length:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_healthy_member_is_tried_although_each_failure_is_forgotten_before_the_next() {
     let priority = |at| [200, 150, 100][at];
-    let stage = Stage::new(3, move |at, builder| builder.priority(priority(at))).await;
-    stage.set([0], Job::FailsAfter(Duration::ZERO));
-    stage.set([1], Job::FailsAfter(11 * MINUTE));
+    let scenario = Scenario::new(3, move |at, builder| builder.priority(priority(at))).await;
+    scenario.set([0], Job::FailsAfter(Duration::ZERO));
+    scenario.set([1], Job::FailsAfter(11 * MINUTE));
     sleep(12 * MINUTE).await;
-    assert_eq!(stage.take_starts(), [1, 2]);
+    assert_eq!(scenario.take_starts(), [1, 2]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn one_failure_hands_over_at_once_by_priority_and_raises_no_condition() {
-    let stage = Stage::new(3, |at, builder| builder.priority([200, 100, 150][at])).await;
-    stage.set([0], Job::FailsAfter(Duration::ZERO));
-    assert_eq!(stage.cluster.leader_other_than(name(0)).await, name(2));
-    let status = stage.cluster.elector(name(0)).status().await.work.unwrap();
+    let scenario = Scenario::new(3, |at, builder| builder.priority([200, 100, 150][at])).await;
+    scenario.set([0], Job::FailsAfter(Duration::ZERO));
+    assert_eq!(scenario.cluster.leader_other_than(name(0)).await, name(2));
+    let status = scenario.cluster.elector(name(0)).status().await.work.unwrap();
     let failure = status.last_failure.unwrap();
     assert!(failure.ago_ms < 20, "{failure:?}");
     assert_eq!((status.failures, &*failure.kind, &*failure.message), (1, "error", "broken"));
     for _ in 0..20 {
         sleep(SECOND).await;
-        assert_eq!(stage.failing(), [0; 0]);
+        assert_eq!(scenario.failing(), [0; 0]);
     }
-    assert_eq!(stage.take_reports(), ["0 failed: error", "0 failure"]);
+    assert_eq!(scenario.take_reports(), ["0 failed: error", "0 failure"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_member_that_failed_ranks_last_after_a_crash_and_a_shutdown() {
     for crashes in [true, false] {
-        let stage = Stage::new(3, |at, builder| builder.priority([200, 150, 100][at])).await;
-        stage.set([0], Job::FailsAfter(Duration::ZERO));
+        let scenario = Scenario::new(3, |at, builder| builder.priority([200, 150, 100][at])).await;
+        scenario.set([0], Job::FailsAfter(Duration::ZERO));
         sleep(MINUTE).await;
         match crashes {
-            true => stage.cluster.kill(name(1)).await,
-            false => stage.cluster.stop(name(1)).await.unwrap(),
+            true => scenario.cluster.kill(name(1)).await,
+            false => scenario.cluster.stop(name(1)).await.unwrap(),
         }
         sleep(5 * SECOND).await;
-        assert_eq!(stage.take_starts(), [1, 2]);
+        assert_eq!(scenario.take_starts(), [1, 2]);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn work_that_fails_everywhere_is_reported_and_tried_at_most_twelve_times_a_minute() {
     for (size, length) in [(1, 0), (3, 0), (3, 1500), (3, 5000), (5, 200)] {
-        let stage = Stage::plain(size).await;
-        stage.set(0..size, Job::FailsAfter(length * MS));
+        let scenario = Scenario::plain(size).await;
+        scenario.set(0..size, Job::FailsAfter(length * MS));
         sleep(15 * SECOND).await;
         for _ in 0..120 {
-            assert!(!stage.failing().is_empty(), "{size} members, {length} ms");
+            assert!(!scenario.failing().is_empty(), "{size} members, {length} ms");
             sleep(SECOND).await;
         }
-        let starts: Vec<Instant> = stage.starts.lock().unwrap().iter().map(|(_, at)| *at).collect();
+        let starts: Vec<Instant> =
+            scenario.starts.lock().unwrap().iter().map(|(_, at)| *at).collect();
         let last = &starts[starts.len() - 13..];
         let twelve = last[12] - last[0];
         assert!(MINUTE <= twelve && twelve < MINUTE + 6 * SECOND, "{size}, {length}: {twelve:?}");
-        let order = stage.take_starts();
+        let order = scenario.take_starts();
         assert!(order.windows(2).all(|pair| pair[1] == (pair[0] + 1) % size), "{order:?}");
 
-        stage.set(0..size, Job::Works);
+        scenario.set(0..size, Job::Works);
         sleep(25 * SECOND).await;
-        assert_eq!(stage.failing(), [0; 0]);
+        assert_eq!(scenario.failing(), [0; 0]);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_repaired_member_does_not_wait_for_the_backoff_of_another() {
-    let stage = Stage::plain(3).await;
-    stage.set(0..3, Job::FailsAfter(Duration::ZERO));
+    let scenario = Scenario::plain(3).await;
+    scenario.set(0..3, Job::FailsAfter(Duration::ZERO));
     sleep(MINUTE).await;
     // Just after an attempt, so that the leader's backoff outlasts the restart quarantine.
-    stage.take_starts();
-    while stage.starts.lock().unwrap().is_empty() {
+    scenario.take_starts();
+    while scenario.starts.lock().unwrap().is_empty() {
         sleep(100 * MS).await;
     }
     sleep(100 * MS).await;
-    let repaired = stage.take_starts()[0];
-    let leader = stage.cluster.elector(name((repaired + 1) % 3));
+    let repaired = scenario.take_starts()[0];
+    let leader = scenario.cluster.elector(name((repaired + 1) % 3));
     assert_eq!(leader.work_state(), WorkState::Failed(WorkFailure::Error("broken".into())));
-    stage.cluster.kill(name(repaired)).await;
-    stage.set([repaired], Job::Works);
-    stage.cluster.restart(name(repaired)).await.unwrap();
+    scenario.cluster.kill(name(repaired)).await;
+    scenario.set([repaired], Job::Works);
+    scenario.cluster.restart(name(repaired)).await.unwrap();
     sleep(3500 * MS).await;
-    assert_eq!(stage.take_starts(), [repaired]);
+    assert_eq!(scenario.take_starts(), [repaired]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn hung_work_is_recorded_as_stalled_and_moves_on() {
-    let stage =
-        Stage::new(3, |_, builder| builder.work_timeout(3 * SECOND, OnStall::HandOver)).await;
-    stage.set(0..2, Job::Hangs);
+    let scenario =
+        Scenario::new(3, |_, builder| builder.work_timeout(3 * SECOND, OnStall::HandOver)).await;
+    scenario.set(0..2, Job::Hangs);
     sleep(7 * SECOND).await;
-    assert_eq!(stage.cluster.elector(name(0)).work_state(), WorkState::Stalled);
+    assert_eq!(scenario.cluster.elector(name(0)).work_state(), WorkState::Stalled);
     sleep(30 * SECOND).await;
-    assert_eq!(stage.take_starts(), [1, 2]);
+    assert_eq!(scenario.take_starts(), [1, 2]);
     let reports = ["0 failure", "0 failed: stalled", "1 failure", "1 failed: stalled"];
-    assert_eq!(stage.take_reports(), reports);
+    assert_eq!(scenario.take_reports(), reports);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_healthy_member_is_tried_although_each_stall_is_forgotten_before_the_next() {
-    let stage =
-        Stage::new(3, |_, builder| builder.work_timeout(11 * MINUTE, OnStall::HandOver)).await;
-    stage.set(0..2, Job::Hangs);
+    let scenario =
+        Scenario::new(3, |_, builder| builder.work_timeout(11 * MINUTE, OnStall::HandOver)).await;
+    scenario.set(0..2, Job::Hangs);
     sleep(23 * MINUTE).await;
-    assert_eq!(stage.take_starts(), [1, 2]);
+    assert_eq!(scenario.take_starts(), [1, 2]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_pause_past_the_lease_is_no_stall_of_the_work() {
-    let stage =
-        Stage::new(3, |_, builder| builder.work_timeout(3 * SECOND, OnStall::HandOver)).await;
-    stage.cluster.pause(name(0), 20 * SECOND);
+    let scenario =
+        Scenario::new(3, |_, builder| builder.work_timeout(3 * SECOND, OnStall::HandOver)).await;
+    scenario.cluster.pause(name(0), 20 * SECOND);
     sleep(30 * SECOND).await;
-    assert_eq!(stage.cluster.elector(name(0)).status().await.work.unwrap().failures, 0);
+    assert_eq!(scenario.cluster.elector(name(0)).status().await.work.unwrap().failures, 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn each_handover_is_reported_with_its_reason() {
-    let stage = Stage::new(3, |at, builder| {
+    let scenario = Scenario::new(3, |at, builder| {
         builder.priority([200, 150, 100][at]).failback_after(10 * SECOND)
     });
-    let stage = stage.await;
-    let [a, b] = [0, 1].map(|at| stage.cluster.elector(name(at)));
+    let scenario = scenario.await;
+    let [a, b] = [0, 1].map(|at| scenario.cluster.elector(name(at)));
     a.drain().await.unwrap();
     assert_eq!(a.work_state(), WorkState::Idle);
     a.undrain().await.unwrap();
@@ -276,21 +277,21 @@ async fn each_handover_is_reported_with_its_reason() {
     sleep(SECOND).await;
     a.set_fit(false, "").unwrap();
     sleep(5 * SECOND).await;
-    stage.cluster.stop(name(1)).await.unwrap();
+    scenario.cluster.stop(name(1)).await.unwrap();
     let reasons = ["0 drain", "1 failback", "0 request", "1 request", "0 unfit", "1 shutdown"];
-    assert_eq!(stage.take_reports(), reasons);
+    assert_eq!(scenario.take_reports(), reasons);
 }
 
-async fn with_witness() -> Stage {
-    Stage::new(3, |at, builder| if at == 2 { builder.witness() } else { builder }).await
+async fn with_witness() -> Scenario {
+    Scenario::new(3, |at, builder| if at == 2 { builder.witness() } else { builder }).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_drain_waits_for_a_successor_in_its_restart_quarantine_while_the_work_goes_on() {
-    let stage = with_witness().await;
-    let (a, term) = (stage.cluster.elector(name(0)), stage.term(0));
-    stage.cluster.stop(name(1)).await.unwrap();
-    stage.cluster.restart(name(1)).await.unwrap();
+    let scenario = with_witness().await;
+    let (a, term) = (scenario.cluster.elector(name(0)), scenario.term(0));
+    scenario.cluster.stop(name(1)).await.unwrap();
+    scenario.cluster.restart(name(1)).await.unwrap();
     sleep(500 * MS).await;
     assert_eq!(a.transfer_to(None).await, Err(TransferError::CalledOff));
     let still_works = async {
@@ -299,77 +300,78 @@ async fn a_drain_waits_for_a_successor_in_its_restart_quarantine_while_the_work_
     };
     let (drained, state) = tokio::join!(a.drain(), still_works);
     assert_eq!((drained.map(drop), state), (Ok::<_, DrainError>(()), WorkState::Running));
-    assert_eq!((stage.cluster.leader().await, stage.term(0)), (name(1), term + 1));
+    assert_eq!((scenario.cluster.leader().await, scenario.term(0)), (name(1), term + 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_on_standby_gives_way_to_a_replica_that_only_others_reach() {
     for (leader, other) in [(0, 2), (2, 0)] {
-        let stage = with_witness().await;
-        stage.cluster.elector(name(0)).drain().await.unwrap();
-        stage.cluster.kill(name(1)).await;
+        let scenario = with_witness().await;
+        scenario.cluster.elector(name(0)).drain().await.unwrap();
+        scenario.cluster.kill(name(1)).await;
         sleep(MINUTE).await;
-        if stage.cluster.elector(name(other)).view().leader == Some(name(other)) {
-            stage.cluster.elector(name(other)).resign().await.unwrap();
+        if scenario.cluster.elector(name(other)).view().leader == Some(name(other)) {
+            scenario.cluster.elector(name(other)).resign().await.unwrap();
             sleep(MINUTE).await;
         }
-        assert_eq!(stage.cluster.elector(name(other)).view().leader, Some(name(leader)));
-        stage.cluster.network().isolate(&name(1), &[name(leader)]);
-        stage.take_starts();
-        stage.cluster.restart(name(1)).await.unwrap();
+        assert_eq!(scenario.cluster.elector(name(other)).view().leader, Some(name(leader)));
+        scenario.cluster.network().isolate(&name(1), &[name(leader)]);
+        scenario.take_starts();
+        scenario.cluster.restart(name(1)).await.unwrap();
         sleep(8 * SECOND).await;
-        assert_eq!(stage.take_starts(), [1], "while {leader} led");
+        assert_eq!(scenario.take_starts(), [1], "while {leader} led");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_only_worker_is_started_again_through_a_witness() {
-    let stage = Stage::new(3, |at, builder| if at > 0 { builder.witness() } else { builder }).await;
-    stage.cluster.kill(name(2)).await;
-    stage.set([0], Job::FailsAfter(2 * SECOND));
+    let scenario =
+        Scenario::new(3, |at, builder| if at > 0 { builder.witness() } else { builder }).await;
+    scenario.cluster.kill(name(2)).await;
+    scenario.set([0], Job::FailsAfter(2 * SECOND));
     sleep(2 * SECOND).await;
-    assert_eq!(stage.take_starts(), [0]);
+    assert_eq!(scenario.take_starts(), [0]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_transfer_to_a_member_that_failed_once_is_not_passed_back() {
-    let stage = Stage::plain(3).await;
-    stage.cluster.elector(name(0)).transfer_to(Some(name(2))).await.unwrap();
+    let scenario = Scenario::plain(3).await;
+    scenario.cluster.elector(name(0)).transfer_to(Some(name(2))).await.unwrap();
     sleep(SECOND).await;
-    stage.set([0], Job::FailsAfter(Duration::ZERO));
-    stage.cluster.elector(name(2)).transfer_to(Some(name(0))).await.unwrap();
+    scenario.set([0], Job::FailsAfter(Duration::ZERO));
+    scenario.cluster.elector(name(2)).transfer_to(Some(name(0))).await.unwrap();
     sleep(SECOND).await;
-    stage.set([0], Job::Works);
-    stage.cluster.elector(name(1)).transfer_to(Some(name(0))).await.unwrap();
+    scenario.set([0], Job::Works);
+    scenario.cluster.elector(name(1)).transfer_to(Some(name(0))).await.unwrap();
     sleep(SECOND).await;
-    assert_eq!(stage.take_starts(), [2, 0, 1, 0]);
+    assert_eq!(scenario.take_starts(), [2, 0, 1, 0]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_transfer_from_a_leader_that_has_lasted_skips_the_backoff() {
-    let stage = Stage::plain(3).await;
-    stage.set(0..3, Job::FailsAfter(Duration::ZERO));
+    let scenario = Scenario::plain(3).await;
+    scenario.set(0..3, Job::FailsAfter(Duration::ZERO));
     sleep(MINUTE).await;
-    stage.set(0..3, Job::Works);
-    stage.take_starts();
-    while stage.starts.lock().unwrap().is_empty() {
+    scenario.set(0..3, Job::Works);
+    scenario.take_starts();
+    while scenario.starts.lock().unwrap().is_empty() {
         sleep(100 * MS).await;
     }
-    let worker = stage.take_starts()[0];
+    let worker = scenario.take_starts()[0];
     sleep(6 * SECOND).await;
-    assert_eq!(stage.failing().len(), 3);
-    stage.cluster.elector(name(worker)).transfer_to(None).await.unwrap();
+    assert_eq!(scenario.failing().len(), 3);
+    scenario.cluster.elector(name(worker)).transfer_to(None).await.unwrap();
     sleep(100 * MS).await;
-    assert_eq!(stage.take_starts().len(), 1);
+    assert_eq!(scenario.take_starts().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn runs_of_different_lengths_are_tried_at_most_twelve_times_a_minute() {
-    let stage = Stage::plain(3).await;
-    stage.set(0..2, Job::FailsAfter(Duration::ZERO));
-    stage.set([2], Job::FailsAfter(9 * SECOND));
+    let scenario = Scenario::plain(3).await;
+    scenario.set(0..2, Job::FailsAfter(Duration::ZERO));
+    scenario.set([2], Job::FailsAfter(9 * SECOND));
     sleep(2 * MINUTE).await;
-    stage.take_starts();
+    scenario.take_starts();
     sleep(10 * MINUTE).await;
-    assert!((110..=121).contains(&stage.take_starts().len()));
+    assert!((110..=121).contains(&scenario.take_starts().len()));
 }

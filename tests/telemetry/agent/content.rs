@@ -39,7 +39,7 @@ fn a_chat_has_messages_with_roles_and_parts() {
 }
 
 #[test]
-fn text_stays_text() {
+fn text_that_resembles_json_is_recorded_as_text() {
     for text in [
         "",
         "[]",
@@ -58,7 +58,7 @@ fn text_stays_text() {
 }
 
 #[test]
-fn what_has_the_shape_is_not_wrapped_again() {
+fn structured_messages_are_not_wrapped_again() {
     let messages = r#"[{"role":"assistant","parts":[{"type":"tool_call","name":"pay"}]}]"#;
     assert_eq!(recorded(Content::Prompt, messages), messages);
     let answer = parsed(Content::Answer, messages);

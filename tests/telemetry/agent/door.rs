@@ -44,7 +44,7 @@ async fn ask(service: &Router, baggage: &str) -> Response<Body> {
 }
 
 #[tokio::test]
-async fn whoever_is_no_leader_is_told_so() {
+async fn a_missing_malformed_or_outdated_fence_is_refused() {
     let (service, mut begun, _) = service(4);
     for (baggage, status) in [
         ("", StatusCode::PRECONDITION_REQUIRED),
@@ -65,7 +65,7 @@ async fn whoever_is_no_leader_is_told_so() {
 /// The old leader has asked, its request is handled slowly, and a newer one asks meanwhile: the two
 /// never act side by side, and afterwards the old one is refused.
 #[tokio::test]
-async fn a_newer_leader_waits_for_the_last_order_of_the_former_one() {
+async fn a_newer_fence_waits_for_the_running_request_of_an_older_one() {
     let (service, mut begun, go_on) = service(0);
     let ask = |fence: u64| {
         let service = service.clone();

@@ -94,7 +94,7 @@ fn sum(series: &[Series], name: &str, (key, value): (&str, &str)) -> f64 {
 }
 
 #[test]
-fn what_is_measured_is_in_the_table_and_what_is_in_the_table_is_measured() {
+fn agent_metrics_match_the_conventions_table() {
     if process::passed_in_child() {
         return;
     }
@@ -174,7 +174,7 @@ fn an_error_counts_only_for_the_agent_in_which_it_began() {
 
 /// Two others are asked at the same time: that time counts once, and is not the asker's own.
 #[test]
-fn an_agent_s_own_time_is_told_from_that_of_others() {
+fn an_agents_own_time_excludes_time_spent_waiting_for_others() {
     if process::passed_in_child() {
         return;
     }

@@ -92,7 +92,7 @@ pub(crate) fn play_all() {
 }
 
 #[test]
-fn what_is_recorded_is_in_the_table_and_what_is_in_the_table_is_recorded() {
+fn agent_spans_match_the_conventions_table() {
     let spans = exported(play_all);
     let entry = |table: &'static [Entry], name: &str| {
         let found = table.iter().find(|entry| name.split(' ').next() == Some(entry.name));
@@ -134,7 +134,7 @@ fn what_is_recorded_is_in_the_table_and_what_is_in_the_table_is_recorded() {
 }
 
 #[test]
-fn the_page_is_the_table() {
+fn the_conventions_page_matches_the_table() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/agent/conventions.md");
     if std::env::var_os("HUSTINGS_REWRITE").is_some() {
         std::fs::write(&path, page()).expect("a page");
@@ -159,7 +159,7 @@ fn spans_are_named_and_linked_as_viewers_need_it() {
 
 /// What must not be told is taken out; where no rule says what that is, nothing is told.
 #[test]
-fn what_was_said_is_recorded_by_the_applications_rule_only() {
+fn content_is_recorded_only_through_the_applications_redaction_rule() {
     let spans = exported(play_all);
     assert_eq!(
         attributes(named(&spans, "execute_tool pay"))["gen_ai.tool.call.arguments"],
@@ -204,7 +204,7 @@ fn a_task_stays_in_its_trace_across_leaders() {
 
 /// The time in which nobody went on is a bar of its full length, although it is drawn at its end.
 #[test]
-fn a_wait_is_drawn_at_its_full_length() {
+fn a_wait_span_covers_the_whole_wait() {
     if process::passed_in_child() {
         return;
     }

@@ -15,7 +15,7 @@ use crate::support::virtual_time::builder;
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
-fn a_state_reads_as_a_person_would_say_it() {
+fn a_state_is_formatted_as_readable_text() {
     let state = AgentState::new(Activity::Working).goal("book trip-44").queue(3).done(12);
     assert_eq!(state.to_string(), "working queue=3 done=12 goal=book trip-44");
     let waits = state.waiting_for("planner-1").beliefs(7);

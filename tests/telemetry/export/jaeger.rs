@@ -8,7 +8,7 @@ use hustings::telemetry::init;
 use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::crew::Crew;
+use super::members::Members;
 use super::{By, to};
 use crate::support::backends::program::get_json;
 use crate::support::backends::servers::jaeger;
@@ -40,18 +40,18 @@ fn assert_survive(elections: u32, outage: Duration) {
     let guard = init(to(&format!("http://{address}"), By::Grpc)).expect("it is set up");
     let made = InMemorySpanExporter::default();
     let copy = SdkTracerProvider::builder().with_simple_exporter(made.clone()).build();
-    let crew = Crew::start_copying(Some(&guard), Duration::from_millis(100), Some(&copy));
+    let members = Members::start_copying(Some(&guard), Duration::from_millis(100), Some(&copy));
     let began = Instant::now();
-    crew.wait_for_leader();
+    members.wait_for_leader();
     for election in 1..=elections {
-        crew.elect_another();
+        members.elect_another();
         wait_for("the next election's time", || began.elapsed() >= outage * election / elections);
     }
     let _relay = relay(&address, grpc.trim_start_matches("http://"));
     let back = Instant::now();
     wait_for("the export to resume", || log::all().contains("spans are exported to"));
     let resumed = back.elapsed();
-    crew.stop();
+    members.stop();
     poll("each member", || (stored(&page).get("raft.election.won")? > &0).then_some(()));
     guard.shutdown();
 

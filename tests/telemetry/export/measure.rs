@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use hustings::telemetry::{Exporter, init};
 
 use super::certificates::Authority;
-use super::crew::Crew;
 use super::failing::{Collector, Failure};
+use super::members::Members;
 use super::receiver::Receiver;
 use super::{By, to, to_failing};
 
@@ -43,10 +43,10 @@ fn name(by: By) -> &'static str {
 }
 
 fn line(collector: &str, by: &str, guard: Option<Exporter>) {
-    let crew = Crew::start_with(guard.as_ref(), HEARTBEAT);
-    crew.wait_for_leader();
-    let intervals = crew.listen_to_heartbeats(HEARTBEATS);
-    crew.stop();
+    let members = Members::start_with(guard.as_ref(), HEARTBEAT);
+    members.wait_for_leader();
+    let intervals = members.listen_to_heartbeats(HEARTBEATS);
+    members.stop();
     let began = Instant::now();
     drop(guard);
     let ended = began.elapsed().as_secs_f64();

@@ -6,7 +6,7 @@ use hustings::telemetry::{Exporter, init};
 use opentelemetry::trace::{Span, Tracer};
 use opentelemetry::{KeyValue, global};
 
-use super::crew::Crew;
+use super::members::Members;
 use super::receiver::{Mode, Receiver};
 use super::{By, to};
 use crate::support::waiting::wait_for;
@@ -52,13 +52,13 @@ fn assert_logged(receiver: &Receiver, text: &str) {
 #[test]
 fn an_election_during_an_outage_arrives_after_it() {
     by_both(Mode::Unavailable(0), |receiver, guard| {
-        let crew = Crew::start(Some(&guard));
-        crew.wait_for_leader();
+        let members = Members::start(Some(&guard));
+        members.wait_for_leader();
         // Five for each member.
         wait_for("retries", || attempts(receiver).len() >= 15);
         receiver.set(Mode::Up);
         wait_for("the election", || arrived(receiver, "raft.election.won") > 0);
-        crew.stop();
+        members.stop();
         assert!(guard.shutdown(), "{}", log::all());
         assert_logged(receiver, " queued)");
         assert_logged(receiver, "again (after ");
@@ -122,13 +122,13 @@ fn a_batch_that_is_too_large_is_split() {
 #[test]
 fn rejected_spans_are_counted_and_logged_and_not_sent_again() {
     by_both(Mode::Rejecting(1), |receiver, guard| {
-        let crew = Crew::start(Some(&guard));
-        crew.wait_for_leader();
+        let members = Members::start(Some(&guard));
+        members.wait_for_leader();
         wait_for("a line", || {
             log::all().contains(&format!("spans for http://{}", receiver.address()))
         });
         assert!(!guard.shutdown(), "data points are rejected");
-        crew.stop();
+        members.stop();
         assert!(receiver.lost().get("main").is_some_and(|lost| *lost > 0), "{:?}", receiver.lost());
         assert_logged(receiver, "rejected by the collector: too old for");
         assert_logged(receiver, " data points for ");

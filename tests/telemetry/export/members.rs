@@ -13,7 +13,7 @@ use super::wait_for;
 use crate::support::electors::{builder, node};
 use crate::support::fakes::Recorder;
 
-pub(crate) struct Crew {
+pub(crate) struct Members {
     electors: Vec<Elector>,
     recorders: Vec<Recorder>,
     runtime: Runtime,
@@ -23,13 +23,13 @@ fn heartbeats(recorder: &Recorder) -> u64 {
     recorder.gauges.get().map_or(0, |gauges| gauges.heartbeats_received())
 }
 
-impl Crew {
-    pub(crate) fn start(guard: Option<&Exporter>) -> Crew {
-        Crew::start_with(guard, Duration::from_millis(100))
+impl Members {
+    pub(crate) fn start(guard: Option<&Exporter>) -> Members {
+        Members::start_with(guard, Duration::from_millis(100))
     }
 
-    pub(crate) fn start_with(guard: Option<&Exporter>, heartbeat: Duration) -> Crew {
-        Crew::start_copying(guard, heartbeat, None)
+    pub(crate) fn start_with(guard: Option<&Exporter>, heartbeat: Duration) -> Members {
+        Members::start_copying(guard, heartbeat, None)
     }
 
     /// Each member makes its spans a second time, for `copy`.
@@ -37,7 +37,7 @@ impl Crew {
         guard: Option<&Exporter>,
         heartbeat: Duration,
         copy: Option<&SdkTracerProvider>,
-    ) -> Crew {
+    ) -> Members {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let network = MemoryNetwork::new(5);
@@ -59,7 +59,7 @@ impl Crew {
             electors.push(runtime.block_on(builder.start()).expect("it starts"));
             recorders.push(recorder);
         }
-        Crew { electors, recorders, runtime }
+        Members { electors, recorders, runtime }
     }
 
     pub(crate) fn wait_for_leader(&self) {
