@@ -11,7 +11,6 @@ use hustings::telemetry::Spans;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;
 use tracing::Level;
-use tracing_subscriber::layer::Layer;
 
 use crate::support::electors::steady;
 use crate::support::log::{self, Line};
@@ -134,7 +133,7 @@ async fn missing_bootstrap_members_are_reported_with_address_and_cause() {
     log::start();
     let (own, gone) = (ports::free(), ports::free());
     let directory = tempfile::tempdir().expect("a directory");
-    let a = virtual_time::apply(Elector::builder())
+    let a = Elector::builder()
         .cluster("conditions")
         .group("waits")
         .node("a")

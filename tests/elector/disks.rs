@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::support::electors::{calm, stop};
+use crate::support::electors::{steady, stop};
 use crate::support::fakes::{Call, Fault, Faults};
 use crate::support::virtual_time;
 use crate::support::waiting::{patiently, until};
@@ -47,7 +47,7 @@ impl Machines {
         let builder = Elector::builder().cluster("test").node(name).members(["a", "b", "c"]);
         let builder =
             builder.data_dir(self.disk(name)).transport(self.network.transport(&node(name)));
-        let builder = (self.place)(builder).timing(calm()).drain_limit(Duration::from_secs(1));
+        let builder = (self.place)(builder).timing(steady()).drain_limit(Duration::from_secs(1));
         change(builder).start().await.expect("it starts")
     }
 

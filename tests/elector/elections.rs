@@ -17,7 +17,6 @@ use hustings::elector::{
 use hustings::event::{Ballot, Event, EventKind, Role, StopCause};
 use hustings::message::Verdict;
 use hustings::observer::explain::{Answered, ElectionSummary, Perspective, Question};
-use hustings::storage::Storage;
 use hustings::storage::memory::VolatileStorage;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;

@@ -15,7 +15,6 @@ use crate::support::waiting::{patiently, until, wait_for};
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder, Leadership, LossCause};
 use hustings::event::{Event, EventKind, LeadershipEnd, Revocation, Role};
-use hustings::transport::Transport;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{Term, Time};
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
-use std::sync::{Arc, Mutex, Once, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
@@ -19,16 +19,19 @@ pub(crate) fn start() {
     ONCE.call_once(|| tracing::subscriber::set_global_default(Capture).expect("the only one"));
 }
 
-/// The matching lines, including those that were still queued.
-pub(crate) fn lines(wanted: impl Fn(&Line) -> bool) -> Vec<Line> {
+/// Includes the lines that were still queued.
+fn flushed() -> MutexGuard<'static, Vec<Line>> {
     hustings::logging::flush();
-    let lines = LINES.lock().unwrap_or_else(PoisonError::into_inner);
-    lines.iter().filter(|line| wanted(line)).cloned().collect()
+    LINES.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+pub(crate) fn lines(wanted: impl Fn(&Line) -> bool) -> Vec<Line> {
+    flushed().iter().filter(|line| wanted(line)).cloned().collect()
 }
 
 /// All messages, one per line.
 pub(crate) fn all() -> String {
-    lines(|_| true).iter().map(|line| line.field("message")).collect::<Vec<_>>().join("\n")
+    flushed().iter().map(|line| line.field("message")).collect::<Vec<_>>().join("\n")
 }
 
 /// The newest message about a failed export to that address.

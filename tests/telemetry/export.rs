@@ -24,6 +24,7 @@ use failing::{Collector, Failure};
 use members::Members;
 use receiver::{Receiver, Refusal};
 
+use crate::support::electors::steady;
 use crate::support::log;
 use crate::support::process;
 use crate::support::waiting::wait_for;
@@ -276,10 +277,11 @@ fn assert_harmless(failure: Failure, by: By) {
     log::start();
     let (collector, authority) = (Collector::start(failure), Authority::new());
     let guard = init(to_failing(&collector, by, &authority)).expect("it is set up");
-    let members = Members::start(Some(&guard));
+    // Sixteen clusters run at once. With a short lease, a busy machine keeps them all in elections.
+    let members = Members::start_with(Some(&guard), steady().heartbeat);
     members.wait_for_leader();
     // Each heartbeat is a span. The first export begins after five seconds.
-    let intervals = members.listen_to_heartbeats(60);
+    let intervals = members.listen_to_heartbeats(15);
     let (usual, longest) = (intervals[intervals.len() / 2], intervals[intervals.len() - 1]);
     // Not as long as an export waits, which is ten seconds; a busy machine alone may cost two or
     // three.
