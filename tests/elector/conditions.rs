@@ -1,9 +1,6 @@
 //! What a person is told without asking: log lines without telemetry, and what lasts with its
 //! cause.
 
-use std::collections::BTreeMap;
-use std::fmt::Debug;
-use std::sync::{Mutex, Once};
 use std::time::Duration;
 
 use hustings::config::Timing;
@@ -14,77 +11,22 @@ use hustings::telemetry::Spans;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;
 use tracing::Level;
-use tracing::field::{Field, Visit};
-use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 use crate::support::electors::steady;
-use crate::support::ports;
+use crate::support::log::{self, Line};
 use crate::support::waiting::until;
+use crate::support::{ports, virtual_time};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
-// ---- a listener that keeps every line, told apart by its group
-// ------------------------------------------------------------
-
-#[derive(Debug, Clone)]
-struct Line {
-    level: Level,
-    fields: BTreeMap<String, String>,
+/// The lines of one member with that event name, or all of them if `name` is empty. Each test has its
+/// own group.
+fn logged(group: &str, node: &str, name: &str) -> Vec<Line> {
+    log::lines(|line| {
+        (line.target, line.field("group"), line.field("node")) == (TARGET, group, node)
+            && (name.is_empty() || line.field("event") == name)
+    })
 }
-
-impl Line {
-    fn field(&self, name: &str) -> &str {
-        self.fields.get(name).map_or("", String::as_str)
-    }
-}
-
-impl Visit for Line {
-    fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
-        self.fields.insert(field.name().to_owned(), format!("{value:?}"));
-    }
-    fn record_str(&mut self, field: &Field, value: &str) {
-        self.fields.insert(field.name().to_owned(), value.to_owned());
-    }
-}
-
-static HEARD: Mutex<Vec<Line>> = Mutex::new(Vec::new());
-
-struct Listener;
-
-impl<S: tracing::Subscriber> Layer<S> for Listener {
-    fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
-        if event.metadata().target() == TARGET {
-            let mut line = Line { level: *event.metadata().level(), fields: BTreeMap::new() };
-            event.record(&mut line);
-            HEARD.lock().unwrap().push(line);
-        }
-    }
-}
-
-fn listen() {
-    static LISTENING: Once = Once::new();
-    LISTENING.call_once(|| {
-        let subscriber = tracing_subscriber::registry().with(Listener);
-        tracing::subscriber::set_global_default(subscriber)
-            .expect("no other subscriber in these tests");
-    });
-}
-
-fn heard(group: &str, node: &str, name: &str) -> Vec<Line> {
-    let lines = HEARD.lock().unwrap();
-    let wanted = |line: &&Line| {
-        [("group", group), ("node", node)].iter().all(|(key, value)| line.field(key) == *value)
-    };
-    lines
-        .iter()
-        .filter(wanted)
-        .filter(|line| name.is_empty() || line.field("event") == name)
-        .cloned()
-        .collect()
-}
-
-// ---- members
-// ----------------------------------------------------------------------------------------------------------
 
 fn timing() -> Timing {
     Timing::of(Duration::from_millis(100))
@@ -93,19 +35,19 @@ fn timing() -> Timing {
 fn in_memory(network: &MemoryNetwork, group: &str, name: &str) -> ElectorBuilder {
     let transport = network.transport(&NodeId::new(name).expect("a name"));
     let builder = Elector::builder().cluster("conditions").group(group).node(name).members(NAMES);
-    builder.volatile().timing(timing()).transport(transport)
+    virtual_time::apply(builder).volatile().timing(timing()).transport(transport)
 }
 
 /// As soon as there is one: lines are written on a thread of their own.
-async fn first_heard(group: &str, node: &str, name: &str) -> Vec<Line> {
-    until(name, || !heard(group, node, name).is_empty()).await;
-    heard(group, node, name)
+async fn wait_for_lines(group: &str, node: &str, name: &str) -> Vec<Line> {
+    until(name, || !logged(group, node, name).is_empty()).await;
+    logged(group, node, name)
 }
 
 /// Nobody has to ask for the log, and whoever asks for traces gets each line once.
 #[tokio::test]
 async fn lines_need_no_telemetry_and_are_written_once_with_it() {
-    listen();
+    log::start();
     let network = MemoryNetwork::new(1);
     let plain = in_memory(&network, "lines", "a").start().await.expect("it starts");
     let traced =
@@ -115,24 +57,24 @@ async fn lines_need_no_telemetry_and_are_written_once_with_it() {
     })
     .await;
     for node in ["a", "b"] {
-        let started = first_heard("lines", node, "raft.started").await;
+        let started = wait_for_lines("lines", node, "raft.started").await;
         assert_eq!(started.len(), 1, "{started:?}");
         assert_eq!(started[0].level, Level::INFO);
         assert!(
-            heard("lines", node, "raft.driver.paused").is_empty(),
+            logged("lines", node, "raft.driver.paused").is_empty(),
             "nobody stands still before the start"
         );
     }
     plain.shutdown().await;
     traced.shutdown().await;
-    assert_eq!(heard("lines", "a", "raft.stopped").len(), 1);
+    assert_eq!(logged("lines", "a", "raft.stopped").len(), 1);
 }
 
 /// Two of three are gone: one WARN that says what is with each, and no flood of lines while it
 /// lasts.
 #[tokio::test]
-async fn a_quorum_that_cannot_be_reached_is_one_warning_and_no_flood() {
-    listen();
+async fn an_unreachable_quorum_logs_one_warning_and_few_other_lines() {
+    log::start();
     let network = MemoryNetwork::new(2);
     let mut electors = Vec::new();
     for name in NAMES {
@@ -154,13 +96,13 @@ async fn a_quorum_that_cannot_be_reached_is_one_warning_and_no_flood() {
     assert!(condition.peers.iter().all(|peer| peer.cause != PeerCause::Untried), "{condition}");
 
     // Two campaigns are told in full, and the log may lag behind: a dozen would be seventy lines.
-    let campaigns = || heard("quorum", "a", "raft.election.started").len();
-    let (before, lines) = (campaigns(), heard("quorum", "a", "").len());
+    let campaigns = || logged("quorum", "a", "raft.election.started").len();
+    let (before, lines) = (campaigns(), logged("quorum", "a", "").len());
     until("a dozen more campaigns", || campaigns() > before + 12).await;
-    let later = heard("quorum", "a", "").split_off(lines);
+    let later = logged("quorum", "a", "").split_off(lines);
     let loud: Vec<_> = later.iter().filter(|line| line.level <= Level::INFO).collect();
     assert!(loud.len() <= 18, "{loud:#?}");
-    let told = heard("quorum", "a", "raft.condition");
+    let told = logged("quorum", "a", "raft.condition");
     let told: Vec<_> = told.iter().filter(|line| line.field("condition") == "no_quorum").collect();
     assert_eq!(told.iter().filter(|line| line.field("stage") == "began").count(), 1, "{told:#?}");
     assert_eq!(told[0].level, Level::WARN);
@@ -173,7 +115,7 @@ async fn a_quorum_that_cannot_be_reached_is_one_warning_and_no_flood() {
     let b = in_memory(&network, "quorum", "b").start().await.expect("it starts");
     until("the condition is over", || no_quorum().is_none()).await;
     until("that is said", || {
-        let told = heard("quorum", "a", "raft.condition");
+        let told = logged("quorum", "a", "raft.condition");
         told.iter().any(|line| {
             line.field("stage") == "ended"
                 && line.field("condition") == "no_quorum"
@@ -187,8 +129,8 @@ async fn a_quorum_that_cannot_be_reached_is_one_warning_and_no_flood() {
 
 /// At the first start each member that is missing is named, with its address and the cause.
 #[tokio::test]
-async fn who_is_waited_for_is_named_with_the_cause() {
-    listen();
+async fn missing_bootstrap_members_are_reported_with_address_and_cause() {
+    log::start();
     let (own, gone) = (ports::free(), ports::free());
     let directory = tempfile::tempdir().expect("a directory");
     let a = Elector::builder()
@@ -218,7 +160,7 @@ async fn who_is_waited_for_is_named_with_the_cause() {
         cause("c").is_some_and(|c| c.cause == PeerCause::Unresolved)
     })
     .await;
-    let told = first_heard("waits", "a", "raft.condition").await;
+    let told = wait_for_lines("waits", "a", "raft.condition").await;
     assert_eq!((told[0].level, told[0].field("condition")), (Level::WARN, "waits_for_members"));
     assert!(
         told[0].field("message").contains(&format!("b ({gone}): connection refused")),
@@ -229,7 +171,7 @@ async fn who_is_waited_for_is_named_with_the_cause() {
 
 /// The page has a row for every condition and for every alarm, and for nothing else.
 #[test]
-fn the_page_lists_what_is_told_and_nothing_else() {
+fn the_conditions_page_lists_exactly_the_conditions_and_alarms() {
     let page = include_str!("../../src/observer/conditions.md");
     let mut tables: Vec<Vec<&str>> = Vec::new();
     for line in page.lines() {
@@ -260,20 +202,12 @@ fn the_page_lists_what_is_told_and_nothing_else() {
 /// The shutdown that most write first: nobody polls the work that it waits for. It says so, and
 /// what to do.
 #[tokio::test]
-async fn a_shutdown_that_waits_for_work_says_why() {
-    listen();
+async fn a_shutdown_that_waits_for_work_logs_the_reason() {
+    log::start();
     for polls in [false, true] {
         let group = if polls { "polled" } else { "unpolled" };
-        let (network, name) = (MemoryNetwork::new(1), "a");
-        let transport = network.transport(&NodeId::new(name).expect("a name"));
-        let builder = Elector::builder()
-            .cluster("conditions")
-            .group(group)
-            .node(name)
-            .members([name])
-            .volatile();
-        let elector =
-            builder.timing(timing()).transport(transport).start().await.expect("it starts");
+        let builder = in_memory(&MemoryNetwork::new(1), group, "a").members(["a"]);
+        let elector = builder.start().await.expect("it starts");
         let begun = tokio::sync::Notify::new();
         let mut work = Box::pin(elector.while_leader(|_| {
             begun.notify_one();
@@ -282,7 +216,7 @@ async fn a_shutdown_that_waits_for_work_says_why() {
         tokio::select! { _ = &mut work => panic!("it has no end"), () = begun.notified() => {} }
         let said = async {
             until("it says why", || {
-                let lines = heard(group, name, "");
+                let lines = logged(group, "a", "");
                 let (level, why) = if polls {
                     (Level::INFO, "draining")
                 } else {
@@ -303,7 +237,7 @@ async fn a_shutdown_that_waits_for_work_says_why() {
 /// A drain warns only if it drops the work. An error from `sleep` is an orderly end.
 #[tokio::test]
 async fn only_a_drain_that_drops_work_warns() {
-    listen();
+    log::start();
     for (group, job) in [("finishes", 1500), ("overruns", 3_600_000)] {
         let builder = in_memory(&MemoryNetwork::new(1), group, "a").members(["a"]);
         let builder = builder.timing(steady()).drain_limit(Duration::from_secs(3));
@@ -315,7 +249,7 @@ async fn only_a_drain_that_drops_work_warns() {
             lead.sleep(Duration::from_secs(60)).await?;
         };
         elector.while_leader_until(begun.notified(), work).await.expect("an orderly end");
-        let lines = heard(group, "a", "");
+        let lines = logged(group, "a", "");
         let warnings =
             lines.iter().filter(|line| line.level <= Level::WARN).map(|line| line.field("message"));
         let warnings: Vec<_> =
@@ -328,32 +262,24 @@ async fn only_a_drain_that_drops_work_warns() {
             ),
         }
     }
-    let is_failure = |line: &Line| line.field("error") == "shutting_down";
-    assert!(!HEARD.lock().unwrap().iter().any(is_failure));
+    let is_failure = |line: &Line| line.target == TARGET && line.field("error") == "shutting_down";
+    assert!(log::lines(is_failure).is_empty());
 }
 
 /// Who drops a leader says nothing to the others before its process may end.
 #[tokio::test]
-async fn a_leader_that_is_dropped_says_what_that_costs() {
-    listen();
+async fn dropping_a_leader_without_shutdown_logs_the_lease_wait() {
+    log::start();
     for leaves in [true, false] {
         let group = if leaves { "left" } else { "dropped" };
-        let network = MemoryNetwork::new(1);
-        let transport = network.transport(&NodeId::new("a").expect("a name"));
-        let builder = Elector::builder()
-            .cluster("conditions")
-            .group(group)
-            .node("a")
-            .members(["a"])
-            .volatile();
-        let elector =
-            builder.timing(timing()).transport(transport).start().await.expect("it starts");
+        let builder = in_memory(&MemoryNetwork::new(1), group, "a").members(["a"]);
+        let elector = builder.start().await.expect("it starts");
         until("it leads", || elector.view().role == Role::Leader).await;
         if leaves {
             elector.shutdown().await;
         }
         drop(elector);
-        let told = heard(group, "a", "")
+        let told = logged(group, "a", "")
             .iter()
             .any(|line| line.field("message").contains("wait for the lease to expire"));
         assert_eq!(told, !leaves);

@@ -1,13 +1,13 @@
-//! Who contends is elected, and somebody always works (E12): electors over the network in memory,
-//! in real time. They wait for conditions, with generous limits.
+//! A member that contends is elected, and some member always works (E12).
 
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::support::electors::{members, members_with, node, steady};
-use crate::support::waiting::{PATIENCE, until};
+use crate::support::electors::{node, steady};
+use crate::support::virtual_time::{members, members_with};
+use crate::support::waiting::{until, until_told};
 use hustings::elector::{Elector, LeadError, Leadership, TransferDone, TransferError, Willingness};
 use hustings::event::Role;
 use hustings::transport::memory::MemoryNetwork;
@@ -32,7 +32,7 @@ fn contend(
     })
 }
 
-fn works_last(works: &Arc<Mutex<Vec<usize>>>) -> Option<usize> {
+fn last_worker(works: &Arc<Mutex<Vec<usize>>>) -> Option<usize> {
     works.lock().expect("no panic").last().copied()
 }
 
@@ -42,35 +42,25 @@ fn leader(electors: &[Elector]) -> Option<usize> {
 
 /// Waits until the leader has heard that of a member.
 async fn heard(leader: &Elector, member: usize, willingness: Willingness) {
-    let began = Instant::now();
-    let said = async || {
-        leader.collective_state().await.and_then(|state| state.member(&node(member))?.willingness)
-    };
-    while said().await != Some(willingness) {
-        assert!(began.elapsed() < PATIENCE, "the leader hears that n{member} is {willingness:?}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    until_told(&format!("the leader hears that n{member} is {willingness:?}"), async || {
+        let state = leader.collective_state().await?;
+        state.member(&node(member))?.willingness.filter(|said| *said == willingness)
+    })
+    .await;
 }
 
 /// Hands over once the successor has been heard.
 async fn handed_over(leader: &Elector, to: Option<NodeId>) -> TransferDone {
-    let began = Instant::now();
-    loop {
-        match leader.transfer_to(to.clone()).await {
-            Ok(done) => return done,
-            Err(TransferError::NoSuccessor | TransferError::CalledOff)
-                if began.elapsed() < PATIENCE =>
-            {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-            Err(refused) => panic!("it hands over: {refused}"),
-        }
-    }
+    until_told("a successor", async || match leader.transfer_to(to.clone()).await {
+        Err(TransferError::NoSuccessor | TransferError::CalledOff) => None,
+        outcome => Some(outcome.expect("it hands over")),
+    })
+    .await
 }
 
 /// Three members, of which one contends: its work begins, in each of twenty rounds.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_one_that_contends_works() {
+#[tokio::test]
+async fn the_only_contender_runs_the_work() {
     for round in 0..20 {
         let network = MemoryNetwork::new(round);
         let electors = members(&network, 3).await;
@@ -78,7 +68,7 @@ async fn the_one_that_contends_works() {
         // Sometimes before the first election, sometimes after it.
         tokio::time::sleep(Duration::from_millis(round * 40)).await;
         let task = contend(&electors[2], 2, &works);
-        until("the contender works", || works_last(&works)).await;
+        until("the contender works", || last_worker(&works)).await;
         assert!(electors[2].view().works && electors[2].view().willingness == Willingness::Willing);
         task.abort();
     }
@@ -86,22 +76,22 @@ async fn the_one_that_contends_works() {
 
 /// The work fails once on one member, which lives on: whoever hands over later, somebody always
 /// works.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_error_and_a_hand_over_leave_somebody_at_work() {
+#[tokio::test]
+async fn transfers_skip_a_member_whose_work_failed() {
     let network = MemoryNetwork::new(1);
     let electors = members_with(&network, 3, |_, builder| builder.timing(steady())).await;
     let works = Arc::default();
     let first = electors[0].while_leader(|_lead| async { Err("away for a moment".into()) }).await;
     assert!(matches!(first, Err(LeadError::Work(_))), "{first:?}");
     let _tasks = [contend(&electors[1], 1, &works), contend(&electors[2], 2, &works)];
-    let mut last = until("somebody works", || works_last(&works)).await;
+    let mut last = until("somebody works", || last_worker(&works)).await;
     for _ in 0..6 {
         // A leader knows what it was told, and no more.
         heard(&electors[last], 0, Willingness::Idle).await;
         heard(&electors[last], 3 - last, Willingness::Willing).await;
         let done = handed_over(&electors[last], None).await;
         assert_ne!(done.to, node(0), "not to the one where nobody waits");
-        last = until("the other works", || works_last(&works).filter(|now| *now != last)).await;
+        last = until("the other works", || last_worker(&works).filter(|now| *now != last)).await;
     }
     // By name it goes there all the same, and comes back by itself.
     handed_over(&electors[last], Some(node(0))).await;
@@ -114,8 +104,8 @@ async fn one_error_and_a_hand_over_leave_somebody_at_work() {
 }
 
 /// With nobody who contends somebody leads all the same, and says that nobody works.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_contenders_somebody_leads_and_says_so() {
+#[tokio::test]
+async fn without_contenders_a_leader_is_elected_and_reports_no_work() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
     let at = until("one leads", || leader(&electors)).await;
@@ -128,8 +118,8 @@ async fn without_contenders_somebody_leads_and_says_so() {
 }
 
 /// A wait that is dropped is none: the member stands back, and one that waits gets leadership.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dropped_wait_contends_no_more() {
+#[tokio::test]
+async fn a_dropped_campaign_makes_the_member_idle() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
     let works = Arc::default();
@@ -137,38 +127,38 @@ async fn a_dropped_wait_contends_no_more() {
     assert!(waits.is_err(), "no election is that fast");
     until("it stands back", || electors[0].view().willingness == Willingness::Idle).await;
     let _task = contend(&electors[1], 1, &works);
-    assert_eq!(until("the other works", || works_last(&works)).await, 1);
+    assert_eq!(until("the other works", || last_worker(&works)).await, 1);
 }
 
 /// An application that is not fit gives leadership to one that is, and gets it back when it is the
 /// only fit one.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_goes_to_the_fit() {
+#[tokio::test]
+async fn an_unfit_leader_hands_over_to_a_fit_member() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
     let works = Arc::default();
     let _tasks: Vec<_> =
         electors.iter().enumerate().map(|(at, elector)| contend(elector, at, &works)).collect();
-    let first = until("somebody works", || works_last(&works)).await;
+    let first = until("somebody works", || last_worker(&works)).await;
     electors[first].set_fit(false, "warming up").expect("it runs");
-    let second = until("another works", || works_last(&works).filter(|now| *now != first)).await;
+    let second = until("another works", || last_worker(&works).filter(|now| *now != first)).await;
     let third = 3 - first - second;
     electors[second].set_fit(false, "overloaded").expect("it runs");
-    until("the last fit one works", || works_last(&works).filter(|now| *now == third)).await;
+    until("the last fit one works", || last_worker(&works).filter(|now| *now == third)).await;
     electors[third].set_fit(false, "").expect("it runs");
     tokio::time::sleep(Duration::from_millis(1500)).await;
     assert_eq!(
-        (works_last(&works), leader(&electors)),
+        (last_worker(&works), leader(&electors)),
         (Some(third), Some(third)),
         "nobody is better off"
     );
     electors[first].set_fit(true, "").expect("it runs");
-    until("it works again", || works_last(&works).filter(|now| *now == first)).await;
+    until("it works again", || last_worker(&works).filter(|now| *now == first)).await;
     assert!(electors[0].set_fit(false, "x".repeat(300)).is_err());
 }
 
 /// A node whose former work hangs is handed nothing, and does not lead: another works.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_node_whose_former_work_hangs_does_not_lead() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
@@ -178,21 +168,18 @@ async fn a_node_whose_former_work_hangs_does_not_lead() {
     let works = Arc::default();
     let _tasks: Vec<_> =
         electors.iter().enumerate().map(|(at, elector)| contend(elector, at, &works)).collect();
-    let second = until("another works", || works_last(&works)).await;
+    let second = until("another works", || last_worker(&works)).await;
     network.heal_all();
     until("it follows", || electors[0].view().leader == Some(node(second))).await;
-    let began = Instant::now();
-    loop {
-        match electors[second].transfer_to(Some(node(0))).await {
-            Err(TransferError::WorkRunning) => break,
-            Err(TransferError::NoSuccessor) if began.elapsed() < PATIENCE => {}
-            other => panic!("{other:?}"),
-        }
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    until_told("a refusal", async || match electors[second].transfer_to(Some(node(0))).await {
+        Err(TransferError::WorkRunning) => true,
+        Err(TransferError::NoSuccessor) => false,
+        other => panic!("{other:?}"),
+    })
+    .await;
     assert_eq!(electors[0].view().willingness, Willingness::WorkRunning);
     network.kill(&node(second));
-    let third = until("the third works", || works_last(&works).filter(|now| *now != second)).await;
+    let third = until("the third works", || last_worker(&works).filter(|now| *now != second)).await;
     assert_eq!(third, 3 - second, "and not the one that can begin nothing");
     drop(stuck);
     until("it contends again", || {
@@ -203,8 +190,8 @@ async fn a_node_whose_former_work_hangs_does_not_lead() {
 
 /// Between two rounds a member goes on contending: the loss of one leadership does not make it
 /// stand back.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_loss_does_not_make_it_stand_back() {
+#[tokio::test]
+async fn losing_leadership_does_not_change_willingness() {
     let network = MemoryNetwork::new(1);
     let electors = members(&network, 3).await;
     let (works, changes) = (Arc::default(), Arc::new(AtomicUsize::new(0)));
@@ -219,7 +206,7 @@ async fn a_loss_does_not_make_it_stand_back() {
     });
     let _tasks: Vec<_> =
         electors.iter().enumerate().map(|(at, elector)| contend(elector, at, &works)).collect();
-    let mut last = until("somebody works", || works_last(&works)).await;
+    let mut last = until("somebody works", || last_worker(&works)).await;
     until("it contends", || electors[1].view().willingness == Willingness::Willing).await;
     for _ in 0..6 {
         let begun = works.lock().expect("no panic").len();
@@ -233,10 +220,8 @@ async fn a_loss_does_not_make_it_stand_back() {
             Err(TransferError::NoSuccessor | TransferError::CalledOff) => false,
             Err(refused) => panic!("it hands over: {refused}"),
         };
-        while !ended(last).await {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        let next = || works_last(&works).filter(|_| works.lock().expect("no panic").len() > begun);
+        until_told("its leadership ends", async || ended(last).await).await;
+        let next = || last_worker(&works).filter(|_| works.lock().expect("no panic").len() > begun);
         last = until("the next works", next).await;
     }
     assert!(changes.load(Ordering::SeqCst) <= 1, "it began to contend, and that was all");

@@ -10,7 +10,8 @@ use hustings::transport::memory::MemoryNetwork;
 use hustings::transport::{Inbox, Transport, TransportError};
 use hustings::types::{GroupId, NodeId, TraceContext};
 
-use crate::support::electors::{builder, node, steady};
+use crate::support::electors::{node, steady, stop};
+use crate::support::virtual_time::{self, builder};
 use crate::support::waiting::{patiently, until, until_told};
 
 const GROUPS: [&str; 4] = ["billing", "mail", "reports", "search"];
@@ -40,15 +41,14 @@ async fn led(members: &[Vec<Elector>]) -> BTreeMap<NodeId, usize> {
     .await
 }
 
-/// Has the first member lead that group. On a busy machine its leader may change meanwhile.
+/// Makes the first member lead that group.
 async fn hand_over(members: &[Vec<Elector>], group: usize) {
-    loop {
-        let leader = until("somebody leads it", || members[0][group].leader()).await.node;
+    until_told("the first member takes over", async || {
+        let leader = members[0][group].leader()?.node;
         let at = (0..3).find(|at| node(*at) == leader).expect("a member");
-        if at == 0 || patiently(members[at][group].transfer_to(Some(node(0)))).await.is_ok() {
-            return;
-        }
-    }
+        (at == 0 || members[at][group].transfer_to(Some(node(0))).await.is_ok()).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -74,14 +74,12 @@ async fn each_group_has_a_leader_and_no_member_leads_them_all() {
     let shares: Vec<usize> = led(&members).await.into_values().collect();
     assert_eq!(shares.iter().sum::<usize>(), 4);
     assert!(shares.iter().all(|share| *share <= 2), "{shares:?}");
-    for elector in members.iter().flatten() {
-        patiently(elector.shutdown()).await;
-    }
+    stop(members.iter().flatten()).await;
 }
 
 /// The group alone leaves: the others go on, and the member with them.
 #[tokio::test]
-async fn a_group_leaves_on_its_own() {
+async fn shutting_down_one_group_leaves_the_others_running() {
     let network = MemoryNetwork::new(1);
     let members = members(&network).await;
     led(&members).await;
@@ -97,13 +95,11 @@ async fn a_group_leaves_on_its_own() {
         patiently(members[0][group].shutdown()).await;
     }
     assert!(!members[0][0].health().is_alive(), "the member has left with its last group");
-    for elector in members[1..].iter().flatten() {
-        patiently(elector.shutdown()).await;
-    }
+    stop(members[1..].iter().flatten()).await;
 }
 
 #[tokio::test]
-async fn groups_that_cannot_be_are_refused() {
+async fn empty_duplicate_and_invalid_group_names_are_refused() {
     let network = MemoryNetwork::new(1);
     let refused = async |groups: &[&str]| {
         let started = builder(&network, 1, 0).start_groups(groups.iter().copied()).await;
@@ -142,7 +138,7 @@ impl Transport for Unanswered {
 }
 
 #[tokio::test]
-async fn many_groups_campaign_by_turns_and_each_has_its_turn() {
+async fn many_groups_limit_concurrent_campaigns_and_none_starves() {
     const MANY: usize = 600;
     let transport = Unanswered::default();
     let builder = builder(&MemoryNetwork::new(1), 3, 0).transport(transport.clone());
@@ -162,7 +158,8 @@ async fn many_groups_send_fewer_heartbeats_unless_a_timing_is_given() {
     let given = builder(&MemoryNetwork::new(1), 1, 0);
     for (builder, groups, ms) in [(alone(), 200, 50), (alone(), 401, 150), (given, 401, 100)] {
         let names = (0..groups).map(|at| at.to_string());
-        let electors = builder.transport(Unanswered::default()).start_groups(names).await;
+        let electors =
+            virtual_time::apply(builder).transport(Unanswered::default()).start_groups(names).await;
         let state = electors.expect("they start")[0].collective_state().await.expect("it runs");
         assert_eq!((state.heartbeat.as_millis(), state.promise.as_millis()), (ms, 3 * ms));
     }

@@ -1,10 +1,11 @@
 //! Who leads, for whatever runs beside the work.
 
-use hustings::elector::{Elector, StartError};
+use hustings::elector::{Elector, StartError, TransferError};
 use hustings::message::ADVERTISED_LEN_MAX;
 use hustings::transport::memory::MemoryNetwork;
 
-use crate::support::electors::{builder, members_with, node};
+use crate::support::electors::{node, stop};
+use crate::support::virtual_time::{builder, members_with};
 use crate::support::waiting::{patiently, until, until_told};
 
 async fn work_until_lost(elector: Elector) {
@@ -34,7 +35,7 @@ async fn agreed(electors: &[&Elector]) -> usize {
 }
 
 #[tokio::test]
-async fn what_a_leader_advertises_is_known_wherever_it_is_known() {
+async fn the_advertised_value_is_known_after_a_restart_and_a_transfer() {
     let network = MemoryNetwork::new(1);
     let advertising =
         |at: usize, builder: hustings::ElectorBuilder| builder.advertise(format!("http://n{at}"));
@@ -54,18 +55,21 @@ async fn what_a_leader_advertises_is_known_wherever_it_is_known() {
 
     // The next leader has an address of its own.
     let next = (0..3).find(|at| *at != leader && *at != anew).expect("a third");
-    patiently(electors[leader].transfer_to(Some(node(next)))).await.expect("it hands over");
+    // The leader refuses until it has heard that the successor is willing.
+    let transfer = async || match electors[leader].transfer_to(Some(node(next))).await {
+        Err(TransferError::NoSuccessor) => None,
+        outcome => Some(outcome),
+    };
+    until_told("a successor", transfer).await.expect("it hands over");
     assert_eq!(agreed(&all).await, next);
-    for elector in &electors {
-        patiently(elector.shutdown()).await;
-    }
+    stop(&electors).await;
     for work in work {
         patiently(work).await.expect("no panic");
     }
 }
 
 #[tokio::test]
-async fn a_text_that_is_too_long_is_refused() {
+async fn an_advertised_value_that_is_too_long_is_refused() {
     let network = MemoryNetwork::new(1);
     let long = "x".repeat(ADVERTISED_LEN_MAX + 1);
     let error = builder(&network, 1, 0).advertise(long).start().await.expect_err("too long");
@@ -73,7 +77,7 @@ async fn a_text_that_is_too_long_is_refused() {
 }
 
 #[tokio::test]
-async fn the_leadership_is_there_for_as_long_as_the_work_runs() {
+async fn the_elector_exposes_the_leadership_only_while_the_work_runs() {
     let network = MemoryNetwork::new(1);
     let elector = builder(&network, 1, 0).start().await.expect("it starts");
     assert!(elector.leadership().is_none());
@@ -99,7 +103,7 @@ async fn the_leadership_is_there_for_as_long_as_the_work_runs() {
 
 /// The leader knows what each application says, until it says nothing any more.
 #[tokio::test]
-async fn what_each_application_says_reaches_the_leader() {
+async fn the_status_of_each_member_reaches_the_leader() {
     let network = MemoryNetwork::new(1);
     let electors = members_with(&network, 3, |_, builder| builder).await;
     let leader = until("a leader", || {
@@ -123,7 +127,5 @@ async fn what_each_application_says_reaches_the_leader() {
         elector.set_status("").expect("it runs");
     }
     says([None, None, Some("queue 9")]).await;
-    for elector in &electors {
-        patiently(elector.shutdown()).await;
-    }
+    stop(&electors).await;
 }
