@@ -60,7 +60,7 @@ fn a_name_with_control_characters_takes_one_row() {
 }
 
 #[test]
-fn nothing_usable_is_an_error_that_names_the_conventions() {
+fn input_without_agent_spans_is_an_error_that_names_the_conventions() {
     let no_calls = [("\"LLM\"", "\"CHAIN\""), ("\"TOOL\"", "\"CHAIN\"")];
     let (status, _, err) = on("openinference", &no_calls, &["costs"]);
     assert!(status == 2 && err.contains("has 1 agent span "), "{err}");

@@ -53,7 +53,7 @@ fn run_story(text: &str, flags: &[&str]) -> (i32, String, String, String) {
 const GOOD: &str = "nodes a b c\nstart a b c\nrun until leader\nexpect changes = 1\n";
 
 #[test]
-fn a_story_that_goes_as_expected_is_told() {
+fn a_passing_story_prints_its_events_and_exits_with_0() {
     let (status, out, err, file) = run_story(GOOD, &[]);
     assert_eq!((status, err.as_str()), (0, ""));
     assert!(out.contains("| ") && out.contains("elected leader of T1"), "{out}");
@@ -84,7 +84,7 @@ fn an_expectation_that_is_not_met_names_its_line() {
 }
 
 #[test]
-fn a_story_that_does_not_parse_is_pointed_at() {
+fn a_syntax_error_in_a_story_shows_its_line_and_column() {
     let (status, out, err, _) = run_story("nodes a b\n  start x\n", &[]);
     assert_eq!((status, out.as_str()), (2, ""));
     assert_eq!(
@@ -94,21 +94,21 @@ fn a_story_that_does_not_parse_is_pointed_at() {
 }
 
 #[test]
-fn a_story_that_is_not_there_is_named() {
+fn a_missing_story_file_is_named_in_the_error() {
     let (status, _, err) = run(&["sim", "run", "nowhere.txt"]);
     assert_eq!(status, 2);
     assert!(err.starts_with("nowhere.txt: "), "{err}");
 }
 
 #[test]
-fn the_stories_of_this_repository_hold() {
+fn a_story_of_this_repository_passes() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let output = hustings(&["sim", "run", "--quiet", "tests/stories/scenario_24_chain.txt"], root);
     assert_eq!(told(&output), (0, String::new(), String::new()));
 }
 
 #[test]
-fn a_hunt_tells_its_totals() {
+fn sim_hunt_prints_its_totals() {
     let (status, out, err) = run(&["sim", "hunt", "--seeds", "0..12", "--jobs", "2"]);
     assert_eq!((status, err.as_str()), (0, ""), "{out}");
     for words in ["12  seeds", "steps", "elections", "exclusive terms", "p50", "verdict: holds"] {
@@ -117,14 +117,14 @@ fn a_hunt_tells_its_totals() {
 }
 
 #[test]
-fn every_net_can_be_cast() {
+fn sim_hunt_runs_with_each_net_option() {
     for net in ["swarm", "promises", "disks", "volatile", "losses", "leases"] {
         assert_eq!(run(&["sim", "hunt", "--seeds", "5", "--net", net]).0, 0, "{net}");
     }
 }
 
 #[test]
-fn graphs_end_in_a_verdict() {
+fn sim_graph_prints_its_cases_and_a_verdict() {
     let (status, out, _) = run(&["sim", "graph", "--nodes", "3", "--jobs", "2"]);
     assert_eq!(status, 0, "{out}");
     for words in [
@@ -142,7 +142,7 @@ fn graphs_end_in_a_verdict() {
 
 /// By the samples of a real run.
 #[test]
-fn recorded_elections_are_judged() {
+fn check_and_who_report_on_recorded_elections() {
     let sample =
         |node| format!("{}/tests/trace/samples/{node}.journal.gz", env!("CARGO_MANIFEST_DIR"));
     let [a, b, c] = ["a", "b", "c"].map(sample);
@@ -160,7 +160,7 @@ fn recorded_elections_are_judged() {
 
 /// By the trace of a task whose leader was killed.
 #[test]
-fn what_agents_did_is_told() {
+fn request_costs_and_graph_report_on_a_recorded_task() {
     let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/trace/samples/delegation.json.gz");
     let (status, out, err) = run(&["request", sample]);
     assert_eq!((status, &*err), (0, ""), "{out}");
@@ -188,7 +188,7 @@ fn what_agents_did_is_told() {
 }
 
 #[test]
-fn what_is_asked_wrongly_is_named() {
+fn an_invalid_argument_is_named_and_exits_with_2() {
     for (arguments, culprit) in [
         (&["sim", "hunt", "--seeds", "9..2"][..], "9..2"),
         (&["sim", "hunt", "--seeds", "few"], "few"),
@@ -213,7 +213,7 @@ fn what_is_asked_wrongly_is_named() {
 /// Ctrl-C stops a hunt, which prints its totals so far.
 #[cfg(target_os = "linux")]
 #[test]
-fn an_interrupted_hunt_tells_its_totals() {
+fn an_interrupted_hunt_prints_its_totals() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut command = Command::new(env!("CARGO_BIN_EXE_hustings"));
     command.args(["sim", "hunt", "--seeds", "0..1000000000"]).current_dir(directory.path());
@@ -259,7 +259,7 @@ fn disk(directory: &Path) -> FileStorage {
 }
 
 #[test]
-fn a_disk_is_shown_also_while_it_is_in_use() {
+fn disk_show_reads_a_directory_that_is_in_use() {
     let directory = tempfile::tempdir().expect("a directory");
     let held = disk(&directory.path().join("a"));
     let show = || told(&hustings(&["disk", "show", "a"], directory.path()));
@@ -289,7 +289,7 @@ fn a_disk_is_shown_also_while_it_is_in_use() {
 
 /// It prints the change, writes it only with `--yes`, and never under a running member.
 #[test]
-fn a_member_that_is_left_is_recovered_on_demand() {
+fn disk_recover_writes_only_with_yes_and_to_an_unused_directory() {
     let directory = tempfile::tempdir().expect("a directory");
     let held = disk(&directory.path().join("a"));
     let recover = |flags: &[&str]| {
@@ -399,7 +399,7 @@ pub(super) async fn ask(arguments: &[&str]) -> (i32, String, String) {
 }
 
 #[tokio::test]
-async fn status_shows_who_leads_and_who_does_not_answer() {
+async fn status_shows_the_leader_and_unreachable_members() {
     let (electors, addresses) = members().await;
     // Nobody works: they lead idly, which is told after a while.
     let work = electors.iter().cloned().map(|elector| {
@@ -455,7 +455,7 @@ async fn status_shows_who_leads_and_who_does_not_answer() {
 }
 
 #[test]
-fn an_address_that_is_none_is_explained() {
+fn an_address_without_a_port_is_explained() {
     let (status, out, _) = run(&["status", "planner-0"]);
     assert_eq!(status, 1);
     assert!(out.contains("planner-0 is not an address: a port is missing"), "{out}");
@@ -463,7 +463,7 @@ fn an_address_that_is_none_is_explained() {
 
 /// Each change is a line, at once.
 #[tokio::test]
-async fn watch_tells_each_change() {
+async fn watch_prints_each_change() {
     watch(&[], "planner/main: n", "planner/main n2: does not answer: connection refused").await;
 }
 
@@ -505,7 +505,7 @@ async fn watch(flags: &[&str], first: &str, then: &str) {
 }
 
 #[test]
-fn without_a_terminal_a_screen_says_what_to_use_instead() {
+fn without_a_terminal_the_tui_names_an_alternative() {
     for (arguments, instead) in [
         (&["sim", "watch"][..], "`cargo run --example watch`"),
         (&["watch", "--tui", "127.0.0.1:1"][..], "`hustings watch` without --tui"),
@@ -547,7 +547,7 @@ fn on_a_terminal(end: impl FnOnce(&mut ChildStdin, &str)) -> (bool, String) {
 /// A screen whose terminal is closed ends, and does not wait for keys for ever.
 #[test]
 #[ignore = "needs script (util-linux)"]
-fn a_screen_does_not_outlive_its_terminal() {
+fn the_tui_exits_when_its_terminal_closes() {
     let parent = |process: &str| {
         let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
         Some(status.split_once("PPid:")?.1.split_whitespace().next()?.to_owned())
@@ -571,7 +571,7 @@ fn a_screen_does_not_outlive_its_terminal() {
 
 #[test]
 #[ignore = "needs script (util-linux)"]
-fn the_terminal_is_given_back_after_a_key_and_after_a_signal() {
+fn the_terminal_is_restored_after_a_key_and_after_a_signal() {
     let quits = |keys: &mut ChildStdin, _: &str| keys.write_all(b"q").expect("a key");
     let interrupts = |keys: &mut ChildStdin, _: &str| keys.write_all(b"\x03").expect("a key");
     let terminates = |_: &mut ChildStdin, process: &str| {

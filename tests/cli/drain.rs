@@ -106,7 +106,7 @@ async fn a_drain_covers_all_groups_and_equal_priorities_do_not_fail_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_drain_says_what_it_could_not_store() {
+async fn a_drain_that_cannot_be_stored_is_reported() {
     let site = Site::new();
     let volatile = start_one(site.member(0, &[]).volatile()).await;
     ready([&volatile]).await;

@@ -183,13 +183,13 @@ fn another_format_is_named_with_a_remedy() {
 
 #[cfg(unix)]
 #[test]
-fn the_name_of_a_file_reaches_no_terminal_raw() {
+fn control_characters_in_a_file_name_are_escaped() {
     let (_, _, err) = on(&["why"], &[("a\x1b[2J", b"text")]);
     assert!(err.contains(r"a\u{1b}[2J") && !err.contains('\x1b'), "{err}");
 }
 
 #[test]
-fn bombs_are_refused() {
+fn decompression_bombs_are_refused() {
     // A zstd frame of 100 GB: blocks of 128 KiB that repeat one byte.
     let blocks = b"\x02\0\x10x".repeat(800_000);
     let bomb = [b"\x28\xb5\x2f\xfd\0\x58", &blocks[..]].concat();
@@ -270,7 +270,7 @@ fn a_cluster_or_group_is_selected_by_the_name_that_is_listed() {
 
 /// The clock of b is 2 s ahead, so that a cut in time separates votes from their elections.
 #[test]
-fn no_slice_of_time_shows_a_violation() {
+fn no_time_window_of_a_correct_run_shows_a_violation() {
     for sample in [JOURNALS, &["otlp.jsonl.gz"]] {
         let files: Vec<String> =
             sample.iter().map(|file| samples::path(file).display().to_string()).collect();
@@ -297,7 +297,7 @@ fn a_trace_id_may_lack_its_leading_zeros() {
 }
 
 #[test]
-fn only_the_flags_of_backends_stand_under_their_heading() {
+fn the_help_lists_only_backend_flags_under_their_heading() {
     for command in ["why", "render", "costs", "check"] {
         let (_, help, _) = run(&[command, "--help"]);
         let section = help.split_once("Backends:").expect("a heading").1;

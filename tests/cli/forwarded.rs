@@ -186,7 +186,7 @@ async fn watch_follows_a_failover_away_from_the_member_that_it_was_given() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_page_of_a_proxy_is_neither_shown_nor_taken_for_an_answer() {
+async fn an_error_page_of_a_proxy_is_neither_printed_nor_taken_for_a_status() {
     for (code, kind) in [(502, "text/html"), (200, "text/html"), (504, "text/plain; charset=utf-8")]
     {
         let (listener, address) = listen().await;

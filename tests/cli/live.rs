@@ -75,7 +75,7 @@ async fn every_command_reads_all_members_through_one_and_names_those_without_a_j
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn filters_apply_and_files_make_up_for_a_member_that_is_down() {
+async fn filters_apply_and_files_replace_the_journal_of_a_member_that_is_down() {
     let site = Site::new();
     let all = three(&site).await;
     let (address, down) = (&site.addresses[0], &site.addresses[1]);
@@ -180,7 +180,7 @@ fn journal_answer(node: &str, time: Duration) -> hyper::http::response::Builder 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_present_is_that_of_the_members_clocks() {
+async fn the_current_time_is_taken_from_the_members_clocks() {
     const BEHIND: Duration = Duration::from_secs(3 * 24 * 3600);
     let site = Site::new();
     let (status, journal) = recorded(&site).await;

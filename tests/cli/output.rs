@@ -82,7 +82,7 @@ fn simulations_print_the_same_figures_as_json() {
 }
 
 #[test]
-fn names_from_files_and_arguments_stay_text() {
+fn names_from_files_and_arguments_are_escaped() {
     let name = format!("b{HOSTILE}");
     let journals: String = samples::JOURNALS.iter().copied().map(samples::plain).collect();
     let file = tempfile::NamedTempFile::new().expect("a file");

@@ -64,7 +64,7 @@ async fn tempo_is_asked_for_the_given_trace_cluster_time_and_tenant() {
 }
 
 #[tokio::test]
-async fn a_sign_of_life_from_a_search_reads_like_its_span() {
+async fn a_liveness_record_from_a_search_reads_like_its_span() {
     let text = |key: &str, value: &str| json!({ "key": key, "value": { "stringValue": value } });
     let of = |key: &str, kind: &str, value: Value| json!({ "key": key, "value": { kind: value } });
     let span = json!({

@@ -113,7 +113,7 @@ fn every_rule_names_checks_that_cite_it() {
 }
 
 #[test]
-fn a_page_and_a_source_that_differ_are_seen() {
+fn undefined_and_unchecked_rules_are_reported() {
     let defined = defined(
         "| **S1** | One leader. | paper | `a.rs`, `b.rs` |\n| **S2** | One vote. | paper | none |\n",
     );

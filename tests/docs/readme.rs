@@ -22,13 +22,13 @@ fn manifest(key: &str) -> &'static str {
 }
 
 #[test]
-fn the_minimum_rust_version_is_the_manifests() {
+fn the_minimum_rust_version_matches_the_manifest() {
     let stated = format!("Minimum supported Rust version: **{}**", manifest("rust-version"));
     assert!(README.contains(&stated), "the README should say: {stated}");
 }
 
 #[test]
-fn the_version_of_opentelemetry_is_the_manifests() {
+fn the_opentelemetry_version_matches_the_manifest() {
     let minor = |version: &str| version.split('.').take(2).collect::<Vec<_>>().join(".");
     let (own, api) = (minor(manifest("version")), minor(manifest("opentelemetry")));
     let stated = format!("hustings {own} speaks **{api}** of `opentelemetry`");
@@ -36,7 +36,7 @@ fn the_version_of_opentelemetry_is_the_manifests() {
 }
 
 #[test]
-fn the_defaults_are_the_codes() {
+fn the_documented_defaults_match_the_code() {
     let timing = Timing::default();
     let rows = [
         ("heartbeat", Millis(timing.heartbeat).to_string()),

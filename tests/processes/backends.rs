@@ -151,7 +151,7 @@ fn jaeger_traces(page: &str, service: &str) -> Option<Vec<Vec<Span>>> {
 
 #[test]
 #[ignore = "needs jaeger"]
-fn jaeger_shows_who_asked_whom_and_why() {
+fn jaeger_shows_each_vote_request_with_its_voter_and_reason() {
     let (_jaeger, page, [endpoint, _]) = jaeger();
     let (first, second) =
         two_elections(&endpoint, None, &[], |service| jaeger_traces(&page, service));
@@ -198,7 +198,7 @@ fn jaeger_shows_who_asked_whom_and_why() {
 /// By gRPC, and by HTTP with gzip.
 #[test]
 #[ignore = "needs jaeger"]
-fn in_jaeger_a_clock_that_is_ahead_still_reads_in_order() {
+fn jaeger_orders_spans_correctly_despite_clock_skew() {
     let (_jaeger, page, endpoints) = jaeger();
     let http = [
         ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
@@ -274,7 +274,7 @@ fn leave_as_leader(cluster: &mut Cluster, gone: &[&str]) -> String {
 /// round that ends a gap may be kept.
 #[test]
 #[ignore = "needs otelcol"]
-fn the_collector_keeps_the_story_and_no_heartbeat() {
+fn the_collector_keeps_elections_and_drops_routine_heartbeats() {
     let (collector, [endpoint, _]) = otelcol(&["otelcol.yaml"], "0", None);
     let file = collector.folder().join("traces.jsonl");
     let kept = || -> Vec<Span> {
@@ -319,7 +319,7 @@ fn the_collector_keeps_the_story_and_no_heartbeat() {
 /// The alerts say what their own test says that they say.
 #[test]
 #[ignore = "needs promtool"]
-fn the_rules_pass_their_own_test() {
+fn the_alert_rules_pass_their_promtool_tests() {
     let promtool = find("promtool");
     let tests = ["rules_test.yaml", "rules_restarts_test.yaml"].map(|file| ("test", file));
     for (what, file) in [("check", "rules.yaml")].into_iter().chain(tests) {
@@ -336,7 +336,7 @@ fn the_rules_pass_their_own_test() {
 /// where it is.
 #[test]
 #[ignore = "needs otelcol, java and HUSTINGS_ZIPKIN_JAR"]
-fn zipkin_shows_the_tree_by_way_of_the_collector() {
+fn zipkin_shows_the_span_tree_through_the_collector() {
     let jar = std::env::var_os("HUSTINGS_ZIPKIN_JAR")
         .expect("set HUSTINGS_ZIPKIN_JAR to Zipkin's server jar");
     let java = find("java");

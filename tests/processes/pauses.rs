@@ -24,7 +24,7 @@ fn line_with(cluster: &Cluster, id: &str, text: &str) -> String {
 
 /// The pauses are shorter than the tolerance by what the signals may take on a busy machine.
 #[test]
-fn pauses_of_any_members_cost_no_work() {
+fn pauses_within_the_tolerance_do_not_interrupt_the_work() {
     let (cluster, leader) = led(&["--tolerate-pauses", "2000"]);
     let followers: Vec<&str> = IDS.into_iter().filter(|id| *id != leader).collect();
     for id in &followers {
@@ -70,7 +70,7 @@ fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
 }
 
 #[test]
-fn a_lease_lost_to_a_stall_names_a_tolerance_that_bears_it() {
+fn a_lease_lost_to_a_stall_logs_a_sufficient_tolerance() {
     for is_own in [true, false] {
         let (cluster, leader) = led(&["--tolerate-pauses", "600"]);
         let paused: Vec<&str> = IDS.into_iter().filter(|id| (*id == leader) == is_own).collect();

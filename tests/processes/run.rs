@@ -109,7 +109,7 @@ fn exit_0_keeps_the_member_and_its_leadership_until_a_transfer() {
 }
 
 #[test]
-fn restart_always_runs_it_again_with_backoff_under_the_same_fence() {
+fn restart_always_reruns_the_command_with_backoff_under_the_same_fence() {
     let began = Instant::now();
     let cluster = Cluster::single(&["--restart", "always"], "note start");
     assert_eq!(cluster.note("start", 4).fence, cluster.note("start", 0).fence);

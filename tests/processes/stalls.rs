@@ -59,7 +59,7 @@ fn a_suspended_leader_wakes_without_its_leadership_and_does_not_campaign() {
 }
 
 #[test]
-fn a_suspended_follower_reads_what_came_before_it_campaigns() {
+fn a_resumed_follower_reads_queued_heartbeats_before_it_campaigns() {
     let (mut cluster, leader) = led();
     let term = elected_in(&cluster, &leader);
     let still = ["a", "b", "c"].into_iter().find(|id| *id != leader).expect("a follower");

@@ -94,7 +94,7 @@ fn run(signal: &str) -> Option<Run> {
 }
 
 #[test]
-fn after_a_kill_only_the_step_in_hand_is_repeated_and_the_gap_is_the_outage() {
+fn after_a_kill_only_the_running_step_is_repeated_and_the_gap_is_the_outage() {
     let Some(run) = run("KILL") else { return };
     assert_eq!(run.begun(), ["research", "write", "write", "review"]);
     assert!(run.answers[0] != run.answers[1] && run.answers[1] == run.answers[2]);
@@ -105,7 +105,7 @@ fn after_a_kill_only_the_step_in_hand_is_repeated_and_the_gap_is_the_outage() {
 }
 
 #[test]
-fn after_sigterm_the_step_in_hand_commits_and_is_not_repeated() {
+fn after_sigterm_the_running_step_commits_and_is_not_repeated() {
     let Some(run) = run("TERM") else { return };
     assert_eq!(run.begun(), ["research", "write", "review"]);
     assert!(run.answers[0] == run.answers[1] && run.answers[1] != run.answers[2]);

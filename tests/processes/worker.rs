@@ -29,7 +29,7 @@ struct Report {
 
 #[test]
 #[ignore = "needs jaeger and worker-python"]
-fn each_report_leads_to_its_election_and_an_old_fence_is_refused() {
+fn each_report_links_to_its_election_and_an_old_fence_is_refused() {
     let (_jaeger, page, [_, endpoint]) = jaeger();
     let (folder, addresses) = (tempfile::tempdir().unwrap(), addresses());
     let database = folder.path().join("reports.db");

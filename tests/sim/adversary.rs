@@ -6,7 +6,7 @@ use hustings::sim::adversary;
 /// The same seed gives the same run, to the last event, whatever is kept of it as text and whatever
 /// is judged.
 #[test]
-fn a_seed_is_a_run() {
+fn the_same_seed_gives_the_same_run() {
     for seed in 1..=3 {
         let first = adversary::run(seed, Detail::Hash);
         assert_eq!(first.fingerprint, adversary::run(seed, Detail::All).fingerprint);

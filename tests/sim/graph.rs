@@ -30,13 +30,13 @@ fn judge(cases: &[Case]) -> Survey {
 }
 
 #[test]
-fn every_graph_of_three_nodes_one_way_links_included() {
+fn properties_hold_in_every_directed_graph_of_three_nodes() {
     let survey = judge(&all(Graph::directed(3)));
     assert_eq!((survey.cases, survey.connected, survey.kept), (768, 444, 336));
 }
 
 #[test]
-fn every_graph_of_four_nodes() {
+fn properties_hold_in_graphs_of_four_nodes() {
     let cases: Vec<Case> = all(Graph::undirected(4)).into_iter().step_by(THINNED).collect();
     let survey = judge(&cases);
     assert_eq!(survey.cases, 2048 / THINNED);
@@ -45,14 +45,14 @@ fn every_graph_of_four_nodes() {
 
 /// A sample: the tool runs them all.
 #[test]
-fn a_sample_of_the_graphs_of_five_nodes() {
+fn properties_hold_in_sampled_graphs_of_five_nodes() {
     let sample: Vec<Case> = all(Graph::undirected(5)).into_iter().step_by(41 * THINNED).collect();
     let survey = judge(&sample);
     assert!(survey.connected > 1800 / THINNED && survey.kept > 1200 / THINNED, "{survey:?}");
 }
 
 #[test]
-fn a_sample_of_the_graphs_of_four_nodes_with_one_way_links() {
+fn properties_hold_in_sampled_directed_graphs_of_four_nodes() {
     let sample: Vec<Case> = all(Graph::directed(4)).into_iter().step_by(79 * THINNED).collect();
     let survey = judge(&sample);
     let lost = survey.cases - survey.connected;
@@ -61,7 +61,7 @@ fn a_sample_of_the_graphs_of_four_nodes_with_one_way_links() {
 
 /// The same cases come out the same to the last bit, whatever runs beside what.
 #[test]
-fn outcomes_do_not_depend_on_the_threads() {
+fn outcomes_do_not_depend_on_the_number_of_threads() {
     let some: Vec<Case> = all(Graph::undirected(5)).into_iter().step_by(1009).collect();
     let [one, three] = [1, 3].map(|jobs| survey(&some, jobs, &|_| true));
     assert_eq!(one, three);
@@ -69,7 +69,7 @@ fn outcomes_do_not_depend_on_the_threads() {
 
 /// What is broken off counts what was finished before it.
 #[test]
-fn a_survey_that_is_broken_off_counts_what_ran() {
+fn an_interrupted_survey_counts_the_finished_cases() {
     let all = all(Graph::undirected(3));
     let survey = survey(&all, JOBS, &|done| done < 10);
     assert!((1..all.len()).contains(&survey.cases), "{}", survey.cases);

@@ -73,7 +73,7 @@ fn no_leadership_without_work_outlasts_two_timeouts() {
 }
 
 #[test]
-fn somebody_leads_where_nobody_contends() {
+fn a_leader_is_elected_when_no_member_contends() {
     let timing = Timing::default();
     for seed in 0..50 {
         let mut cluster = Cluster::new(seed, &NAMES[..3], &timing, Detail::Hash).expect("names");

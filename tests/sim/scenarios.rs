@@ -318,7 +318,7 @@ impl Race {
 /// One of three waits, and says for whom. Two with empty disks form no cluster while a third may
 /// remember one.
 #[test]
-fn scenario_32_nobody_founds_alone_and_an_old_minority_stays_apart() {
+fn scenario_32_no_cluster_bootstraps_while_a_member_is_missing_or_has_old_state() {
     let mut alone = cluster(1, 3);
     alone.start(0);
     alone.run_for(Duration::from_secs(30));
@@ -423,7 +423,7 @@ mod addresses {
 
     /// Identity is the node id: the same members with the same disks continue at other ports.
     #[tokio::test]
-    async fn scenario_33_all_addresses_change_at_once_and_the_cluster_goes_on() {
+    async fn scenario_33_a_leader_is_elected_after_all_addresses_change_at_once() {
         let dir = tempfile::tempdir().expect("a directory");
         let electors = start_all(dir.path(), |_, addresses| addresses.to_vec()).await;
         let term = led(&electors, &[0, 1, 2]).await;
@@ -439,7 +439,7 @@ mod addresses {
     /// machine too. It answers itself that it is not meant, is not mistaken for a second n0, and
     /// takes part by the connections of the others.
     #[tokio::test]
-    async fn scenario_33_a_name_that_resolves_to_self_harms_nobody() {
+    async fn scenario_33_a_peer_name_that_resolves_to_self_stops_no_member() {
         for unspecified in [false, true] {
             let dir = tempfile::tempdir().expect("a directory");
             let electors = start_all(dir.path(), |at, addresses| {
@@ -473,7 +473,7 @@ mod addresses {
 /// With random priorities the nodes with the highest cannot win: they are gone, isolated from all
 /// others but one, or paused. Somebody else leads within ten election timeouts, in a term that rose by little.
 #[test]
-fn scenario_34_the_favourites_cannot_win_and_another_leads() {
+fn scenario_34_a_lower_priority_leads_when_the_highest_cannot_win() {
     for seed in 0..300_u64 {
         let mut cluster = cluster(seed, 5);
         let mut chance = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
@@ -583,7 +583,7 @@ async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
 
 /// A node that never led never started work: nothing is stopped, and no event reports an end.
 #[tokio::test]
-async fn scenario_37_nothing_is_stopped_that_never_started() {
+async fn scenario_37_a_member_that_never_led_reports_no_end_of_work() {
     let network = MemoryNetwork::new(1);
     let (calls, ends) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let seen = ends.clone();

@@ -29,7 +29,7 @@ fn side_by_side(seeds: u64, run: fn(Range<u64>)) {
 }
 
 #[test]
-fn seeds_of_the_machine_hold() {
+fn random_faults_on_nodes_violate_no_property() {
     side_by_side(80 * DOSES, |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive, mut commits, mut wipes) = (0, 0, 0, 0);
@@ -51,7 +51,7 @@ fn seeds_of_the_machine_hold() {
 }
 
 #[test]
-fn seeds_of_the_adversary_hold() {
+fn adversarial_schedules_violate_no_property() {
     side_by_side(200 * DOSES, |seeds| {
         let runs = seeds.end - seeds.start;
         let (mut chains, mut exclusive) = (Chains::default(), 0);
@@ -73,7 +73,7 @@ fn seeds_of_the_adversary_hold() {
 }
 
 #[test]
-fn seeds_of_the_whole_stack_hold() {
+fn random_faults_on_electors_violate_no_property() {
     side_by_side(12 * DOSES, |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive) = (0, 0);
@@ -96,7 +96,7 @@ fn seeds_of_the_whole_stack_hold() {
 
 /// The same seed gives the same run, to the last act.
 #[test]
-fn a_seed_of_the_whole_stack_is_a_run() {
+fn the_same_seed_gives_the_same_run_of_electors() {
     for seed in 0..DOSES * 5 / 4 {
         let first = stack::run(seed, Detail::Hash);
         let second = stack::run(seed, Detail::All);
@@ -111,7 +111,7 @@ fn a_seed_of_the_whole_stack_is_a_run() {
 }
 
 #[test]
-fn seeds_with_an_operator_hold() {
+fn random_operator_actions_violate_no_property() {
     side_by_side(24 * DOSES, |seeds| {
         let runs = seeds.end - seeds.start;
         let mut actions = stack::Actions::default();
@@ -132,7 +132,7 @@ fn seeds_with_an_operator_hold() {
 
 /// The product draws random numbers for a recovery, which must not reach the run.
 #[test]
-fn a_seed_with_an_operator_is_a_run() {
+fn the_same_seed_gives_the_same_run_with_a_recovery() {
     let recovers = |(_, (_, actions)): &(u64, (_, stack::Actions))| {
         actions.all().any(|(name, count)| name.starts_with("recover") && count > 0)
     };
@@ -144,7 +144,7 @@ fn a_seed_with_an_operator_is_a_run() {
 
 /// Whatever a seed does can be told: the story gives the same events as the seed.
 #[test]
-fn a_seed_is_a_story() {
+fn the_story_of_a_seed_gives_the_same_events_as_the_seed() {
     for bias in Bias::ALL {
         for seed in 0..DOSES {
             let story = swarm::story(seed, bias);
@@ -162,7 +162,7 @@ fn a_seed_is_a_story() {
 
 /// Stores that forget keep what their documentation promises.
 #[test]
-fn seeds_of_volatile_stores_hold() {
+fn random_faults_with_volatile_storage_violate_no_property() {
     for seed in 0..10 * DOSES {
         let report = swarm::run(seed, Bias::Volatile, Detail::Hash);
         assert!(

@@ -6,7 +6,7 @@ use hustings::sim::stack;
 
 /// Seeds in which the checker once reported a violation where there was none.
 #[test]
-fn a_cluster_is_not_blamed_for_earlier_faults() {
+fn seeds_that_once_gave_false_violations_pass() {
     // The leader's disk hung until the faults ended, and its work took a second to end.
     let gives_way = 38_225;
     // A member had reached a quorum of the members that it knew, while one of them was removed.
@@ -19,7 +19,7 @@ fn a_cluster_is_not_blamed_for_earlier_faults() {
 
 /// A seed without a violation has no story.
 #[test]
-fn only_a_failing_seed_is_told() {
+fn shrinking_a_passing_seed_gives_no_story() {
     assert_eq!(stack::shrink(0, 10), None);
 }
 

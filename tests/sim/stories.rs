@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use hustings::sim::story::Story;
 
 #[test]
-fn every_story_goes_as_it_is_told() {
+fn every_story_gives_its_recorded_output() {
     let wanted = std::env::var("HUSTINGS_STORY").unwrap_or_default();
     let rewrite = std::env::var_os("HUSTINGS_REWRITE").is_some_and(|value| value == "1");
     let files: Vec<PathBuf> =
@@ -66,7 +66,7 @@ fn run(file: &Path, rewrite: bool) -> Result<(), String> {
 /// Each scenario has a story, or a test if it needs a real disk, socket or user, named after its
 /// number.
 #[test]
-fn every_scenario_is_told_or_tested_under_its_number() {
+fn every_scenario_number_has_a_story_or_a_test() {
     const SCENARIOS: u32 = 48;
     let stories: String = files().iter().map(|file| name(file) + "\n").collect();
     let tests = fs::read_to_string(directory().with_file_name("sim/scenarios.rs"))

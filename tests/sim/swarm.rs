@@ -9,7 +9,7 @@ use hustings::sim::swarm::{self, Bias};
 
 /// The same seed gives the same run, to the last event.
 #[test]
-fn a_seed_is_a_run() {
+fn the_same_seed_gives_the_same_run() {
     for seed in [1, 2, 3] {
         let first = swarm::run(seed, Bias::None, Detail::Hash);
         let second = swarm::run(seed, Bias::None, Detail::All);
@@ -51,7 +51,7 @@ fn pinned_seeds_replay_to_the_last_event() {
 
 /// What stories require is able to fail: with every third message lost, leaders change.
 #[test]
-fn what_must_come_right_can_go_wrong() {
+fn a_liveness_requirement_fails_under_message_loss() {
     let script = "nodes a b\nstart a b\nrun until leader\nlink all delay=1ms loss=0.3\nrequire V12 for 30s\n";
     let told = Story::parse("s", script).expect("parses").tell();
     assert!(

@@ -90,7 +90,7 @@ fn without_a_quorum(names: &[&str], left: usize, journal: Journal) -> Witness {
 }
 
 #[test]
-fn a_member_left_alone_says_it_in_few_words_and_its_end_in_full() {
+fn one_of_three_without_a_quorum_logs_little_and_records_the_recovery_in_full() {
     if process::passed_in_child() {
         return;
     }
@@ -98,7 +98,7 @@ fn a_member_left_alone_says_it_in_few_words_and_its_end_in_full() {
 }
 
 #[test]
-fn two_of_five_that_answer_each_other_say_it_in_few_words() {
+fn two_of_five_without_a_quorum_log_little_and_record_the_recovery_in_full() {
     if process::passed_in_child() {
         return;
     }

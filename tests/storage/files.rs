@@ -63,20 +63,20 @@ fn settled() -> TempDir {
 }
 
 #[test]
-fn files_keep_the_contract() {
+fn file_storage_passes_the_storage_contract() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     contract::check(|| open(dir.path())).unwrap();
 }
 
 #[test]
-fn the_volatile_storage_keeps_the_contract_and_forgets() {
+fn volatile_storage_passes_the_contract_and_reports_that_it_is_volatile() {
     contract::check(VolatileStorage::new).unwrap();
     assert!(VolatileStorage::new().is_volatile() && !open(settled().path()).is_volatile());
 }
 
 /// The suite must find those who break it.
 #[test]
-fn the_contract_finds_a_storage_that_breaks_it() {
+fn a_faulty_storage_fails_the_contract() {
     let run = |how, forgets: bool| {
         let disk = Arc::default();
         contract::check(|| Breaks {
@@ -157,7 +157,7 @@ impl Storage for Breaks {
 }
 
 #[test]
-fn a_missing_directory_is_created_with_those_above_it() {
+fn a_missing_directory_is_created_with_its_parents() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let deep = dir.path().join("a/b/c");
     open(&deep).save(&[(main_group(), state(1))]).expect("a sound disk");
@@ -166,7 +166,7 @@ fn a_missing_directory_is_created_with_those_above_it() {
 
 /// PROPERTIES D3, with the bytes of a real file.
 #[test]
-fn rot_of_any_byte_of_one_slot_is_survived_and_of_both_refused() {
+fn corruption_of_one_slot_is_survived_and_of_both_is_refused() {
     let dir = settled();
     let sound = fs::read(file_in(dir.path())).expect("the file");
     assert_eq!(sound.len(), 2 * slot::SLOT_LEN, "it has its full size from the start");
@@ -190,7 +190,7 @@ fn rot_of_any_byte_of_one_slot_is_survived_and_of_both_refused() {
 }
 
 #[test]
-fn a_rotten_slot_is_repaired_by_settling() {
+fn settle_repairs_a_corrupt_slot() {
     let dir = settled();
     let sound = fs::read(file_in(dir.path())).expect("the file");
     for at in [50, slot::SLOT_LEN + 50] {
@@ -205,7 +205,7 @@ fn a_rotten_slot_is_repaired_by_settling() {
 }
 
 #[test]
-fn a_save_writes_one_slot_and_settling_the_other() {
+fn save_writes_one_slot_and_settle_writes_the_other() {
     let dir = settled();
     let halves = || {
         let bytes = fs::read(file_in(dir.path())).expect("the file");
@@ -225,7 +225,7 @@ fn a_save_writes_one_slot_and_settling_the_other() {
 }
 
 #[test]
-fn files_of_others_and_of_newer_releases_are_refused_and_not_touched() {
+fn files_of_other_members_and_newer_releases_are_refused_and_unchanged() {
     let dir = settled();
     let before = fs::read(file_in(dir.path())).expect("the file");
     for (in_cluster, as_node) in [("another", "a"), ("contract", "b")] {
@@ -273,7 +273,7 @@ fn crc32(bytes: &[u8]) -> u32 {
 }
 
 #[test]
-fn what_a_crashed_creation_left_is_not_taken_for_a_state() {
+fn a_staged_file_left_by_a_crash_is_ignored() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     fs::write(dir.path().join("group-main.state.new"), b"hust").expect("a file");
     assert_eq!(load(dir.path()).expect("a sound disk"), None);
@@ -306,7 +306,7 @@ fn a_file_in_the_place_of_a_directory_is_refused_with_advice() {
 /// A staged file whose sync failed is not taken up again: each attempt is a file of its own.
 #[cfg(unix)]
 #[test]
-fn starting_over_takes_a_new_file_each_time() {
+fn start_over_creates_a_new_file_each_time() {
     use std::os::unix::fs::MetadataExt;
 
     let dir = settled();
@@ -324,7 +324,7 @@ fn starting_over_takes_a_new_file_each_time() {
 }
 
 #[test]
-fn a_directory_serves_one_at_a_time() {
+fn a_directory_in_use_cannot_be_opened_again() {
     let dir = settled();
     let held = open(dir.path());
     let error = try_open(dir.path()).expect_err("it is held in this process");
@@ -357,7 +357,7 @@ fn a_directory_held_by_another_process_is_free_when_that_one_is_killed() {
 /// Root ignores permissions: then another user's process must be refused.
 #[cfg(unix)]
 #[test]
-fn what_may_not_be_written_is_refused_with_advice() {
+fn missing_write_permission_is_refused_with_advice() {
     if process::is_child() {
         return actor();
     }

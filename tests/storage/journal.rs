@@ -312,7 +312,7 @@ fn told(lines: impl IntoIterator<Item = Result<Line, JournalError>>) -> Vec<Stri
 }
 
 #[test]
-fn every_kind_of_event_comes_back_as_it_was() {
+fn every_kind_of_event_survives_a_round_trip() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("n3.journal");
     let who = identity("n3", 2);
@@ -347,7 +347,7 @@ fn every_kind_of_event_comes_back_as_it_was() {
 /// One line of each kind, as release 0.1 wrote it. What it did not say reads as zero, or as the
 /// likeliest cause.
 #[test]
-fn a_journal_of_version_1_is_read_in_the_words_of_today() {
+fn a_version_1_journal_is_read_as_current_events() {
     let former = include_bytes!("journal/version_1.jsonl");
     let read: Vec<EventKind> = lines(former)
         .into_iter()
@@ -386,7 +386,7 @@ fn as_version_1_told(mut kind: EventKind) -> EventKind {
 }
 
 #[test]
-fn codes_are_the_names_in_the_file() {
+fn enum_values_are_written_as_their_codes() {
     let kind = EventKind::ElectionEnded {
         outcome: Outcome::PreVoteRefused,
         trigger: Trigger::Startup,
@@ -428,7 +428,7 @@ fn a_second_start_appends_with_a_header_of_its_own() {
 /// itself.
 #[cfg(unix)]
 #[test]
-fn a_file_that_was_taken_away_is_opened_anew() {
+fn a_file_rotated_by_another_program_is_reopened() {
     let dir = tempfile::tempdir().expect("a directory");
     let (path, old) = (dir.path().join("n3.journal"), dir.path().join("n3.journal.1"));
     let who = identity("n3", 1);
@@ -455,7 +455,7 @@ fn a_file_that_was_taken_away_is_opened_anew() {
 
 /// The newest events are there, in one row over both files, and each file can be read alone.
 #[test]
-fn a_full_file_makes_room_for_the_next() {
+fn a_full_file_is_rotated_and_keeps_the_newest_events() {
     const BYTES_MAX: u64 = 20_000;
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("n3.journal");
@@ -482,7 +482,7 @@ fn a_full_file_makes_room_for_the_next() {
 /// What cannot be opened anew is told, and the gap, too, once it can.
 #[cfg(unix)]
 #[test]
-fn a_journal_without_a_directory_is_told() {
+fn a_deleted_directory_fails_the_flush_and_the_gap_is_recorded() {
     let above = tempfile::tempdir().expect("a directory");
     let dir = above.path().join("log");
     std::fs::create_dir(&dir).expect("a directory");
@@ -517,7 +517,7 @@ fn several_nodes_may_share_a_journal() {
 }
 
 #[test]
-fn a_torn_last_line_costs_nothing_else() {
+fn a_torn_last_line_leaves_the_other_lines_readable() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("n3.journal");
     let write = |incarnation, sequence| {
@@ -583,7 +583,7 @@ fn a_bad_line_does_not_end_the_reading() {
 }
 
 #[test]
-fn fields_of_the_future_are_ignored() {
+fn unknown_journal_fields_are_ignored() {
     let mut value = serde_json::to_value(paused(&identity("n3", 1), 7)).expect("JSON");
     value["mood"] = "calm".into();
     value["kind"]["temperature"] = 12.into();
@@ -635,7 +635,7 @@ impl Write for Memory {
 }
 
 #[test]
-fn a_disk_that_stands_still_blocks_nobody_and_the_gap_is_told() {
+fn a_stalled_disk_does_not_block_observe_and_the_gap_is_recorded() {
     let (sink, word, entered) = Memory::gated();
     let mut journal = Journal::to_writer(sink.clone(), 3).expect("a journal");
     let who = identity("n3", 1);
@@ -654,7 +654,7 @@ fn a_disk_that_stands_still_blocks_nobody_and_the_gap_is_told() {
 }
 
 #[test]
-fn a_failed_write_is_told_to_who_flushes_and_in_the_file() {
+fn a_failed_write_fails_the_flush_and_the_gap_is_recorded() {
     let (sink, word, entered) = Memory::gated();
     let mut journal = Journal::to_writer(sink.clone(), 10).expect("a journal");
     let who = identity("n3", 1);
@@ -671,7 +671,7 @@ fn a_failed_write_is_told_to_who_flushes_and_in_the_file() {
 
 /// The end of a process waits for no disk for ever.
 #[test]
-fn a_disk_that_hangs_does_not_hang_the_end() {
+fn a_stalled_disk_does_not_block_drop() {
     let (sink, word, entered) = Memory::gated();
     let mut journal = Journal::to_writer(sink, 10).expect("a journal");
     journal.observe(&paused(&identity("n3", 1), 1));

@@ -58,7 +58,7 @@ fn settled() -> TempDir {
 /// Whatever is deleted, renamed or replaced: the next save does not count, a look without one
 /// notices it, and starting over makes it good.
 #[test]
-fn what_vanishes_under_a_storage_is_noticed_and_written_anew() {
+fn deleted_or_replaced_files_are_detected_and_rewritten() {
     type Vanish = fn(&Path);
     let ways: [(&str, Vanish); 5] = [
         ("the directory is deleted", |dir| fs::remove_dir_all(dir).expect("somebody cleans up")),
@@ -104,7 +104,7 @@ fn what_vanishes_under_a_storage_is_noticed_and_written_anew() {
 
 /// The directory may belong to another process by now, or hold what that one's disk has voted.
 #[test]
-fn starting_over_spares_what_belongs_to_another_by_now() {
+fn start_over_does_not_overwrite_the_files_of_a_new_owner() {
     let above = TempDir::new().expect("a folder");
     let dir = above.path().join("data");
     let mut old = open(&dir);
@@ -131,7 +131,7 @@ fn starting_over_spares_what_belongs_to_another_by_now() {
 /// Cleaners take what has been left alone for days: an idle member sees to it that its files are
 /// never that old.
 #[test]
-fn idle_files_stay_young() {
+fn verify_refreshes_old_modification_times_once_a_day() {
     let dir = settled();
     let mut storage = open(dir.path());
     storage.load(&main_group()).expect("a sound disk");
@@ -162,7 +162,7 @@ fn idle_files_stay_young() {
 
 /// The check leaves no file and changes no state, also where it cannot create its own.
 #[test]
-fn the_check_of_an_idle_disk_changes_nothing() {
+fn verify_leaves_no_file_and_changes_no_state() {
     if process::passed_in_child() {
         return;
     }
@@ -186,7 +186,7 @@ fn the_check_of_an_idle_disk_changes_nothing() {
 /// The lock file alone would not do: a cleaner may have deleted it, and a directory may have been
 /// moved.
 #[test]
-fn a_state_without_its_lock_file_is_locked_all_the_same() {
+fn a_state_file_stays_locked_after_the_lock_file_is_deleted() {
     let dir = settled();
     let mut held = open(dir.path());
     held.load(&main_group()).expect("a sound disk");
@@ -211,7 +211,7 @@ fn a_directory_that_is_locked_by_a_script_can_be_used() {
 
 /// The process may change its working directory later.
 #[test]
-fn a_relative_directory_stays_where_it_is() {
+fn a_relative_directory_is_made_absolute_when_opened() {
     let error = try_open(Path::new("Cargo.toml/data")).expect_err("it is a file").to_string();
     assert!(error.contains(&format!("{}/", env!("CARGO_MANIFEST_DIR"))), "{error}");
 }
@@ -233,7 +233,7 @@ fn member() -> HardState {
 /// F1, S5: whoever goes on alone does so above every fence that was used, and in a founding of its
 /// own.
 #[test]
-fn a_member_that_is_left_goes_on_alone_above_every_fence() {
+fn recovery_leaves_one_member_with_a_term_above_every_fence() {
     for floor in [0, 2_000_000] {
         let dir = settled();
         let mut storage = open(dir.path());
@@ -264,7 +264,7 @@ fn a_member_that_is_left_goes_on_alone_above_every_fence() {
 
 /// One group has a file of its own, and a thousand share one.
 #[test]
-fn many_groups_are_written_anew_shown_and_recovered() {
+fn many_groups_are_rewritten_read_and_recovered() {
     let dir = settled();
     let groups = (0..1000).map(|at| GroupId::new(format!("shard-{at}")).expect("a name"));
     let states: Vec<_> = groups.chain([main_group()]).map(|group| (group, member())).collect();
@@ -287,7 +287,7 @@ fn many_groups_are_written_anew_shown_and_recovered() {
 }
 
 #[test]
-fn what_cannot_be_recovered_is_left_alone_with_a_reason() {
+fn an_unrecoverable_state_is_unchanged_and_the_error_says_why() {
     let dir = settled();
     let slot = || read(dir.path()).expect("readable").states.swap_remove(0);
     let before = slot();

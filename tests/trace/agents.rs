@@ -26,7 +26,7 @@ fn acts(times: usize) -> Vec<Act> {
 }
 
 #[test]
-fn a_request_is_told_from_its_beginning_to_its_end() {
+fn a_request_lists_its_steps_and_waiting_times() {
     let found = requests(&acts(1));
     assert_eq!(found.iter().map(|request| request.resumed).collect::<Vec<_>>(), [1, 0]);
     let told = found[0].to_string();
@@ -61,7 +61,7 @@ fn a_request_is_told_from_its_beginning_to_its_end() {
 
 /// Jaeger leaves out what a link says, and the span repeats it.
 #[test]
-fn what_led_to_an_act_is_known_from_every_format() {
+fn span_links_are_read_from_every_format() {
     let mut otlp = Reader::new().with_acts();
     let mut none = |read: Result<_, _>| drop(read.expect("it can be read"));
     otlp.read_file(samples::path("agents.jsonl.gz"), &mut none);
@@ -78,7 +78,7 @@ fn what_led_to_an_act_is_known_from_every_format() {
 
 /// A backend gives a trace once for each of its services.
 #[test]
-fn what_is_told_twice_is_counted_once() {
+fn duplicate_agent_spans_count_once() {
     assert_eq!(acts(2), acts(1));
     let costs = Costs::of(&acts(2));
     assert_eq!(costs.tokens(), [2 * 1680, 2 * 230]);
@@ -87,7 +87,7 @@ fn what_is_told_twice_is_counted_once() {
 }
 
 #[test]
-fn the_graph_shows_who_led_and_what_all_depend_on() {
+fn the_graph_shows_leaders_and_single_points_of_failure() {
     let graph = Graph::of(&acts(1));
     let leaders = graph.nodes.iter().filter(|(_, node)| node.led > 0);
     assert!(
@@ -110,7 +110,7 @@ fn the_graph_shows_who_led_and_what_all_depend_on() {
 
 /// Boxes that do not meet, each arrow to its end, and the findings with their evidence.
 #[test]
-fn the_graph_is_drawn_as_a_picture() {
+fn the_svg_graph_has_separate_boxes_arrows_and_findings() {
     let graph = Graph::of(&acts(1));
     let leader = graph.leader.as_ref().expect("a leader");
     assert!(graph.nodes[leader].led > 0);
@@ -144,7 +144,7 @@ fn place(line: &str) -> [f64; 4] {
 
 /// Whatever a trace says: a name that would break a diagram, spans in a circle, numbers without bounds.
 #[test]
-fn a_hostile_trace_is_only_a_strange_one() {
+fn markup_cycles_and_huge_numbers_in_a_trace_break_no_report() {
     let span = |id: u64, parent: u64, name: &str, tags: &str| {
         format!(
             r#"{{"operationName":"{name}","traceID":"ab","spanID":"{id:x}","startTime":{id},"duration":18446744073709,

@@ -64,7 +64,7 @@ impl Said {
 
 /// At least 95 of 100 are named, and none is named wrongly: the rest is unknown.
 #[test]
-fn causes_that_were_made_are_found() {
+fn at_least_95_percent_of_injected_causes_are_named_and_none_wrongly() {
     let plays: Vec<_> =
         INCIDENTS.iter().flat_map(|incident| SEEDS.map(move |seed| (incident, seed))).collect();
     let say_all = |plays: &[(&'static Incident, u64)]| -> Vec<Said> {

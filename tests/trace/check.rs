@@ -48,7 +48,7 @@ fn events<'j>(
 }
 
 #[test]
-fn a_real_run_holds_in_every_format() {
+fn a_recorded_run_passes_the_check_in_every_format() {
     let journals = Outcome::of_files(JOURNALS.iter().map(|file| path(file)));
     assert_eq!(journals.overall(true), Overall::Holds, "{journals}");
     for format in SPANS {
@@ -80,7 +80,7 @@ fn shift(value: &mut Value, seconds: i64) {
 }
 
 #[test]
-fn clocks_apart_change_no_verdict() {
+fn clock_skew_changes_no_verdict() {
     for seconds in [-7, 7, 3600] {
         let mut text = String::new();
         for line in plain("otlp.jsonl.gz").lines() {
@@ -218,7 +218,7 @@ fn missing_lines_make_no_false_verdict() {
 }
 
 #[test]
-fn who_is_missing_cannot_testify() {
+fn a_missing_journal_makes_the_verdict_unprovable() {
     let outcome = Outcome::of_files([path("b.journal.gz")]);
     assert_eq!(outcome.overall(false), Overall::Unprovable, "{outcome}");
     assert!(outcome.to_string().contains("missing: events of"), "{outcome}");
@@ -240,7 +240,7 @@ fn the_votes_name_the_leader_of_a_term() {
 }
 
 #[test]
-fn programs_are_told_the_same() {
+fn machine_readable_formats_report_the_same_violation() {
     let mut journals = journals();
     for event in events(&mut journals[1], "reply_received", 3) {
         event["kind"]["verdict"] = json!({ "Refused": "already_voted" });
@@ -272,7 +272,7 @@ fn programs_are_told_the_same() {
 /// Whoever deletes all data and starts again has another cluster of the same name: its first terms have
 /// other leaders.
 #[test]
-fn a_cluster_that_was_founded_anew_is_another_one() {
+fn a_cluster_that_was_bootstrapped_again_is_checked_separately() {
     let swapped = |text: &str| {
         text.replace("\"a\"", "\"\0\"").replace("\"b\"", "\"a\"").replace("\"\0\"", "\"b\"")
     };
@@ -391,7 +391,7 @@ fn spans_with_disks(change: impl Fn(u128, u64) -> (u128, u64)) -> String {
 }
 
 #[test]
-fn spans_that_name_their_disks_hold_alone_and_in_any_mixture() {
+fn spans_with_disk_ids_pass_alone_and_mixed_with_other_sources() {
     let (journals, old) = (text_of(&journals()), plain("otlp.jsonl.gz"));
     let new = spans_with_disks(|disk, start| (disk, start));
     // As if the journals had gone through `jq`.
@@ -410,7 +410,7 @@ fn spans_that_name_their_disks_hold_alone_and_in_any_mixture() {
 }
 
 #[test]
-fn one_incarnation_is_a_copy_on_the_same_disk_and_another_life_on_another() {
+fn a_repeated_incarnation_is_a_violation_only_on_the_same_disk() {
     let (journals, new) = (text_of(&journals()), spans_with_disks(|disk, start| (disk, start)));
     for first in [&journals, &new] {
         let copied = outcome(&[first, &spans_with_disks(|disk, start| (disk, !start))]);
@@ -436,7 +436,7 @@ fn spans_do_not_hide_a_vote_that_a_restart_forgot() {
 }
 
 #[test]
-fn what_members_say_of_their_health_changes_no_verdict() {
+fn health_reports_change_no_verdict() {
     let (records, _) = read(JOURNALS);
     let (mut plain, mut with_reports) = (Checker::new(), Checker::new());
     for record in &records {

@@ -34,7 +34,7 @@ fn a_clock_that_is_ahead_is_found_in_every_format() {
 }
 
 #[test]
-fn clocks_that_agree_are_not_accused() {
+fn synchronized_clocks_show_no_skew() {
     let (records, _) = read(JOURNALS);
     let offsets = clocks(&records).at(middle(&records));
     assert_eq!(offsets.largest(), None);
@@ -45,7 +45,7 @@ fn clocks_that_agree_are_not_accused() {
 
 /// Whoever is asked about a time after the clock was set is told of the clock as it is then.
 #[test]
-fn a_clock_that_was_set_is_off_from_then_on() {
+fn a_clock_step_changes_the_offset_only_for_later_times() {
     let (records, _) = read(JOURNALS);
     let late: Vec<Record> = records
         .iter()

@@ -28,7 +28,7 @@ fn formats() -> impl Iterator<Item = &'static [&'static str]> {
 }
 
 #[test]
-fn every_format_tells_the_same_causes() {
+fn every_format_gives_the_same_causes() {
     for files in formats() {
         let history = history(files);
         let explained = |wanted| explain(&history, wanted).expect("an incident");
@@ -53,7 +53,7 @@ fn every_format_tells_the_same_causes() {
 
 /// A collector that samples may drop the transitions of followers, and keep their elections.
 #[test]
-fn a_campaign_tells_when_the_leader_was_lost() {
+fn a_campaign_dates_the_loss_of_the_leader_if_that_record_is_missing() {
     let lasted = |is_kept: fn(&Fact) -> bool| {
         let mut histories = Histories::default();
         let records = read(JOURNALS).0.into_iter().filter(|record| is_kept(&record.fact));
@@ -67,7 +67,7 @@ fn a_campaign_tells_when_the_leader_was_lost() {
 
 /// A trace that is in the files leads to its incident, another one nowhere.
 #[test]
-fn a_trace_leads_to_its_incident() {
+fn a_trace_id_selects_its_incident() {
     let (records, _) = read(&["otlp.jsonl.gz"]);
     let elected = records
         .iter()
@@ -81,7 +81,7 @@ fn a_trace_leads_to_its_incident() {
 
 /// Who reads both a journal and its spans counts nothing twice.
 #[test]
-fn what_is_told_twice_counts_once() {
+fn events_in_both_journals_and_spans_count_once() {
     let once = stats(&history(JOURNALS));
     let mixed: Vec<&str> = JOURNALS.iter().chain(SPANS).chain(JOURNALS).copied().collect();
     let twice = stats(&history(&mixed));
@@ -107,7 +107,7 @@ fn each_term_has_its_leader_and_its_end() {
 }
 
 #[test]
-fn the_state_at_a_moment_is_that_of_each_member() {
+fn the_state_at_a_given_time_shows_each_members_role() {
     let history = history(JOURNALS);
     let second = eras(&history).swap_remove(1);
     let at = second.established.expect("established").after(Duration::from_millis(100));
@@ -126,7 +126,7 @@ fn the_state_at_a_moment_is_that_of_each_member() {
 }
 
 #[test]
-fn objectives_are_judged() {
+fn failover_and_availability_objectives_are_evaluated() {
     let text = "# ours\n[failover]\nleaderless = \"2.5s\" # each\nshare = 0.99\n\n[fast]\nleaderless = \"1ms\"\n\n\
                 [up]\navailability = \"leader\"\nshare = 0.5\n";
     let stats = stats(&history(JOURNALS));
@@ -155,7 +155,7 @@ fn judged(objective: &str, stats: &Stats) -> (bool, String) {
 }
 
 #[test]
-fn objectives_of_tasks_are_judged() {
+fn task_objectives_are_evaluated() {
     let stats = stats_of_tasks(|_| {});
     assert_eq!((stats.tasks.count(), stats.tasks.time_to_resume.len()), (5, 2));
     for (objective, is_met, told) in [
@@ -183,7 +183,7 @@ fn objectives_of_tasks_are_judged() {
 
 /// A task that its leader has forgotten is no task whose leader died before it could report.
 #[test]
-fn a_task_is_stuck_only_if_its_leader_lived_on() {
+fn a_task_is_stuck_only_if_its_leader_kept_running() {
     let all = stats_of_tasks(|_| {});
     assert_eq!((all.tasks.stuck, all.tasks.untold), (0, 1));
     // The last report is missing, and the same leader reports another task a minute later.
@@ -240,7 +240,7 @@ fn a_wrong_objective_is_named_with_its_line() {
 }
 
 #[test]
-fn times_are_read_as_they_are_written() {
+fn times_and_durations_are_parsed_and_formatted() {
     let newest = Moment::parse("2026-12-20T11:13:58.853Z", Moment(0)).expect("a time");
     assert_eq!(newest.to_string(), "2026-12-20 11:13:58.853");
     let read = |text| Moment::parse(text, newest).map(|moment| moment.to_string());
@@ -257,7 +257,7 @@ fn times_are_read_as_they_are_written() {
 
 /// Whoever is woken by an alert finds its causes in the guide, and each alert is one of the rules.
 #[test]
-fn the_causes_of_the_guide_lead_to_alerts_that_exist() {
+fn every_alert_in_the_incident_guide_is_a_rule() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let text = |file: &str| std::fs::read_to_string(root.join(file)).expect("a page");
     let (guide, rules) = (text("docs/incidents.md"), text("examples/backends/rules.yaml"));

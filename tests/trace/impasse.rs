@@ -110,7 +110,7 @@ fn found_in(words: &[(f64, &'static str, u64, String)], at: f64) -> Vec<Impasse>
 }
 
 #[test]
-fn members_that_go_round_are_a_livelock() {
+fn members_that_repeat_a_cycle_without_progress_are_a_livelock() {
     let found = found_in(&give_way(|_| (1, 4, 0)), 20.0);
     let [livelock] = &found[..] else { panic!("one: {found:?}") };
     assert_eq!((livelock.kind, livelock.since), (ImpasseKind::Livelock, second(2.0)));
@@ -132,7 +132,7 @@ fn members_that_are_busy_are_not_always_in_a_livelock() {
 }
 
 #[test]
-fn the_state_of_an_agent_is_that_of_its_last_word() {
+fn the_state_of_an_agent_is_its_latest_report() {
     let history = history(&CIRCLE);
     let agent = |at: f64| states(&history, second(at))[0].agent.clone();
     let known = agent(5.0).expect("a state");

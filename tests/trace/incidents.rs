@@ -98,7 +98,7 @@ fn why_opens_with_cluster_date_zone_and_state() {
 
 /// Members that die together leave nobody to record it.
 #[test]
-fn overdue_signs_of_life_are_no_all_clear() {
+fn overdue_liveness_records_are_not_reported_as_healthy() {
     let (history, mut review) = whole("healthy.journal");
     review.observed_until(history.span().1.after(Duration::from_secs(4)));
     assert_eq!(review.advice(), "nothing.");

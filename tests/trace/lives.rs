@@ -100,7 +100,7 @@ fn spans_from_before_the_bootstrap_reach_their_cluster_in_any_order() {
 }
 
 #[test]
-fn older_spans_of_one_resource_are_told_apart_by_time_or_left_out_with_a_flaw() {
+fn older_spans_of_one_resource_are_separated_by_time_or_skipped_with_a_flaw() {
     let lines = [(1, 0), (2, 0xa), (3, 0), (4, 0xb)].map(|(at, hash)| span(at, hash, None, &[]));
     let apart = BTreeSet::from([BTreeSet::from([1, 2]), BTreeSet::from([3, 4])]);
     for order in orders(&lines) {
@@ -198,7 +198,7 @@ fn a_journal_reads_the_same_after_jq_and_with_numbers_as_text() {
 }
 
 #[test]
-fn each_line_of_a_recent_journal_stands_alone() {
+fn each_line_of_a_recent_journal_is_readable_alone() {
     let (whole, _) = read(&[RECENT]);
     let alone = RECENT.lines().flat_map(|line| {
         let (records, flaws) = read(&[line]);

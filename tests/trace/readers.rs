@@ -43,7 +43,7 @@ fn votes(records: &[Record]) -> Vec<(u64, String, String, Option<LogId>)> {
 }
 
 #[test]
-fn each_format_tells_the_same_elections() {
+fn each_format_gives_the_same_elections() {
     let (journals, flaws) = read(JOURNALS);
     assert_eq!(flaws, []);
     let expected = [(1, "c#1"), (2, "a#1"), (3, "b#1")].map(|(term, who)| (term, who.to_owned()));
@@ -76,7 +76,7 @@ fn essence(records: &[Record]) -> Vec<String> {
 }
 
 #[test]
-fn backends_lose_nothing_that_is_read() {
+fn backend_exports_give_the_same_records_as_otlp() {
     let (expected, _) = read(&["otlp.jsonl.gz"]);
     assert!(expected.len() > 200);
     for format in SPANS {
@@ -90,7 +90,7 @@ fn backends_lose_nothing_that_is_read() {
 }
 
 #[test]
-fn the_wall_clock_of_a_journal_is_that_of_its_run() {
+fn journal_events_take_their_wall_clock_from_the_run_line() {
     let (records, _) = read(JOURNALS);
     let untimed = records.iter().filter(|record| record.wall.is_none()).count();
     assert_eq!(untimed, 0);
@@ -104,7 +104,7 @@ fn the_wall_clock_of_a_journal_is_that_of_its_run() {
 
 /// Lines as a journal writes them are read without serde; a space more, and serde reads them.
 #[test]
-fn the_short_way_through_a_journal_reads_the_same() {
+fn the_fast_journal_parser_agrees_with_serde() {
     for file in JOURNALS {
         let text = plain(file);
         let spaced = text.replace("\"event\":{\"at\":", "\"event\": {\"at\":");
@@ -128,7 +128,7 @@ fn the_short_way_through_a_journal_reads_the_same() {
 }
 
 #[test]
-fn a_document_for_people_is_read_as_one_for_programs() {
+fn pretty_printed_json_reads_like_compact_json() {
     for format in ["jaeger.json.gz", "jaeger-v3.json.gz"] {
         let value: serde_json::Value = serde_json::from_str(&plain(format)).expect("JSON");
         let pretty = serde_json::to_string_pretty(&value).expect("JSON");
@@ -142,7 +142,7 @@ fn a_document_for_people_is_read_as_one_for_programs() {
 }
 
 #[test]
-fn formats_and_compressions_mix() {
+fn one_compressed_file_may_mix_formats() {
     let mut zipped = GzEncoder::new(Vec::new(), Compression::fast());
     for file in ["b.journal.gz", "otlp.jsonl.gz", "tempo-v1.jsonl.gz"] {
         zipped.write_all(plain(file).as_bytes()).expect("memory");
@@ -155,7 +155,7 @@ fn formats_and_compressions_mix() {
 }
 
 #[test]
-fn a_broken_line_is_named_and_costs_no_other() {
+fn a_broken_line_is_named_and_the_others_are_read() {
     let journal = plain("a.journal.gz");
     let lines: Vec<&str> = journal.lines().collect();
     let broken = [
@@ -203,7 +203,7 @@ fn depth_and_length_are_bounded() {
 
 /// A line of the collector with thousands of spans is read span by span.
 #[test]
-fn a_line_beyond_what_is_kept_is_read_all_the_same() {
+fn a_line_longer_than_the_buffer_is_read_span_by_span() {
     let line = plain("jaeger.json.gz");
     let traces = line
         .trim()
@@ -241,7 +241,7 @@ fn a_journal_of_the_first_version_is_read() {
 
 /// Whatever bytes are damaged, the rest is read and judged.
 #[test]
-fn damaged_input_panics_nobody() {
+fn damaged_input_causes_no_panic() {
     for file in ["b.journal.gz", "jaeger-v3.json.gz"] {
         let text = plain(file).into_bytes();
         let mut state = 1_u64;

@@ -42,12 +42,12 @@ fn each_format_draws_the_same_elections() {
 }
 
 #[test]
-fn one_member_s_journal_is_enough() {
+fn one_members_journal_shows_all_elections() {
     assert_eq!(headlines(&chart(&["b.journal.gz"])).len(), 3);
 }
 
 #[test]
-fn a_part_is_drawn_by_its_term_or_its_time() {
+fn a_term_or_a_time_selects_the_part_that_is_drawn() {
     let one = chart_of(JOURNALS, Part::Term(2)).expect("an election");
     assert_eq!(headlines(&one), ["a takes over from c"]);
     let none = chart_of(JOURNALS, Part::Term(9)).expect_err("no such term");
@@ -108,7 +108,7 @@ fn tasks_of(chart: &Chart) -> serde_json::Value {
 }
 
 #[test]
-fn tasks_stand_beside_the_leaders_that_had_them_done() {
+fn tasks_are_linked_to_the_leaderships_that_ran_them() {
     let chart = chart_of_tasks(|_| {});
     assert_eq!((chart.tasks(), chart.remarks()), (5, &[][..]));
     let tasks = tasks_of(&chart);
@@ -167,12 +167,12 @@ const TASKS: &str = "const press = key => document.dispatchEvent(new KeyboardEve
 
 #[test]
 #[ignore = "needs Chromium"]
-fn the_page_leads_from_task_to_task() {
+fn the_page_navigates_between_tasks() {
     assert_eq!(browser::ask("tasks", &chart_of_tasks(|_| {}).html(), TASKS), "2,1,true,true,true");
 }
 
 #[test]
-fn of_thousands_of_tasks_those_that_met_trouble_are_listed() {
+fn a_page_of_thousands_of_tasks_lists_the_disrupted_ones_and_stays_small() {
     const TIMES: u128 = 5000;
     let chart = chart_of_tasks(|acts| {
         let one = acts.clone();
@@ -283,7 +283,7 @@ fn names_and_texts_never_run_in_a_browser() {
 }
 
 #[test]
-fn absurd_numbers_are_drawn_too() {
+fn extreme_numbers_are_rendered_without_a_panic() {
     for name in ["at", "wall_unix_ns", "attempt", "term", "asked_term", "secs", "quorum", "write"] {
         let mut timeline = Timeline::new(Part::All);
         let mut reader = Reader::new();
@@ -307,7 +307,7 @@ fn absurd_numbers_are_drawn_too() {
 
 /// `HUSTINGS_REWRITE=1` draws it anew.
 #[test]
-fn the_picture_of_the_guide_is_what_is_drawn() {
+fn the_svg_in_the_guide_matches_the_renderer() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/election.svg");
     let drawn = chart_of(JOURNALS, Part::Term(2)).expect("an election").svg();
     if std::env::var_os("HUSTINGS_REWRITE").is_some() {
@@ -318,7 +318,7 @@ fn the_picture_of_the_guide_is_what_is_drawn() {
 }
 
 #[test]
-fn nothing_is_said_to_be_nothing() {
+fn an_empty_or_untimed_timeline_is_an_error() {
     assert_eq!(Timeline::new(Part::All).finish().expect_err("nothing"), Nothing::Empty);
     let mut timeline = Timeline::new(Part::All);
     timeline.add(Record { wall: None, ..samples::read(JOURNALS).0.remove(0) });

@@ -55,7 +55,7 @@ fn changed(text: &str, change: &dyn Fn(&str, &mut Value)) -> String {
 }
 
 #[test]
-fn a_prefix_before_each_line_is_passed_over() {
+fn a_prefix_before_each_line_is_skipped() {
     let prefixes = [
         "\u{feff}",
         "[pod/planner-0/app] ",
@@ -102,7 +102,7 @@ fn lines_that_a_container_runtime_has_split_are_joined() {
 }
 
 #[test]
-fn what_went_through_jq_reads_the_same() {
+fn files_rewritten_by_jq_read_the_same() {
     for clean in SAMPLES.map(plain) {
         let all = documents(&clean);
         let each = |write: fn(&Value) -> String| all.iter().map(write).collect::<String>();
@@ -234,7 +234,7 @@ fn times_are_read_in_every_form() {
 }
 
 #[test]
-fn now_is_by_the_clock_and_not_by_the_trace() {
+fn now_means_the_system_time_and_not_the_end_of_the_trace() {
     let now = || Moment(0).after(SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock"));
     for (text, before) in [("now", 0), ("now-1h", 3600), ("now - 2d", 172_800)] {
         let (first, read, last) = (now(), Moment::parse(text, Moment(0)).expect("a time"), now());

@@ -44,7 +44,7 @@ fn a_run_of_failures_is_one_incident_at_any_moment_of_it() {
 }
 
 #[test]
-fn a_journal_that_does_not_say_how_the_work_ended_gives_no_all_clear() {
+fn a_journal_that_does_not_say_how_the_work_ended_is_not_reported_as_healthy() {
     let json = whole("bad_deploy.journal").1.to_json();
     assert_eq!(json["cause"]["candidates"], serde_json::json!(["work_failed", "work_finished"]));
     assert_eq!((&json["gap"]["failures"], &json["nothing_to_do"]), (&29.into(), &false.into()));
@@ -117,7 +117,7 @@ fn work_that_was_killed_at_the_drain_limit_has_its_gap() {
 }
 
 #[test]
-fn neither_a_transfer_nor_an_early_sign_of_life_splits_a_run_of_failures() {
+fn neither_a_transfer_nor_an_early_liveness_record_splits_a_run_of_failures() {
     for (sample, failures) in [("fails_on_one.journal", 2), ("early_sign.journal", 9)] {
         assert_eq!(whole(sample).1.to_json()["gap"]["failures"], failures, "{sample}");
     }

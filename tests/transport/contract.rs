@@ -125,7 +125,7 @@ mod faults {
     }
 
     #[tokio::test]
-    async fn a_cut_in_either_direction_is_silence_until_it_is_healed() {
+    async fn calls_across_a_cut_in_either_direction_time_out_until_it_is_healed() {
         let network = MemoryNetwork::new(1);
         let (a, _news) = start(&network, "a").await;
         let (b, incoming) = start(&network, "b").await;
@@ -147,7 +147,7 @@ mod faults {
 
     /// A death behind a cut is silence, too; it shows when the cut is healed.
     #[tokio::test]
-    async fn a_death_behind_a_cut_is_heard_of_when_it_heals() {
+    async fn a_kill_behind_a_cut_is_reported_when_the_cut_heals() {
         let network = MemoryNetwork::new(1);
         let (a, mut news) = start(&network, "a").await;
         let (_b, incoming) = start(&network, "b").await;
@@ -173,7 +173,7 @@ mod faults {
 
     /// What still runs under a killed name can do no harm, also once the node has returned.
     #[tokio::test]
-    async fn a_former_life_stays_cut_off() {
+    async fn a_killed_transport_stays_disconnected_after_its_node_restarts() {
         let network = MemoryNetwork::new(1);
         let (former, _) = start(&network, "a").await;
         let (_b, incoming) = start(&network, "b").await;
@@ -189,7 +189,7 @@ mod faults {
     }
 
     #[tokio::test]
-    async fn links_delay_lose_and_double() {
+    async fn links_delay_drop_and_duplicate_messages() {
         let network = MemoryNetwork::new(1);
         let (a, _news) = start(&network, "a").await;
         let (b, incoming) = start(&network, "b").await;

@@ -70,13 +70,13 @@ impl Cluster for Loopback {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_keeps_the_contract_of_transports() {
+async fn the_transport_contract_holds() {
     contract::check_all(&mut Loopback::new()).await;
 }
 
 /// The driver's runtime has one thread.
 #[tokio::test]
-async fn it_keeps_the_contract_in_one_thread() {
+async fn the_transport_contract_holds_on_a_single_thread() {
     contract::check_all(&mut Loopback::new()).await;
 }
 
@@ -295,7 +295,7 @@ async fn every_kind_of_request_arrives_whole() {
 
 /// As an earlier release does, or a proxy that speaks HTTP/2.
 #[tokio::test]
-async fn who_knows_no_frames_is_asked_by_grpc() {
+async fn a_peer_without_the_frame_protocol_is_called_by_grpc() {
     every_kind_arrives(Speaks::Grpc).await;
 }
 
@@ -406,7 +406,7 @@ async fn the_heartbeats_of_a_member_are_23_bytes_each() {
 /// One connection from a member's address counts as that member's. Here it is first the wrong one,
 /// as when the member gave up an attempt to connect.
 #[tokio::test]
-async fn a_closed_connection_no_longer_counts_as_the_members() {
+async fn a_closed_connection_frees_the_members_slot_for_the_next() {
     let mut b = Node::start("b", &[]).await;
     let mut abandoned = TcpStream::connect(b.address()).await.expect("it listens");
     abandoned.write_all(OFFER).await.expect("an offer");
@@ -460,7 +460,7 @@ async fn a_call_without_a_connection_fails_at_once() {
 /// A request that is too long for the peer's codec is refused with the field's name, and the
 /// connection stands.
 #[tokio::test]
-async fn what_the_peer_cannot_read_is_malformed_and_harms_nothing() {
+async fn an_oversized_request_is_malformed_and_keeps_the_connection() {
     let b = Node::start("b", &[]).await;
     let mut a = Node::start("a", &[("b", b.address())]).await;
     a.hear(News::Connected(name("b"))).await;
@@ -479,7 +479,7 @@ async fn what_the_peer_cannot_read_is_malformed_and_harms_nothing() {
 /// A listener that accepts and says nothing, like a process that was stopped, or closes, like a
 /// proxy without its target: no connection, and its end no evidence.
 #[tokio::test]
-async fn who_accepts_and_never_speaks_is_not_connected() {
+async fn a_listener_that_never_answers_does_not_count_as_connected() {
     for keeps in [true, false] {
         let silent = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let mut a = Node::start("a", &[("b", silent.local_addr().expect("its address"))]).await;
@@ -572,7 +572,7 @@ async fn a_reaped_connection_is_replaced_at_once() {
 /// A machine that vanished sends no end of file: its connection is replaced once calls time out in
 /// silence.
 #[tokio::test]
-async fn a_black_hole_is_left_for_another_address() {
+async fn a_connection_that_drops_all_traffic_is_replaced() {
     let b = Node::start("b", &[]).await;
     let proxy = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let (address, target) = (proxy.local_addr().expect("its address"), b.address());
@@ -605,7 +605,7 @@ async fn a_black_hole_is_left_for_another_address() {
 // ----------------------------------------------------------------------------------------------------
 
 #[tokio::test]
-async fn plaintext_beyond_loopback_is_refused_unless_it_is_spelled_out() {
+async fn plaintext_beyond_loopback_is_refused_unless_explicitly_allowed() {
     let far = [
         ("127.0.0.1:0", "10.1.2.3:7300"),
         ("127.0.0.1:0", "planner-0:7300"),
@@ -635,7 +635,7 @@ async fn plaintext_beyond_loopback_is_refused_unless_it_is_spelled_out() {
 
 /// Sockets that say nothing, garbage, HTTP/1, half a preface: the members talk on.
 #[tokio::test]
-async fn strangers_at_the_port_harm_nobody() {
+async fn idle_and_invalid_clients_do_not_disturb_member_connections() {
     let b = Node::start("b", &[]).await;
     let mut a = Node::start("a", &[("b", b.address())]).await;
     a.hear(News::Connected(name("b"))).await;
@@ -706,7 +706,7 @@ async fn a_frame_that_is_no_request_gets_a_failure() {
 
 /// Together they have more than strangers may.
 #[tokio::test]
-async fn frames_that_never_end_cost_strangers_their_connections() {
+async fn unfinished_frames_over_the_budget_close_non_member_connections() {
     let b = Node::start("b", &[]).await;
     let mut strangers = tokio::task::JoinSet::new();
     for _ in 0..40 {
@@ -761,7 +761,7 @@ async fn grpc_status(
 /// What a client of another make, or of another version, may say: each gets its status, and none
 /// reaches the node.
 #[tokio::test]
-async fn what_is_no_request_gets_a_status() {
+async fn an_invalid_grpc_request_gets_an_error_status() {
     let mut b = Node::start("b", &[]).await;
     let mut good = Vec::new();
     encode_request(&request(&name("a"), "b", RequestBody::Resign), &mut good);

@@ -71,7 +71,7 @@ async fn becomes(elector: &Elector, wanted: Health) {
 }
 
 #[tokio::test]
-async fn followers_serve_like_the_leader_and_while_nobody_leads() {
+async fn members_report_serving_in_any_role_and_without_a_leader() {
     let peers = addresses(["a", "b", "c"]);
     // One of three: it waits for the others, knows no leader, and is no failure for it; but nobody
     // can rely on it yet.
@@ -117,7 +117,7 @@ async fn followers_serve_like_the_leader_and_while_nobody_leads() {
 }
 
 #[tokio::test]
-async fn what_is_not_here_is_answered_as_the_description_says() {
+async fn an_unknown_service_is_answered_as_the_grpc_health_protocol_requires() {
     let peers = addresses(["a"]);
     let elector = builder(0, &peers).start().await.expect("it starts");
     let mut probe = Probe::connect(&peers[0].1).await;
@@ -139,7 +139,7 @@ async fn what_is_not_here_is_answered_as_the_description_says() {
 }
 
 #[tokio::test]
-async fn who_leaves_says_so_while_its_work_drains() {
+async fn a_stopping_member_reports_not_serving_while_its_work_drains() {
     let peers = addresses(["a"]);
     let elector = builder(0, &peers).start().await.expect("it starts");
     let mut probe = Probe::connect(&peers[0].1).await;
@@ -209,7 +209,7 @@ async fn a_member_whose_disk_failed_does_not_serve() {
 /// A loop that stands still answers nobody. The application, which has threads of its own, is told
 /// why.
 #[tokio::test]
-async fn a_loop_that_stands_still_is_told_apart_and_may_recover() {
+async fn a_blocked_loop_is_reported_as_stalled_until_it_resumes() {
     let brake = Brake::default();
     let transport = MemoryNetwork::new(1).transport(&NodeId::new("a").unwrap());
     let elector = Elector::builder().cluster("test").node("a").members(["a"]).volatile();
@@ -237,7 +237,7 @@ async fn order(address: &str, order: Order) -> Result<String, String> {
 }
 
 #[tokio::test]
-async fn who_asks_learns_who_leads_and_may_have_it_changed() {
+async fn status_names_the_leader_and_admin_commands_change_it() {
     let peers = addresses(["a", "b", "c"]);
     let mut electors = Vec::new();
     for at in 0..3 {
@@ -293,7 +293,7 @@ async fn who_asks_learns_who_leads_and_may_have_it_changed() {
 
 /// Each group of a member is asked by its name.
 #[tokio::test]
-async fn each_group_of_a_member_answers_for_itself() {
+async fn each_group_has_its_own_status_and_health_service() {
     let peers = addresses(["a"]);
     let electors = builder(0, &peers).start_groups(["billing", "r&d"]).await.expect("they start");
     let lead = patiently(electors[1].campaign()).await.expect("it leads");
@@ -325,7 +325,7 @@ async fn each_group_of_a_member_answers_for_itself() {
 
 /// What a stranger sends: the answer says what would be right.
 #[tokio::test]
-async fn whoever_asks_wrongly_is_told() {
+async fn an_invalid_admin_request_gets_an_error_with_the_remedy() {
     let peers = addresses(["a"]);
     let elector = builder(0, &peers).insecure().start().await.expect("it starts");
     let refused = order(&peers[0].1, Order::Campaign).await.expect_err("anyone could say that");

@@ -170,7 +170,7 @@ async fn first_answer(
 
 /// A certificate names its node by its own name, within a domain, or by a URI.
 #[tokio::test]
-async fn members_elect_with_whatever_names_them() {
+async fn certificates_may_name_members_by_name_domain_or_uri() {
     let (authority, places) = (Authority::new(), Places::new());
     let disk = tempfile::tempdir().expect("a directory");
     let named = [
@@ -197,7 +197,7 @@ async fn members_elect_with_whatever_names_them() {
 
 /// A node joins by itself if a certificate of the members' authority names it.
 #[tokio::test]
-async fn who_joins_by_itself_needs_a_certificate() {
+async fn a_joining_member_needs_a_certificate() {
     let (authority, places) = (Authority::new(), Places::new());
     let disk = tempfile::tempdir().expect("a directory");
     let start = async |name: &'static str, tls: Tls| {
@@ -231,7 +231,7 @@ async fn who_joins_by_itself_needs_a_certificate() {
 
 /// A wrong certificate is told at the start, with what it names.
 #[tokio::test]
-async fn a_certificate_that_is_of_no_use_is_told_at_the_start() {
+async fn an_unusable_certificate_fails_the_start_with_the_reason() {
     let (authority, places) = (Authority::new(), Places::new());
     let disk = tempfile::tempdir().expect("a directory");
     for (tls, expected) in [
@@ -269,7 +269,7 @@ impl Observer for Attached {
 
 /// Connections that stand do not notice that a certificate ends.
 #[tokio::test]
-async fn a_certificate_that_ends_soon_is_told() {
+async fn a_certificate_near_its_expiry_logs_a_warning() {
     log::start();
     let (authority, places) = (Authority::new(), Places::new());
     let disk = tempfile::tempdir().expect("a directory");
@@ -294,7 +294,7 @@ async fn a_certificate_that_ends_soon_is_told() {
 
 /// Whoever cannot connect says so, and so does whoever it cannot reach, with the cause.
 #[tokio::test]
-async fn what_keeps_a_member_out_is_a_condition_with_its_cause() {
+async fn a_failed_handshake_raises_a_condition_with_its_cause_on_both_sides() {
     let (authority, other, places) = (Authority::new(), Authority::new(), Places::new());
     let disk = tempfile::tempdir().expect("a directory");
     let mut electors = Vec::new();
@@ -315,7 +315,7 @@ async fn what_keeps_a_member_out_is_a_condition_with_its_cause() {
 
 /// Whoever has no certificate, one of another authority, or that of another node, changes nothing.
 #[tokio::test]
-async fn strangers_and_impostors_change_nothing() {
+async fn clients_with_a_missing_or_wrong_certificate_are_refused() {
     log::start();
     let (authority, places) = (Authority::new(), Places::new());
     let disk = tempfile::tempdir().expect("a directory");
@@ -362,7 +362,7 @@ async fn strangers_and_impostors_change_nothing() {
 
 /// Whoever has a certificate may ask, and operators may give orders, too.
 #[tokio::test]
-async fn orders_are_for_operators() {
+async fn admin_commands_need_an_operator_certificate() {
     let (authority, places) = (Authority::new(), Places::new());
     let disk = tempfile::tempdir().expect("a directory");
     let mut electors = Vec::new();
@@ -496,6 +496,6 @@ impl contract::Cluster for Encrypted {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_keeps_the_contract_of_transports() {
+async fn the_transport_contract_holds() {
     contract::check_all(&mut Encrypted(Authority::new(), Places::new())).await;
 }

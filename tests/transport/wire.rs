@@ -405,7 +405,7 @@ fn random_and_flipped_bytes_never_panic() {
 }
 
 #[test]
-fn an_unknown_kind_says_whom_to_answer() {
+fn a_request_of_an_unknown_kind_still_yields_its_sender_and_id() {
     let mut bytes = bytes_of_request(&golden_request(RequestBody::Resign));
     assert_eq!(bytes.split_off(bytes.len() - 2), [0x62, 0], "the body is the last field");
     bytes.extend([0x82, 0x01, 0]); // 16: a body of tomorrow
@@ -459,7 +459,7 @@ fn refused(bytes: &[u8]) -> (&'static str, String) {
 }
 
 #[test]
-fn limits_name_their_field() {
+fn an_exceeded_limit_names_its_field() {
     let (long, from) = (vec![b'n'; NAME_LEN_MAX + 1], identity(b"c", b"g", b"n"));
     let to = field(2, b"m");
     let request = |from: &[u8], to: &[u8], body: &[u8]| refused(&[from, to, body].concat());
@@ -526,7 +526,7 @@ fn limits_name_their_field() {
 }
 
 #[test]
-fn a_claimed_length_is_not_believed() {
+fn a_length_beyond_the_input_is_malformed() {
     // `request.to` of 2^62 bytes, of which none follows
     let bytes = [0x12, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x40];
     assert_eq!(refused(&bytes).0, "malformed");
@@ -684,7 +684,7 @@ fn the_numbers_of_the_verdicts_are_pinned() {
 /// A member that says nothing of contention is one of an earlier version: it contends. What a later
 /// version says stands back.
 #[test]
-fn the_contention_of_other_versions_is_understood() {
+fn missing_willingness_reads_as_willing_and_unknown_as_idle() {
     let of = |willingness| {
         let body = ReplyBody::Append {
             promised: Duration::ZERO,

@@ -61,7 +61,7 @@ fn is_authorized(span: &Span) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tool_behind_mcp_is_in_the_leader_s_trace_and_obeys_the_newest_one() {
+async fn an_mcp_tool_joins_the_leaders_trace_and_refuses_a_stale_leader() {
     let (told, spans) = play(env!("CARGO_BIN_EXE_mcp")).await;
     assert_eq!(told.matches("5 words").count(), 2, "{told}");
     assert!(told.contains("late: refused"), "{told}");
@@ -95,7 +95,7 @@ async fn a_tool_behind_mcp_is_in_the_leader_s_trace_and_obeys_the_newest_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_task_of_a2a_is_found_by_its_id_whoever_leads() {
+async fn an_a2a_task_is_found_by_its_id_after_a_change_of_leader() {
     let (told, spans) = play(env!("CARGO_BIN_EXE_a2a")).await;
     assert!(told.contains("One leader at a time.") && told.contains("late: 409"), "{told}");
     let sent = all(&spans, "editor", "SendMessage", SpanKind::Client);

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_below_which_the_disk_hangs_or_fails_notices() {
+    fn injected_disk_hangs_and_failures_reach_the_program() {
         let folder =
             Folder(std::env::temp_dir().join(format!("hustings-disk-{}", std::process::id())));
         let folder = &folder.0;

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_tells_its_way_and_gets_its_checksum() {
+    fn a_frame_yields_its_route_and_gets_a_valid_checksum() {
         let mut frame = frame();
         assert_eq!(route(&frame), Some((1, 2)));
         assert!(!is_sound(&frame));
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn resets_have_the_numbers_that_both_sides_expect() {
+    fn tcp_resets_have_the_sequence_numbers_that_both_sides_expect() {
         let [back, on] = resets(&frame()).expect("TCP");
         assert!(is_sound(&back) && is_sound(&on));
         assert_eq!((route(&back), route(&on)), (Some((2, 1)), Some((1, 2))));

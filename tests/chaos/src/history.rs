@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_line_is_read_as_it_was_written() {
+    fn every_history_line_survives_a_round_trip() {
         let entries = [
             Entry::Yes { fence: 1, before: 2, after: 3 },
             Entry::Begin { act: 0, fence: 1, at: 3 },

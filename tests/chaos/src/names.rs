@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_question_gets_the_addresses_of_its_kind() {
+    fn a_dns_query_gets_the_addresses_of_its_record_type() {
         let mut message = vec![7, 8, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
         message.extend(b"\x01a\x05chaos\0\0\x01\0\x01");
         let question = Question::read(&message).expect("a question");

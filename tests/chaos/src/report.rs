@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_comes_too_late_is_found() {
+    fn a_leader_elected_too_late_is_a_violation() {
         let round = |healed, missed| Round { faults: vec![Fault::Kill], begun: 0, healed, missed };
         let verdict = Verdict { sure: vec![5, LEADERLESS_MAX + 11], ..Verdict::default() };
         let rounds = vec![
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_twin_may_make_a_member_stop() {
+    fn a_member_that_exits_without_a_twin_fault_is_a_violation() {
         let round = Round { faults: vec![Fault::Twin], begun: 10, healed: 20, missed: None };
         let ended = [15, 21 + ECHO].map(|at| (at, "a.1 ended by itself".to_owned())).to_vec();
         let verdict = Verdict { sure: vec![20], ..Verdict::default() };
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn twins_are_told_apart_unless_it_is_strict() {
+    fn overlaps_between_twins_are_violations_only_in_strict_mode() {
         let wrong = |text: &str| Violation { rule: "E1", at: 1, text: text.to_owned() };
         let violations = vec![
             wrong("a.1 under fence 1, b.1 under fence 2"),

@@ -87,14 +87,14 @@ mod tests {
     }
 
     #[test]
-    fn a_life_that_leaks_is_found() {
+    fn a_process_that_leaks_descriptors_is_a_violation() {
         let growth = compare(&[start_id(|at| 20 + at)], &[]);
         assert_eq!((growth.lives, growth.descriptors, growth.violations.len()), (1, 54, 1));
         assert_eq!(compare(&[start_id(|_| 20)], &[]).violations, []);
     }
 
     #[test]
-    fn what_is_held_while_a_fault_lasts_does_not_count() {
+    fn resources_held_during_a_fault_are_no_leak() {
         let start_id = start_id(|at| if at > 50 { 400 } else { 20 });
         assert_eq!(compare(std::slice::from_ref(&start_id), &[]).violations.len(), 1);
         assert_eq!(

@@ -13,19 +13,19 @@ fn passes(arguments: &str) {
 
 #[test]
 #[ignore = "needs root, ip and cc"]
-fn short_run() {
+fn ten_seconds_of_faults_break_no_rule() {
     passes("--seconds 10");
 }
 
 #[test]
 #[ignore = "needs root, ip and cc"]
-fn short_run_with_an_operator() {
+fn fifteen_seconds_of_operator_actions_break_no_rule() {
     passes("--operator --seconds 15");
 }
 
 #[test]
 #[ignore = "needs root, ip and cc"]
-fn some_incidents_are_told_truly() {
+fn selected_incidents_are_explained_correctly() {
     passes(
         "--incidents healthy,kill_leader_of_5,kill_followers,pause_leader,cut_leader,wrong_cluster_name",
     );
@@ -36,7 +36,7 @@ mod long {
 
     #[test]
     #[ignore = "needs root, ip and cc"]
-    fn every_incident_is_told_truly() {
+    fn every_incident_is_explained_correctly() {
         passes("--incidents");
     }
 

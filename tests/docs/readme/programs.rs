@@ -208,7 +208,7 @@ fn a_service_tells_systemd_when_it_is_ready() {
 /// Whoever asks any replica gets to the leader, also after it was killed.
 #[test]
 #[cfg(unix)]
-fn each_replica_leads_clients_to_the_leader() {
+fn each_replica_directs_clients_to_the_leader() {
     if process::is_child() {
         return examples::http::main().expect("the example succeeds");
     }

@@ -68,19 +68,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_permitted_is_permitted() {
+    fn an_allocation_at_the_limit_passes() {
         guarded(|| std::hint::black_box(Vec::<u8>::with_capacity(ALLOCATION_MAX)));
     }
 
     #[test]
     #[should_panic(expected = "one allocation of 1048577 bytes")]
-    fn a_byte_more_is_a_find() {
+    fn an_allocation_above_the_limit_panics() {
         guarded(|| std::hint::black_box(Vec::<u8>::with_capacity(ALLOCATION_MAX + 1)));
     }
 
     #[test]
     #[should_panic(expected = "one allocation of 2097152 bytes")]
-    fn growing_counts_too() {
+    fn a_reallocation_above_the_limit_panics() {
         guarded(|| {
             let mut bytes = vec![0_u8; 16];
             bytes.reserve_exact(2 * ALLOCATION_MAX - 16);

@@ -29,7 +29,7 @@ fn run(target: &Target, file: &Path, what: &str, data: &[u8]) {
 }
 
 #[test]
-fn every_seed_of_every_target_holds() {
+fn every_seed_of_every_target_passes() {
     for target in TARGETS {
         let seeds = seeds(target);
         assert!(seeds.len() >= 5, "{} has too few seeds", target.name);
@@ -42,7 +42,7 @@ fn every_seed_of_every_target_holds() {
 /// Cut short everywhere, and each byte turned round: what a torn write and a flipped bit make of
 /// it.
 #[test]
-fn every_seed_holds_cut_short_and_with_a_byte_changed() {
+fn every_seed_passes_when_truncated_or_with_a_byte_inverted() {
     for target in TARGETS {
         for (file, mut data) in seeds(target) {
             let step = data.len() / 24 + 1;
@@ -59,7 +59,7 @@ fn every_seed_holds_cut_short_and_with_a_byte_changed() {
 }
 
 #[test]
-fn the_seeds_are_small() {
+fn the_seed_corpus_is_within_its_size_limit() {
     let lens = TARGETS.iter().flat_map(seeds).map(|(_, data)| data.len() as u64);
     let len: u64 = lens.sum();
     assert!(len <= SEEDS_LEN_MAX, "{len} bytes of seeds");

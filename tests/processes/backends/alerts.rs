@@ -74,14 +74,14 @@ fn restart_all(prometheus: &Prometheus) {
 /// One dies, then the quorum, then all: each is told, also when nobody is left to tell it.
 #[test]
 #[ignore = "needs prometheus"]
-fn an_outage_is_told_also_when_all_are_dead() {
+fn an_outage_alerts_even_when_all_members_are_down() {
     // Not quicker: a value that a busy machine delays for as long as the rules allow would end what they wait for.
     kill_all(&Prometheus::start(10));
 }
 
 #[test]
 #[ignore = "needs prometheus"]
-fn an_outage_of_scraped_members_is_told_also_when_all_are_dead() {
+fn an_outage_of_scraped_members_alerts_even_when_all_are_down() {
     kill_all(&Prometheus::scraping(10, &MEMBERS));
 }
 
@@ -110,7 +110,7 @@ fn kill_all(prometheus: &Prometheus) {
 
 /// Each alert has a part in the guide.
 #[test]
-fn every_alert_leads_to_what_to_do() {
+fn every_alert_links_to_its_runbook_section() {
     let rules = fs::read_to_string(config("rules.yaml")).expect("the rules");
     let guide = fs::read_to_string(config("../../docs/alerts.md")).expect("the guide");
     let alerts: Vec<&str> =

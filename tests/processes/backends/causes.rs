@@ -91,7 +91,7 @@ async fn work(lead: Leadership) -> Result<(), BoxError> {
 
 #[test]
 #[ignore = "needs prometheus"]
-fn each_trouble_has_its_alert() {
+fn each_fault_fires_its_alert() {
     let prometheus = Prometheus::start(20);
     let runtime = Runtime::new().expect("a runtime");
     let hall = Hall { runtime, meters: prometheus.meters() };

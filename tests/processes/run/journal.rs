@@ -79,7 +79,7 @@ fn why_names_a_failing_command_and_a_frozen_member_with_nothing_set_up() {
 }
 
 #[test]
-fn the_settings_size_it_replace_it_or_turn_it_off() {
+fn settings_resize_replace_or_disable_the_journal() {
     let mut small = one(&["--journal-bytes-max", "8192"]);
     resign(&small);
     stop(&mut small, "a");
@@ -99,7 +99,7 @@ fn the_settings_size_it_replace_it_or_turn_it_off() {
 }
 
 #[test]
-fn a_refused_start_leaves_it_alone_and_a_directory_with_only_a_journal_is_empty() {
+fn a_refused_start_keeps_the_journal_and_a_journal_alone_counts_as_no_state() {
     let mut cluster = one(&[]);
     stop(&mut cluster, "a");
     let (data, journal) = (cluster.path("a"), cluster.read(&format!("a/{JOURNAL}")));
@@ -118,7 +118,7 @@ fn a_refused_start_leaves_it_alone_and_a_directory_with_only_a_journal_is_empty(
 }
 
 #[test]
-fn it_is_written_again_once_a_deleted_directory_is_restored() {
+fn the_journal_resumes_once_a_deleted_directory_is_restored() {
     let cluster = one(&[]);
     fs::rename(cluster.path("a"), cluster.path("gone")).expect("it exists");
     resign(&cluster);
@@ -192,7 +192,7 @@ impl Drop for Volume {
 
 #[test]
 #[ignore = "needs unshare and user namespaces"]
-fn on_a_tiny_volume_it_stays_in_memory_and_why_still_answers() {
+fn on_a_tiny_volume_the_journal_stays_in_memory_and_why_still_answers() {
     for options in ["size=600k", "size=8m,nr_inodes=10"] {
         let volume = Volume::mount(options);
         let cluster = one(&["--data", &volume.data()]);

@@ -110,7 +110,7 @@ os.execv(sys.argv[3], sys.argv[3:])";
 #[test]
 #[cfg(target_arch = "x86_64")]
 #[ignore = "needs python3"]
-fn it_runs_without_a_subreaper_and_warns() {
+fn without_a_subreaper_the_member_runs_and_warns() {
     let (prctl, set_child_subreaper) = (157, 36);
     let mut cluster = Cluster::of(&[]);
     let mut member = cluster.member(without_call(prctl, Some(set_child_subreaper)), "a");
@@ -123,7 +123,7 @@ fn it_runs_without_a_subreaper_and_warns() {
 #[test]
 #[cfg(target_arch = "x86_64")]
 #[ignore = "needs python3"]
-fn it_fails_at_once_if_its_guard_exits() {
+fn the_member_fails_at_once_if_its_guard_exits() {
     let setsid = 112;
     let mut cluster = Cluster::of(&[]);
     let mut member = cluster.member(without_call(setsid, None), "a");

@@ -79,7 +79,7 @@ fn a_process_started_before_exec_is_not_taken_for_the_commands() {
 
 #[test]
 #[ignore = "needs unshare and user namespaces"]
-fn as_pid_1_it_reaps_orphans_and_obeys_sigterm() {
+fn as_pid_1_the_member_reaps_orphans_and_obeys_sigterm() {
     // The orphan is inherited by PID 1 once the guard is gone. `/proc` is the outer namespace's.
     let script = r#"
         if [ ! -e orphan ]; then setsid sleep 600 & echo $! >orphan; kill -9 $PPID; wait; fi

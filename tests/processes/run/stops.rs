@@ -12,7 +12,7 @@ use crate::support::waiting::wait_for;
 const STUBBORN: &str = "trap 'note term' TERM; setsid sleep 600 & work";
 
 #[test]
-fn a_killed_supervisor_costs_the_command_sigterm_and_then_sigkill() {
+fn the_command_of_a_killed_supervisor_gets_sigterm_and_then_sigkill() {
     let cluster = Cluster::three(&[], STUBBORN);
     let first = cluster.settle();
     signal(cluster.pid(&first.node), Signal::KILL);
@@ -22,7 +22,7 @@ fn a_killed_supervisor_costs_the_command_sigterm_and_then_sigkill() {
 }
 
 #[test]
-fn a_killed_single_member_leaves_nothing() {
+fn a_killed_single_member_leaves_no_process() {
     let cluster = Cluster::single(&["--drain-limit", "10m"], STUBBORN);
     let first = cluster.note("start", 0);
     signal(cluster.pid("a"), Signal::KILL);
@@ -54,7 +54,7 @@ fn a_leader_without_a_quorum_ends_its_command() {
 }
 
 #[test]
-fn a_pause_within_the_tolerance_does_not_cost_the_command() {
+fn a_pause_within_the_tolerance_keeps_the_command_running() {
     let cluster = Cluster::three(&["--tolerate-pauses", "4s"], STUBBORN);
     let first = cluster.settle();
     // Together the pauses are longer than the lease.

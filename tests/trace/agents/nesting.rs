@@ -151,7 +151,7 @@ fn a_task_with_unknown_usage_has_no_token_figure() {
 }
 
 #[test]
-fn names_stay_text_in_every_output() {
+fn names_are_escaped_in_every_output() {
     let name = "<b>x</b>\u{1b}[31m\n\u{202e}`#lt;";
     let acts = read(&[agent(1, 0, name), chat(2, 1, &format!("{name}2"), 100)]);
     let (graph, request) = (Graph::of(&acts), requests(&acts)[0].to_string());

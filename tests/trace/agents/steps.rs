@@ -81,7 +81,7 @@ fn a_dropped_step_ran_as_long_as_its_span() {
 }
 
 #[test]
-fn what_the_trace_does_not_show_is_unknown() {
+fn step_figures_without_evidence_are_unknown() {
     let restarted =
         request(&[award(1, 0, "n1"), of(2, "task.resume", 9000, &[]), award(2, 9001, "n2")]);
     assert_eq!((restarted.shares().no_leader, ran(&restarted)), (Duration::ZERO, vec![None]));

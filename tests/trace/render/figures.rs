@@ -37,7 +37,7 @@ fn line<'e>(election: &'e Value, label: &str) -> &'e str {
 }
 
 #[test]
-fn every_figure_is_that_of_the_other_commands() {
+fn every_figure_matches_the_other_commands() {
     let single = SPANS.iter().chain(JOURNALS).chain(&["agents.jsonl.gz"]).map(|file| vec![*file]);
     for files in single.chain([JOURNALS.to_vec(), [JOURNALS, SPANS].concat()]) {
         let (chart, history) = both(samples::read(&files).0);
@@ -177,7 +177,7 @@ fn a_grant_after_the_election_is_late_and_not_counted() {
 }
 
 #[test]
-fn a_failed_request_is_told_once() {
+fn a_failed_request_is_listed_once() {
     for (error, told) in [
         ("unreachable", "b requested votes for T2: c granted, a unreachable"),
         (
@@ -211,7 +211,7 @@ fn an_outage_that_is_not_over_says_so_and_the_dead_leader_s_lane_ends() {
 
 /// The samples twice, a minute apart: all members end without a word, and start again.
 #[test]
-fn time_without_records_is_neither_led_nor_detection() {
+fn time_without_records_counts_as_neither_leadership_nor_detection() {
     let (mut all, minute) = (samples::read(JOURNALS).0, 60_000_000_000);
     let second =
         all.iter().filter(|record| record.term == Some(2)).filter_map(|one| one.wall).min();
@@ -238,7 +238,7 @@ fn time_without_records_is_neither_led_nor_detection() {
 
 /// A minute of signs of life under leader a. Those of c end after 20 s.
 #[test]
-fn signs_of_life_carry_the_lanes_and_are_not_listed() {
+fn liveness_records_extend_the_lanes_and_are_not_listed() {
     let (mut journal, mut all) = (String::new(), Vec::new());
     for (node, role, peers, seconds) in
         [("a", "leader", "b c", 60), ("b", "follower", "c", 60), ("c", "follower", "b", 20)]

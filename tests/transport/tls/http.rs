@@ -11,7 +11,7 @@ use crate::support::process;
 use crate::support::site::{lead, ready};
 
 #[tokio::test]
-async fn plaintext_gets_yes_or_no_and_nothing_else() {
+async fn a_plaintext_probe_gets_a_status_code_and_no_details() {
     let (authority, directory) = (Authority::new(), tempfile::tempdir().expect("a directory"));
     authority.write(directory.path(), &authority.pem(), "a");
     let (elector, address) = alone(directory.path()).await.expect("it starts");

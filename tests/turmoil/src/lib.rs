@@ -27,8 +27,8 @@
 //!
 //! | fault | noticed by |
 //! |---|---|
-//! | `peer.rs`: any reconnect that failed counts as refused, and so as the proof of a death | `silence_is_no_proof_of_a_death`: two work at once |
-//! | `peer.rs`: attempts to connect have no limit, so that those that hang are all there are | `a_name_that_does_not_resolve_is_asked_for_again` |
+//! | `peer.rs`: any reconnect that failed counts as refused, and so as the proof of a death | `an_unanswered_reconnect_does_not_end_the_lease_early`: two work at once |
+//! | `peer.rs`: attempts to connect have no limit, so that those that hang are all there are | `a_failed_name_lookup_is_retried` |
 //!
 //! The tests of the transport on real sockets pass with both.
 //!

@@ -146,7 +146,7 @@ fn the_collector_keeps_every_request_that_met_a_change_of_leader() {
 /// What leaders and workers say of themselves. Whoever is killed takes its last measurements along.
 #[test]
 #[ignore = "needs prometheus"]
-fn prometheus_shows_how_tasks_wait_and_what_they_take() {
+fn prometheus_shows_task_waiting_times_and_usage() {
     let prometheus = Prometheus::start(1);
     let mut variables = prometheus.variables();
     // Agents are measured where nobody wants their traces, too.
@@ -173,7 +173,7 @@ fn prometheus_shows_how_tasks_wait_and_what_they_take() {
 /// Others take longer as well, since they wait for it.
 #[test]
 #[ignore = "needs prometheus"]
-fn the_alert_names_who_slowed_down_and_nobody_else() {
+fn the_alert_names_only_the_slow_agent() {
     let prometheus = Prometheus::start(20);
     let variables = prometheus.variables();
     play(Command::new(env!("CARGO_BIN_EXE_cascade")).envs(variables));

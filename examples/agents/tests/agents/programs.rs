@@ -18,7 +18,7 @@ pub(super) fn run_alone(program: &mut Command) -> String {
 }
 
 #[test]
-fn nothing_is_lost_or_done_twice_whoever_is_killed() {
+fn killed_leaders_and_workers_lose_no_task_and_repeat_no_side_effect() {
     let told = play(env!("CARGO_BIN_EXE_delegation"), &["--tasks", "150", "--kills", "6"]);
     assert!(told.contains("6 leaders and 3 workers were killed"), "{told}");
     assert!(told.contains("side effects twice      0 of 285"), "{told}");
@@ -34,14 +34,14 @@ fn a_trip_is_booked_as_a_whole_or_not_at_all() {
 }
 
 #[test]
-fn agents_that_never_meet_react_to_each_entry_once() {
+fn blackboard_agents_react_to_each_entry_once() {
     let told = play(env!("CARGO_BIN_EXE_blackboard"), &[]);
     assert!(told.contains("300 entries") && told.contains("3 leaders were killed"), "{told}");
 }
 
 /// The program fails if another one is named, or if the breaker keeps nothing off.
 #[test]
-fn who_slowed_down_is_named_and_a_breaker_keeps_it_from_the_others() {
+fn a_slow_agent_is_named_and_a_circuit_breaker_isolates_it() {
     let told = play(env!("CARGO_BIN_EXE_cascade"), &[]);
     assert_eq!(told.matches("researcher: ").count(), 2, "{told}");
 }

@@ -31,7 +31,7 @@ fn rules(lives: &[StartId]) -> Vec<&'static str> {
 }
 
 #[test]
-fn leaders_one_after_the_other_are_fine() {
+fn consecutive_leaders_are_no_violation() {
     let a = start_id(
         "a.1",
         &[("yes", &[1, 10, 10]), ("begin", &[0, 1, 11]), ("end", &[0, 14]), ("yes", &[1, 90, 90])],
@@ -46,7 +46,7 @@ fn leaders_one_after_the_other_are_fine() {
 }
 
 #[test]
-fn two_guards_that_say_yes_at_one_instant_are_found_whatever_stood_still() {
+fn two_valid_guards_at_one_instant_violate_e1_even_during_a_pause() {
     let mut a =
         start_id("a.1", &[("yes", &[1, 10, 10]), ("yes", &[1, 92, 93]), ("gap", &[20, 95])]);
     a.stops = vec![Span { from: 0, to: 200 * MS }];
@@ -57,35 +57,35 @@ fn two_guards_that_say_yes_at_one_instant_are_found_whatever_stood_still() {
 /// The guard read its clock between `before` and `after`: what is not certain is not held against
 /// it.
 #[test]
-fn an_answer_counts_only_where_it_is_certain() {
+fn guard_checks_that_only_may_overlap_are_no_violation() {
     let a = start_id("a.1", &[("yes", &[1, 10, 10]), ("yes", &[1, 85, 300])]);
     let b = start_id("b.1", &[("yes", &[2, 80, 90]), ("yes", &[2, 120, 120])]);
     assert_eq!(rules(&[a, b]), [""; 0]);
 }
 
 #[test]
-fn one_fence_for_two_lives_is_found() {
+fn one_fence_in_two_processes_violates_s1() {
     let a = start_id("a.1", &[("yes", &[1, 10, 10])]);
     let b = start_id("b.1", &[("yes", &[1, 90, 90])]);
     assert_eq!(rules(&[a, b]), ["S1"]);
 }
 
 #[test]
-fn a_smaller_fence_after_a_larger_one_is_found() {
+fn a_smaller_fence_after_a_larger_one_violates_f1() {
     let a = start_id("a.1", &[("yes", &[1, 110, 110]), ("yes", &[1, 120, 120])]);
     let b = start_id("b.1", &[("yes", &[2, 90, 90]), ("yes", &[2, 100, 100])]);
     assert_eq!(rules(&[a, b]), ["F1"]);
 }
 
 #[test]
-fn work_that_goes_on_beside_a_newer_leader_is_found() {
+fn work_that_overlaps_a_newer_leader_violates_e1() {
     let a = start_id("a.1", &[("yes", &[1, 10, 10]), ("begin", &[0, 1, 60]), ("end", &[0, 130])]);
     let b = start_id("b.1", &[("yes", &[2, 90, 90]), ("yes", &[2, 140, 140])]);
     assert_eq!(rules(&[a, b]), ["E1"]);
 }
 
 #[test]
-fn an_act_that_begins_after_those_of_a_newer_leader_is_found() {
+fn an_action_that_begins_after_those_of_a_newer_leader_violates_f1() {
     let a = start_id(
         "a.1",
         &[("begin", &[0, 1, 10]), ("end", &[0, 20]), ("begin", &[1, 1, 120]), ("end", &[1, 121])],
@@ -96,7 +96,7 @@ fn an_act_that_begins_after_those_of_a_newer_leader_is_found() {
 
 /// Suspended in an act, it cannot end it; and it is excused no longer than it stood still.
 #[test]
-fn a_process_that_stood_still_is_excused_for_as_long_as_it_did() {
+fn a_paused_process_may_overlap_only_for_the_length_of_its_pause() {
     let act: [(&str, &[u64]); 3] =
         [("yes", &[1, 10, 10]), ("begin", &[0, 1, 60]), ("end", &[0, 510])];
     let b = start_id("b.1", &[("yes", &[2, 200, 200]), ("yes", &[2, 900, 900])]);
@@ -115,7 +115,7 @@ fn a_process_that_stood_still_is_excused_for_as_long_as_it_did() {
 
 /// What the work of the control does: it goes on when it has been told to end.
 #[test]
-fn work_that_ignores_its_guard_is_found_after_a_stop_too() {
+fn work_that_ignores_its_guard_after_a_pause_is_a_violation() {
     let mut a = start_id("a.1", &[("yes", &[1, 10, 10])]);
     for act in 0..100 {
         let at = 20 * MS + act * 10 * MS;
@@ -129,7 +129,7 @@ fn work_that_ignores_its_guard_is_found_after_a_stop_too() {
 
 /// Killed in an act: nobody knows for how long it went on, and the process did nothing more.
 #[test]
-fn an_act_that_a_kill_cut_off_overlaps_nothing() {
+fn an_action_interrupted_by_a_kill_is_no_overlap() {
     let a = start_id("a.1", &[("yes", &[1, 10, 10]), ("begin", &[0, 1, 60])]);
     let b = start_id("b.1", &[("yes", &[2, 90, 90]), ("yes", &[2, 140, 140])]);
     assert_eq!(rules(&[a, b]), [""; 0]);

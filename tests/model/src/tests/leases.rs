@@ -11,13 +11,13 @@ fn complete(leases: Leases) -> usize {
 }
 
 #[test]
-fn promises_that_change_their_length() {
+fn promises_that_change_their_length_keep_leases_exclusive() {
     let moments = complete(Leases::new(2));
     assert!(moments > 1_000_000, "{moments}");
 }
 
 #[test]
-fn a_restart_between_promises() {
+fn a_restart_between_promises_keeps_leases_exclusive() {
     let moments = complete(Leases { restarts: 1, ..steady(2) });
     assert!(moments > 100_000, "{moments}");
 }

@@ -16,13 +16,13 @@ fn complete(setup: Setup) -> usize {
 }
 
 #[test]
-fn two_terms_and_any_number_of_crashes() {
+fn two_terms_with_any_number_of_crashes_are_safe() {
     let states = complete(Setup { crashes: None, ..Setup::new(2) });
     assert!(states > 400_000, "{states}");
 }
 
 #[test]
-fn three_terms_and_a_crash() {
+fn three_terms_with_a_crash_are_safe() {
     let states = complete(Setup {
         crashes: Some(1),
         prompt: true,
@@ -34,20 +34,20 @@ fn three_terms_and_a_crash() {
 }
 
 #[test]
-fn a_lost_disk() {
+fn a_lost_disk_and_a_crash_are_safe() {
     let states =
         complete(Setup { crashes: Some(1), wipes: 1, records: 2, prompt: true, ..Setup::new(2) });
     assert!(states > 250_000, "{states}");
 }
 
 #[test]
-fn a_lost_disk_between_any_two_steps() {
+fn a_lost_disk_between_any_two_steps_is_safe() {
     let states = complete(Setup { wipes: 1, records: 2, ..Setup::new(2) });
     assert!(states > 500_000, "{states}");
 }
 
 #[test]
-fn a_voter_more_or_less() {
+fn adding_or_removing_a_voter_is_safe() {
     let setup = Setup {
         spare: true,
         changes: 1,
@@ -60,7 +60,7 @@ fn a_voter_more_or_less() {
 }
 
 #[test]
-fn two_changes_among_four() {
+fn two_membership_changes_among_four_voters_are_safe() {
     let setup =
         Setup { voters: 4, changes: 2, records: 2, prompt: true, symmetry: true, ..Setup::new(2) };
     complete(setup);
@@ -68,7 +68,7 @@ fn two_changes_among_four() {
 
 /// The states are those of `stateright`; with symmetry, one of each that differ only in names.
 #[test]
-fn two_searches_count_alike() {
+fn the_search_finds_the_same_states_as_stateright() {
     let setup = Setup::new(2);
     let plain = complete(setup.clone());
     let ours = explore::search(&Protocol::new(setup.clone()), |_, _| {});
@@ -158,7 +158,7 @@ fn stranger(forgery: Forgery) -> Setup {
 }
 
 #[test]
-fn a_stranger_reaches_nobody() {
+fn forged_messages_of_a_non_member_break_no_property() {
     for forgery in [Forgery::OwnName, Forgery::MembersName] {
         let model = Protocol::new(stranger(forgery));
         let found = explore::search(&model, |_, _| {});
@@ -168,7 +168,7 @@ fn a_stranger_reaches_nobody() {
 
 /// S13: its record replaces one that is committed, or leaves the members without a vote.
 #[test]
-fn a_stranger_that_is_believed() {
+fn accepting_a_non_member_breaks_safety() {
     assert!(
         broken(Fault::StrangerAdmitted, stranger(Forgery::OwnName), &HARM),
         "nothing that a user sees was broken"
@@ -183,7 +183,7 @@ fn a_stranger_that_is_believed() {
 /// S8 is broken at once. What follows from it is nothing here: votes and acks ask for the term
 /// themselves.
 #[test]
-fn a_record_adopted_without_its_term() {
+fn adopting_a_record_without_its_term_violates_s8() {
     assert!(broken(Fault::AdoptionWithoutTerm, Setup::new(2), &[ask::TERM_COVERS]));
 }
 
@@ -191,6 +191,6 @@ fn a_record_adopted_without_its_term() {
 /// from the disk that the candidate's record names: whoever asks the new disk in the term of its
 /// naming holds a record that names the old one.
 #[test]
-fn a_floor_ignored_does_no_harm_alone() {
+fn ignoring_the_vote_floor_alone_is_safe() {
     assert!(!broken(Fault::FloorIgnored, lost_disk(), &HARM));
 }

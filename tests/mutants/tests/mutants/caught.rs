@@ -248,14 +248,14 @@ tests! {
         "protocol::rules::timing::a_volatile_member_gives_no_promise_during_its_quarantine";
     non_voters_counted: NonVotersCounted, "protocol::rules::strangers::non_voters_do_not_count";
     a_deleted_file_that_is_written_on: LostFileUnnoticed,
-        "storage::lost::what_vanishes_under_a_storage_is_noticed_and_written_anew";
+        "storage::lost::deleted_or_replaced_files_are_detected_and_rewritten";
     a_deleted_file_that_is_found_and_forgotten: LostFileForgotten,
-        "storage::lost::what_vanishes_under_a_storage_is_noticed_and_written_anew";
+        "storage::lost::deleted_or_replaced_files_are_detected_and_rewritten";
     a_floor_that_is_ignored: FenceFloorIgnored, "protocol::rules::disks::a_founding_begins_above_its_floor";
     a_last_member_at_its_old_term: RecoveredAtOldTerm,
-        "storage::lost::a_member_that_is_left_goes_on_alone_above_every_fence";
+        "storage::lost::recovery_leaves_one_member_with_a_term_above_every_fence";
     a_leader_that_adopts: LeaderAdopts, "protocol::rules::learning::only_a_pre_candidate_adopts";
-    observers_on_the_loop: ObserversOnLoop, "observers_that_stand_still_cost_no_lease";
+    observers_on_the_loop: ObserversOnLoop, "blocked_observers_cost_no_lease";
     a_lease_on_what_a_lost_disk_promised: LostDiskPromiseCounted,
         "protocol::rules::timing::the_promise_of_a_lost_disk_makes_no_lease";
     a_long_promise_forgotten_early: PromiseMaxShortenedEarly,
@@ -271,7 +271,7 @@ tests! {
 
 /// A net of its own: nothing is wrong but that observers stand still.
 #[test]
-fn observers_that_stand_still_cost_no_lease() {
+fn blocked_observers_cost_no_lease() {
     let report = stack::steady(0, &Timing::default(), Detail::Hash);
     assert!(report.violation.is_none(), "{report}");
 }
@@ -290,7 +290,7 @@ fn without_a_fault_nothing_is_caught() {
 /// A fault that nobody looks for may survive. What makes another protocol is measured, and breaks
 /// no property of its own.
 #[test]
-fn every_fault_is_looked_for() {
+fn every_fault_has_a_test() {
     let looked_for = |mutant: &&Mutant| {
         Mutant::PROTOCOLS.contains(mutant) || notices().any(|notice| notice.mutant == **mutant)
     };
@@ -303,7 +303,7 @@ fn notices() -> impl Iterator<Item = &'static Notice> {
 }
 
 #[test]
-fn the_table_says_what_notices_which_fault() {
+fn the_table_lists_the_test_of_each_fault() {
     let mut table = String::from(
         "# What notices which fault\n\n\
          Printed from `tests/mutants/caught.rs`, which runs every row. *Swarm* is the bare node in simulation, \

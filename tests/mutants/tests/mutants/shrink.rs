@@ -28,16 +28,16 @@ fn shrinks(mutant: Mutant, bias: Bias) {
 }
 
 #[test]
-fn a_record_acked_from_memory_becomes_a_short_story() {
+fn a_record_acked_from_memory_shrinks_to_a_short_story() {
     shrinks(Mutant::RecordAckedFromMemory, Bias::Disks);
 }
 
 #[test]
-fn a_lease_without_margin_becomes_a_short_story() {
+fn a_lease_without_margin_shrinks_to_a_short_story() {
     shrinks(Mutant::LeaseWithoutMargin, Bias::Promises);
 }
 
 #[test]
-fn half_an_even_number_as_a_quorum_becomes_a_short_story() {
+fn a_quorum_of_half_the_voters_shrinks_to_a_short_story() {
     shrinks(Mutant::QuorumOffByOne, Bias::None);
 }

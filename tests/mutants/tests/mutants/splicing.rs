@@ -43,7 +43,7 @@ fn holds(faults: &[(&str, &str)], text: &str) {
 }
 
 #[test]
-fn an_expression_is_switched_where_it_stands() {
+fn an_expression_is_replaced_in_place() {
     holds(
         &[("Deaf", "-let newer = self.last > last;\n+let newer = false;")],
         "let newer = (if on(Deaf) { false } else { self.last > last });",
@@ -56,7 +56,7 @@ fn an_expression_is_switched_where_it_stands() {
 }
 
 #[test]
-fn statements_are_left_out_and_added() {
+fn statements_can_be_removed_and_added() {
     holds(&[("Deaf", "-self.votes += 1;")], "if on(Deaf) { } else { self.votes += 1; }");
     holds(
         &[("Deaf", "+return true;\n self.votes += 1;")],
@@ -73,7 +73,7 @@ fn two_faults_may_change_the_same_lines() {
 }
 
 #[test]
-fn what_does_not_fit_is_told_by_name() {
+fn a_fault_that_does_not_apply_is_named_in_the_error() {
     let fails = |faults: &[(&str, &str)], why: &str| {
         let errors = spliced(faults).expect_err("it does not fit");
         assert!(errors.len() == 1 && errors[0].starts_with("Mute: src/voter.rs: "), "{errors:?}");

@@ -139,7 +139,7 @@ async fn a_voter_answers_when_its_reconnect_has_ended_or_after_a_slot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn late_answers_add_to_the_heartbeats_of_few_groups_and_not_of_many() {
+async fn late_replies_cause_extra_heartbeats_only_up_to_50_groups() {
     for (groups, times) in [(50, 3), (51, 1)] {
         let switch = Switch::default();
         let _electors = switch.start(groups).await;
@@ -151,7 +151,7 @@ async fn late_answers_add_to_the_heartbeats_of_few_groups_and_not_of_many() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn new_leaders_fall_in_with_the_heartbeats_of_the_others_and_hurry_nobody() {
+async fn a_new_leader_aligns_its_heartbeats_with_other_groups_and_keeps_their_interval() {
     let switch = Switch::default();
     let electors = switch.start(30).await;
     let mut leaders = electors.iter().filter(|elector| elector.view().role == Role::Leader);

@@ -24,7 +24,7 @@ fn takes_over(mut cluster: Cluster, after: Duration) -> Duration {
 }
 
 #[test]
-fn a_quick_network_has_work_go_on_sooner() {
+fn a_fast_network_shortens_the_failover() {
     for seed in 0..3 {
         let [quick, usual] = [None, Some(50)]
             .map(|fastest| takes_over(Cluster::settled(&plan(seed, 4, fastest)), ms(15_000)));
@@ -35,7 +35,7 @@ fn a_quick_network_has_work_go_on_sooner() {
 
 /// It has seen that the heartbeats of its leader could be quick, unless that fell silent.
 #[test]
-fn a_successor_finds_its_pace_sooner() {
+fn a_successor_inherits_the_short_interval_unless_its_leader_fell_silent() {
     let second_loss = |first_loss: fn(&mut Cluster, usize)| {
         let mut cluster = Cluster::settled(&Plan { round_trip: ms(4), ..Plan::of(1, 5) });
         cluster.run(ms(15_000));
@@ -49,7 +49,7 @@ fn a_successor_finds_its_pace_sooner() {
 
 /// Half of a heartbeat that is quick is no time for a message to Australia.
 #[test]
-fn a_slow_network_keeps_its_pace_and_its_leader() {
+fn a_slow_network_keeps_its_leader() {
     for seed in 0..3 {
         let mut cluster = Cluster::settled(&plan(seed, 40, Some(15)));
         let before = cluster.leader();
@@ -62,7 +62,7 @@ fn a_slow_network_keeps_its_pace_and_its_leader() {
 /// Whoever stands still for longer than a short lease may lose the leadership. The next attempts come
 /// later and later, so that this stays rare.
 #[test]
-fn stumbles_cost_fewer_and_fewer_elections() {
+fn repeated_stalls_cause_few_elections() {
     const MINUTES: u64 = 8;
     let mut cluster = Cluster::settled(&plan(1, 4, None));
     let first = cluster.leader().expect("somebody leads").1;

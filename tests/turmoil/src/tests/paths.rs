@@ -44,7 +44,7 @@ fn elect(cluster: &mut Cluster, limit: Duration) -> Result<[Duration; 2], String
 }
 
 #[test]
-fn a_leader_comes_and_stays_on_long_paths_and_slow_disks() {
+fn a_stable_leader_is_elected_with_long_round_trips_and_slow_disks() {
     println!("round trip      disk    first leader      after a death    told");
     let rows = [(20, 0), (50, 0), (70, 0), (0, 10), (0, 100), (0, 500), (50, 100)];
     for (round_trip, disk) in rows {

@@ -48,7 +48,7 @@ fn founded(seed: u64, pods: usize) -> Cluster {
 }
 
 #[test]
-fn three_become_five_and_three_again_under_one_leader() {
+fn scaling_from_three_to_five_and_back_keeps_the_leader() {
     for seed in SEEDS {
         let mut cluster = founded(seed, 5);
         let leader = cluster.leader();
@@ -101,7 +101,7 @@ fn a_rolling_restart_removes_nobody_and_newcomers_count() {
 }
 
 #[test]
-fn newcomers_found_nothing() {
+fn joining_members_do_not_bootstrap_a_cluster() {
     for seed in SEEDS {
         let mut cluster = Cluster::new(&Plan::of_pods(seed, 6, 3));
         (3..6).for_each(|at| cluster.start(at));
@@ -118,7 +118,7 @@ fn newcomers_found_nothing() {
 
 /// The pods of a set may come in any order, and any of them may lead by then.
 #[test]
-fn a_newcomer_is_led_by_a_later_one() {
+fn a_pod_joins_while_a_pod_with_a_higher_ordinal_leads() {
     for seed in SEEDS {
         let mut cluster = founded(seed, 5);
         cluster.start(4);

@@ -28,18 +28,18 @@ fn part(part: u64) {
 }
 
 #[test]
-fn seeds_of_the_first_part_hold() {
+fn seeds_of_the_first_part_violate_no_property() {
     part(0);
 }
 
 #[test]
-fn seeds_of_the_second_part_hold() {
+fn seeds_of_the_second_part_violate_no_property() {
     part(1);
 }
 
 /// The same seed gives the same run, to the last event of every member.
 #[test]
-fn a_seed_is_a_run() {
+fn the_same_seed_gives_the_same_run() {
     for seed in 0..12 {
         let (first, second) = (play(seed), play(seed));
         let differs = first.lines.iter().zip(&second.lines).find(|(a, b)| a != b);

@@ -37,7 +37,7 @@ fn check(cluster: &Cluster) {
 }
 
 #[test]
-fn the_death_of_a_process_is_evidence() {
+fn a_killed_leader_is_replaced_before_its_promise_ends_if_refusals_are_trusted() {
     for seed in SEEDS {
         for trusting in [false, true] {
             let mut cluster = Cluster::settled(&Plan { trusting, ..Plan::of(seed, 3) });
@@ -89,7 +89,7 @@ fn a_leader_that_is_cut_off_ends_its_work_before_the_next_begins() {
 /// E2: a connection that closed, and a reconnect that nobody answers: that may be a death, and
 /// proves none.
 #[test]
-fn silence_is_no_proof_of_a_death() {
+fn an_unanswered_reconnect_does_not_end_the_lease_early() {
     for seed in SEEDS {
         let mut cluster = Cluster::settled(&Plan {
             trusting: true,
@@ -113,7 +113,7 @@ fn silence_is_no_proof_of_a_death() {
 
 /// V2, V3: who cannot hear the leader changes nothing while the others do.
 #[test]
-fn a_link_that_carries_one_way_only_moves_nobody() {
+fn a_one_way_cut_to_a_follower_keeps_the_leader() {
     for seed in SEEDS {
         for deaf in [true, false] {
             let mut cluster = Cluster::settled(&Plan::of(seed, 3));
@@ -152,7 +152,7 @@ fn a_member_is_found_again_at_another_address() {
 }
 
 #[test]
-fn a_name_that_does_not_resolve_is_asked_for_again() {
+fn a_failed_name_lookup_is_retried() {
     for seed in SEEDS {
         for answer in [Resolves::Not, Resolves::Never] {
             let mut cluster = Cluster::settled(&Plan::of(seed, 3));
@@ -230,7 +230,7 @@ fn connections_that_stall_are_replaced() {
 
 /// Strangers who connect and say nothing, or begin to speak and never go on.
 #[test]
-fn a_flood_of_strangers_costs_no_leader() {
+fn a_flood_of_non_member_connections_keeps_the_leader() {
     let mut cluster = Cluster::settled(&Plan::of(1, 3));
     let (leader, ..) = roles(&cluster);
     let before = cluster.leader();
@@ -263,7 +263,7 @@ fn a_flood_of_strangers_costs_no_leader() {
 }
 
 #[test]
-fn nothing_is_left_after_a_shutdown() {
+fn a_shutdown_leaves_no_task_connection_or_listener() {
     for seed in SEEDS {
         let mut cluster = Cluster::settled(&Plan::of(seed, 3));
         let (leader, follower, third) = roles(&cluster);
@@ -295,7 +295,7 @@ fn a_peer_whose_address_another_member_took_is_found_again() {
 /// N2: whoever refuses at the new address of a name proves nothing of a leader that lives, not even
 /// with `trust_connection_refused`.
 #[test]
-fn a_refusal_by_another_host_proves_nothing() {
+fn a_refusal_by_another_host_is_no_evidence_of_a_crash() {
     let mut cluster =
         Cluster::settled(&Plan { trusting: true, stubborn: vec![0, 1, 2], ..Plan::of(1, 3) });
     cluster.run(ms(500));
@@ -312,7 +312,7 @@ fn a_refusal_by_another_host_proves_nothing() {
 
 /// N3: who cannot look a name up knows nothing of a death.
 #[test]
-fn a_name_server_that_fails_is_no_evidence() {
+fn a_failing_name_server_is_no_evidence_of_a_crash() {
     let mut cluster = Cluster::settled(&Plan::of(1, 3));
     cluster.run(ms(500));
     let (leader, follower, third) = roles(&cluster);

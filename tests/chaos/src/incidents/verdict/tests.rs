@@ -52,12 +52,12 @@ fn grade(truth: &Truth, changes: &[(&str, Value)]) -> Grade {
 }
 
 #[test]
-fn the_truth_is_right() {
+fn a_report_that_matches_the_faults_is_graded_right() {
     assert_eq!(grade(&truth(), &[]), Grade::Right);
 }
 
 #[test]
-fn each_wrong_statement_is_false() {
+fn each_wrong_statement_is_graded_false() {
     let wrong = [
         ("/cause", finding("cut", &["c"])),
         ("/cause", finding("no_quorum", &["a", "c"])),
@@ -102,7 +102,7 @@ fn unknown_is_right_only_where_no_evidence_can_decide() {
 }
 
 #[test]
-fn an_outage_is_neither_invented_nor_ended() {
+fn an_invented_outage_or_end_of_one_is_graded_false() {
     let stayed = Truth { outages: Vec::new(), ..truth() };
     let none =
         [("/to", Value::Null), ("/leaderless_s", Value::Null), ("/leaderless_min_s", Value::Null)];

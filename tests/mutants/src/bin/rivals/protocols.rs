@@ -149,7 +149,7 @@ mod tests {
 
     /// The switches switch something, and each part of learn before lead is needed.
     #[test]
-    fn only_the_whole_recovers_every_graph() {
+    fn only_the_complete_protocol_recovers_in_every_graph() {
         let whole = named("hustings");
         assert_eq!((whole.recovered, whole.kept), (1.0, 1.0), "{whole:?}");
         for protocol in PROTOCOLS.iter().filter(|protocol| !protocol.without.is_empty()) {
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_chosen_graphs_stand_for_all() {
+    fn the_weights_of_sampled_graphs_sum_to_the_number_of_graphs() {
         for of_class in [1, 3, usize::MAX] {
             let chosen = chosen(5, of_class);
             assert!((chosen.weights.iter().sum::<f64>() - 998.0).abs() < 1e-6);

@@ -121,7 +121,7 @@ impl fmt::Display for Judged {
 }
 
 #[test]
-fn whoever_keeps_the_rules_is_not_accused() {
+fn traces_of_correct_runs_show_no_violation() {
     let mut judged = Judged::default();
     for bias in BIASES {
         (0..8).for_each(|seed| judged.judge(seed, bias));
