@@ -12,6 +12,8 @@ use hustings::storage::file::FileStorage;
 use hustings::types::{ClusterId, DiskId, GroupId, NodeId, Term};
 
 use crate::support::ports;
+use crate::support::site::{ready, stop};
+use crate::support::waiting::{until_told, wait_for};
 
 fn hustings(arguments: &[&str], directory: &Path) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_hustings"));
@@ -226,9 +228,7 @@ fn an_interrupted_hunt_prints_its_totals() {
         let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap_or("0");
         u64::from_str_radix(caught.trim(), 16).unwrap_or_default() & 0b10 != 0
     };
-    while !listens() {
-        std::thread::yield_now();
-    }
+    wait_for("its signal handler", listens);
     let killed = Command::new("kill").args(["-INT", &pid]).status().expect("kill runs");
     assert!(killed.success());
     let (status, out, _) = told(&child.wait_with_output().expect("it ends"));
@@ -381,11 +381,7 @@ async fn members() -> (Vec<Elector>, Vec<String>) {
         let elector = builder.peers(peers.clone()).start().await.expect("it starts");
         electors.push(elector);
     }
-    let began = std::time::Instant::now();
-    while !electors.iter().all(|elector| elector.readiness().is_ready()) {
-        assert!(began.elapsed() < Duration::from_secs(30), "they are not ready");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    ready(&electors).await;
     (electors, addresses.into())
 }
 
@@ -418,15 +414,9 @@ async fn status_shows_the_leader_and_unreachable_members() {
         panic!("{status}: {out}{err}");
     }
     // The former leader may not have heard of its successor yet.
-    let began = std::time::Instant::now();
-    let out = loop {
-        let (status, out, err) = ask(&["status", &addresses[2]]).await;
-        if status == 0 {
-            assert_eq!(err, "");
-            break out;
-        }
-        assert!(began.elapsed() < Duration::from_secs(30), "{out}");
-    };
+    let status = async || Some(ask(&["status", &addresses[2]]).await).filter(|it| it.0 == 0);
+    let (_, out, err) = until_told("status to exit with 0", status).await;
+    assert_eq!(err, "");
     assert!(out.starts_with("planner/main: n1 leads term "), "{out}");
     assert!(out.contains("\n  heartbeats every "), "{out}");
     assert!(out.contains("won 2 of 3") || out.contains("won 3 of 3"), "{out}");
@@ -443,9 +433,7 @@ async fn status_shows_the_leader_and_unreachable_members() {
     let row = out.lines().find(|line| line.trim_start().starts_with("n0")).expect("a row");
     assert!(row.ends_with("does not answer: connection refused"), "{row}");
 
-    for elector in &electors[1..] {
-        elector.shutdown().await;
-    }
+    stop(&electors[1..]).await;
     for work in work {
         let _ = work.await.expect("no panic");
     }
@@ -499,9 +487,7 @@ async fn watch(flags: &[&str], first: &str, then: &str) {
     hear(first).await;
     electors[2].shutdown().await;
     hear(then).await;
-    for elector in &electors[..2] {
-        elector.shutdown().await;
-    }
+    stop(&electors[..2]).await;
 }
 
 #[test]
@@ -562,11 +548,7 @@ fn the_tui_exits_when_its_terminal_closes() {
     };
     on_a_terminal(closed);
     let screen = screen.expect("it was shown");
-    let start = std::time::Instant::now();
-    while parent(&screen).is_some() {
-        assert!(start.elapsed() < Duration::from_secs(60), "{screen} still runs");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_for("the TUI to exit", || parent(&screen).is_none());
 }
 
 #[test]

@@ -25,21 +25,33 @@ const RECORDINGS: [&str; 7] = [
     "incidents/power_loss.spans.gz",
 ];
 const PAUSES: [u64; 5] = [21 * 24 * HOUR, 0, 90 * SECOND, 20 * HOUR, 500 * SECOND];
+/// How many seeds run at a time.
+const THREADS: usize = 4;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_window_reads_the_same_from_a_file_jaeger_and_tempo() {
-    compare_seeds(0..7).await;
+#[test]
+fn a_window_reads_the_same_from_a_file_jaeger_and_tempo() {
+    compare_in_parallel(0..7);
 }
 
 mod long {
-    #[tokio::test(flavor = "multi_thread")]
+    #[test]
     #[ignore = "takes minutes"]
-    async fn a_window_reads_the_same_for_many_seeds() {
-        super::compare_seeds(7..147).await;
+    fn a_window_reads_the_same_for_many_seeds() {
+        super::compare_in_parallel(7..147);
     }
 }
 
-async fn compare_seeds(seeds: Range<u64>) {
+fn compare_in_parallel(seeds: Range<u64>) {
+    let runtime = &tokio::runtime::Runtime::new().expect("a runtime");
+    std::thread::scope(|scope| {
+        for first in 0..THREADS {
+            let seeds = seeds.clone().skip(first).step_by(THREADS);
+            scope.spawn(move || runtime.block_on(compare_seeds(seeds)));
+        }
+    });
+}
+
+async fn compare_seeds(seeds: impl Iterator<Item = u64>) {
     for seed in seeds {
         let random = &mut StdRng::seed_from_u64(seed);
         let mut spans = load(RECORDINGS[seed as usize % RECORDINGS.len()]);

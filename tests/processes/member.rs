@@ -5,7 +5,9 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::node;
 use crate::support::backends::prometheus::Prometheus;
@@ -148,19 +150,19 @@ impl Cluster {
 
     /// SIGTERM.
     pub(crate) fn terminate(&self, id: &str) {
-        self.signal(id, "TERM");
+        self.signal(&[id], Signal::TERM);
     }
 
     /// SIGSTOP: the process stands still, and its sockets stay open. Returns how many lines it had
     /// printed.
     pub(crate) fn suspend(&self, id: &str) -> usize {
-        self.signal(id, "STOP");
+        self.signal(&[id], Signal::STOP);
         self.members[id].lines().len()
     }
 
     /// SIGCONT.
     pub(crate) fn resume(&self, id: &str) {
-        self.signal(id, "CONT");
+        self.signal(&[id], Signal::CONT);
     }
 
     /// What it printed after so many lines.
@@ -168,22 +170,19 @@ impl Cluster {
         self.members[id].lines().split_off(after)
     }
 
-    /// Suspends these members together, for that long.
-    pub(crate) fn pause(&self, ids: &[&str], length: Duration) {
-        self.signal_all(ids, "STOP");
+    /// Suspends these members together for at least `length`, and returns how long it was at most.
+    pub(crate) fn pause(&self, ids: &[&str], length: Duration) -> Duration {
+        let began = Instant::now();
+        self.signal(ids, Signal::STOP);
         std::thread::sleep(length);
-        self.signal_all(ids, "CONT");
+        self.signal(ids, Signal::CONT);
+        began.elapsed()
     }
 
-    fn signal(&self, id: &str, name: &str) {
-        self.signal_all(&[id], name);
-    }
-
-    fn signal_all(&self, ids: &[&str], name: &str) {
-        let pids = ids.iter().map(|id| self.members[*id].child.id().to_string());
-        let sent =
-            Command::new("kill").arg(format!("-{name}")).args(pids).status().expect("kill(1)");
-        assert!(sent.success());
+    fn signal(&self, ids: &[&str], signal: Signal) {
+        for id in ids {
+            kill_process(Pid::from_child(&self.members[*id].child), signal).expect("it exists");
+        }
     }
 
     pub(crate) fn wait_for_exit(&mut self, id: &str) -> ExitStatus {

@@ -1,12 +1,12 @@
 //! `--tolerate-pauses` on real processes that are suspended, killed and restarted.
 
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hustings::transport::grpc::{Security, status};
 
 use super::member::{Cluster, wait_for};
-use crate::support::waiting::PATIENCE;
+use crate::support::waiting::{self, PATIENCE};
 
 const IDS: [&str; 3] = ["a", "b", "c"];
 
@@ -22,9 +22,18 @@ fn line_with(cluster: &Cluster, id: &str, text: &str) -> String {
     wait_for(text, || cluster.told(id, 0).into_iter().find(|line| line.contains(text)))
 }
 
-/// The pauses are shorter than the tolerance by what the signals may take on a busy machine.
+/// A run does not count if a busy machine has stretched a pause beyond the tolerance.
 #[test]
 fn pauses_within_the_tolerance_do_not_interrupt_the_work() {
+    let lines = wait_for("pauses within the tolerance", lines_during_pauses);
+    let troubles = ["leadership ended", "no longer leading", "campaign", "raft.condition"];
+    for (id, lines) in IDS.into_iter().zip(lines) {
+        let is_trouble = |line: &String| troubles.iter().any(|text| line.contains(text));
+        assert!(!lines.iter().any(is_trouble), "{id}: {lines:#?}");
+    }
+}
+
+fn lines_during_pauses() -> Option<Vec<Vec<String>>> {
     let (cluster, leader) = led(&["--tolerate-pauses", "2000"]);
     let followers: Vec<&str> = IDS.into_iter().filter(|id| *id != leader).collect();
     for id in &followers {
@@ -32,25 +41,21 @@ fn pauses_within_the_tolerance_do_not_interrupt_the_work() {
     }
     let before = IDS.map(|id| cluster.told(id, 0).len());
     for paused in [&[leader.as_str()][..], &followers[..1], &followers, &IDS] {
-        cluster.pause(paused, Duration::from_millis(1500));
+        if cluster.pause(paused, Duration::from_millis(1500)) >= Duration::from_millis(2000) {
+            return None;
+        }
         // Until the lease from before the pause has run out.
         sleep(Duration::from_millis(1200));
     }
-    for (id, before) in IDS.into_iter().zip(before) {
-        let lines = cluster.told(id, before);
-        let is_trouble = |line: &String| {
-            ["leadership ended", "no longer leading", "campaign", "raft.condition"]
-                .iter()
-                .any(|text| line.contains(text))
-        };
-        assert!(!lines.iter().any(is_trouble), "{id}: {lines:#?}");
-    }
+    Some(IDS.into_iter().zip(before).map(|(id, before)| cluster.told(id, before)).collect())
 }
 
+/// The tolerance is twice as long as the test waits for the successor.
 #[test]
 fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
     let mut cluster = Cluster::plain(&IDS);
-    let options = ["--tolerate-pauses", "4000", "--start-when", "elected"];
+    let tolerance = (2 * PATIENCE).as_millis().to_string();
+    let options = ["--tolerate-pauses", &tolerance, "--start-when", "elected"];
     IDS.iter().for_each(|id| cluster.start_with(id, &options));
     let works = |cluster: &Cluster, but: &str| {
         IDS.into_iter().find(|id| *id != but && cluster.says(id, "leading as elected"))
@@ -63,10 +68,8 @@ fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
             runtime.block_on(asked).ok().filter(|status| status.ready)
         });
     }
-    let killed = Instant::now();
     cluster.kill(leader);
-    wait_for("a successor", || works(&cluster, leader));
-    assert!(killed.elapsed() < Duration::from_secs(3), "{:?}", killed.elapsed());
+    waiting::wait_for("a successor", || works(&cluster, leader));
 }
 
 #[test]

@@ -20,20 +20,11 @@ use hustings::storage::file::slot::SLOT_LEN;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{ClusterId, DiskId, GroupId, Incarnation, NodeId, Term, Time, TraceContext};
 
+use crate::support::electors::{self, node};
 use crate::support::waiting::{PATIENCE, patiently, until};
 
-fn node(at: usize) -> NodeId {
-    NodeId::new(format!("n{at}")).expect("a name")
-}
-
 fn builder(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
-    Elector::builder()
-        .cluster("test")
-        .node(node(at).as_str())
-        .members((0..size).map(|at| node(at).to_string()))
-        .volatile()
-        .timing(Timing::of(Duration::from_millis(200)))
-        .transport(network.transport(&node(at)))
+    electors::builder(network, size, at).timing(Timing::of(Duration::from_millis(200)))
 }
 
 async fn start(network: &MemoryNetwork, size: usize, at: usize) -> Elector {

@@ -3,6 +3,7 @@
 //! The long hunt: `cargo run --release --features cli -- sim hunt --net leases --seeds 0..1000000`.
 
 use std::ops::Range;
+use std::sync::OnceLock;
 use std::thread;
 use std::time::Duration;
 
@@ -11,13 +12,28 @@ use hustings::sim::Detail;
 use hustings::sim::adversary::{self, Chains};
 use hustings::sim::stack;
 use hustings::sim::story::Story;
-use hustings::sim::swarm::{self, Bias};
+use hustings::sim::swarm::{self, Bias, Report};
 use hustings::types::{ClusterId, NodeId};
 
 use crate::DOSES;
 
 /// Runs the seeds on this many threads.
 const THREADS: u64 = 2;
+
+/// No test uses more seeds of whole electors.
+const SEEDS_MAX: usize = 200 * DOSES as usize;
+
+/// Runs the seed once for all tests.
+fn shared_run(seed: u64) -> &'static Report {
+    static RUNS: [OnceLock<Report>; SEEDS_MAX] = [const { OnceLock::new() }; SEEDS_MAX];
+    RUNS[seed as usize].get_or_init(|| stack::run(seed, Detail::Hash))
+}
+
+fn shared_run_with_operator(seed: u64) -> &'static (Report, stack::Actions) {
+    static RUNS: [OnceLock<(Report, stack::Actions)>; SEEDS_MAX] =
+        [const { OnceLock::new() }; SEEDS_MAX];
+    RUNS[seed as usize].get_or_init(|| stack::operate(seed, Detail::Hash))
+}
 
 fn side_by_side(seeds: u64, run: fn(Range<u64>)) {
     let each = seeds / THREADS;
@@ -78,7 +94,7 @@ fn random_faults_on_electors_violate_no_property() {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive) = (0, 0);
         for seed in seeds {
-            let report = stack::run(seed, Detail::Hash);
+            let report = shared_run(seed);
             assert!(
                 report.violation.is_none(),
                 "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim stack::replay -- --ignored --nocapture"
@@ -98,7 +114,7 @@ fn random_faults_on_electors_violate_no_property() {
 #[test]
 fn the_same_seed_gives_the_same_run_of_electors() {
     for seed in 0..DOSES * 5 / 4 {
-        let first = stack::run(seed, Detail::Hash);
+        let first = shared_run(seed);
         let second = stack::run(seed, Detail::All);
         assert_eq!(
             (first.fingerprint, first.steps),
@@ -106,8 +122,7 @@ fn the_same_seed_gives_the_same_run_of_electors() {
             "seed {seed}"
         );
     }
-    let other = |seed| stack::run(seed, Detail::Hash).fingerprint;
-    assert_ne!(other(1), other(2));
+    assert_ne!(shared_run(1).fingerprint, shared_run(2).fingerprint);
 }
 
 #[test]
@@ -116,12 +131,12 @@ fn random_operator_actions_violate_no_property() {
         let runs = seeds.end - seeds.start;
         let mut actions = stack::Actions::default();
         for seed in seeds {
-            let (report, ran) = stack::operate(seed, Detail::Hash);
+            let (report, ran) = shared_run_with_operator(seed);
             assert!(
                 report.violation.is_none(),
                 "{report}\nreplay: HUSTINGS_OPERATOR=1 HUSTINGS_SEED={seed} cargo test -F sim --test sim stack::replay -- --ignored --nocapture"
             );
-            actions.add(&ran);
+            actions.add(ran);
         }
         assert!(actions.all().map(|(_, count)| count).sum::<u64>() >= 2 * runs, "{actions:?}");
         for (name, count) in actions.all() {
@@ -133,11 +148,12 @@ fn random_operator_actions_violate_no_property() {
 /// The product draws random numbers for a recovery, which must not reach the run.
 #[test]
 fn the_same_seed_gives_the_same_run_with_a_recovery() {
-    let recovers = |(_, (_, actions)): &(u64, (_, stack::Actions))| {
+    let recovers = |seed: &u64| {
+        let (_, actions) = shared_run_with_operator(*seed);
         actions.all().any(|(name, count)| name.starts_with("recover") && count > 0)
     };
-    let runs = (0..200).map(|seed| (seed, stack::operate(seed, Detail::Hash)));
-    let (seed, (first, _)) = { runs }.find(recovers).expect("some seed has a recovery");
+    let seed = (0..200).find(recovers).expect("some seed has a recovery");
+    let (first, _) = shared_run_with_operator(seed);
     let (second, _) = stack::operate(seed, Detail::All);
     assert_eq!((first.fingerprint, first.steps), (second.fingerprint, second.steps), "seed {seed}");
 }

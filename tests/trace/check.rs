@@ -17,11 +17,23 @@ fn journals() -> Journals {
     JOURNALS.iter().map(lines).collect()
 }
 
+fn text(lines: &[Value]) -> String {
+    lines.iter().map(|line| format!("{line}\n")).collect()
+}
+
+fn texts(journals: &Journals) -> Vec<String> {
+    journals.iter().map(|lines| text(lines)).collect()
+}
+
 fn judge(journals: &Journals) -> Report {
+    judge_texts(&texts(journals))
+}
+
+fn judge_texts(texts: &[impl AsRef<str>]) -> Report {
     let (mut reader, mut checker) = (Reader::new(), Checker::new());
-    for (name, lines) in ["a", "b", "c"].iter().zip(journals) {
-        let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
-        reader.read(name, text.as_bytes(), &mut |read| checker.add(&read.expect("a record")));
+    for (name, text) in ["a", "b", "c"].iter().zip(texts) {
+        let text = text.as_ref().as_bytes();
+        reader.read(name, text, &mut |read| checker.add(&read.expect("a record")));
     }
     checker.finish().remove(0)
 }
@@ -191,24 +203,27 @@ fn missing_lines_make_no_false_verdict() {
     for event in events(&mut guilty[1], "reply_received", 3) {
         event["kind"]["remainder"] = json!({ "secs": 9, "nanos": 0 });
     }
+    let (honest_texts, guilty_texts) = (texts(&honest), texts(&guilty));
     let (mut lost, mut missed) = (0, 0);
     for node in 0..3 {
         // All that b told of its election, and a sample of the rest.
         let matters =
             |line: &usize| line % 9 == 1 || honest[node][*line]["event"]["term"] == 3 && node == 1;
         for line in (0..honest[node].len() - 1).filter(matters) {
-            let without = |journals: &Journals| {
-                let mut journals = journals.clone();
-                journals[node].remove(line);
-                judge(&journals)
+            let without = |texts: &[String]| {
+                let mut lines: Vec<&str> = texts[node].split_inclusive('\n').collect();
+                lines.remove(line);
+                let mut texts = texts.to_vec();
+                texts[node] = lines.concat();
+                judge_texts(&texts)
             };
-            let report = without(&honest);
+            let report = without(&honest_texts);
             assert!(violated(&report).is_empty(), "without {node}:{line}\n{report}");
             let lacks =
                 |judgement: &Judgement| matches!(judgement.verdict, Verdict::Unprovable { .. });
             lost += 1;
             missed += u64::from(report.judgements.iter().any(lacks));
-            let report = without(&guilty);
+            let report = without(&guilty_texts);
             let verdict = &judgement(&report, "E1").verdict;
             assert!(!matches!(verdict, Verdict::Holds), "without {node}:{line}\n{report}");
         }
@@ -338,31 +353,33 @@ fn repeated_lines_fill_exactly_the_gap_that_they_count() {
     // Wherever time passed.
     let places: Vec<usize> = (2..lines.len()).filter(|at| time(*at) > time(at - 1) + 9).collect();
     assert!(places.len() > 20);
+    let (a, c) = (text(&whole[0]), text(&whole[2]));
+    let verdict = |b: &str| overall(judge_texts(&[a.as_str(), b, c.as_str()]));
     for pair in places.windows(2).step_by(3) {
         let with = |counts: &[u64], later: &[u64]| {
-            let mut journals = whole.clone();
-            with_repeats(&mut journals[1], pair[1], 7, later);
-            with_repeats(&mut journals[1], pair[0], 180, counts);
-            journals
+            let mut lines = lines.clone();
+            with_repeats(&mut lines, pair[1], 7, later);
+            with_repeats(&mut lines, pair[0], 180, counts);
+            text(&lines)
         };
         for counts in [&[180][..], &[100, 80]] {
-            let mut journals = with(counts, &[7]);
-            assert_eq!(overall(judge(&journals)), Overall::Holds, "{pair:?} {counts:?}");
+            let b = with(counts, &[7]);
+            assert_eq!(verdict(&b), Overall::Holds, "{pair:?} {counts:?}");
             // The rotated file after the current one, as a glob lists them, and all of it twice.
-            journals[1].rotate_left(pair[0] + 1);
-            journals[1].extend_from_within(..);
-            assert_eq!(overall(judge(&journals)), Overall::Holds, "{pair:?} {counts:?} rotated");
+            let mut rotated: Vec<&str> = b.split_inclusive('\n').collect();
+            rotated.rotate_left(pair[0] + 1);
+            let twice = rotated.concat().repeat(2);
+            assert_eq!(verdict(&twice), Overall::Holds, "{pair:?} {counts:?} rotated");
         }
         for (counts, later) in [(&[179][..], &[7][..]), (&[181], &[7]), (&[], &[7]), (&[187], &[])]
         {
-            let verdict = overall(judge(&with(counts, later)));
-            assert_eq!(verdict, Overall::Unprovable, "{pair:?} {counts:?}");
+            assert_eq!(verdict(&with(counts, later)), Overall::Unprovable, "{pair:?} {counts:?}");
         }
     }
 }
 
 fn text_of(journals: &Journals) -> String {
-    journals.iter().flatten().map(|line| format!("{line}\n")).collect()
+    texts(journals).concat()
 }
 
 fn outcome(texts: &[&str]) -> Outcome {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder, Health};
@@ -22,7 +22,7 @@ use tonic::{Code, Status};
 use crate::support::brake::{Brake, Braked};
 use crate::support::ports;
 use crate::support::probe::{CheckResponse, ListResponse, Probe};
-use crate::support::waiting::{PATIENCE, patiently};
+use crate::support::waiting::{PATIENCE, patiently, until};
 
 const ELECTION: &str = "hustings.v1.Election";
 const SERVING: i32 = 1;
@@ -55,19 +55,11 @@ async fn leads(elector: &Elector) {
 }
 
 async fn is_ready(elector: &Elector) {
-    let end = Instant::now() + PATIENCE;
-    while !elector.readiness().is_ready() {
-        assert!(Instant::now() < end, "{}", elector.readiness().to_json());
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    until("it is ready", || elector.readiness().is_ready()).await;
 }
 
 async fn becomes(elector: &Elector, wanted: Health) {
-    let end = Instant::now() + PATIENCE;
-    while elector.health() != wanted {
-        assert!(Instant::now() < end, "it is {}, not {wanted}", elector.health());
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
+    until(&wanted.to_string(), || elector.health() == wanted).await;
 }
 
 #[tokio::test]

@@ -300,7 +300,10 @@ async fn a_busy_member_does_not_seem_to_lead() {
     let (_elector, address) = (start_one(site.member(0, &[1, 2])).await, &site.addresses[0]);
     let mut held = Vec::new();
     for watchers in [250, 8] {
-        let stream = TokioIo::new(TcpStream::connect(address).await.expect("it listens"));
+        let stream = TcpStream::connect(address).await.expect("it listens");
+        // Otherwise each request waits for a delayed ACK.
+        stream.set_nodelay(true).expect("a socket");
+        let stream = TokioIo::new(stream);
         let greeted = hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await;
         let (mut sender, connection) = greeted.expect("a connection");
         tokio::spawn(connection);

@@ -9,7 +9,7 @@ mod renewal;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder, PeerCause, StartError};
@@ -32,7 +32,7 @@ use crate::support::log;
 use crate::support::ports;
 use crate::support::probe::Probe;
 use crate::support::process;
-use crate::support::waiting::{PATIENCE, patiently, until};
+use crate::support::waiting::{PATIENCE, patiently, until, until_told};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -156,16 +156,12 @@ async fn first_answer(
     from: &str,
     to: &str,
 ) -> Result<Verdict, CallError> {
-    let began = Instant::now();
-    loop {
+    until_told("a connection", async || {
         let answer = ask(transport, from, to).await;
         let early = matches!(&answer, Err(CallError::Unreachable(text)) if text.contains("yet"));
-        if !early {
-            return answer;
-        }
-        assert!(began.elapsed() < PATIENCE, "no connection at all");
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
+        (!early).then_some(answer)
+    })
+    .await
 }
 
 /// A certificate names its node by its own name, within a domain, or by a URI.

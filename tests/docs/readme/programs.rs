@@ -151,6 +151,7 @@ fn the_readmes_service_exports_its_trace_and_hands_over() {
     let mut service = Service::start_with(|program| {
         program.env("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint);
         program.env("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf");
+        program.env("OTEL_BSP_SCHEDULE_DELAY", "50");
     });
     let working = || {
         (0..3).find(|replica| {

@@ -95,14 +95,17 @@ fn assert_same_answers(incident: &str, all: &[Value], kept: &[Value]) {
     assert!(kept.len() < all.len(), "{incident}: routine heartbeats are dropped");
     let gaps = |spans: &[Value]| spans.iter().filter(|span| ends_gap(span)).count();
     assert_eq!(gaps(kept), gaps(all), "{incident}: gaps");
+    let [kept, all] = [kept, all].map(|spans| {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, export(spans)).expect("it is written");
+        file
+    });
     for command in ["why", "terms", "check"] {
-        assert_eq!(answer(command, kept), answer(command, all), "{incident}: {command}");
+        assert_eq!(answer(command, &kept), answer(command, &all), "{incident}: {command}");
     }
 }
 
-fn answer(command: &str, spans: &[Value]) -> Vec<Value> {
-    let file = tempfile::NamedTempFile::new().expect("a file");
-    std::fs::write(&file, export(spans)).expect("it is written");
+fn answer(command: &str, file: &tempfile::NamedTempFile) -> Vec<Value> {
     let output = run(&[command, "--json", file.path().to_str().expect("UTF-8")]);
     let values = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
     let mut values: Vec<Value> = values.map(|value| value.expect("JSON")).collect();
@@ -134,7 +137,8 @@ fn spans_of(lines: &str) -> Vec<Value> {
 }
 
 fn export(spans: &[Value]) -> String {
-    json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": spans }] }] }).to_string()
+    let spans = serde_json::to_string(spans).expect("JSON");
+    format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":{spans}}}]}}]}}"#)
 }
 
 fn send(otlp: &str, spans: &[Value]) {

@@ -122,9 +122,12 @@ impl Cluster {
         wait_for(text, || self.log(node).contains(text));
     }
 
+    pub(super) fn address(&self, node: &str) -> &str {
+        &self.addresses.iter().find(|(name, _)| *name == node).expect("a member").1
+    }
+
     pub(super) fn wait_until_listening(&self, node: &str) {
-        let (_, address) = self.addresses.iter().find(|(name, _)| *name == node).expect("a member");
-        wait_for("its port", || TcpStream::connect(address).is_ok());
+        wait_for("its port", || TcpStream::connect(self.address(node)).is_ok());
     }
 
     pub(super) fn pid(&self, node: &str) -> i32 {
@@ -162,9 +165,8 @@ impl Cluster {
 
     /// `hustings COMMAND ADDRESS ...` against that member.
     pub(super) fn admin(&self, command: &str, node: &str, rest: &[&str]) -> Command {
-        let (_, address) = self.addresses.iter().find(|(name, _)| *name == node).expect("a member");
         let mut admin = Command::new(HUSTINGS);
-        admin.args([command, address]).args(rest).stdout(Stdio::piped());
+        admin.args([command, self.address(node)]).args(rest).stdout(Stdio::piped());
         admin
     }
 
@@ -188,8 +190,7 @@ impl Cluster {
 
     /// The status code and the body of an HTTP request.
     pub(super) fn get(&self, node: &str, path: &str) -> (u16, serde_json::Value) {
-        let (_, address) = self.addresses.iter().find(|(name, _)| *name == node).expect("a member");
-        let mut stream = TcpStream::connect(address).expect("it listens");
+        let mut stream = TcpStream::connect(self.address(node)).expect("it listens");
         write!(stream, "GET {path} HTTP/1.0\r\n\r\n").expect("it is sent");
         let answer = std::io::read_to_string(stream).expect("an answer");
         let (head, body) = answer.split_once("\r\n\r\n").expect("a body");

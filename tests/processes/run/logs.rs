@@ -6,11 +6,14 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::process::{Command, Stdio};
 
+use hustings::status::Order;
+use hustings::transport::grpc::{Security, status};
+use hustings::types::NodeId;
 use rustix::fs::OFlags;
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, HUSTINGS, is_running, signal, with_script};
-use crate::support::waiting::wait_for;
+use crate::support::waiting::{PATIENCE, wait_for};
 
 #[test]
 fn a_full_log_pipe_stops_neither_the_command_nor_signals_and_dropped_lines_are_reported() {
@@ -30,10 +33,13 @@ fn a_full_log_pipe_stops_neither_the_command_nor_signals_and_dropped_lines_are_r
     let first = cluster.move_to("b");
 
     // Each refused admin command is logged with its text.
-    let (name, address) = ("x".repeat(60), "y".repeat(3900));
+    let node = NodeId::new("x".repeat(60)).unwrap();
+    let order = Order::AddMember { node, address: "y".repeat(3900) };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let (address, security) = (cluster.address("b"), Security::Loopback);
     let status = wait_for("dropped lines", || {
-        for _ in 0..20 {
-            cluster.admin("add-member", "b", &["--alone", &name, &address]).output().unwrap();
+        for _ in 0..50 {
+            let _ = runtime.block_on(status::order(address, None, &security, &order, PATIENCE));
         }
         Some(cluster.status("b")).filter(|status| status.contains("b has dropped"))
     });

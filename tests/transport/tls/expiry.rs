@@ -75,7 +75,7 @@ async fn status_exits_with_1_until_a_certificate_near_its_expiry_is_renewed() {
     let client = authority.files(&["client"], |_| {});
     authority.files(&["a"], valid(-DAY, 2 * HOUR + 1800)).write(directory.path());
     let (elector, address) = alone(directory.path()).await.expect("it starts");
-    let _lead = patiently(elector.campaign()).await.expect("it leads");
+    let lead = patiently(elector.campaign()).await.expect("it leads");
     until("the condition", || names(&elector, "expires in 2 hours")).await;
     let (exit, text) = hustings_status(&address, &client, &[]).await;
     assert!(exit == 1 && text.contains("expires in 2 hours: replace it"), "{text}");
@@ -87,5 +87,6 @@ async fn status_exits_with_1_until_a_certificate_near_its_expiry_is_renewed() {
 
     authority.files(&["a"], valid(-HOUR, 23 * HOUR)).write(directory.path());
     until_told("exit 0", async || hustings_status(&address, &client, &[]).await.0 == 0).await;
+    drop(lead);
     patiently(elector.shutdown()).await;
 }

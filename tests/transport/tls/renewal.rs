@@ -94,7 +94,7 @@ async fn status_shows_files_that_are_replaced_one_at_a_time_until_all_are_there(
     let [old, new] = [(); 2].map(|()| authority.files(&["a"], |_| {}));
     old.write(directory.path());
     let (elector, address) = alone(directory.path()).await.expect("it starts");
-    let _lead = patiently(elector.campaign()).await.expect("it leads");
+    let lead = patiently(elector.campaign()).await.expect("it leads");
     let says = async |exit, words: &str| {
         let says = async || {
             let (status, text) = hustings_status(&address, &old, &[]).await;
@@ -112,6 +112,7 @@ async fn status_shows_files_that_are_replaced_one_at_a_time_until_all_are_there(
     says(1, "tls.key does not match").await;
     fs::write(directory.path().join("tls.crt"), &new.certificate).expect("it is written");
     says(0, "a leads").await;
+    drop(lead);
     patiently(elector.shutdown()).await;
 }
 
