@@ -21,6 +21,7 @@ use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{ClusterId, DiskId, GroupId, Incarnation, NodeId, Term, Time, TraceContext};
 
 use crate::support::electors::{self, node};
+use crate::support::virtual_time;
 use crate::support::waiting::{PATIENCE, patiently, until};
 
 fn builder(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
@@ -523,7 +524,6 @@ fn exclusive(cluster: &Cluster) -> Option<usize> {
 #[tokio::test]
 async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
     const FLAPS: usize = 1000;
-    let network = MemoryNetwork::new(1);
     let ms = Duration::from_millis;
     let quick = Timing {
         heartbeat: ms(1),
@@ -534,7 +534,7 @@ async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
         election_timeout_max: ms(10),
         ..Timing::default()
     };
-    let elector = builder(&network, 1, 0).timing(quick).start().await.expect("an elector starts");
+    let elector = virtual_time::single(|builder| builder.timing(quick)).await;
     let (watch, mut events) = (elector.watch(), elector.events());
     let first = patiently(events.next()).await.expect("an event");
     let mut fences = Vec::new();

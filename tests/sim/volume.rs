@@ -1,8 +1,6 @@
 //! What an hour without a quorum weighs, in the log and in the journal, and that both still say what
 //! matters of it. Ten minutes are played: the hours after are like them.
 
-use std::io::{self, Write};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hustings::config::Timing;
@@ -11,8 +9,8 @@ use hustings::observer::Observer;
 use hustings::observer::journal::{Journal, Line, Repeated, read_from};
 use hustings::observer::log::Log;
 use hustings::sim::{Cluster, Death, Detail};
-use tracing_subscriber::fmt::MakeWriter;
 
+use crate::support::log::Buffer;
 use crate::support::process;
 
 const MINUTES: usize = 10;
@@ -21,32 +19,6 @@ const JOURNAL_MAX: usize = 5_000_000;
 /// Bytes in an hour. As many again are left to the conditions, which a driver adds every ten
 /// seconds.
 const LOG_MAX: usize = 500_000;
-
-#[derive(Clone, Default)]
-struct Memory(Arc<Mutex<Vec<u8>>>);
-
-impl Memory {
-    fn bytes(&self) -> Vec<u8> {
-        self.0.lock().expect("the bytes").clone()
-    }
-}
-
-impl Write for Memory {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().expect("the bytes").extend_from_slice(bytes);
-        Ok(bytes.len())
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl MakeWriter<'_> for Memory {
-    type Writer = Memory;
-    fn make_writer(&self) -> Memory {
-        self.clone()
-    }
-}
 
 /// One member, with what it writes.
 struct Witness {
@@ -106,25 +78,24 @@ fn two_of_five_without_a_quorum_log_little_and_record_the_recovery_in_full() {
 }
 
 fn assert_brief(names: &[&str], left: usize) {
-    let (file, lines) = (Memory::default(), Memory::default());
+    let (file, lines) = (Buffer::default(), Buffer::default());
     let subscriber = tracing_subscriber::fmt()
         .with_max_level(tracing::Level::INFO)
         .with_ansi(false)
-        .with_writer(lines.clone())
+        .with_writer(std::sync::Mutex::new(lines.clone()))
         .finish();
     let journal = Journal::to_writer(file.clone(), usize::MAX).expect("a journal");
     let Witness { journal, seen, elections, .. } =
         tracing::subscriber::with_default(subscriber, || without_a_quorum(names, left, journal));
     journal.flush().expect("memory");
-    let (journal, log) = (file.bytes(), lines.bytes());
-    let log = String::from_utf8(log).expect("text");
+    let (journal, log) = (file.text(), lines.text());
     assert!(elections > 1_000, "{elections} elections: it would show nothing");
     let an_hour = |bytes: usize| bytes * 60 / MINUTES;
     let (of_journal, of_log) = (an_hour(journal.len()), an_hour(log.len()));
     assert!(of_journal < JOURNAL_MAX, "the journal: {of_journal} bytes an hour");
     assert!(of_log < LOG_MAX, "the log: {of_log} bytes an hour");
 
-    let (events, repeats) = read_back(&journal);
+    let (events, repeats) = read_back(journal.as_bytes());
     let repeated: u64 = repeats.iter().map(|repeated| repeated.events).sum();
     assert_eq!(events.len() as u64 + repeated, seen, "each is written or counted");
     assert!(repeats.len() >= MINUTES - 2, "once a minute: {}", repeats.len());

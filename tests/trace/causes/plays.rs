@@ -1,8 +1,7 @@
 //! Plays a story in the simulator, with a real journal for each member.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use hustings::event::Event;
 use hustings::message::RequestId;
@@ -11,23 +10,12 @@ use hustings::observer::{Observer, Propagator};
 use hustings::sim::story::Story;
 use hustings::types::{GroupId, NodeId, TraceContext};
 
+use crate::support::log::Buffer;
+
 /// More events than a story has: a simulated hour takes less time than a disk would.
 const QUEUE_MAX: usize = 1 << 20;
 /// When stories begin: nanoseconds since 1970.
 const BEGINNING: u64 = 1_797_765_238_000_000_000;
-
-/// What a member writes, over all of its starts.
-#[derive(Clone, Default)]
-struct Paper(Arc<Mutex<Vec<u8>>>);
-
-impl Write for Paper {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).write(bytes)
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
 
 struct Scribe(Journal);
 
@@ -48,21 +36,19 @@ impl Propagator for Scribe {
 
 /// The journals of all members, by their names. Their clocks are up to some seconds apart.
 pub(crate) fn play(story: &str, seed: u64) -> BTreeMap<String, String> {
-    let papers: Arc<Mutex<BTreeMap<NodeId, Paper>>> = Arc::default();
-    let known = Arc::clone(&papers);
+    let buffers: Arc<Mutex<BTreeMap<NodeId, Buffer>>> = Arc::default();
+    let known = Arc::clone(&buffers);
     let told = Story::parse("a play", story).expect("a story").tell_to(move |node: &NodeId| {
-        let paper = known.lock().unwrap().entry(node.clone()).or_default().clone();
-        Scribe(Journal::to_writer(paper, QUEUE_MAX).expect("a thread"))
+        let buffer = known.lock().unwrap().entry(node.clone()).or_default().clone();
+        Scribe(Journal::to_writer(buffer, QUEUE_MAX).expect("a thread"))
     });
     assert!(told.failures.is_empty(), "{:#?}\n{}", told.failures, told.text);
-    let papers = papers.lock().unwrap();
-    let read = |(node, paper): (&NodeId, &Paper)| {
-        let bytes = paper.0.lock().unwrap().clone();
+    let buffers = buffers.lock().unwrap();
+    let read = |(node, buffer): (&NodeId, &Buffer)| {
         let ahead = u64::from(node.as_str().as_bytes()[0] - b'a') * seed * 700_000_000;
-        let text = String::from_utf8(bytes).expect("text");
-        (node.to_string(), in_story_time(&text, BEGINNING + ahead))
+        (node.to_string(), in_story_time(&buffer.text(), BEGINNING + ahead))
     };
-    papers.iter().map(read).collect()
+    buffers.iter().map(read).collect()
 }
 
 /// The clock that a journal reads is that of the machine on which the story is played.

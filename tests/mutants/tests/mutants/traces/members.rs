@@ -1,7 +1,6 @@
 //! What the members of a simulated cluster export: a journal each, and the spans of the same run.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
@@ -18,6 +17,7 @@ use opentelemetry_sdk::trace::SdkTracerProvider;
 
 use super::evidence::{Form, Trace};
 use super::otlp::Exporter;
+use crate::support::log::Buffer;
 
 /// When runs begin: nanoseconds since 1970.
 const BEGINNING: u64 = 1_797_765_238_000_000_000;
@@ -93,26 +93,12 @@ pub(crate) fn play(seed: u64, bias: Bias) -> [Trace; 2] {
 
 /// What a journal makes of these events.
 fn journal(events: &Mutex<Vec<Event>>) -> String {
-    let (events, paper) = (lock(events), Paper::default());
-    let mut journal = Journal::to_writer(paper.clone(), events.len()).expect("a thread");
+    let (events, buffer) = (lock(events), Buffer::default());
+    let mut journal = Journal::to_writer(buffer.clone(), events.len()).expect("a thread");
     events.iter().for_each(|event| journal.observe(event));
     journal.flush().expect("memory");
     drop(journal);
-    let text = std::mem::take(&mut *lock(&paper.0));
-    String::from_utf8(text).expect("JSON")
-}
-
-/// What a journal writes on.
-#[derive(Clone, Default)]
-struct Paper(Arc<Mutex<Vec<u8>>>);
-
-impl Write for Paper {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        lock(&self.0).write(bytes)
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+    buffer.text()
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
