@@ -20,20 +20,12 @@ use hustings::storage::file::slot::SLOT_LEN;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{ClusterId, DiskId, GroupId, Incarnation, NodeId, Term, Time, TraceContext};
 
+use crate::support::electors::{self, node};
+use crate::support::virtual_time;
 use crate::support::waiting::{PATIENCE, patiently, until};
 
-fn node(at: usize) -> NodeId {
-    NodeId::new(format!("n{at}")).expect("a name")
-}
-
 fn builder(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
-    Elector::builder()
-        .cluster("test")
-        .node(node(at).as_str())
-        .members((0..size).map(|at| node(at).to_string()))
-        .volatile()
-        .timing(Timing::of(Duration::from_millis(200)))
-        .transport(network.transport(&node(at)))
+    electors::builder(network, size, at).timing(Timing::of(Duration::from_millis(200)))
 }
 
 async fn start(network: &MemoryNetwork, size: usize, at: usize) -> Elector {
@@ -318,7 +310,7 @@ impl Race {
 /// One of three waits, and says for whom. Two with empty disks form no cluster while a third may
 /// remember one.
 #[test]
-fn scenario_32_nobody_founds_alone_and_an_old_minority_stays_apart() {
+fn scenario_32_no_cluster_bootstraps_while_a_member_is_missing_or_has_old_state() {
     let mut alone = cluster(1, 3);
     alone.start(0);
     alone.run_for(Duration::from_secs(30));
@@ -423,7 +415,7 @@ mod addresses {
 
     /// Identity is the node id: the same members with the same disks continue at other ports.
     #[tokio::test]
-    async fn scenario_33_all_addresses_change_at_once_and_the_cluster_goes_on() {
+    async fn scenario_33_a_leader_is_elected_after_all_addresses_change_at_once() {
         let dir = tempfile::tempdir().expect("a directory");
         let electors = start_all(dir.path(), |_, addresses| addresses.to_vec()).await;
         let term = led(&electors, &[0, 1, 2]).await;
@@ -439,7 +431,7 @@ mod addresses {
     /// machine too. It answers itself that it is not meant, is not mistaken for a second n0, and
     /// takes part by the connections of the others.
     #[tokio::test]
-    async fn scenario_33_a_name_that_resolves_to_self_harms_nobody() {
+    async fn scenario_33_a_peer_name_that_resolves_to_self_stops_no_member() {
         for unspecified in [false, true] {
             let dir = tempfile::tempdir().expect("a directory");
             let electors = start_all(dir.path(), |at, addresses| {
@@ -473,7 +465,7 @@ mod addresses {
 /// With random priorities the nodes with the highest cannot win: they are gone, isolated from all
 /// others but one, or paused. Somebody else leads within ten election timeouts, in a term that rose by little.
 #[test]
-fn scenario_34_the_favourites_cannot_win_and_another_leads() {
+fn scenario_34_a_lower_priority_leads_when_the_highest_cannot_win() {
     for seed in 0..300_u64 {
         let mut cluster = cluster(seed, 5);
         let mut chance = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
@@ -532,7 +524,6 @@ fn exclusive(cluster: &Cluster) -> Option<usize> {
 #[tokio::test]
 async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
     const FLAPS: usize = 1000;
-    let network = MemoryNetwork::new(1);
     let ms = Duration::from_millis;
     let quick = Timing {
         heartbeat: ms(1),
@@ -543,7 +534,7 @@ async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
         election_timeout_max: ms(10),
         ..Timing::default()
     };
-    let elector = builder(&network, 1, 0).timing(quick).start().await.expect("an elector starts");
+    let elector = virtual_time::single(|builder| builder.timing(quick)).await;
     let (watch, mut events) = (elector.watch(), elector.events());
     let first = patiently(events.next()).await.expect("an event");
     let mut fences = Vec::new();
@@ -583,7 +574,7 @@ async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
 
 /// A node that never led never started work: nothing is stopped, and no event reports an end.
 #[tokio::test]
-async fn scenario_37_nothing_is_stopped_that_never_started() {
+async fn scenario_37_a_member_that_never_led_reports_no_end_of_work() {
     let network = MemoryNetwork::new(1);
     let (calls, ends) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let seen = ends.clone();

@@ -3,6 +3,7 @@
 //! The long hunt: `cargo run --release --features cli -- sim hunt --net leases --seeds 0..1000000`.
 
 use std::ops::Range;
+use std::sync::OnceLock;
 use std::thread;
 use std::time::Duration;
 
@@ -11,13 +12,28 @@ use hustings::sim::Detail;
 use hustings::sim::adversary::{self, Chains};
 use hustings::sim::stack;
 use hustings::sim::story::Story;
-use hustings::sim::swarm::{self, Bias};
+use hustings::sim::swarm::{self, Bias, Report};
 use hustings::types::{ClusterId, NodeId};
 
 use crate::DOSES;
 
 /// Runs the seeds on this many threads.
 const THREADS: u64 = 2;
+
+/// No test uses more seeds of whole electors.
+const SEEDS_MAX: usize = 200 * DOSES as usize;
+
+/// Runs the seed once for all tests.
+fn shared_run(seed: u64) -> &'static Report {
+    static RUNS: [OnceLock<Report>; SEEDS_MAX] = [const { OnceLock::new() }; SEEDS_MAX];
+    RUNS[seed as usize].get_or_init(|| stack::run(seed, Detail::Hash))
+}
+
+fn shared_run_with_operator(seed: u64) -> &'static (Report, stack::Actions) {
+    static RUNS: [OnceLock<(Report, stack::Actions)>; SEEDS_MAX] =
+        [const { OnceLock::new() }; SEEDS_MAX];
+    RUNS[seed as usize].get_or_init(|| stack::operate(seed, Detail::Hash))
+}
 
 fn side_by_side(seeds: u64, run: fn(Range<u64>)) {
     let each = seeds / THREADS;
@@ -29,7 +45,7 @@ fn side_by_side(seeds: u64, run: fn(Range<u64>)) {
 }
 
 #[test]
-fn seeds_of_the_machine_hold() {
+fn random_faults_on_nodes_violate_no_property() {
     side_by_side(80 * DOSES, |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive, mut commits, mut wipes) = (0, 0, 0, 0);
@@ -51,7 +67,7 @@ fn seeds_of_the_machine_hold() {
 }
 
 #[test]
-fn seeds_of_the_adversary_hold() {
+fn adversarial_schedules_violate_no_property() {
     side_by_side(200 * DOSES, |seeds| {
         let runs = seeds.end - seeds.start;
         let (mut chains, mut exclusive) = (Chains::default(), 0);
@@ -73,12 +89,12 @@ fn seeds_of_the_adversary_hold() {
 }
 
 #[test]
-fn seeds_of_the_whole_stack_hold() {
+fn random_faults_on_electors_violate_no_property() {
     side_by_side(12 * DOSES, |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive) = (0, 0);
         for seed in seeds {
-            let report = stack::run(seed, Detail::Hash);
+            let report = shared_run(seed);
             assert!(
                 report.violation.is_none(),
                 "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim stack::replay -- --ignored --nocapture"
@@ -96,9 +112,9 @@ fn seeds_of_the_whole_stack_hold() {
 
 /// The same seed gives the same run, to the last act.
 #[test]
-fn a_seed_of_the_whole_stack_is_a_run() {
+fn the_same_seed_gives_the_same_run_of_electors() {
     for seed in 0..DOSES * 5 / 4 {
-        let first = stack::run(seed, Detail::Hash);
+        let first = shared_run(seed);
         let second = stack::run(seed, Detail::All);
         assert_eq!(
             (first.fingerprint, first.steps),
@@ -106,22 +122,21 @@ fn a_seed_of_the_whole_stack_is_a_run() {
             "seed {seed}"
         );
     }
-    let other = |seed| stack::run(seed, Detail::Hash).fingerprint;
-    assert_ne!(other(1), other(2));
+    assert_ne!(shared_run(1).fingerprint, shared_run(2).fingerprint);
 }
 
 #[test]
-fn seeds_with_an_operator_hold() {
+fn random_operator_actions_violate_no_property() {
     side_by_side(24 * DOSES, |seeds| {
         let runs = seeds.end - seeds.start;
         let mut actions = stack::Actions::default();
         for seed in seeds {
-            let (report, ran) = stack::operate(seed, Detail::Hash);
+            let (report, ran) = shared_run_with_operator(seed);
             assert!(
                 report.violation.is_none(),
                 "{report}\nreplay: HUSTINGS_OPERATOR=1 HUSTINGS_SEED={seed} cargo test -F sim --test sim stack::replay -- --ignored --nocapture"
             );
-            actions.add(&ran);
+            actions.add(ran);
         }
         assert!(actions.all().map(|(_, count)| count).sum::<u64>() >= 2 * runs, "{actions:?}");
         for (name, count) in actions.all() {
@@ -132,19 +147,20 @@ fn seeds_with_an_operator_hold() {
 
 /// The product draws random numbers for a recovery, which must not reach the run.
 #[test]
-fn a_seed_with_an_operator_is_a_run() {
-    let recovers = |(_, (_, actions)): &(u64, (_, stack::Actions))| {
+fn the_same_seed_gives_the_same_run_with_a_recovery() {
+    let recovers = |seed: &u64| {
+        let (_, actions) = shared_run_with_operator(*seed);
         actions.all().any(|(name, count)| name.starts_with("recover") && count > 0)
     };
-    let runs = (0..200).map(|seed| (seed, stack::operate(seed, Detail::Hash)));
-    let (seed, (first, _)) = { runs }.find(recovers).expect("some seed has a recovery");
+    let seed = (0..200).find(recovers).expect("some seed has a recovery");
+    let (first, _) = shared_run_with_operator(seed);
     let (second, _) = stack::operate(seed, Detail::All);
     assert_eq!((first.fingerprint, first.steps), (second.fingerprint, second.steps), "seed {seed}");
 }
 
 /// Whatever a seed does can be told: the story gives the same events as the seed.
 #[test]
-fn a_seed_is_a_story() {
+fn the_story_of_a_seed_gives_the_same_events_as_the_seed() {
     for bias in Bias::ALL {
         for seed in 0..DOSES {
             let story = swarm::story(seed, bias);
@@ -162,7 +178,7 @@ fn a_seed_is_a_story() {
 
 /// Stores that forget keep what their documentation promises.
 #[test]
-fn seeds_of_volatile_stores_hold() {
+fn random_faults_with_volatile_storage_violate_no_property() {
     for seed in 0..10 * DOSES {
         let report = swarm::run(seed, Bias::Volatile, Detail::Hash);
         assert!(

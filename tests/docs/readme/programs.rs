@@ -151,6 +151,7 @@ fn the_readmes_service_exports_its_trace_and_hands_over() {
     let mut service = Service::start_with(|program| {
         program.env("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint);
         program.env("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf");
+        program.env("OTEL_BSP_SCHEDULE_DELAY", "50");
     });
     let working = || {
         (0..3).find(|replica| {
@@ -208,7 +209,7 @@ fn a_service_tells_systemd_when_it_is_ready() {
 /// Whoever asks any replica gets to the leader, also after it was killed.
 #[test]
 #[cfg(unix)]
-fn each_replica_leads_clients_to_the_leader() {
+fn each_replica_directs_clients_to_the_leader() {
     if process::is_child() {
         return examples::http::main().expect("the example succeeds");
     }
