@@ -12,5 +12,6 @@ mod lease;
 mod lives;
 mod membership;
 mod promises;
+mod replication;
 mod strangers;
 mod timing;

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use crate::support::bench::*;
-use hustings::event::{EventKind, LeadershipEnd, Role};
+use hustings::config::Timing;
+use hustings::event::{Change, EventKind, LeadershipEnd, Role, TransferCause};
 use hustings::message::{Reason, Reply, ReplyBody, Request, RequestBody, RequestKind, Willingness};
-use hustings::node::{Input, Output, TransferRefused};
+use hustings::node::{Input, MembershipRefused, Output, TransferRefused};
 
 fn idle(a: &mut Bench) -> Output {
     a.step(Input::SetWillingness(Willingness::Idle, None))
@@ -368,4 +369,96 @@ fn a_candidate_with_a_stalled_disk_stops() {
     let before = a.term();
     a.wait(Duration::from_secs(20));
     assert_eq!((a.role(), a.term()), (Role::Follower, before));
+}
+
+/// E12: the delay counts from the end of the leader's willingness, not from its election.
+#[test]
+fn a_leader_that_becomes_unavailable_hands_over_after_three_heartbeat_intervals() {
+    let cases =
+        [(Willingness::Idle, TransferCause::Idle), (Willingness::Unfit, TransferCause::Unfit)];
+    for (willingness, expected) in cases {
+        let mut setup = abc();
+        // With a fast network the heartbeat interval decides the delay, not the round timeout.
+        setup.config.timing =
+            Timing { round_trip_max: 5 * MS, succession_slot: 5 * MS, ..Timing::of(100 * MS) };
+        let mut a = setup.start();
+        a.lead();
+        assert!(rounds(&mut a, Willingness::Willing, Willingness::Willing, 2 * ET_MIN).is_none());
+        a.step(Input::SetWillingness(willingness, None));
+        let early = rounds(&mut a, Willingness::Willing, Willingness::Willing, 299 * MS);
+        assert!(early.is_none(), "{early:?}");
+        a.pass(MS);
+        let out = a.step(Input::Tick);
+        assert!(happened(
+            &out,
+            |kind| matches!(kind, EventKind::TransferStarted { cause, .. } if *cause == expected)
+        ));
+    }
+}
+
+#[test]
+fn idle_since_is_kept_until_the_leader_is_willing_again() {
+    let mut a = abc().start();
+    a.lead();
+    rounds(&mut a, Willingness::Idle, Willingness::Idle, ET_MIN);
+    let since = a.now;
+    idle(&mut a);
+    assert_eq!(a.node.idle_since(), None);
+    rounds(&mut a, Willingness::Idle, Willingness::Idle, 2 * ET_MIN);
+    assert_eq!(a.node.idle_since(), Some(since));
+    a.step(Input::SetWillingness(Willingness::Unfit, None));
+    assert_eq!(a.node.idle_since(), Some(since));
+    a.step(Input::SetWillingness(Willingness::Willing, None));
+    assert_eq!(a.node.idle_since(), None);
+}
+
+/// E3: a quarantined successor would refuse `TimeoutNow`. The waiting leader is not reported idle.
+#[test]
+fn a_transfer_waits_until_the_successors_quarantine_ends() {
+    let mut a = abc().start();
+    a.lead();
+    idle(&mut a);
+    rounds(&mut a, Willingness::Quarantined, Willingness::Idle, 2 * HEARTBEAT);
+    let out = a.step(Input::Transfer(Some(node("b"))));
+    assert!(requests(&out, RequestKind::TimeoutNow).is_empty());
+    let round = requests(&a.wait(HEARTBEAT), RequestKind::AppendEntries);
+    assert_eq!(a.node.idle_since(), None);
+    let out = say(&mut a, &round[0], Willingness::Willing);
+    assert_eq!(asked(&requests(&out, RequestKind::TimeoutNow)), ["b"]);
+}
+
+#[test]
+fn a_follower_whose_work_failed_is_the_last_willing_successor() {
+    let mut a = abc().start();
+    a.lead();
+    rounds(&mut a, Willingness::WorkFailed, Willingness::Willing, HEARTBEAT);
+    assert_eq!(ranks(&a.round()), [("b", Some(1)), ("c", Some(0))]);
+    assert_eq!(a.node.can_transfer(None), Ok(node("c")));
+}
+
+/// A duplicated request is answered twice, and the order of those replies is unknown.
+#[test]
+fn a_second_reply_to_one_request_does_not_change_the_willingness() {
+    let mut a = abc().start();
+    a.lead();
+    let round = a.round();
+    say(&mut a, &round[0], Willingness::Idle);
+    say(&mut a, &round[0], Willingness::Willing);
+    assert_eq!(a.node.willingness_of(&node("b")), Some(Willingness::Idle));
+}
+
+/// The end of a promise is exclusive, as the end of the lease is.
+#[test]
+fn a_follower_is_out_of_contact_from_the_instant_its_promise_ends() {
+    let mut a = abc().start();
+    a.lead();
+    let end = a.node.lease().expect("it leads").end;
+    a.pass(HEARTBEAT);
+    let round = a.round();
+    a.ack(&round[1]);
+    a.now = end;
+    assert_eq!(ranks(&a.round()), [("b", Some(1)), ("c", Some(0))]);
+    assert_eq!(a.node.can_transfer(Some(&node("b"))), Err(TransferRefused::NoSuccessor));
+    let removal = a.node.can_change(Change::Remove, &node("c"));
+    assert_eq!(removal, Err(MembershipRefused::WouldLoseQuorum));
 }

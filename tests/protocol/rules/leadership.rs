@@ -343,3 +343,43 @@ fn a_proclaimed_value_waits_for_the_one_before() {
     a.step(Input::Proclaim(vec![0; 64 * 1024 + 1].into()));
     assert_eq!(a.last(), id(2, 4), "more than 64 KiB is not taken");
 }
+
+#[test]
+fn a_transfer_waits_until_the_leaders_own_write_is_durable() {
+    let mut a = abc().start();
+    a.lead();
+    a.manual_disk = true;
+    for request in a.step(Input::Proclaim(value("x"))).requests {
+        a.ack(&request);
+    }
+    assert_eq!(a.node.committed().map(|record| record.id), Some(a.last()));
+    let out = a.step(Input::Transfer(Some(node("b"))));
+    assert!(requests(&out, RequestKind::TimeoutNow).is_empty());
+    a.persisted();
+    let round = a.round();
+    assert_eq!(asked(&requests(&a.ack(&round[0]), RequestKind::TimeoutNow)), ["b"]);
+}
+
+#[test]
+fn a_leader_shut_down_before_it_is_established_does_not_hand_over() {
+    let mut a = Setup::of("abcde").start();
+    let appends = a.become_leader();
+    a.ack(&appends[0]);
+    let out = a.step(Input::Shutdown);
+    assert!(requests(&out, RequestKind::TimeoutNow).is_empty());
+    assert!(happened(&out, stopped));
+}
+
+/// E5: the work may still act, so the followers keep their promises.
+#[test]
+fn an_expired_drain_ends_the_leadership_without_releasing_promises() {
+    let mut a = abc().start();
+    a.lead();
+    a.step(Input::WorkStarted);
+    a.step(Input::DrainExpired);
+    assert!(a.is_exclusive(), "no drain has begun");
+    a.step(Input::Transfer(None));
+    let out = a.step(Input::DrainExpired);
+    assert_eq!((a.role(), transfer_ended(&out)), (Role::Follower, vec![TransferOutcome::Failed]));
+    assert!(out.requests.is_empty(), "{:?}", out.requests);
+}

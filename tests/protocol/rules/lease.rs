@@ -386,3 +386,23 @@ fn a_repeated_heartbeat_counts_as_sent_with_its_round() {
         hustings::promise::lease_end(&Timing::default(), sent, PROMISE)
     );
 }
+
+#[test]
+fn a_tick_before_the_deadline_repeats_no_heartbeat() {
+    let mut a = abc().start();
+    a.lead();
+    a.round();
+    a.pass(MS);
+    assert!(a.step(Input::Tick).requests.is_empty());
+}
+
+/// Volatile followers give no promise before the barrier, so the lease starts with this round.
+#[test]
+fn a_volatile_leader_sends_heartbeats_when_its_barrier_ends() {
+    let mut a = abc().with(|setup| setup.config.volatile = true).start();
+    let votes = a.become_candidate();
+    a.grant_owing(&votes[0], HEARTBEAT + 20 * MS);
+    let barrier = a.node.lease().expect("it leads").barrier;
+    a.wait(barrier.since(a.now));
+    assert_eq!(a.node.heartbeats_sent_at(), Some(barrier));
+}
