@@ -249,7 +249,7 @@ impl World {
 
 /// D1, E1: what was promised or voted for the one is nothing for the other.
 #[test]
-fn twins_are_never_taken_for_one() {
+fn clones_of_a_disk_share_no_votes_or_promises() {
     let (mut elections, mut races) = (0, 0);
     for seed in 0..60 {
         let mut world = World::new(seed);

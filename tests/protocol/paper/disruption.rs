@@ -63,7 +63,7 @@ fn a_leader_in_contact_is_not_deposed_by_a_request_for_votes() {
 /// §4.2.3: a removed server, which hears no heartbeats and asks with ever larger terms, changes
 /// nothing.
 #[test]
-fn a_removed_server_is_not_heard() {
+fn vote_requests_from_a_removed_server_change_nothing() {
     let mut a = Setup::of("abcd").record(3, 9).with(|setup| {
         let record = std::sync::Arc::make_mut(setup.state.record.as_mut().expect("a record"));
         record.members.retain(|member| member.node.as_str() != "d");
@@ -80,7 +80,7 @@ fn a_removed_server_is_not_heard() {
 
 /// §4.2.3, §3.10: the request of a transfer is exempt, for the promise to that leader in that term.
 #[test]
-fn the_successor_of_a_transfer_is_not_refused_for_the_leaders_sake() {
+fn a_transfer_vote_is_exempt_from_the_promise_to_the_old_leader() {
     let mut a = abc().start();
     a.follow("b", 1);
     let (b, c) = (a.peer("b"), a.peer("c"));

@@ -18,7 +18,7 @@ fn a_server_starts_as_a_follower() {
 
 /// §5.2: a server stays a follower as long as it receives valid requests from a leader.
 #[test]
-fn a_follower_that_hears_its_leader_does_not_stand() {
+fn a_follower_that_receives_heartbeats_does_not_campaign() {
     let mut a = abc().start();
     a.follow("b", 1);
     for _ in 0..100 {
@@ -52,7 +52,7 @@ fn a_leader_sends_heartbeats_at_its_interval() {
 /// §5.2: a follower that hears nothing for the election timeout assumes that there is no leader,
 /// and begins an election.
 #[test]
-fn a_follower_without_a_leader_stands_at_its_timeout() {
+fn a_follower_without_a_leader_campaigns_at_its_timeout() {
     let mut a = abc().start();
     a.follow("b", 1);
     let contact = a.now;
@@ -76,7 +76,7 @@ fn a_candidate_increments_its_term_votes_for_itself_and_asks_everyone() {
 /// §5.2: a candidate wins with the votes of a majority of the full cluster in the same term, and
 /// not with fewer.
 #[test]
-fn a_majority_elects() {
+fn a_candidate_wins_only_with_a_majority() {
     for (members, needed_of_others) in
         [("ab", 1), ("abc", 1), ("abcd", 2), ("abcde", 2), ("abcdef", 3), ("abcdefg", 3)]
     {
@@ -193,7 +193,7 @@ fn a_candidate_rejects_a_leader_of_a_smaller_term() {
 /// §5.2: a candidate that neither wins nor loses times out, and begins a new election in a larger
 /// term.
 #[test]
-fn a_candidate_without_an_outcome_times_out_and_stands_again() {
+fn an_undecided_candidate_times_out_and_campaigns_again() {
     let mut a = abc().start();
     a.become_candidate();
     let asked_at = a.now;
@@ -255,7 +255,7 @@ fn a_granted_vote_restarts_the_election_timeout() {
 
 /// Figure 2, rules for followers, for one that has begun to ask: who grants a vote stands back.
 #[test]
-fn a_pre_candidate_that_grants_a_vote_stands_back() {
+fn a_pre_candidate_that_grants_a_vote_becomes_a_follower() {
     let mut a = abc().start();
     let asked = a.stand();
     assert!(verdict(&a.request_vote("b", 1, id(1, 1))).is_granted());

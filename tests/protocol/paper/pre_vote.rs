@@ -8,7 +8,7 @@ use hustings::node::Input;
 /// §9.6: a server first asks whether its log is good enough, and only increments its term if a
 /// majority says so.
 #[test]
-fn a_server_asks_before_it_increments_its_term() {
+fn a_server_wins_a_pre_vote_before_it_increments_its_term() {
     let mut a = Setup::of("abcde").start();
     let asked = a.stand();
     assert_eq!((a.role(), a.term(), a.voted_for()), (Role::PreCandidate, 1, None));
@@ -21,7 +21,7 @@ fn a_server_asks_before_it_increments_its_term() {
 
 /// §9.6: asking writes nothing, at the server that asks.
 #[test]
-fn a_pre_vote_is_not_stored_by_the_one_who_asks() {
+fn requesting_a_pre_vote_persists_nothing() {
     let mut a = abc().start();
     let before = a.node.hard_state().clone();
     let out = a.tick();
@@ -50,7 +50,7 @@ fn a_pre_vote_changes_nothing_at_the_voter() {
 /// §9.6: a voter grants only to a log that is good enough, and if it has not heard from a leader
 /// for the timeout.
 #[test]
-fn a_pre_vote_needs_a_good_record_and_a_silent_leader() {
+fn a_pre_vote_needs_an_up_to_date_record_and_no_active_leader() {
     let mut a = abc().record(1, 5).start();
     assert_eq!(verdict(&a.pre_vote("c", 2, id(1, 4))), refused(Reason::RecordBehind));
     a.follow("b", 1);
@@ -84,7 +84,7 @@ fn a_partitioned_server_keeps_its_term() {
 /// §9.6: when it rejoins, the others refuse it for their leader's sake; it takes no term from them
 /// and follows.
 #[test]
-fn a_server_that_rejoins_disturbs_nobody() {
+fn a_rejoining_server_follows_without_disrupting_the_leader() {
     let mut a = abc().start();
     let asked = a.stand();
     a.refuse(&asked[0], 7, Reason::LeaderAlive);
@@ -97,7 +97,7 @@ fn a_server_that_rejoins_disturbs_nobody() {
 /// §9.6: a pre-vote granted promises nothing: the voter may grant another's too, and votes for one
 /// only.
 #[test]
-fn a_granted_pre_vote_is_no_vote() {
+fn granting_a_pre_vote_does_not_bind_the_vote() {
     let mut a = abc().start();
     assert!(verdict(&a.pre_vote("b", 2, id(1, 1))).is_granted());
     assert!(verdict(&a.pre_vote("c", 2, id(1, 1))).is_granted());
@@ -145,7 +145,7 @@ fn a_pre_candidate_asks_again_above_a_larger_term() {
 /// §9.6: the real vote has the same checks. Whoever is granted the one is granted the other,
 /// nothing else having changed.
 #[test]
-fn pre_vote_and_vote_are_judged_alike() {
+fn pre_vote_and_vote_apply_the_same_checks() {
     for last in [id(0, 0), id(1, 4), id(1, 5), id(2, 1)] {
         for term in 0..4 {
             for leader in [None, Some("b")] {
@@ -170,7 +170,7 @@ fn pre_vote_and_vote_are_judged_alike() {
 
 /// §9.6: the trace says why a round was not won.
 #[test]
-fn a_lost_pre_vote_says_who_refused() {
+fn a_lost_pre_vote_reports_the_refusing_voters() {
     let mut a = abc().start();
     let asked = a.stand();
     a.refuse(&asked[0], 1, Reason::LeaderAlive);

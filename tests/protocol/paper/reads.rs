@@ -85,7 +85,7 @@ fn the_lease_counts_from_the_sending_and_allows_for_drift() {
 
 /// §6.4.1: the lease lasts as long as a majority has promised, and not as long as the fastest has.
 #[test]
-fn the_lease_is_a_majoritys() {
+fn the_lease_ends_with_the_promises_of_a_majority() {
     let mut a = Setup::of("abcde").start();
     a.lead();
     let end = a.node.lease().expect("it leads").end;
@@ -140,7 +140,7 @@ fn a_leader_without_a_majority_steps_down() {
 
 /// §6.2: a majority in contact keeps it leading, whoever it is.
 #[test]
-fn a_leader_with_a_majority_stays() {
+fn a_leader_in_contact_with_a_majority_keeps_leading() {
     let mut a = Setup::of("abcde").start();
     a.lead();
     for turn in 0..100 {
@@ -158,7 +158,7 @@ fn a_leader_with_a_majority_stays() {
 /// §6.4: only answers to this leader's own heartbeats keep it: one that hears others, and is not
 /// answered, goes.
 #[test]
-fn messages_other_than_answers_do_not_keep_a_leader() {
+fn only_heartbeat_replies_count_as_quorum_contact() {
     let mut a = abc().start();
     a.lead();
     let last_answer = a.now;

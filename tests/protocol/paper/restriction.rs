@@ -6,7 +6,7 @@ use hustings::message::{Reason, ReplyBody, RequestBody, Willingness};
 
 /// §5.4.1: the request for a vote says how up to date the candidate's log is.
 #[test]
-fn a_candidate_tells_its_record() {
+fn a_vote_request_carries_the_last_record_id() {
     let mut a = abc().term(5).record(4, 12).start();
     for request in a.become_candidate() {
         assert_eq!(
@@ -65,7 +65,7 @@ fn a_voter_that_refuses_for_the_record_enters_the_term() {
 /// §5.4.1: the refusal carries the voter's record here, so that the candidate can learn it before
 /// it leads.
 #[test]
-fn a_refusal_for_the_record_carries_it() {
+fn a_record_behind_refusal_carries_the_voters_record() {
     let mut a = abc().term(5).record(3, 5).start();
     let out = a.pre_vote("b", 6, id(3, 4));
     let ReplyBody::Vote { record: Some(record), .. } = &reply(&out).body else { panic!("{out:?}") };

@@ -10,7 +10,7 @@ use std::time::Duration;
 /// §5.1: a server whose term is smaller than the other's takes over the larger one. A follower
 /// does.
 #[test]
-fn a_follower_takes_over_a_larger_term() {
+fn a_follower_adopts_a_larger_term() {
     let mut a = abc().start();
     a.follow("b", 1);
     a.follow("c", 4);
@@ -19,7 +19,7 @@ fn a_follower_takes_over_a_larger_term() {
 
 /// §5.1: so does a pre-candidate, which follows the leader of that term.
 #[test]
-fn a_pre_candidate_takes_over_a_larger_term() {
+fn a_pre_candidate_adopts_a_larger_term() {
     let mut a = abc().start();
     a.stand();
     a.follow("c", 4);
@@ -154,7 +154,7 @@ fn a_split_vote_ends_the_term_without_a_leader() {
 
 /// §5.1: servers issue requests in parallel, and again to those who did not answer in time.
 #[test]
-fn a_vote_is_asked_for_again_where_the_call_failed() {
+fn a_failed_vote_request_is_retried() {
     let mut a = Setup::of("abcde").start();
     let first = a.become_candidate();
     assert_eq!(asked(&first), ["b", "c", "d", "e"]);

@@ -61,7 +61,7 @@ fn ranks(round: &[Request]) -> Vec<(&str, Option<u8>)> {
 /// Each acknowledgement says whether its node contends: one that was told nothing does, and so does
 /// an older member.
 #[test]
-fn acknowledgements_say_who_contends() {
+fn an_acknowledgement_carries_the_followers_willingness() {
     let mut a = abc().start();
     let says = |out: &Output| match reply(out).body {
         ReplyBody::Append { willingness, .. } => willingness,
@@ -82,7 +82,7 @@ fn acknowledgements_say_who_contends() {
 /// Who does not contend lets the others go first, by one smallest election timeout, and stands all
 /// the same.
 #[test]
-fn who_does_not_contend_stands_last() {
+fn an_idle_node_campaigns_one_election_timeout_later() {
     let mut a = abc().start();
     a.follow("b", 2);
     let before = a.node.deadline();
@@ -97,7 +97,7 @@ fn who_does_not_contend_stands_last() {
 
 /// It votes and pre-votes like anybody, and nobody refuses a pre-vote to it.
 #[test]
-fn who_does_not_contend_votes() {
+fn an_idle_node_still_votes() {
     let mut a = abc().start();
     idle(&mut a);
     assert!(verdict(&a.pre_vote("b", 2, id(1, 1))).is_granted());
@@ -106,7 +106,7 @@ fn who_does_not_contend_votes() {
 
 /// The leader ranks those that contend before all others, whatever their priority.
 #[test]
-fn contenders_are_ranked_first() {
+fn willing_followers_are_ranked_first() {
     let mut a = abc().start();
     a.lead();
     let round = a.round();
@@ -118,7 +118,7 @@ fn contenders_are_ranked_first() {
 
 /// An older answer does not take back what a newer one said.
 #[test]
-fn the_newest_answer_counts() {
+fn a_reordered_reply_does_not_overwrite_newer_willingness() {
     let mut a = abc().start();
     a.lead();
     let (older, newer) = (a.round(), a.round());
@@ -129,7 +129,7 @@ fn the_newest_answer_counts() {
 
 /// A transfer to nobody in particular goes to one that contends.
 #[test]
-fn a_transfer_prefers_contenders() {
+fn a_transfer_prefers_a_willing_follower() {
     let mut a = abc().start();
     a.lead();
     let round = a.round();
@@ -141,7 +141,7 @@ fn a_transfer_prefers_contenders() {
 
 /// ... also where it has yet to be brought up to date.
 #[test]
-fn a_contender_that_lags_is_preferred_to_one_that_does_not_contend() {
+fn a_transfer_prefers_a_lagging_willing_follower_to_an_idle_one() {
     let mut a = abc().start();
     a.lead();
     let appends = requests(&a.step(Input::Proclaim(value("v"))), RequestKind::AppendEntries);
@@ -172,7 +172,7 @@ fn a_leader_without_work_hands_over() {
 /// E12: neither another reason to stand back nor a call that is given up as soon as it is offered
 /// work puts that off, however often they come.
 #[test]
-fn no_change_without_work_puts_the_hand_over_off() {
+fn willingness_changes_without_work_do_not_delay_the_handover() {
     for tries in [false, true] {
         let mut a = abc().start();
         a.lead();
@@ -198,7 +198,7 @@ fn no_change_without_work_puts_the_hand_over_off() {
 
 /// ... and stays where nobody contends: it delays, and never forbids. It says so, once.
 #[test]
-fn a_leader_without_work_stays_where_nobody_contends() {
+fn an_idle_leader_keeps_leading_if_no_follower_is_willing() {
     let mut a = abc().start();
     a.lead();
     idle(&mut a);
@@ -220,7 +220,7 @@ fn a_leader_without_work_stays_where_nobody_contends() {
 /// Two that take turns at contending do not hand over to and fro: each must have contended for a
 /// while.
 #[test]
-fn who_has_just_begun_to_contend_is_not_handed_to_yet() {
+fn an_idle_leader_does_not_hand_over_to_a_briefly_willing_follower() {
     let mut a = abc().start();
     a.lead();
     idle(&mut a);
@@ -232,7 +232,7 @@ fn who_has_just_begun_to_contend_is_not_handed_to_yet() {
 
 /// A leader whose user works, or is about to, stays.
 #[test]
-fn a_leader_that_works_stays() {
+fn a_working_or_willing_leader_does_not_hand_over() {
     for works in [true, false] {
         let mut a = abc().start();
         a.lead();
@@ -267,7 +267,7 @@ fn an_unfit_leader_drains_and_hands_over() {
 /// A node whose work of a former term has not ended could begin no other: it does not stand, and
 /// refuses a hand-over; when that work ends, it stands again.
 #[test]
-fn a_node_with_former_work_does_not_stand() {
+fn a_node_running_work_of_an_earlier_term_does_not_campaign() {
     let mut a = abc().start();
     a.lead();
     a.step(Input::WorkStarted);
@@ -290,7 +290,7 @@ fn a_node_with_former_work_does_not_stand() {
 
 /// The leader ranks it last, and takes it for no successor.
 #[test]
-fn former_work_elsewhere_is_no_successor() {
+fn a_follower_running_work_of_an_earlier_term_is_not_a_successor() {
     let mut a = abc().start();
     a.lead();
     let round = a.round();
@@ -303,7 +303,7 @@ fn former_work_elsewhere_is_no_successor() {
 /// A leader whose own write does not end gives way where a member with a sound disk is in contact,
 /// and stands no more until that write ends.
 #[test]
-fn a_leader_with_a_stalled_disk_gives_way() {
+fn a_leader_with_a_stalled_disk_resigns() {
     let mut a = abc().start();
     a.lead();
     a.manual_disk = true;
@@ -330,7 +330,7 @@ fn a_leader_with_a_stalled_disk_gives_way() {
 
 /// Where every disk is stalled, or nobody is in contact, it stays: there is nobody to give way to.
 #[test]
-fn a_stalled_leader_stays_where_nobody_is_better_off() {
+fn a_stalled_leader_keeps_leading_without_a_healthy_follower() {
     let mut a = abc().start();
     a.lead();
     a.manual_disk = true;
@@ -344,7 +344,7 @@ fn a_stalled_leader_stays_where_nobody_is_better_off() {
 
 /// A write that ends in time is nobody's business.
 #[test]
-fn a_slow_write_is_no_stalled_one() {
+fn a_write_that_ends_in_time_is_not_a_stall() {
     let mut a = abc().start();
     a.lead();
     a.manual_disk = true;
@@ -359,7 +359,7 @@ fn a_slow_write_is_no_stalled_one() {
 
 /// Whoever campaigns while its disk stalls stops: its own vote will not be durable.
 #[test]
-fn a_candidate_with_a_stalled_disk_stops() {
+fn a_candidate_with_a_stalled_disk_stops_campaigning() {
     let mut a = abc().slow_disk().start();
     a.become_candidate();
     let term = a.term();

@@ -36,7 +36,7 @@ fn answer_from_new_disk(a: &mut Bench, request: &hustings::message::Request) -> 
 /// D1: of two processes on one disk the older is refused by those who know the newer, and changes
 /// nothing.
 #[test]
-fn an_older_life_of_a_disk_is_refused() {
+fn an_older_incarnation_of_a_disk_is_refused() {
     let mut a = abc().start();
     let newer = a.peer("b").with(|b| b.incarnation = Incarnation(5));
     a.ask(&newer, 2, RequestBody::PreVote { last: Some(id(1, 1)) });
@@ -57,7 +57,7 @@ fn an_older_life_of_a_disk_is_refused() {
 /// D1: the older of the two, told so, stops for good, and its work's promises are released by
 /// nobody.
 #[test]
-fn the_older_process_stops() {
+fn a_process_stops_on_learning_of_a_newer_incarnation() {
     let mut a = abc().start();
     a.lead();
     a.step(Input::WorkStarted);
@@ -77,7 +77,7 @@ fn the_older_process_stops() {
 /// D2: an amnesiac gives no vote, no pre-vote and no promise, does not stand, and is no successor.
 /// It stores records.
 #[test]
-fn an_amnesiac_obliges_itself_to_nothing() {
+fn an_amnesiac_does_not_vote_promise_or_campaign() {
     let mut a = abc().amnesiac().start();
     assert_eq!(a.node.deadline(), Time::NEVER);
     assert_eq!(verdict(&a.request_vote("b", 2, id(1, 1))), refused(Reason::Amnesiac));
@@ -103,7 +103,7 @@ fn an_amnesiac_obliges_itself_to_nothing() {
 /// D2: it is cured by a committed record of the leader's own term that names it, and by nothing
 /// else.
 #[test]
-fn an_amnesiac_is_cured_by_a_committed_record_of_the_leaders_term() {
+fn an_amnesiac_is_admitted_by_a_committed_record_of_the_leaders_term() {
     let mut a = abc().amnesiac().slow_disk().start();
     let b = a.peer("b");
     let told = |a: &mut Bench, term, record: Option<Record>, committed| {
@@ -133,7 +133,7 @@ fn an_amnesiac_is_cured_by_a_committed_record_of_the_leaders_term() {
 
 /// D2: a record that does not name its disk cures nobody.
 #[test]
-fn a_record_that_names_another_disk_cures_nobody() {
+fn a_record_that_names_another_disk_does_not_admit_an_amnesiac() {
     let mut a = abc().amnesiac().disk(9).start();
     let b = a.peer("b");
     a.ask(&b, 2, append_entries(Some(record_of("abc", 2, 2)), Some(id(2, 2))));
@@ -144,7 +144,7 @@ fn a_record_that_names_another_disk_cures_nobody() {
 /// committed: a leader that dies before its next heartbeat would leave a disk behind that nobody
 /// else can name.
 #[test]
-fn a_disk_without_a_vote_hears_of_the_commit_at_once() {
+fn an_amnesiac_is_notified_of_the_commit_immediately() {
     for first in ["b", "c"] {
         let mut a = abc().start();
         let appends = a.become_leader();
@@ -187,7 +187,7 @@ fn a_disk_without_a_vote_hears_of_the_commit_at_once() {
 
 /// D2: once cured it votes only above the term of the newest record it held then.
 #[test]
-fn a_cured_disk_votes_only_above_its_floor() {
+fn an_admitted_disk_votes_only_above_its_term_floor() {
     let mut a = abc().amnesiac().start();
     let b = a.peer("b");
     a.ask(&b, 2, append_entries(Some(record_of("abc", 2, 2)), Some(id(2, 2))));
@@ -201,7 +201,7 @@ fn a_cured_disk_votes_only_above_its_floor() {
 
 /// D2: neither the vote nor the acknowledgement of an amnesiac counts.
 #[test]
-fn an_amnesiac_is_not_counted() {
+fn votes_and_acknowledgements_of_an_amnesiac_do_not_count() {
     let mut a = abc().start();
     let asked = a.become_candidate();
     let body = ReplyBody::Vote {
@@ -238,7 +238,7 @@ fn a_candidate_on_an_unnamed_disk_gets_no_vote() {
 /// D2: an exclusive leader names a lost member's new disk, and commits that record without counting
 /// the member.
 #[test]
-fn a_leader_names_a_lost_disk_again() {
+fn a_leader_records_the_replacement_of_a_lost_disk() {
     let mut a = abc().start();
     let appends = a.become_leader();
     a.ack(&appends[1]);
@@ -267,7 +267,7 @@ fn a_leader_names_a_lost_disk_again() {
 /// D2: until a new disk is cured, no successor of the record that names it counts its
 /// acknowledgement either.
 #[test]
-fn a_successor_does_not_count_a_disk_that_is_not_cured() {
+fn a_successor_does_not_count_a_disk_before_its_admission() {
     let mut a = abc().start();
     let appends = a.become_leader();
     a.ack(&appends[1]);
@@ -301,7 +301,7 @@ fn a_replaced_disk_that_returns_is_not_counted() {
 
 /// D2: a leader that is not exclusive yet names no disk.
 #[test]
-fn a_leader_that_is_not_exclusive_names_no_disk() {
+fn a_leader_admits_no_disk_before_it_is_exclusive() {
     let mut a = abc().start();
     let asked = a.become_candidate();
     let appends = requests(&a.grant_owing(&asked[1], 100 * MS), RequestKind::AppendEntries);
@@ -344,7 +344,7 @@ fn answer_unfounded(a: &mut Bench, probe: &hustings::message::Request) -> Output
 
 /// D2: a first start waits for every member, and says who is missing.
 #[test]
-fn a_first_start_waits_and_names_the_missing() {
+fn bootstrap_waits_for_all_members_and_reports_the_missing() {
     let missing = |out: &Output| -> Vec<String> {
         let mut named = out.events.iter().filter_map(|event| match &event.kind {
             EventKind::MembersAwaited { missing } => {
@@ -378,7 +378,7 @@ fn a_first_start_waits_and_names_the_missing() {
 /// D2: with everyone heard it forms the first record of their disks, votes at once and owes
 /// nothing.
 #[test]
-fn a_first_start_forms_the_first_record() {
+fn bootstrap_forms_the_first_record_once_all_members_reply() {
     let mut a = abc().blank().quarantined().start();
     unfounded(&mut a, "b");
     let out = unfounded(&mut a, "c");
@@ -395,7 +395,7 @@ fn a_first_start_forms_the_first_record() {
 /// F1: a cluster that is founded anew begins above the fences of the one before. A new disk that
 /// joins one which lives raises nobody's term.
 #[test]
-fn a_founding_begins_above_its_floor() {
+fn bootstrap_starts_above_the_term_floor() {
     let floored =
         || abc().blank().quarantined().with(|setup| setup.config.fence_floor = 41).start();
     let mut a = floored();
@@ -418,7 +418,7 @@ fn a_founding_begins_above_its_floor() {
 /// D2: a request may be older than the founding, and says nothing of now; an answer to the own
 /// probe does.
 #[test]
-fn requests_alone_found_nothing() {
+fn requests_without_probe_replies_do_not_complete_bootstrap() {
     let mut a = abc().blank().disk(9).quarantined().start();
     let asked_back =
         [probed(&mut a, "b"), probed(&mut a, "c")].map(|out| requests(&out, RequestKind::PreVote));
@@ -443,7 +443,7 @@ fn requests_alone_found_nothing() {
 
 /// D2: a probe from another disk of a member makes what was heard from its former one worthless.
 #[test]
-fn a_member_whose_disk_changed_is_asked_anew() {
+fn bootstrap_probes_a_member_again_if_its_disk_changed() {
     let mut a = abc().blank().quarantined().start();
     unfounded(&mut a, "b");
     let peer = a.peer("b").with(|peer| {
@@ -458,7 +458,7 @@ fn a_member_whose_disk_changed_is_asked_anew() {
 /// D2: who learns the first record from one that has formed it is founded by it, as if it had
 /// formed it itself; of another cluster's founding it is only a record.
 #[test]
-fn a_first_record_that_is_learned_founds() {
+fn learning_the_first_record_completes_bootstrap() {
     for (cluster_hash, founds) in
         [(first_record("abc").cluster_hash(), true), (ClusterHash(9), false)]
     {
@@ -485,7 +485,7 @@ fn a_first_record_that_is_learned_founds() {
 
 /// D2: a member heard long ago is not counted as present: all must be up at once.
 #[test]
-fn a_first_start_needs_everyone_at_once() {
+fn bootstrap_needs_recent_replies_from_all_members() {
     let mut a = abc().blank().quarantined().start();
     unfounded(&mut a, "b");
     a.pass(PROMISE);
@@ -498,7 +498,7 @@ fn a_first_start_needs_everyone_at_once() {
 
 /// D2: a new disk of an old node learns the record of a living cluster, and stays amnesiac.
 #[test]
-fn a_new_disk_in_a_living_cluster_stays_amnesiac() {
+fn a_new_disk_in_an_existing_cluster_stays_amnesiac() {
     let mut a = abc().blank().disk(9).quarantined().start();
     let probe = requests(&a.started, RequestKind::PreVote).swap_remove(0);
     let record = Some(Arc::new(record_of("abc", 4, 7)));
@@ -519,7 +519,7 @@ fn a_new_disk_in_a_living_cluster_stays_amnesiac() {
 /// D2: a first record that does not name its disk makes no voter of it, and clears nothing it may
 /// owe.
 #[test]
-fn a_first_record_of_another_disk_makes_no_voter() {
+fn a_first_record_that_names_another_disk_gives_no_vote() {
     let mut a = abc().blank().disk(9).quarantined().start();
     let probe = requests(&a.started, RequestKind::PreVote).swap_remove(0);
     let body = ReplyBody::Vote {
@@ -537,7 +537,7 @@ fn a_first_record_of_another_disk_makes_no_voter() {
 /// D2: a node without a record is told it, and judged by nothing else: it gets no vote and no
 /// pre-vote.
 #[test]
-fn a_node_without_a_record_is_told_it() {
+fn a_node_without_a_record_gets_the_record_and_no_vote() {
     let mut a = abc().start();
     let out = probed(&mut a, "b");
     assert_eq!(verdict(&out), refused(Reason::RecordBehind));

@@ -65,7 +65,7 @@ fn a_finished_write_releases_only_what_it_contained() {
 
 /// S12: what changes while a write is under way is merged into the next one.
 #[test]
-fn writes_are_merged() {
+fn changes_during_a_write_are_merged_into_the_next() {
     let mut a = abc().slow_disk().start();
     a.request_vote("b", 2, id(1, 1));
     a.append("c", 4, record_of("abc", 4, 2));
@@ -77,7 +77,7 @@ fn writes_are_merged() {
 
 /// S12: an answer to the first of two writes that was heard of late releases nothing new.
 #[test]
-fn an_old_write_releases_nothing() {
+fn a_late_completion_of_an_earlier_write_releases_no_reply() {
     let mut a = abc().slow_disk().start();
     a.request_vote("b", 2, id(1, 1));
     let first = a.writing.clone().expect("a write").write;
@@ -102,7 +102,7 @@ fn a_repeated_request_joins_the_write_in_flight() {
 /// S12: state changes in the step that decides it. A vote that is still being written is given
 /// already.
 #[test]
-fn a_vote_in_flight_is_given() {
+fn a_vote_is_binding_while_it_is_being_written() {
     let mut a = abc().slow_disk().start();
     a.request_vote("b", 2, id(1, 1));
     assert_eq!(verdict(&a.request_vote("c", 2, id(1, 1))), refused(Reason::AlreadyVoted));
@@ -156,7 +156,7 @@ fn the_leaders_own_copy_counts_when_it_is_durable() {
 /// L2: the record never goes back; a late append of the leader's own, older record is answered and
 /// not stored.
 #[test]
-fn the_record_never_goes_back() {
+fn an_older_record_does_not_replace_a_newer_one() {
     let mut a = abc().start();
     a.append("b", 1, record_of("abc", 1, 5));
     let out = a.append("b", 1, record_of("abc", 1, 4));
@@ -174,7 +174,7 @@ fn a_record_of_a_later_term_than_its_leader_is_not_stored() {
 
 /// L1: a second content of one record is not stored, and an operator hears of it.
 #[test]
-fn two_contents_of_one_record_raise_an_alarm() {
+fn conflicting_records_with_one_id_raise_an_alarm() {
     let mut a = abc().start();
     a.append("b", 1, record_of("abc", 1, 2));
     let other = hustings::record::Record { proclaimed: value("other"), ..record_of("abc", 1, 2) };
@@ -188,7 +188,7 @@ fn two_contents_of_one_record_raise_an_alarm() {
 
 /// A follower learns that a record is committed only if it holds it.
 #[test]
-fn a_commit_is_learned_with_its_record() {
+fn a_follower_learns_a_commit_only_if_it_holds_the_record() {
     let mut a = abc().start();
     let b = a.peer("b");
     a.ask(&b, 1, append_entries(None, Some(id(1, 2))));
@@ -200,7 +200,7 @@ fn a_commit_is_learned_with_its_record() {
 /// E8: after a failed write whoever waited is refused, votes are refused, nothing is promised, and
 /// nobody stands.
 #[test]
-fn a_failed_disk_votes_and_promises_no_more() {
+fn a_node_neither_votes_nor_promises_after_a_failed_write() {
     let mut a = abc().slow_disk().start();
     a.request_vote("b", 2, id(1, 1));
     let out = a.persist_failed();
@@ -227,7 +227,7 @@ fn a_failed_disk_votes_and_promises_no_more() {
 /// What starts over is the whole state of that moment; once it is durable the node votes, promises
 /// and stands as before.
 #[test]
-fn a_storage_that_started_over_votes_and_promises_again() {
+fn a_node_votes_and_promises_again_after_storage_recovers() {
     let mut a = abc().slow_disk().start();
     a.request_vote("b", 2, id(1, 1));
     a.persist_failed();
@@ -267,7 +267,7 @@ fn a_follower_whose_disk_failed_notices_that_its_leader_is_gone() {
 /// S2, S3: a vote that could not be written was refused, and is kept all the same: the disk may
 /// hold it.
 #[test]
-fn a_vote_that_failed_is_not_given_to_another() {
+fn a_vote_whose_write_failed_is_not_granted_to_another_candidate() {
     let mut a = abc().slow_disk().start();
     a.request_vote("b", 2, id(1, 1));
     a.persist_failed();
@@ -278,7 +278,7 @@ fn a_vote_that_failed_is_not_given_to_another() {
 
 /// Attempts come after 50 ms, then further and further apart, at most 5 s; each that fails is told.
 #[test]
-fn a_storage_that_stays_broken_is_asked_ever_more_rarely() {
+fn retries_of_failing_storage_back_off() {
     let mut a = abc().slow_disk().start();
     a.request_vote("b", 2, id(1, 1));
     a.persist_failed();
@@ -298,7 +298,7 @@ fn a_storage_that_stays_broken_is_asked_ever_more_rarely() {
 /// A late answer of the write that failed, or of one before it, is no proof that the storage has
 /// started over.
 #[test]
-fn only_the_write_that_starts_over_counts_after_a_failure() {
+fn only_the_recovery_write_ends_a_storage_failure() {
     let mut a = abc().slow_disk().start();
     a.request_vote("b", 2, id(1, 1));
     let failed = a.writing.as_ref().expect("the vote is being written").write;
@@ -341,7 +341,7 @@ fn a_candidate_whose_disk_fails_gives_up() {
 
 /// S10: the user's order to campaign goes through a pre-vote as well.
 #[test]
-fn a_campaign_by_order_asks_first() {
+fn a_manual_campaign_starts_with_a_pre_vote() {
     let mut a = abc().start();
     let out = a.step(Input::Campaign);
     assert_eq!((a.role(), a.term()), (Role::PreCandidate, 1));
@@ -382,7 +382,7 @@ fn the_same_inputs_give_the_same_outputs() {
 
 /// Whoever may not stand keeps its leader when it is told to campaign.
 #[test]
-fn an_order_to_campaign_changes_nothing_for_one_who_may_not_stand() {
+fn a_manual_campaign_is_ignored_by_an_ineligible_node() {
     let mut a = abc().slow_disk().start();
     a.request_vote("b", 2, id(1, 1));
     a.persist_failed();

@@ -196,7 +196,7 @@ impl Maker {
 
 /// No message makes a node panic, loop, or hold a record that it could not tell the others.
 #[test]
-fn no_built_message_is_too_much() {
+fn extreme_messages_cause_no_panic_loop_or_oversized_record() {
     for seed in 0..600 {
         let mut maker = Maker(StdRng::seed_from_u64(seed));
         let mut a = if seed % 8 == 0 { abc().blank().start() } else { abc().start() };

@@ -37,7 +37,7 @@ fn keep(a: &mut Bench, rounds: usize) {
 /// E4, E5: a resignation revokes the guard at once, and leaves only when the work has ended;
 /// heartbeats go on meanwhile.
 #[test]
-fn a_resignation_leaves_when_the_work_has_ended() {
+fn a_resignation_is_sent_only_after_the_work_has_ended() {
     let mut a = abc().start();
     a.lead();
     a.step(Input::WorkStarted);
@@ -133,7 +133,7 @@ fn a_failed_transfer_ends_in_a_resignation() {
 
 /// A transfer that cannot get its successor ready is called off, and the leader leads on.
 #[test]
-fn a_transfer_is_called_off_while_the_leader_still_leads() {
+fn a_transfer_to_a_lagging_successor_times_out_and_the_leader_stays() {
     let mut a = abc().start();
     let appends = a.become_leader();
     a.ack(&appends[1]);
@@ -155,7 +155,7 @@ fn a_transfer_is_called_off_while_the_leader_still_leads() {
 
 /// A transfer that cannot begin says why, and changes nothing.
 #[test]
-fn a_transfer_that_cannot_begin_says_why() {
+fn a_refused_transfer_returns_the_reason() {
     let mut a = abc().start();
     assert_eq!(a.node.can_transfer(None), Err(TransferRefused::NotLeader));
     let appends = a.become_leader();
@@ -204,7 +204,7 @@ fn a_stopped_node_answers_that_it_stopped() {
 
 /// A vote that is being written when the node is shut down is still answered.
 #[test]
-fn a_node_that_stops_answers_what_it_owes_first() {
+fn a_stopping_node_sends_its_pending_replies_first() {
     let mut a = abc().slow_disk().start();
     a.request_vote("b", 2, id(1, 1));
     a.step(Input::Shutdown);
@@ -249,7 +249,7 @@ fn a_leader_that_is_shut_down_stops_once_if_the_hand_over_fails() {
 /// Found by fuzzing: a node that stops while it hands over left a deadline behind that came again
 /// and again.
 #[test]
-fn a_hand_over_ends_with_the_node() {
+fn stopping_during_a_handover_clears_its_deadline() {
     let mut a = abc().start();
     let heartbeat = a.become_leader().swap_remove(1);
     a.ack(&heartbeat);
@@ -262,7 +262,7 @@ fn a_hand_over_ends_with_the_node() {
 
 /// A shutdown while a transfer drains lets the transfer go on: its end is told.
 #[test]
-fn a_shutdown_lets_a_transfer_go_on() {
+fn a_shutdown_does_not_interrupt_a_draining_transfer() {
     let mut a = abc().start();
     a.lead();
     a.step(Input::WorkStarted);
@@ -295,7 +295,7 @@ fn heartbeats_carry_the_order_of_succession() {
 
 /// Ranks: the first successor stands at the smallest timeout, the next a slot later.
 #[test]
-fn a_ranked_follower_stands_in_its_slot() {
+fn a_ranked_follower_campaigns_in_its_slot() {
     for rank in 0..3 {
         let mut a = abc().start();
         let b = a.peer("b");
@@ -325,7 +325,7 @@ fn a_ranked_follower_stands_in_its_slot() {
 /// One proclaimed value at a time is under way; what is wished for meanwhile waits, and only the
 /// newest is kept.
 #[test]
-fn a_proclaimed_value_waits_for_the_one_before() {
+fn a_proclaimed_value_waits_until_the_previous_one_commits() {
     let mut a = abc().start();
     a.lead();
     let out = a.step(Input::Proclaim(value("one")));

@@ -41,7 +41,7 @@ fn a_newcomer_that_follows_a_leader_adopts_nothing() {
 /// A1: a pre-candidate adopts a record that is strictly ahead, and its term rises to at least the
 /// refuser's.
 #[test]
-fn a_pre_candidate_adopts_what_is_ahead() {
+fn a_pre_candidate_adopts_a_newer_record() {
     let mut a = abc().start();
     let asked = a.stand();
     let out = refuse_with_record(&mut a, &asked[0], 4, Reason::RecordBehind, (3, 5));
@@ -82,7 +82,7 @@ fn an_adopted_record_is_durable_before_the_next_message() {
 
 /// A1: what is not ahead is not adopted.
 #[test]
-fn what_is_not_ahead_is_not_adopted() {
+fn a_record_that_is_not_newer_is_not_adopted() {
     for last in [(3, 5), (3, 4), (2, 9), (0, 0)] {
         let mut a = abc().term(3).record(3, 5).start();
         let asked = a.stand();
@@ -115,7 +115,7 @@ fn only_a_pre_candidate_adopts() {
 
 /// S9: a refusal for a living leader or a quarantine raises no term and brings no record.
 #[test]
-fn a_living_leader_and_a_quarantine_teach_nothing() {
+fn refusals_for_an_active_leader_or_quarantine_change_no_term_or_record() {
     for reason in [Reason::LeaderAlive, Reason::RestartQuarantine] {
         let mut a = abc().start();
         let before = a.node.hard_state().clone();
@@ -127,7 +127,7 @@ fn a_living_leader_and_a_quarantine_teach_nothing() {
 
 /// S9: a refusal raises the term of a pre-candidate of that very round only.
 #[test]
-fn a_refusal_of_an_earlier_round_teaches_nothing() {
+fn a_refusal_from_an_earlier_round_does_not_raise_the_term() {
     let mut a = abc().start();
     let old = a.stand();
     a.tick();
@@ -145,7 +145,7 @@ fn a_refusal_of_an_earlier_round_teaches_nothing() {
 
 /// S9: a pre-vote that is refused or granted changes nothing at the voter, whatever it brings.
 #[test]
-fn a_pre_vote_is_pure() {
+fn a_pre_vote_with_any_content_leaves_the_voter_unchanged() {
     for leader in [None, Some("b")] {
         let mut a = abc().term(3).record(3, 5).start();
         if let Some(leader) = leader {
@@ -179,7 +179,7 @@ fn told_of(a: &mut Bench, request: &Request, leader: &str, age: Duration) {
 /// LeaderHint carries the age of the last direct contact and grows old: repeating it does not refresh
 /// it.
 #[test]
-fn hearsay_grows_old() {
+fn a_leader_hint_ages_even_when_repeated() {
     let mut a = abc().start();
     let asked = a.stand();
     told_of(&mut a, &asked[0], "c", 100 * MS);
@@ -203,7 +203,7 @@ fn later(a: &mut Bench, duration: Duration) {
 
 /// LeaderHint refuses no vote, delays no campaign and is no leader.
 #[test]
-fn hearsay_obliges_to_nothing() {
+fn a_leader_hint_blocks_no_vote_and_delays_no_campaign() {
     let mut a = abc().start();
     let asked = a.stand();
     told_of(&mut a, &asked[0], "c", Duration::ZERO);
@@ -214,7 +214,7 @@ fn hearsay_obliges_to_nothing() {
 
 /// A voter that follows a leader tells whom, and how long ago it heard it itself.
 #[test]
-fn a_refusal_tells_of_the_leader() {
+fn a_followers_refusal_carries_a_leader_hint() {
     let mut a = abc().start();
     a.follow("b", 1);
     a.pass(30 * MS);
@@ -226,7 +226,7 @@ fn a_refusal_tells_of_the_leader() {
 /// V6: a candidate whose last voter is out of reach asks the others again, too: there may be a leader
 /// by now that they know.
 #[test]
-fn a_candidate_hears_of_a_later_term_from_voters_that_have_answered() {
+fn a_candidate_learns_a_later_term_by_asking_voters_again() {
     let mut a = Setup::of("abcd").start();
     let mut votes = Vec::new();
     for pre_vote in a.stand() {
@@ -247,7 +247,7 @@ fn a_candidate_hears_of_a_later_term_from_voters_that_have_answered() {
 
 /// V1: who asks for a vote again and again keeps nobody from campaigning.
 #[test]
-fn a_vote_that_is_repeated_puts_off_no_campaign() {
+fn a_repeated_vote_request_does_not_delay_the_voters_campaign() {
     let mut a = abc().start();
     assert!(verdict(&a.request_vote("b", 2, id(1, 1))).is_granted());
     let campaigns_at = a.node.deadline();

@@ -25,7 +25,7 @@ fn ended(out: &Output) -> Option<LeadershipEnd> {
 
 /// E2: an early vote makes a leader, and the remainder that it reports delays its lease.
 #[test]
-fn elected_and_exclusive_are_two_facts() {
+fn an_early_vote_elects_a_leader_but_delays_its_exclusivity() {
     let mut a = abc().start();
     let asked = a.become_candidate();
     let out = a.grant_owing(&asked[0], 100 * MS);
@@ -54,7 +54,7 @@ fn elected_and_exclusive_are_two_facts() {
 
 /// A driver with much to do may come with anything else before the tick that is due.
 #[test]
-fn exclusivity_is_told_first_by_whatever_comes_first() {
+fn any_input_after_the_barrier_reports_exclusivity_first() {
     for input in [Input::WorkStarted, Input::Heartbeat, Input::Shutdown] {
         let mut a = abc().start();
         let asked = a.become_candidate();
@@ -90,7 +90,7 @@ fn the_barrier_is_the_largest_remainder_of_the_quorum() {
 /// E1: a promise that was not given lengthens no lease; one that was shorter than asked lengthens
 /// it by so much.
 #[test]
-fn the_lease_is_what_was_promised() {
+fn the_lease_extends_only_by_the_promise_given() {
     let mut a = abc().start();
     let appends = a.become_leader();
     let mut ack = a.ack_reply(&appends[0]);
@@ -173,7 +173,7 @@ fn a_pause_past_the_lease_ends_the_leadership() {
 
 /// E6: the grace after the election keeps a leader leading, and is no lease.
 #[test]
-fn grace_is_no_lease() {
+fn the_grace_period_keeps_a_leader_without_extending_its_lease() {
     let mut a = abc().start();
     a.become_leader();
     a.pass(PROMISE - MS);
@@ -188,7 +188,7 @@ fn grace_is_no_lease() {
 /// E7: a leader refuses its rivals until the end of its leadership, barrier or not, and says how long
 /// that is.
 #[test]
-fn a_leader_refuses_until_the_end_of_its_leadership() {
+fn a_leader_refuses_votes_until_its_leadership_ends() {
     let mut a = abc().start();
     let asked = a.become_candidate();
     a.grant_owing(&asked[0], 100 * MS);
@@ -237,7 +237,7 @@ fn a_leader_that_is_not_established_resigns() {
 /// E5: a leader that steps down with work running sends no resignation, and owes itself the rest of
 /// its lease.
 #[test]
-fn a_deposed_leader_with_work_owes_itself_its_lease() {
+fn a_deposed_leader_with_running_work_keeps_its_lease_as_a_promise() {
     let mut a = abc().start();
     a.lead();
     a.step(Input::WorkStarted);
@@ -263,7 +263,7 @@ fn a_deposed_leader_with_work_owes_itself_its_lease() {
 /// E5, E12: it does not stand before that work has ended, so that it never owes it in a candidacy
 /// of its own.
 #[test]
-fn a_deposed_leader_owes_its_next_leadership_nothing() {
+fn a_deposed_leaders_old_lease_does_not_delay_its_next_leadership() {
     let mut a = abc().start();
     a.lead();
     a.step(Input::WorkStarted);
@@ -296,7 +296,7 @@ fn ended_work_clears_only_the_own_lease() {
 
 /// E5: nor what is owed to a leader that another has followed meanwhile.
 #[test]
-fn ended_work_clears_nothing_that_is_owed_to_a_former_leader() {
+fn ended_work_does_not_clear_a_promise_to_a_former_leader() {
     let mut a = abc().start();
     a.lead();
     a.step(Input::WorkStarted);
@@ -320,7 +320,7 @@ fn a_deposed_leader_without_work_resigns_at_once() {
 /// Promises may adapt: the leader asks for what it is told to, if a lease of it lasts and the
 /// configuration permits it.
 #[test]
-fn the_leader_asks_for_the_promise_it_is_told() {
+fn ask_promise_sets_the_requested_promise_within_limits() {
     let mut a = abc().start();
     a.lead();
     for (told, then) in

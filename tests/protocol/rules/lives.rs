@@ -24,7 +24,7 @@ fn vote() -> RequestBody {
 /// promised to the one is not promised to the other, and of the two the one that was heard first
 /// stands.
 #[test]
-fn a_promise_to_a_leader_is_none_to_its_twin() {
+fn a_promise_to_a_leader_does_not_apply_to_its_clone() {
     for (start_id, twin) in [(7, 8), (8, 7)] {
         let mut a = abc().start();
         let leader = a.peer("b").with(|b| b.start_id = StartId(start_id));
@@ -38,7 +38,7 @@ fn a_promise_to_a_leader_is_none_to_its_twin() {
 
 /// D1, S2: the vote of a term is for one start of one candidate.
 #[test]
-fn a_vote_for_a_candidate_is_none_for_its_twin() {
+fn a_vote_for_a_candidate_does_not_apply_to_its_clone() {
     let mut a = abc().start();
     let one = a.peer("b").with(|b| b.start_id = StartId(7));
     let twin = a.peer("b").with(|b| (b.incarnation, b.start_id) = (Incarnation(2), StartId(8)));
@@ -76,7 +76,7 @@ fn say(a: &mut Bench, newer_start: NewerStart) -> Output {
 /// D1: the leader drops what an earlier start answers, says so, and tells it; once it has heard
 /// both, it says that, too.
 #[test]
-fn who_is_dropped_is_told() {
+fn a_reply_from_an_earlier_start_is_dropped_and_its_sender_notified() {
     let mut a = abc().start();
     a.lead();
     let later = |b: &mut hustings::message::Identity| {
@@ -160,7 +160,7 @@ fn a_restored_image_gets_a_new_disk_id() {
 
 /// A twin that lives makes the earlier start stop, with a cause that a supervisor can act on.
 #[test]
-fn the_earlier_of_two_that_live_stops() {
+fn the_earlier_of_two_running_clones_stops() {
     let mut a = abc().start();
     let question = requests(&hint(&mut a, true), RequestKind::PreVote).swap_remove(0);
     assert_eq!(a.role(), Role::Follower, "one request stops nobody");
@@ -186,7 +186,7 @@ fn without_a_leader_the_disk_keeps_its_id() {
 /// A store that forgets counts its starts by the wall clock. Set back, it only has to count on from
 /// what the others know.
 #[test]
-fn a_volatile_store_counts_on() {
+fn an_outdated_volatile_member_raises_its_incarnation() {
     let mut a = abc().with(|setup| setup.config.volatile = true).start();
     let asked = a.stand();
     a.step(Input::Reply(refusal(&a, &asked[0], told(&a, false))));
@@ -195,7 +195,7 @@ fn a_volatile_store_counts_on() {
 
 /// A member that refuses every heartbeat is told of, too.
 #[test]
-fn no_refused_heartbeat_is_silent() {
+fn a_refused_heartbeat_is_reported() {
     let mut a = abc().start();
     a.lead();
     let sample = a.round().swap_remove(0);
@@ -206,7 +206,7 @@ fn no_refused_heartbeat_is_silent() {
 
 /// An answer that is dropped is told.
 #[test]
-fn no_answer_is_dropped_in_silence() {
+fn a_dropped_reply_is_reported() {
     type Change = fn(&mut Reply);
     let changes: [(Change, Alarm); 4] = [
         (

@@ -121,7 +121,7 @@ fn only_an_exclusive_leader_changes_the_members() {
 
 /// Each refusal has its name, and changes nothing.
 #[test]
-fn a_change_that_makes_no_sense_is_refused_with_its_name() {
+fn an_invalid_membership_change_is_refused_with_its_reason() {
     let mut a = abc().start();
     a.lead();
     let can = |a: &Bench, change, name: &str| a.node.can_change(change, &node(name));
@@ -149,7 +149,7 @@ fn a_change_that_makes_no_sense_is_refused_with_its_name() {
 
 /// A removal that would leave no quorum in contact would cost the leader its lease at once.
 #[test]
-fn nobody_is_removed_who_is_needed() {
+fn a_removal_that_would_lose_the_quorum_is_refused() {
     let mut a = abc().start();
     for request in a.become_leader().iter().filter(|request| request.to.as_str() == "b") {
         a.ack(request);
@@ -224,7 +224,7 @@ fn a_change_waits_for_the_record_in_flight() {
 
 /// One member becomes two: the lease that needed nobody now needs the other one's promise.
 #[test]
-fn a_second_voter_brings_the_lease_down_to_its_promise() {
+fn adding_a_second_voter_limits_the_lease_to_its_promise() {
     let mut a = Setup::of("a").start();
     a.tick();
     assert!(a.is_exclusive());
@@ -247,7 +247,7 @@ fn a_second_voter_brings_the_lease_down_to_its_promise() {
 
 /// What a member without a vote promises and holds counts for no quorum.
 #[test]
-fn a_member_without_a_vote_counts_for_nothing() {
+fn a_non_voter_counts_for_neither_commit_nor_lease() {
     let mut a = with_newcomer("abc");
     assert_eq!(members(&a), "abc(d)");
     let proclaimed = requests(&a.step(Input::Proclaim(value("x"))), RequestKind::AppendEntries);
@@ -261,7 +261,7 @@ fn a_member_without_a_vote_counts_for_nothing() {
 
 /// D2: the disk is learned from an answer to a newer round than the last one seen.
 #[test]
-fn the_newest_disk_of_a_newcomer_is_named() {
+fn add_member_records_the_disk_from_the_newest_reply() {
     let mut a = abc().start();
     a.lead();
     add(&mut a, "d");
@@ -291,7 +291,7 @@ fn the_newest_disk_of_a_newcomer_is_named() {
 /// A newcomer that does not come: the addition ends, nothing was changed, and nobody talks to it
 /// any more.
 #[test]
-fn an_addition_ends_when_nobody_comes() {
+fn add_member_times_out_if_the_node_never_replies() {
     let mut a = Setup::of("a").start();
     a.tick();
     add(&mut a, "d");
@@ -304,7 +304,7 @@ fn an_addition_ends_when_nobody_comes() {
 
 /// S11: who is no member yet deposes nobody, whatever term it names.
 #[test]
-fn a_newcomer_with_a_higher_term_deposes_nobody() {
+fn a_non_member_with_a_higher_term_does_not_depose_the_leader() {
     let mut a = abc().start();
     a.lead();
     let greeting = add(&mut a, "d");
@@ -335,7 +335,7 @@ fn a_change_ends_with_the_leadership() {
 /// The one who is removed is told once it is committed: it says so, promises nothing more and
 /// stands no more.
 #[test]
-fn a_removal_needs_the_quorum_that_is_left() {
+fn a_removal_commits_with_a_quorum_of_the_remaining_voters() {
     let mut a = Setup::of("abcd").start();
     a.lead();
     a.pass(MS);
@@ -359,7 +359,7 @@ fn a_removal_needs_the_quorum_that_is_left() {
 }
 
 #[test]
-fn who_is_removed_says_so_and_stands_no_more() {
+fn a_removed_member_raises_an_alarm_and_stops_campaigning() {
     let mut a = abc().start();
     a.follow("b", 1);
     let b = a.peer("b");
@@ -384,7 +384,7 @@ fn who_is_removed_says_so_and_stands_no_more() {
 /// elected by it. No refusal of that kind raises its term, and a leader that has it on its list
 /// wakes it again.
 #[test]
-fn who_was_removed_while_away_learns_it_from_refusals() {
+fn a_member_removed_while_offline_learns_it_from_refusals() {
     let mut a = abc().start();
     let asked = a.stand();
     let out = a.refuse(&asked[0], 5, Reason::NotAMember);
@@ -401,7 +401,7 @@ fn who_was_removed_while_away_learns_it_from_refusals() {
 
 /// One that holds a record which was never committed does not keep a member from standing.
 #[test]
-fn a_single_refusal_removes_nobody() {
+fn one_not_a_member_refusal_does_not_stop_a_campaign() {
     let mut a = abc().start();
     let asked = a.stand();
     a.refuse(&asked[0], 1, Reason::NotAMember);
@@ -412,7 +412,7 @@ fn a_single_refusal_removes_nobody() {
 
 /// Dissertation §4.2.2: a voter need not know that it is one; the candidate's newer record decides.
 #[test]
-fn a_voter_that_does_not_know_it_votes_for_a_newer_record() {
+fn a_non_voter_votes_for_a_candidate_with_a_newer_record() {
     let non_voter = |setup: &mut Setup| {
         let mut record = record_of("abc", 1, 1);
         record.members[0].voter = false;
@@ -434,7 +434,7 @@ fn a_voter_that_does_not_know_it_votes_for_a_newer_record() {
 /// D2: a record that names a disk without a vote cures it too, so that it can vote as soon as it is
 /// asked to.
 #[test]
-fn a_newcomer_is_cured_without_a_vote() {
+fn a_new_disk_is_admitted_while_still_a_non_voter() {
     let blank = |setup: &mut Setup| setup.config.join_existing = true;
     let mut a = Setup::of("abc").blank().with(blank).start();
     let b = a.peer("b");
@@ -458,7 +458,7 @@ fn a_newcomer_is_cured_without_a_vote() {
 
 /// Who joins a cluster never founds one, whoever else is without a record.
 #[test]
-fn who_joins_founds_nothing() {
+fn a_node_with_join_existing_never_bootstraps() {
     let join_existing = |setup: &mut Setup| setup.config.join_existing = true;
     let mut a = Setup::of("abc").blank().with(join_existing).start();
     for probe in requests(&a.started, RequestKind::PreVote) {
@@ -487,7 +487,7 @@ fn who_joins_founds_nothing() {
 /// S13: a leader that was added while this node was away is heard once a member that is listed
 /// vouches for it: it is asked for its record, which is adopted (A1).
 #[test]
-fn a_leader_that_was_added_while_a_node_was_away_is_heard() {
+fn an_unknown_leader_is_followed_once_a_known_member_confirms_it() {
     let mut a = abc().start();
     let d = a.peer("d");
     assert_eq!(verdict(&a.ask(&d, 2, append_entries(None, None))), refused(Reason::NotAMember));
@@ -555,7 +555,7 @@ fn a_candidate_asks_and_counts_the_voters_of_its_own_record() {
 
 /// L6: the promise of a voter that has just died still runs, and proves nothing.
 #[test]
-fn a_removal_waits_for_answers_that_are_newer_than_the_order() {
+fn a_removal_waits_for_replies_to_heartbeats_sent_after_the_request() {
     let mut a = abc().start();
     a.lead();
     a.pass(MS);

@@ -19,7 +19,7 @@ fn resign(a: &mut Bench, from: &Peer, term: u64) {
 
 /// E2: on evidence of its own a voter grants early, and says how much of its promise remains.
 #[test]
-fn a_voter_grants_early_on_evidence_and_says_what_remains() {
+fn a_voter_with_evidence_grants_early_and_reports_its_remaining_promise() {
     let mut a = abc().start();
     a.follow("b", 1);
     a.pass(50 * MS);
@@ -36,7 +36,7 @@ fn a_voter_grants_early_on_evidence_and_says_what_remains() {
 
 /// E2: on evidence a node asks at once, at its place in the queue, and not at its timeout.
 #[test]
-fn evidence_makes_a_follower_stand_soon() {
+fn evidence_of_a_lost_leader_makes_a_follower_campaign_early() {
     let mut a = abc().start();
     a.follow("b", 1);
     lose(&mut a, "b");
@@ -87,7 +87,7 @@ fn a_heartbeat_ends_the_evidence() {
 
 /// E2: evidence against one leader excuses no promise to another.
 #[test]
-fn evidence_is_about_one_leader_and_term() {
+fn evidence_applies_only_to_one_leader_and_term() {
     let mut a = abc().start();
     a.follow("b", 1);
     lose(&mut a, "b");
@@ -99,7 +99,7 @@ fn evidence_is_about_one_leader_and_term() {
 
 /// E2: a refused connection proves death only where the user says so; then nothing is owed.
 #[test]
-fn a_refused_connection_clears_the_promise_only_if_the_user_says_so() {
+fn a_refused_connection_clears_the_promise_only_if_configured() {
     for (trusted, refused, left) in
         [(false, true, PROMISE), (true, true, Duration::ZERO), (true, false, PROMISE)]
     {
@@ -115,7 +115,7 @@ fn a_refused_connection_clears_the_promise_only_if_the_user_says_so() {
 
 /// E2: whom it promised it may vote for, that life of it and no other.
 #[test]
-fn a_promise_is_no_obstacle_to_its_own_holder() {
+fn a_promise_does_not_block_a_vote_for_its_holder() {
     let mut a = abc().start();
     a.follow("b", 1);
     let out = a.request_vote("b", 2, id(1, 1));
@@ -149,7 +149,7 @@ fn a_resignation_releases_exactly_its_promise() {
 
 /// E2: it releases it whatever the voter's term is by now, and nothing that is owed to others.
 #[test]
-fn a_new_leader_does_not_make_the_old_promise_forgotten() {
+fn a_promise_to_the_old_leader_survives_a_leader_change() {
     let mut a = abc().start();
     a.follow("b", 1);
     a.pass(50 * MS);
@@ -188,7 +188,7 @@ fn a_late_resignation_does_not_hide_a_later_one() {
 
 /// Learning of a resignation, a follower stands within half an election timeout.
 #[test]
-fn a_resignation_makes_a_follower_stand_soon() {
+fn a_resignation_makes_a_follower_campaign_early() {
     let mut a = abc().start();
     a.follow("b", 1);
     let b = a.peer("b");
@@ -198,7 +198,7 @@ fn a_resignation_makes_a_follower_stand_soon() {
 
 /// Promises: a later, shorter one never shortens an earlier one.
 #[test]
-fn a_shorter_promise_shortens_nothing() {
+fn a_shorter_promise_does_not_shorten_an_earlier_one() {
     let mut a = abc().start();
     a.follow("b", 1);
     let b = a.peer("b");
@@ -220,7 +220,7 @@ fn a_shorter_promise_shortens_nothing() {
 /// Promises: no longer one is given than the disk would remember after a restart; the disk is told
 /// in the background.
 #[test]
-fn a_longer_promise_waits_until_the_disk_remembers_it() {
+fn a_longer_promise_is_given_only_after_it_is_persisted() {
     let mut a = abc().slow_disk().with(|setup| setup.state.promise_max = 100 * MS).start();
     let out = a.heartbeat("b", 1);
     assert_eq!(acked(&out).0, 100 * MS, "answered at once");
@@ -232,7 +232,7 @@ fn a_longer_promise_waits_until_the_disk_remembers_it() {
 
 /// Promises: never more than the configuration permits.
 #[test]
-fn no_more_is_promised_than_is_permitted() {
+fn a_promise_never_exceeds_the_configured_maximum() {
     let mut a = abc().start();
     let b = a.peer("b");
     let RequestBody::AppendEntries { record, committed, rank, election, .. } =
@@ -290,7 +290,7 @@ fn the_quarantine_holds_against_evidence_and_transfer() {
 /// E3: nor does the node stand itself before it is over; heartbeats are followed and promised
 /// meanwhile.
 #[test]
-fn a_restarted_node_follows_and_does_not_stand() {
+fn a_quarantined_node_follows_but_does_not_campaign() {
     for seed in 0..20 {
         let mut a = abc().seed(seed).quarantined().start();
         let until = a.node.promises().quarantine_until();
@@ -304,7 +304,7 @@ fn a_restarted_node_follows_and_does_not_stand() {
 
 /// E3: by order of the user it may ask, and finds that it does not grant itself.
 #[test]
-fn a_campaign_by_order_does_not_pass_the_quarantine() {
+fn a_manual_campaign_does_not_bypass_the_quarantine() {
     let mut a = Setup::of("a").quarantined().start();
     a.step(Input::Campaign);
     assert_ne!(a.role(), Role::Leader);
@@ -313,7 +313,7 @@ fn a_campaign_by_order_does_not_pass_the_quarantine() {
 
 /// E2: the own promise forbids the own candidacy, whatever the others say.
 #[test]
-fn a_node_does_not_stand_against_its_own_promise() {
+fn a_node_does_not_campaign_while_its_promise_lasts() {
     let mut a = abc().start();
     a.follow("b", 1);
     let out = a.step(Input::Campaign);

@@ -29,7 +29,7 @@ fn everything() -> [RequestBody; 6] {
 
 /// The wrong cluster, group, founding, version or node changes nothing, whatever it asks.
 #[test]
-fn strangers_change_nothing() {
+fn requests_with_a_wrong_identity_change_nothing() {
     type Change = fn(&mut hustings::message::Identity);
     let strangers: [(Change, Reason); 7] = [
         (|b| b.cluster = ClusterId::new("other").expect("a name"), Reason::WrongCluster),
@@ -71,7 +71,7 @@ fn strangers_change_nothing() {
 
 /// Who the transport authenticated is who speaks; a message that says otherwise changes nothing.
 #[test]
-fn the_authenticated_peer_is_believed_and_not_the_message() {
+fn a_sender_that_differs_from_the_authenticated_peer_is_refused() {
     let mut a = abc().start();
     let before = state(&a);
     for body in everything() {
@@ -88,7 +88,7 @@ fn the_authenticated_peer_is_believed_and_not_the_message() {
 
 /// A message for another node changes nothing.
 #[test]
-fn a_message_for_another_changes_nothing() {
+fn a_message_for_another_node_changes_nothing() {
     let mut a = abc().start();
     let before = state(&a);
     let b = a.peer("b");
@@ -128,7 +128,7 @@ fn an_absurd_term_changes_nothing() {
 /// A request for a vote without any record is a question of an unfounded node: it deposes no leader
 /// and raises no term.
 #[test]
-fn a_plea_without_a_record_changes_nothing() {
+fn a_vote_request_without_a_record_changes_nothing() {
     for leading in [true, false] {
         let mut a = abc().start();
         if leading {
@@ -146,7 +146,7 @@ fn a_plea_without_a_record_changes_nothing() {
 
 /// `TimeoutNow` from anyone but this life of the leader of the current term is refused.
 #[test]
-fn timeout_now_comes_from_the_leader_of_the_term() {
+fn timeout_now_is_accepted_only_from_the_current_leader() {
     for (who, incarnation, term) in [("c", 1, 1), ("b", 2, 1), ("b", 1, 2), ("b", 1, 0)] {
         let mut a = abc().start();
         a.follow("b", 1);
@@ -167,7 +167,7 @@ fn timeout_now_comes_from_the_leader_of_the_term() {
 
 /// A resignation of a node that does not lead releases nothing and forgets no leader.
 #[test]
-fn a_resignation_of_another_forgets_no_leader() {
+fn a_resignation_from_a_non_leader_is_ignored() {
     let mut a = abc().start();
     a.follow("b", 1);
     let before =
@@ -290,7 +290,7 @@ fn foreign(by: &str) -> (Alarm, String) {
 /// S13: a refusal tells a stranger nothing that it did not say itself; a member is told what helps
 /// it.
 #[test]
-fn strangers_learn_nothing_from_refusals() {
+fn a_refusal_discloses_nothing_to_a_non_member() {
     let mut a = abc().start();
     a.follow("b", 3);
     let own = a.node.identity().clone();
@@ -333,7 +333,7 @@ fn strangers_learn_nothing_from_refusals() {
 
 /// A stopped node tells strangers no more than a running one.
 #[test]
-fn a_stopped_node_tells_strangers_nothing() {
+fn a_stopped_node_discloses_nothing_to_a_non_member() {
     let mut a = abc().start();
     a.step(Input::Shutdown);
     assert_eq!(a.role(), Role::Stopped);
@@ -344,7 +344,7 @@ fn a_stopped_node_tells_strangers_nothing() {
 /// An answer that withholds the founding is no answer of a node that has none: nothing is founded
 /// by it.
 #[test]
-fn a_withheld_founding_is_no_missing_one() {
+fn a_reply_that_withholds_the_cluster_hash_does_not_count_for_bootstrap() {
     let mut a = abc().blank().start();
     for probe in requests(&a.started, RequestKind::PreVote) {
         let mut refusal = a.reply(&probe, 0, refused(Reason::NotAMember), ReplyBody::None);
@@ -355,7 +355,7 @@ fn a_withheld_founding_is_no_missing_one() {
 }
 
 #[test]
-fn a_refusal_from_before_the_leader_s_record_is_no_other_cluster() {
+fn a_refusal_that_predates_the_leaders_record_is_not_a_cluster_mismatch() {
     let mut a = abc().blank().start();
     let probes = requests(&a.started, RequestKind::PreVote);
     let b = a.peer("b").with(|b| b.cluster_hash = first_record("abc").cluster_hash());
@@ -372,7 +372,7 @@ fn a_refusal_from_before_the_leader_s_record_is_no_other_cluster() {
 /// names itself alone, lets it be committed, resigns, and asks for votes in a term far ahead.
 /// Nothing of it changes anything, in any role.
 #[test]
-fn a_stranger_with_a_newer_record_takes_over_nothing() {
+fn a_non_member_with_a_newer_record_cannot_take_over() {
     for role in [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader] {
         let mut a = abc().start();
         match role {
@@ -413,7 +413,7 @@ fn a_stranger_with_a_newer_record_takes_over_nothing() {
 /// Nor does it under a name that is listed: a record in which none of our quorums has a say is not
 /// taken from a message.
 #[test]
-fn a_record_that_shares_no_quorum_is_asked_about_and_refused() {
+fn a_record_without_quorum_overlap_is_refused_and_queried() {
     for members in ["x", "bxy", "bcxyz"] {
         let mut a = abc().start();
         a.follow("b", 1);
@@ -457,7 +457,7 @@ fn a_record_that_shares_no_quorum_is_asked_about_and_refused() {
 /// lists. What that one answers to a question of this node's own is taken: before a leader is
 /// followed it is adopted (A1) ...
 #[test]
-fn a_record_beyond_our_quorums_is_adopted_from_an_answer() {
+fn a_record_without_quorum_overlap_is_adopted_from_a_members_reply() {
     let mut a = abc().start();
     let b = a.peer("b");
     let record = Record { id: id(2, 9), parent: id(2, 8), ..record_of("bde", 2, 9) };
@@ -476,7 +476,7 @@ fn a_record_beyond_our_quorums_is_adopted_from_an_answer() {
 
 /// ... and while it is followed, its next message brings it.
 #[test]
-fn a_record_beyond_our_quorums_is_taken_from_the_leader_that_vouches_for_it() {
+fn a_record_without_quorum_overlap_is_accepted_once_the_leader_confirms_it() {
     let mut a = abc().start();
     let b = a.peer("b");
     a.follow("b", 2);
@@ -509,7 +509,7 @@ fn a_record_beyond_our_quorums_is_taken_from_the_leader_that_vouches_for_it() {
 /// A record that names nobody whom this node knows is not taken from anybody: it cannot tell this
 /// cluster from another.
 #[test]
-fn a_record_that_names_nobody_known_is_never_taken() {
+fn a_record_without_a_known_member_is_never_accepted() {
     let mut a = abc().start();
     let d = a.peer("d");
     let out = a.ask(&d, 2, append_entries(None, Some(id(2, 9))));
@@ -527,7 +527,7 @@ fn a_record_that_names_nobody_known_is_never_taken() {
 
 /// Only answers of members to the question count, and a leader adopts nothing.
 #[test]
-fn only_members_that_were_asked_vouch() {
+fn only_replies_of_queried_members_confirm_a_record() {
     let newer =
         || Some(Arc::new(Record { id: id(2, 9), parent: id(2, 8), ..record_of("abcd", 2, 9) }));
     let body = |record| ReplyBody::Vote {
@@ -558,7 +558,7 @@ fn only_members_that_were_asked_vouch() {
 /// A claim that nobody knows of is told, and asked about ever less often: a stranger makes little
 /// travel.
 #[test]
-fn a_repeated_claim_is_asked_about_less_and_less() {
+fn queries_about_a_repeated_claim_back_off() {
     let mut a = abc().start();
     a.follow("b", 1);
     let x = a.peer("x");
@@ -579,7 +579,7 @@ fn a_repeated_claim_is_asked_about_less_and_less() {
 /// S13: a voter whose record is older does not know the candidate yet; it asks, learns, and votes.
 /// The candidate does not take that refusal for its removal.
 #[test]
-fn a_candidate_that_was_added_is_voted_for_after_a_question() {
+fn an_unknown_candidate_gets_a_vote_once_its_record_is_confirmed() {
     let mut a = abc().start();
     let d = a.peer("d");
     let plea = || RequestBody::PreVote { last: Some(id(2, 4)) };
@@ -603,7 +603,7 @@ fn a_candidate_that_was_added_is_voted_for_after_a_question() {
 /// A node without a record goes by its list: it takes no record either in which no quorum of the
 /// list has a say.
 #[test]
-fn a_blank_node_takes_no_record_of_strangers() {
+fn a_blank_node_refuses_a_record_without_overlap_with_its_peer_list() {
     let mut a = abc().blank().start();
     let b = a.peer("b");
     let record = Record { id: id(9, 9), parent: id(8, 8), ..record_of("bxy", 2, 2) };
@@ -628,7 +628,7 @@ fn a_blank_node_takes_no_record_of_strangers() {
 /// No message makes a node panic, whatever it was built with: an age without bounds is as old as
 /// can be.
 #[test]
-fn hearsay_of_any_age_is_heard() {
+fn a_leader_hint_of_extreme_age_causes_no_panic() {
     let mut a = abc().start();
     let asked = a.stand();
     let leader_hint = Some(LeaderHint { leader: node("c"), term: Term(1), age: Duration::MAX });

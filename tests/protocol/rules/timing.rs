@@ -35,7 +35,7 @@ fn ack_promising(a: &mut Bench, request: &Request, promised: Duration) {
 }
 
 #[test]
-fn a_follower_waits_as_long_as_its_leader_asks() {
+fn a_follower_uses_its_leaders_election_timeout() {
     let mut a = abc().start();
     assert!(verdict(&heartbeat(&mut a, &slow(), true)).is_granted());
     assert!(a.node.deadline().since(a.now) >= slow().election_timeout_min);
@@ -51,7 +51,7 @@ fn a_follower_waits_as_long_as_its_leader_asks() {
 }
 
 #[test]
-fn a_leader_tells_its_timing_until_the_follower_is_known_to_have_the_same() {
+fn a_leader_sends_its_timing_until_the_follower_reports_the_same() {
     let mut a = abc().start();
     let tells = |requests: &[Request]| -> Vec<bool> {
         let told = |request: &Request| {
@@ -71,7 +71,7 @@ fn a_leader_tells_its_timing_until_the_follower_is_known_to_have_the_same() {
 /// E3: after a restart a node owes what its disk names. A shorter promise is written only once
 /// nothing lasts longer.
 #[test]
-fn the_disk_forgets_a_long_promise_when_that_is_over() {
+fn the_stored_promise_is_lowered_only_after_longer_promises_end() {
     let mut a = abc().with(|setup| setup.state.promise_max = slow().promise).start();
     heartbeat(&mut a, &slow(), true);
     let held = |a: &Bench| a.node.hard_state().promise_max;
@@ -85,7 +85,7 @@ fn the_disk_forgets_a_long_promise_when_that_is_over() {
 
 /// While that write is under way the disk may hold either.
 #[test]
-fn no_long_promise_is_given_while_the_disk_forgets_one() {
+fn no_long_promise_is_given_while_a_shorter_one_is_being_stored() {
     let mut a = abc().slow_disk().with(|setup| setup.state.promise_max = slow().promise).start();
     a.heartbeat("b", 1);
     assert_eq!(a.writing.as_ref().map(|write| write.state.promise_max), Some(PROMISE));
@@ -108,7 +108,7 @@ fn a_promise_that_is_shorter_than_asked_is_renewed_before_it_ends() {
 /// D2: a lost disk has forgotten its promise, however long that was. The leader that admits the new
 /// one does without it.
 #[test]
-fn the_promise_of_a_lost_disk_makes_no_lease() {
+fn the_promise_of_a_lost_disk_does_not_count_for_the_lease() {
     let mut a = abc().start();
     a.lead();
     let sent = a.now;
@@ -140,7 +140,7 @@ fn the_promise_of_a_lost_disk_makes_no_lease() {
 
 /// Without a disk nobody knows after a restart how long its promises were.
 #[test]
-fn members_without_disks_refuse_another_timing() {
+fn volatile_members_refuse_a_different_timing() {
     let mut a = abc().with(|setup| setup.config.volatile = true).start();
     let out = heartbeat(&mut a, &slow(), true);
     assert_eq!(verdict(&out), refused(Reason::Unsupported));
@@ -157,7 +157,7 @@ fn a_volatile_member_gives_no_promise_during_its_quarantine() {
 
 /// Times that contradict each other come from no leader.
 #[test]
-fn nobody_follows_a_timing_that_cannot_work() {
+fn a_follower_does_not_adopt_an_invalid_timing() {
     let mut a = abc().start();
     let out = heartbeat(&mut a, &Timing { promise: 10 * MS, ..slow() }, true);
     assert_eq!(verdict(&out), Verdict::Refused(Reason::Unsupported));
@@ -166,7 +166,7 @@ fn nobody_follows_a_timing_that_cannot_work() {
 
 /// The other times follow the heartbeats, and everybody hears of it at once.
 #[test]
-fn a_leader_changes_its_pace_for_all() {
+fn a_new_heartbeat_interval_is_sent_to_all_followers_immediately() {
     let mut a = abc().start();
     a.lead();
     let quick = a.step(Input::Pace(HEARTBEAT / 2));
@@ -190,7 +190,7 @@ fn a_leader_changes_its_pace_for_all() {
 
 /// A hand-over waits for disks, which quick heartbeats do not make quicker.
 #[test]
-fn a_quick_pace_does_not_shorten_a_hand_over() {
+fn a_shortened_heartbeat_interval_does_not_shorten_the_handover_timeout() {
     let mut a = abc().start();
     a.lead();
     a.step(Input::Pace(HEARTBEAT / 5));
@@ -202,7 +202,7 @@ fn a_quick_pace_does_not_shorten_a_hand_over() {
 /// Who hears of quick heartbeats notices sooner that they are missing, and campaigns with the time
 /// that is configured: votes wait for disks.
 #[test]
-fn who_followed_a_quick_leader_campaigns_without_hurry() {
+fn a_campaign_uses_the_configured_timing_after_a_shortened_interval() {
     let mut a = abc().start();
     let quick =
         Timing { succession_slot: Timing::default().succession_slot, ..Timing::of(20 * MS) };
@@ -223,7 +223,7 @@ fn who_followed_a_quick_leader_campaigns_without_hurry() {
 /// Clocks run as they do, whatever a member is configured for: the largest bound that it was told of
 /// makes its leases shorter, too.
 #[test]
-fn a_leader_allows_for_the_largest_drift_that_it_has_heard_of() {
+fn the_lease_allows_for_the_largest_known_drift_bound() {
     let mut a = abc().start();
     let careful = Timing { drift_ppm: 50_000, ..Timing::default() };
     assert!(verdict(&heartbeat(&mut a, &careful, true)).is_granted());
