@@ -216,31 +216,31 @@ stack! {
 
 tests! {
     an_own_lease_cleared_with_what_is_owed_to_others: ClearOwnClearsOthers,
-        "protocol::rules::lease::ended_work_clears_nothing_that_is_owed_to_a_former_leader";
+        "protocol::rules::lease::ended_work_does_not_clear_a_promise_to_a_former_leader";
     a_transfer_that_ignores_every_promise: TransferIgnoresPromises,
-        "protocol::paper::disruption::the_successor_of_a_transfer_is_not_refused_for_the_leaders_sake";
+        "protocol::paper::disruption::a_transfer_vote_is_exempt_from_the_promise_to_the_old_leader";
     a_term_that_wraps: TermWraps, "protocol::rules::durability::the_last_term_does_not_wrap";
     a_membership_change_before_the_own_commit: ChangeBeforeCommit,
         "protocol::rules::membership::a_change_waits_for_the_record_in_flight";
     a_membership_change_before_exclusive: ChangeBeforeExclusive,
         "protocol::rules::membership::only_an_exclusive_leader_changes_the_members";
     a_refusal_that_tells_strangers_how_to_speak: StrangersTold,
-        "protocol::rules::strangers::strangers_learn_nothing_from_refusals";
-    twins_taken_for_one: LivesNotCompared, "protocol::twins::twins_are_never_taken_for_one";
-    an_outlived_start_that_is_not_told: OutlivedNotTold, "protocol::rules::lives::who_is_dropped_is_told";
+        "protocol::rules::strangers::a_refusal_discloses_nothing_to_a_non_member";
+    twins_taken_for_one: LivesNotCompared, "protocol::twins::clones_of_a_disk_share_no_votes_or_promises";
+    an_outlived_start_that_is_not_told: OutlivedNotTold, "protocol::rules::lives::a_reply_from_an_earlier_start_is_dropped_and_its_sender_notified";
     limits_that_only_a_codec_checks: LimitsUnchecked, "protocol::rules::extremes::a_record_beyond_the_limits_is_refused";
     a_request_of_anybody: AnybodyHandled, "elector::handle::a_sender_that_nobody_authenticated_is_refused";
     an_idle_leader_that_stays: IdleLeaderStays, "protocol::rules::contention::a_leader_without_work_hands_over";
     idleness_that_begins_anew: IdlenessBeginsAnew,
-        "protocol::rules::contention::no_change_without_work_puts_the_hand_over_off";
-    an_answer_that_does_not_say: ContentionUnsaid, "protocol::rules::contention::acknowledgements_say_who_contends";
-    an_idle_node_that_stands_first: IdleStandsFirst, "protocol::rules::contention::contenders_are_ranked_first";
-    former_work_that_stands_again: StandsWhileWorking, "protocol::rules::contention::a_node_with_former_work_does_not_stand";
+        "protocol::rules::contention::willingness_changes_without_work_do_not_delay_the_handover";
+    an_answer_that_does_not_say: ContentionUnsaid, "protocol::rules::contention::an_acknowledgement_carries_the_followers_willingness";
+    an_idle_node_that_stands_first: IdleStandsFirst, "protocol::rules::contention::willing_followers_are_ranked_first";
+    former_work_that_stands_again: StandsWhileWorking, "protocol::rules::contention::a_node_running_work_of_an_earlier_term_does_not_campaign";
     a_resignation_that_nobody_hears: FarewellNotAwaited,
-        "elector::leaving::a_program_that_ends_with_its_work_costs_its_successor_nothing";
+        "elector::leaving::an_exit_right_after_the_work_lets_the_successor_start_without_waiting";
     draining_work_that_nobody_polls: DrainingWorkNotPolled, "elector::leaving::a_signal_ends_the_work_and_then_the_member";
-    silence_that_nobody_notices: SilenceIgnored, "elector::leaving::silent_work_is_told_and_goes_on";
-    stalled_work_that_stays: StalledWorkStays, "elector::leaving::work_that_hangs_gives_way";
+    silence_that_nobody_notices: SilenceIgnored, "elector::leaving::work_without_progress_is_reported_and_keeps_its_leadership";
+    stalled_work_that_stays: StalledWorkStays, "elector::leaving::stalled_work_is_handed_over_if_configured";
     a_former_life_that_is_not_awaited: FormerLifeNotAwaited,
         "elector::leaving::a_member_that_was_dropped_can_be_started_again_at_once";
     a_call_given_up_that_ends_the_leadership: UnclaimedEndsLeadership, "elector::leaving::a_campaign_that_is_dropped_keeps_the_leadership";
@@ -251,21 +251,21 @@ tests! {
         "storage::lost::deleted_or_replaced_files_are_detected_and_rewritten";
     a_deleted_file_that_is_found_and_forgotten: LostFileForgotten,
         "storage::lost::deleted_or_replaced_files_are_detected_and_rewritten";
-    a_floor_that_is_ignored: FenceFloorIgnored, "protocol::rules::disks::a_founding_begins_above_its_floor";
+    a_floor_that_is_ignored: FenceFloorIgnored, "protocol::rules::disks::bootstrap_starts_above_the_term_floor";
     a_last_member_at_its_old_term: RecoveredAtOldTerm,
         "storage::lost::recovery_leaves_one_member_with_a_term_above_every_fence";
     a_leader_that_adopts: LeaderAdopts, "protocol::rules::learning::only_a_pre_candidate_adopts";
     observers_on_the_loop: ObserversOnLoop, "blocked_observers_cost_no_lease";
     a_lease_on_what_a_lost_disk_promised: LostDiskPromiseCounted,
-        "protocol::rules::timing::the_promise_of_a_lost_disk_makes_no_lease";
+        "protocol::rules::timing::the_promise_of_a_lost_disk_does_not_count_for_the_lease";
     a_long_promise_forgotten_early: PromiseMaxShortenedEarly,
-        "protocol::rules::timing::the_disk_forgets_a_long_promise_when_that_is_over";
+        "protocol::rules::timing::the_stored_promise_is_lowered_only_after_longer_promises_end";
     an_own_timing_that_is_kept: OwnTimingKept,
-        "protocol::rules::timing::a_follower_waits_as_long_as_its_leader_asks";
+        "protocol::rules::timing::a_follower_uses_its_leaders_election_timeout";
     a_short_promise_renewed_late: ShortPromiseRenewedLate,
         "protocol::rules::timing::a_promise_that_is_shorter_than_asked_is_renewed_before_it_ends";
     one_name_that_fills_the_queue: OneNameFillsQueue, "elector::undisturbed::one_name_cannot_fill_the_queue";
-    foreign_requests_that_reach_the_core: ForeignLetIn, "elector::undisturbed::what_is_foreign_is_refused_at_the_door";
+    foreign_requests_that_reach_the_core: ForeignLetIn, "elector::undisturbed::foreign_requests_are_refused_before_they_reach_the_core";
     margins_that_are_left_out: MarginsLeftOut, "elector::undisturbed::a_lease_that_its_margins_use_up_is_refused";
 }
 
