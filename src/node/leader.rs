@@ -245,7 +245,8 @@ impl Leader {
             if answers_record && let Some(durable) = durable {
                 self.record_amnesiac(common, reply, durable);
             }
-            if is_member {
+            // A follower that could not store the record gets it again after the next heartbeat.
+            if is_member && (reply.verdict.is_granted() || !answers_record) {
                 self.send_missing_record(common, node, durable);
             }
         }

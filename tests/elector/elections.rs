@@ -645,7 +645,6 @@ async fn a_leader_whose_storage_fails_or_panics_is_replaced() {
         })
         .await;
         let (old, lead) = first_to_lead(&cluster.electors).await;
-        cluster.add_latency();
         disks[old].set(&[Call::Save, Call::StartOver], fault);
         let elector = cluster.electors[old].clone();
         let proclaimed = tokio::spawn(async move { elector.proclaim("x").await });

@@ -53,7 +53,6 @@ async fn a_follower_votes_again_after_its_storage_recovers() {
     for call in [Call::Save, Call::Settle] {
         let disks = Disks::new();
         let cluster = Cluster::start_with(3, |at, builder| disks.attach(at, builder)).await;
-        cluster.add_latency();
         let leader = cluster.leader().await;
         let [faulty, other] = [(leader + 1) % 3, (leader + 2) % 3];
         let lead = cluster.electors[leader].campaign().await.expect("it leads");
@@ -84,7 +83,6 @@ async fn a_follower_votes_again_after_its_storage_recovers() {
 async fn a_leader_whose_storage_fails_steps_down_and_follows_after_recovery() {
     let disks = Disks::new();
     let cluster = Cluster::start_with(3, |at, builder| disks.attach(at, builder)).await;
-    cluster.add_latency();
     let leader = cluster.leader().await;
     let lead = cluster.electors[leader].campaign().await.expect("it leads");
     disks.faults[leader].set(&[Call::Save], Fault::Fails);

@@ -1,7 +1,5 @@
 //! Members `n0`, `n1`, ... and their in-memory network.
 
-use std::time::Duration;
-
 use hustings::elector::{Elector, ElectorBuilder};
 use hustings::transport::memory::MemoryNetwork;
 
@@ -47,13 +45,6 @@ impl Cluster {
 
     pub(crate) fn isolate(&self, at: usize) {
         self.network.isolate(&node(at), &Vec::from_iter((0..self.electors.len()).map(node)));
-    }
-
-    /// A leader resends its record at once to a follower whose storage has failed. Without latency,
-    /// that exchange never lets virtual time advance.
-    pub(crate) fn add_latency(&self) {
-        self.network
-            .shape_all(|link| link.delay = Duration::from_millis(1)..Duration::from_millis(2));
     }
 
     pub(crate) async fn stop(&self) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::support::bench::*;
 use hustings::event::{EventKind, LeadershipEnd, Revocation};
-use hustings::message::Request;
+use hustings::message::{Reason, ReplyBody, Request, Verdict};
 use hustings::node::{Input, Output};
 use hustings::record::{MEMBERS_MAX, Member, PROCLAIMED_LEN_MAX};
 use hustings::types::DiskId;
@@ -167,4 +167,23 @@ fn a_lapsed_lease_reports_the_voters_that_were_silent_at_the_revocation() {
     a.ack(&round[0]);
     let out = a.step(Input::WorkEnded);
     assert_eq!(ending(&out), Some((LeadershipEnd::LeaseLapsed, vec!["b", "c", "d", "e"])));
+}
+
+/// Otherwise the record and its refusal would go back and forth without a pause.
+#[test]
+fn a_record_that_a_follower_failed_to_store_is_resent_only_after_a_heartbeat() {
+    let refuse = |a: &mut Bench, request: &Request| {
+        let mut reply = a.ack_reply(request);
+        reply.verdict = Verdict::Refused(Reason::StorageError);
+        if let ReplyBody::Append { durable, .. } = &mut reply.body {
+            *durable = None;
+        }
+        a.step(Input::Reply(reply)).requests
+    };
+    let mut a = abc().start();
+    a.lead();
+    let appends = a.step(Input::Proclaim(value("x"))).requests;
+    assert!(refuse(&mut a, &appends[0]).is_empty());
+    let round = a.round();
+    assert_eq!(asked(&refuse(&mut a, &round[0])), ["b"]);
 }
