@@ -13,7 +13,7 @@ use opentelemetry::trace::Status;
 use opentelemetry_sdk::trace::SpanData;
 
 use super::stage::{Exported, text};
-use crate::support::electors::steady;
+use crate::support::electors::{first_to_lead, first_to_lead_among, steady, stop};
 use crate::support::virtual_time::members_with;
 use crate::support::waiting::{patiently, until};
 use tokio::time::Instant;
@@ -86,6 +86,55 @@ pub(crate) async fn a_stall_counts_from_the_last_progress_until_the_next() {
         assert_eq!(json["cause"]["cause"], "work_stalled", "{json}");
         assert!(json["gap"]["min_s"].as_f64() >= Some(silent - 0.01), "{silent} s: {json}");
         assert!(json["gap"]["to"].is_string(), "{json}");
+    }
+}
+
+#[tokio::test]
+pub(crate) async fn the_survivors_know_why_their_leader_handed_over() {
+    for cause in ["work_failed", "work_stalled", "planned"] {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (exported, file) = (Exported::default(), |at| directory.path().join(format!("{at}")));
+        let build = |at, builder: ElectorBuilder| {
+            let spans = Spans::builder().provider(exported.provider()).without_metrics().build();
+            let builder = builder.work_timeout(Duration::from_secs(5), OnStall::HandOver);
+            builder.timing(steady()).journal(file(at)).telemetry(spans)
+        };
+        let electors = members_with(&MemoryNetwork::new(1), 3, build).await;
+        let (leader, lead) = first_to_lead(&electors).await;
+        let others: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
+        let end = async {
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            match cause {
+                "work_failed" => lead.fail("no database"),
+                "work_stalled" => drop((lead.lost().await, lead)),
+                _ => {
+                    tokio::join!(electors[leader].shutdown(), async move {
+                        drop((lead.lost().await, lead))
+                    })
+                    .0
+                }
+            }
+        };
+        let ((), (_, next)) = tokio::join!(end, first_to_lead_among(&electors, &others));
+        let term = next.fence().term().0;
+        drop(next);
+        stop(&electors).await;
+
+        let (mut journals, mut spans) = (Histories::lean(), Histories::lean());
+        for &at in &others {
+            file(at).read(&mut Reader::new(), &mut |read| journals.add(read.expect("a line")));
+        }
+        exported.all().read(&mut Reader::new(), &mut |read| {
+            let record = read.expect("a span");
+            if *record.who.node != *format!("n{leader}") {
+                spans.add(record);
+            }
+        });
+        for histories in [journals, spans] {
+            let review = review(&histories.finish()[0], Wanted::Term(term)).expect("a term");
+            assert_eq!(review.to_json()["cause"]["cause"], cause, "{review}");
+            assert!(review.brief().contains(&format!("n{leader} gave up leadership")), "{review}");
+        }
     }
 }
 

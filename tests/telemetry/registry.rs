@@ -66,6 +66,7 @@ const PLAYS: &[fn()] = &[
     dropped::work_that_is_dropped_at_the_drain_limit_is_reported,
     dropped::work_that_is_dropped_with_its_lease_is_reported,
     outcomes::a_stall_counts_from_the_last_progress_until_the_next,
+    outcomes::the_survivors_know_why_their_leader_handed_over,
     outcomes::outcomes_of_work_are_in_spans_and_journals,
     application::an_application_span_links_to_the_election_that_authorized_it,
 ];
