@@ -25,7 +25,7 @@ impl ElectorBuilder {
     /// Sets the shortest interval for adaptive heartbeats. A leader switches to it once nothing on
     /// its host or in the network has been late for ten seconds; the other durations of
     /// [`timing`](ElectorBuilder::timing) shrink in proportion. Work then fails over from a killed
-    /// leader in about 26 ms, instead of 130 ms.
+    /// leader sooner: see [the measurements](crate::guide::performance).
     ///
     /// Heartbeats cost CPU in proportion, and the lease is shorter: a leader that pauses for 17 ms
     /// may lose its leadership. After a delay, heartbeats return to the configured interval, and
