@@ -16,15 +16,14 @@ pub(crate) use timing::margin_of;
 pub(crate) use tolerance::RECONNECT_BACKOFF;
 pub(crate) use tolerance::tolerance_for;
 
-/// The longest expected timer delay on a healthy machine, including scheduling. A lease must allow
-/// for it.
+/// The longest expected timer delay on a healthy machine, with scheduling. A lease allows for it.
 pub const LATENESS_MAX: Duration = Duration::from_millis(5);
-/// The shortest pause tolerance. Timers on a healthy machine can be late by half of it.
+/// The shortest pause for [`Timing::tolerating`]. Healthy timers can be late by half of it.
 pub const TOLERANCE_MIN: Duration = Duration::from_millis(10);
-/// The longest pause tolerance. After a crash, exclusive work waits at least the tolerance.
+/// The longest pause for [`Timing::tolerating`]. After a crash, new work waits at least the pause.
 pub const TOLERANCE_MAX: Duration = Duration::from_secs(300);
 /// The largest [`Config::fence_floor`]. A member at term 0 refuses a message that is 2^32 terms
-/// ahead as damaged (S11).
+/// ahead as damaged.
 pub const FENCE_FLOOR_MAX: u64 = 1 << 31;
 
 /// The configuration of one member of one group. Every entry point of the library validates it.
@@ -37,8 +36,7 @@ pub struct Config {
     /// This member's name.
     pub node: NodeId,
     /// The members that bootstrap the cluster, including this one. A node that joins later lists
-    /// the current members and itself. After that the stored record decides, and this list is
-    /// ignored.
+    /// the current members and itself. After that the stored membership replaces this list.
     pub members: Vec<NodeId>,
     /// The intervals and timeouts; see [`Timing`].
     pub timing: Timing,
@@ -48,14 +46,14 @@ pub struct Config {
     /// The shortest heartbeat interval that this member adapts to as leader, while the machine and
     /// the network are fast and steady. Default `None`: always [`Timing::heartbeat`].
     pub fastest_heartbeat: Option<Duration>,
-    /// Whether the leader resends an unanswered heartbeat within the interval, up to three times
-    /// (V12). Default `true`.
+    /// Whether the leader resends an unanswered heartbeat within the interval, up to three times,
+    /// so that message loss does not end its lease. Default `true`.
     pub repeat_heartbeats: bool,
     /// Whether the storage loses its state at a restart. All members must agree. Default `false`.
     pub volatile: bool,
     /// Whether this node only joins an existing cluster. It never bootstraps one, and waits until
-    /// the leader has added it or admitted its new disk. Ignored once the node holds a record.
-    /// Default `false`.
+    /// the leader has added it or admitted its new disk. Ignored once the node has stored a
+    /// membership. Default `false`.
     ///
     /// Set it on every node once the members have changed. Otherwise a node that lost its disk, and
     /// still lists the members of the first start, might form a second cluster with them.
@@ -71,7 +69,7 @@ pub struct Config {
     /// second more than the longest pause that its timing tolerates.
     pub storage_stall: Duration,
     /// The terms of a new cluster, and so its fencing tokens, begin above this number. Ignored by a
-    /// node that holds a record, or receives one from others. Default 0; at most
+    /// node that has stored a membership, or receives one from others. Default 0; at most
     /// [`FENCE_FLOOR_MAX`].
     pub fence_floor: u64,
 }
@@ -177,7 +175,7 @@ mod tests {
         }
     }
 
-    /// E10: a configuration in which the lease would lapse without a fault is refused.
+    /// A configuration in which the lease would lapse without a fault is refused.
     #[test]
     fn a_short_lease_is_refused_with_a_valid_suggestion() {
         let mut config = config();

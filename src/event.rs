@@ -1,4 +1,6 @@
-//! The typed events of the Raft state machine.
+//! The typed events of the Raft state machine. The *record* is the single replicated log entry,
+//! which holds the membership. A *promise* is a lease grant: a voter's agreement to elect no other
+//! leader for a limited time. The *work* is the application code that runs only on the leader.
 //!
 //! Spans, metrics, logs, the journal and `explain` are derived from them. Spans and the journal
 //! also record member reports (`observer::MemberReport`), which are not events.
@@ -36,7 +38,7 @@ pub use vocabulary::{
 pub struct Event {
     /// The time of the event, on that node's clock.
     pub at: Time,
-    /// Increases by one with each event of an incarnation. Orders events where wall clocks cannot.
+    /// Increases by one with each event of a process run. Orders events where wall clocks cannot.
     pub sequence: u64,
     /// The node that reports it.
     pub who: Arc<Identity>,
@@ -59,7 +61,7 @@ pub struct Event {
 #[serde(transparent)]
 pub struct CallId(pub u64);
 
-/// The number of a hard state write, which increases within an incarnation.
+/// The number of a hard state write, which increases within one run of a node's process.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -85,7 +87,7 @@ pub struct TimeoutWait {
 pub enum EventKind {
     /// The node loaded its hard state and started.
     Started {
-        /// Whether its disk is not admitted, and so may not vote yet.
+        /// Whether its disk is new, and may not vote until a committed membership record lists it.
         amnesiac: bool,
         /// The restart quarantine: how long it refuses to vote.
         quarantine: Duration,
@@ -97,14 +99,14 @@ pub enum EventKind {
         /// The members not yet heard from.
         missing: Vec<NodeId>,
     },
-    /// The cluster's first record was created or received.
+    /// The cluster's first membership record was created or received.
     Bootstrapped {
         /// Its hash.
         cluster_hash: ClusterHash,
         /// The number of its members.
         members: usize,
     },
-    /// The record lists this disk, so that it may vote (D2).
+    /// A committed membership record lists this node's disk, so the node may vote from now on.
     DiskAdmitted {
         /// The disk may vote only in terms above this one.
         votes_above: Term,
@@ -192,7 +194,7 @@ pub enum EventKind {
         /// The term in the request.
         asked_term: Term,
     },
-    /// A reply to a request of this incarnation arrived.
+    /// A reply to a request of this process arrived.
     ReplyReceived {
         /// The request.
         id: RequestId,
@@ -262,12 +264,12 @@ pub enum EventKind {
         #[serde(default)]
         evidence: ElectionEvidence,
     },
-    /// The node leads, and appends its no-op.
+    /// The node won the election, and appends its no-op: the unchanged membership, in its own term.
     Elected {
         /// The time until its voters' promises (lease grants) to former leaders have expired.
         barrier: Duration,
     },
-    /// The leader created a record.
+    /// The leader created a membership record, which replaces the log's single entry.
     RecordAppended {
         /// The record.
         id: RecordId,
@@ -285,7 +287,8 @@ pub enum EventKind {
         /// The sender.
         from: NodeId,
     },
-    /// The node adopted a newer record from a voter before leading (PROPERTIES A1).
+    /// The node adopted a newer membership record from a voter's refusal, so that it can be
+    /// elected.
     RecordAdopted {
         /// The record.
         id: RecordId,
@@ -297,7 +300,7 @@ pub enum EventKind {
         /// The record.
         id: RecordId,
     },
-    /// The no-op is committed: the leader is established.
+    /// The leader committed the first log entry of its term (the no-op), and so is established.
     Established {
         /// The time from the decision to campaign until a quorum had voted.
         time_to_election: Duration,
@@ -308,7 +311,7 @@ pub enum EventKind {
         /// The previous leader.
         lost: Option<LostLeader>,
     },
-    /// The leader is exclusive: no promise to a former leader is in force any more (E1).
+    /// No other node can act as leader any more: the leases of all former leaders have ended.
     BecameExclusive {
         /// The time since the node was elected.
         after: Duration,
@@ -327,10 +330,9 @@ pub enum EventKind {
         missing: Vec<LastContact>,
     },
     /// The leader's guard, its work's permission to act, was revoked before a handover or a
-    /// resignation. Heartbeats continue while the work drains.
+    /// resignation. Heartbeats continue until the work has ended.
     GuardRevoked {
-        /// The reason for the revocation. The later [`EventKind::LeadershipEnded`] cannot report
-        /// it.
+        /// The reason for the revocation, which the later [`EventKind::LeadershipEnded`] lacks.
         cause: Revocation,
         /// Whether user work still runs.
         work_running: bool,
@@ -347,9 +349,9 @@ pub enum EventKind {
         /// The term that it led.
         resigned_term: Term,
     },
-    /// The user's work began under this term.
+    /// The application's leader-only work began in this term.
     WorkStarted,
-    /// The user's work ended.
+    /// The application's leader-only work ended.
     WorkEnded {
         /// The term in which the work began.
         work_term: Term,

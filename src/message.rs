@@ -1,4 +1,6 @@
-//! The requests and replies that nodes exchange.
+//! The requests and replies that nodes exchange. The *record* is the single replicated log entry,
+//! which holds the membership. A *promise* is a lease grant: a voter's agreement to elect no other
+//! leader for a limited time. A *start* is one run of a process on a disk.
 //!
 //! A verdict is never a bare bool: every refusal names its reason and carries the refuser's term.
 
@@ -51,8 +53,7 @@ pub const ADVERTISED_LEN_MAX: usize = 1024;
 /// The maximum length of an application's status text, in bytes.
 pub const STATUS_LEN_MAX: usize = 256;
 
-/// The sender's identity. Every message carries it, because an address does not identify a node
-/// (PROPERTIES D1).
+/// The sender's identity. Every message carries it, because an address does not identify a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// The protocol version of the sender.
@@ -69,14 +70,14 @@ pub struct Identity {
     pub disk: DiskId,
     /// The number of times that the sender has started on that disk.
     pub incarnation: Incarnation,
-    /// The random id of this start; 0 from an earlier release.
+    /// The random id of this run of the process; 0 from a release that sends none.
     #[serde(default)]
     pub start_id: StartId,
     /// The fingerprint of the sender's [`Timing`].
     pub timing: u32,
     /// The sender's priority as a successor.
     pub priority: u8,
-    /// Whether the sender's disk is not admitted, and so may not vote yet (PROPERTIES D2).
+    /// Whether the sender's disk is new, and may not vote until a committed record lists it.
     pub amnesiac: bool,
 }
 
@@ -120,7 +121,7 @@ pub struct Instance {
     pub disk: DiskId,
     /// The number of times that the node has started on that disk.
     pub incarnation: Incarnation,
-    /// The random id of this start; 0 from an earlier release.
+    /// The random id of this run of the process; 0 from a release that sends none.
     #[serde(default)]
     pub start_id: StartId,
 }
@@ -158,7 +159,7 @@ impl fmt::Display for Instance {
     }
 }
 
-/// A request's number, which increases within one incarnation of its sender. The reply echoes it.
+/// A request's number, which increases within one run of its sender. The reply echoes it.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -184,13 +185,12 @@ pub struct Request {
     pub term: Term,
     /// The kind of request, with its arguments.
     pub body: RequestBody,
-    /// Set if the sender knows a newer start of the recipient's disk than the one that the
-    /// recipient is running as.
+    /// Set if the recipient runs on an outdated copy of its disk: the sender knows a later run.
     #[serde(default)]
     pub newer_start: Option<Box<NewerStart>>,
 }
 
-/// A notice to a node that a newer start of its disk is known. The node cannot detect this itself.
+/// A notice that a later process has run on the recipient's disk, which it cannot detect itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewerStart {
     /// The newest start of that disk.
@@ -217,8 +217,7 @@ pub enum RequestBody {
     },
     /// The leader's heartbeat, with a record if the receiver may lack it (paper §5.2, §5.3).
     AppendEntries {
-        /// The requested promise (lease grant): how long the receiver is to refuse other
-        /// candidates.
+        /// The requested lease grant: how long the receiver is to refuse other candidates.
         promise: Duration,
         /// The newest record, if the receiver may lack it. The receiver then replies only once the
         /// record is durable.
@@ -238,14 +237,12 @@ pub enum RequestBody {
     },
     /// Tells the receiver to campaign now; the sender has given up its lease (dissertation §3.10).
     TimeoutNow,
-    /// Releases the promises given to the sender: it no longer leads this term, and its work has
-    /// ended.
+    /// Releases the lease grants to the sender: it no longer leads, and its work has ended.
     Resign,
 }
 
 impl Request {
-    /// Whether this is a heartbeat: an `AppendEntries` without a record. Sending one emits no
-    /// event.
+    /// Whether this is a heartbeat: an `AppendEntries` without a log entry (record).
     #[must_use]
     pub fn is_heartbeat(&self) -> bool {
         matches!(self.body, RequestBody::AppendEntries { record: None, .. })
@@ -334,8 +331,7 @@ pub struct Reply {
 /// The fields of a reply that are specific to the kind of request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReplyBody {
-    /// No fields: the reply to `Resign`, and to any request that was refused without being
-    /// processed.
+    /// No fields: the reply to `Resign`, and to any request that was refused unprocessed.
     None,
     /// The reply to `PreVote` and `RequestVote`.
     Vote {
@@ -353,8 +349,7 @@ pub enum ReplyBody {
     },
     /// The reply to `AppendEntries`.
     Append {
-        /// The length of the promise given, counted from receipt on the voter's clock; zero if
-        /// none.
+        /// The length of the lease grant, from receipt on the voter's clock; zero if none.
         promised: Duration,
         /// The newest record that is durable on the voter's disk.
         durable: Option<RecordId>,
@@ -399,7 +394,7 @@ described_codes! {
     WorkFailed "work_failed" "available to lead after the others, its work failed recently",
     /// The member has just restarted, and refuses leadership until its restart quarantine ends.
     Quarantined "quarantined" "unable to lead until its restart quarantine ends",
-    /// The member is drained, and runs no work.
+    /// An operator has told the member to run no work (drained it). It still votes.
     Drained "drained" "drained, runs no work",
     /// The member is a witness, and never runs work.
     Witness "witness" "a witness, runs no work",
@@ -486,13 +481,11 @@ described_codes! {
     NotAMember "not_a_member" "not a member",
     /// The requester or the responder is a non-voting member.
     NotAVoter "not_a_voter" "not a voter",
-    /// The cluster name, group or cluster hash differs, or the request was addressed to another
-    /// node.
+    /// The cluster name, group or cluster hash differs, or the request was meant for another node.
     WrongCluster "wrong_cluster" "wrong cluster",
-    /// A newer start of the requester's disk is known, or the requester has the responder's name.
+    /// The requester runs on an outdated copy of its disk, or has the responder's name.
     DuplicateNode "duplicate_node" "duplicate node",
-    /// The voter's or the candidate's disk is not yet admitted by a committed record (PROPERTIES
-    /// D2).
+    /// The voter's or the candidate's disk is new: no committed membership record lists it yet.
     Amnesiac "amnesiac" "amnesiac",
     /// The request's protocol version, kind, timing or term is not supported.
     Unsupported "unsupported" "unsupported",
@@ -507,11 +500,10 @@ described_codes! {
     /// `TimeoutNow` from a node that does not lead the current term.
     NotLeader "not_leader" "not the leader",
     /// The requester claims a newer record that the responder cannot verify. The responder first
-    /// checks with the members in its own record (PROPERTIES S13). A node that has no record yet
-    /// can also refuse with this reason.
+    /// checks with the members in its own record. A node that has no record yet can also refuse
+    /// with this reason.
     Unverified "unverified" "record unverified",
-    /// `TimeoutNow` to a node that still runs work from an earlier term, and so cannot start new
-    /// work.
+    /// `TimeoutNow` to a node that cannot start work, because work from an earlier term still runs.
     WorkRunning "work_running" "work running",
     /// `TimeoutNow` to a node with a stalled write.
     StorageStalled "storage_stalled" "storage stalled",

@@ -3,7 +3,9 @@
 //!
 //! A [`Node`] consists of a role and the state that all roles share. A role owns its data, handles
 //! its inputs, and returns the next transition. Only `Node::enter` changes the role. Ids such as E3
-//! and S11 name the rules in `src/properties.md`. A `promise` is a lease grant.
+//! and S11 name the rules in `src/properties.md`. A *promise* is a lease grant: a voter's agreement
+//! to elect no other leader for a limited time. The *record* is the single replicated log entry,
+//! which holds the membership. The *work* is the application code that runs only on the leader.
 //!
 //! | to read about | look into |
 //! |---|---|
@@ -82,11 +84,12 @@ pub struct Node {
 }
 
 impl Node {
-    /// Creates a node from a recovered state, whose incarnation must already be raised and durable.
+    /// Creates a node from a state read from disk, whose incarnation (its count of process starts)
+    /// must already be raised and durable. The node's first effects are appended to `out`.
     ///
     /// The node honours any promises (lease grants) from before the restart, and reports this
-    /// quarantine in its first event. `seed` must be random and new for each start, because the
-    /// start id is also drawn from it (D1).
+    /// quarantine in its first event. `seed` must be random and new for each start, because it also
+    /// yields the id that tells this process from one on a copy of its disk.
     pub fn new(config: Config, state: HardState, seed: u64, now: Time, out: &mut Output) -> Node {
         Node::with_bootstrap(Bootstrap::new(), config, state, seed, now, out)
     }
@@ -164,7 +167,6 @@ impl Node {
     }
 }
 
-/// Dispatch of inputs.
 impl Node {
     /// E6: a leader whose lease has ended steps down before it handles any input.
     fn check_quorum(&mut self, input: &Input) {
@@ -246,7 +248,6 @@ impl Node {
         self.enter(next);
     }
 
-    /// Handles every deadline that has passed.
     fn tick(&mut self) {
         if self.common.now >= self.common.handover_deadline() {
             self.fail_transfer();
@@ -267,7 +268,6 @@ impl Node {
     }
 }
 
-/// Role transitions.
 impl Node {
     /// Applies a transition. Most steps have none, so that check is inlined.
     #[inline]
@@ -369,7 +369,6 @@ impl Node {
     }
 }
 
-/// Commands from the application.
 impl Node {
     /// Sets the member to which this leader hands over if its work fails and that member is ready;
     /// otherwise it resigns. If the member is the leader itself, it resigns and campaigns at once.
@@ -439,7 +438,6 @@ impl Node {
         }
     }
 
-    /// Stops the node permanently.
     fn stop(&mut self, cause: StopCause) {
         // A stopped node cannot wait for the outcome of a handover.
         self.fail_transfer();

@@ -13,7 +13,7 @@ use crate::types::{Term, Time};
 /// A lease grant to the current leader: the node votes for no other candidate before `until`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Promise {
-    /// The leader: one start of a node on one disk.
+    /// The leader: one run of a node's process on one disk.
     pub to: Instance,
     /// The leader's term.
     pub term: Term,
@@ -21,7 +21,7 @@ pub struct Promise {
     pub until: Time,
 }
 
-/// All lease grants that bind one node, and its restart quarantine.
+/// All lease grants that bind one node, and its quarantine: the time without votes after a restart.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Promises {
     current: Option<Promise>,
@@ -37,21 +37,21 @@ pub struct Promises {
 
 impl Promises {
     /// Returns the state after a start. The node may have given a grant of up to `promise_max`
-    /// before, so it does not vote until that has expired (E3).
+    /// before, so it does not vote until that has expired.
     #[must_use]
     pub fn after_start(now: Time, promise_max: Duration) -> Promises {
         let until = now + promise_max;
         Promises { others_until: until, quarantine_until: until, ..Promises::default() }
     }
 
-    /// Extends the quarantine to `promise_max` from `now`, because another start of the same disk
-    /// may have given grants until now (D1).
+    /// Extends the quarantine to `promise_max` from `now`, because another process on a copy of
+    /// this disk may have given grants until now.
     pub fn quarantine_again(&mut self, now: Time, promise_max: Duration) {
         self.others_until = self.others_until.max(now + promise_max);
         self.quarantine_until = self.quarantine_until.max(now + promise_max);
     }
 
-    /// Ends the quarantine after a bootstrap: a new cluster had no leader to grant a lease to (E3).
+    /// Lets the node vote at once after a bootstrap: a new cluster has no earlier lease grants.
     pub fn clear_quarantine(&mut self) {
         self.others_until = Time::ZERO;
         self.quarantine_until = Time::ZERO;
@@ -79,7 +79,7 @@ impl Promises {
         true
     }
 
-    /// Records a resignation. It ends only the grant to this start of the leader in `term` (E4).
+    /// Records that the leader `to` resigned in `term`, which ends only that grant to that process.
     pub fn release(&mut self, to: &Instance, term: Term) {
         if self.current.as_ref().is_some_and(|promise| promise.to.is(to) && promise.term == term) {
             self.current = None;
@@ -106,13 +106,13 @@ impl Promises {
     }
 
     /// Keeps this node's own lease binding until `until`, like a grant to another leader. Call it
-    /// when stepping down while work runs, which may act until the lease ends (E5).
+    /// when stepping down while work runs, which may act until the lease ends.
     pub fn keep_own_lease(&mut self, until: Time) {
         self.own_lease_until = self.own_lease_until.max(until);
     }
 
-    /// Ends this node's own lease, once its guard is revoked and its work has ended. Grants to
-    /// other nodes stay in force.
+    /// Ends this node's own lease, which `keep_own_lease` kept, once its leader-only work has
+    /// ended. Grants to other nodes stay in force.
     pub fn end_own_lease(&mut self) {
         self.own_lease_until = Time::ZERO;
     }
@@ -171,7 +171,7 @@ impl Promises {
 }
 
 /// A leader's lease. From [`Lease::begin`] to [`Lease::end`] the leader is *exclusive*: no other
-/// node leads or runs work of a former leadership (E1).
+/// node leads or runs work of a former leadership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
     /// The time at which a quorum of voters is free of grants to former leaders.
@@ -180,18 +180,18 @@ pub struct Lease {
     pub end: Time,
     /// The commit time of the term's first record; [`Time::NEVER`] until then.
     pub committed_at: Time,
-    /// Whether the lease is given up for the rest of the term (E4).
+    /// Whether the lease is given up for the rest of the term.
     pub revoked: bool,
 }
 
 impl Lease {
-    /// Returns the lease of a newly elected leader, which is not yet exclusive.
+    /// Returns the lease of a newly elected leader, which cannot begin before `barrier`.
     #[must_use]
     pub fn new(barrier: Time) -> Lease {
         Lease { barrier, end: Time::ZERO, committed_at: Time::NEVER, revoked: false }
     }
 
-    /// Whether the leader is exclusive at `now`.
+    /// Whether the lease is in force at `now`, so that no other node can act as leader.
     #[must_use]
     pub fn is_exclusive(&self, now: Time) -> bool {
         !self.revoked && self.begin() <= now && now < self.end
@@ -204,7 +204,7 @@ impl Lease {
     }
 
     /// Whether the leader has been exclusive at some time up to `now`. If it has, the end of the
-    /// lease ends its leadership (E6).
+    /// lease ends its leadership.
     #[must_use]
     pub fn was_exclusive(&self, now: Time) -> bool {
         self.begin() < self.end && self.begin() <= now
@@ -267,7 +267,7 @@ mod tests {
         );
     }
 
-    /// D1: two processes on copies of one disk can have the same incarnation.
+    /// Two processes on copies of one disk can have the same incarnation.
     #[test]
     fn a_grant_does_not_apply_to_a_copy_of_the_leader() {
         let mut promises = Promises::default();
@@ -316,7 +316,6 @@ mod tests {
         assert_eq!(promises.others_until(&instance("a", 1)), at(100));
     }
 
-    /// `exclusive <=> leader, no-op committed, not resigned, barrier <= now < lease_end`.
     #[test]
     fn exclusive_needs_commit_barrier_and_lease() {
         let mut lease = Lease::new(at(50));

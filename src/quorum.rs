@@ -18,7 +18,7 @@ pub enum Tally {
 }
 
 impl Tally {
-    /// Counts the answers of a round among `voters`.
+    /// Returns the state of a round in which, of `voters`, `granted` agreed and `denied` refused.
     #[must_use]
     pub fn of(granted: usize, denied: usize, voters: usize) -> Tally {
         let needed = quorum(voters);

@@ -57,12 +57,12 @@ pub struct Record {
     pub parent: RecordId,
     /// The members, sorted by name.
     pub members: Vec<Member>,
-    /// The proclaimed value, at most 64 KiB.
+    /// The application's value that the leader replicates to all members, at most 64 KiB.
     pub proclaimed: Bytes,
 }
 
 impl Record {
-    /// The first record of a cluster: term 0, index 0. Every member forms the same one (D2).
+    /// Returns a cluster's first record (term 0, index 0). The order of `members` does not matter.
     #[must_use]
     pub fn first(mut members: Vec<Member>) -> Record {
         members.sort_by(|a, b| a.node.cmp(&b.node));
@@ -153,11 +153,10 @@ impl Record {
 pub struct HardState {
     /// The random id of the disk, generated when its state file is created.
     pub disk: DiskId,
-    /// The number of times that the node has started on this disk; raised durably before each
-    /// start.
+    /// The number of times that the node has started on this disk; raised durably at each start.
     pub incarnation: Incarnation,
-    /// The disk votes only in terms above this one. `None` until it is admitted: it is *amnesiac*,
-    /// and may not vote yet (D2).
+    /// The disk votes only in terms above this one. `None` while it may not vote at all (is
+    /// *amnesiac*): a new disk must first be listed in a committed membership record.
     #[serde(rename = "named")]
     pub votes_above: Option<Term>,
     /// The hash of the cluster's first record; 0 before the node holds a record.
@@ -167,7 +166,7 @@ pub struct HardState {
     /// The candidate that got this node's vote in the current term.
     pub voted_for: Option<NodeId>,
     /// The longest promise (lease grant) that this node may give. After a restart it waits this
-    /// long before it votes (E3).
+    /// long before it votes, so that it honours a grant that it has forgotten.
     pub promise_max: Duration,
     /// The newest record; `None` before the first.
     pub record: Option<Arc<Record>>,
@@ -177,7 +176,7 @@ impl HardState {
     /// Returns the initial state for a new disk.
     ///
     /// `promise_max` must be the longest promise that the configuration permits: the disk that this
-    /// one replaces may have given it (D2).
+    /// one replaces may have given it.
     #[must_use]
     pub fn new(disk: DiskId, promise_max: Duration) -> HardState {
         HardState {

@@ -45,7 +45,7 @@ pub struct Status {
     /// The time since this member learned of that leader, in milliseconds.
     pub leader_ms: Option<u64>,
     /// Whether this member leads, and the leases of all former leaders have ended. `None` if its
-    /// driver does not answer, and from releases up to b7a8ccd.
+    /// driver does not answer, and from release 0.1.0 (commit b7a8ccd) and earlier.
     pub exclusive: Option<bool>,
     /// The leader's advertised text:
     /// [`ElectorBuilder::advertise`](crate::ElectorBuilder::advertise).
@@ -57,13 +57,13 @@ pub struct Status {
     /// The current promise (lease grant), in milliseconds: the longest that work waits after the
     /// leader crashes.
     pub promise_ms: Option<u64>,
-    /// Its [`Health::code`](crate::Health::code).
+    /// The member's health, as a [`Health::code`](crate::Health::code).
     pub health: String,
-    /// Whether it is ready: [`Readiness`](crate::Readiness).
+    /// Whether the member passes its readiness check: [`Readiness`](crate::Readiness).
     pub ready: bool,
     /// The reason why it is not ready, as a sentence.
     pub unready: Option<String>,
-    /// Whether work runs under its leadership: `no`, `yes`, `stalled`.
+    /// Whether the application's leader-only code (its work) runs here: `no`, `yes`, `stalled`.
     pub working: String,
     /// The state of its work; `None` from older releases.
     #[serde(default)]
@@ -71,14 +71,13 @@ pub struct Status {
     /// The number of log lines that its process dropped because the log was blocked or closed.
     #[serde(default)]
     pub log_lines_dropped: u64,
-    /// Whether it is drained: [`Elector::drain`](crate::Elector::drain).
+    /// Whether an operator told it to run no work: [`Elector::drain`](crate::Elector::drain).
     #[serde(default)]
     pub drained: bool,
-    /// Whether it is a witness: [`ElectorBuilder::witness`](crate::ElectorBuilder::witness).
+    /// Whether it only votes: [`ElectorBuilder::witness`](crate::ElectorBuilder::witness).
     #[serde(default)]
     pub witness: bool,
-    /// The time until the first certificate of its chain expires, in milliseconds; `None` without
-    /// TLS.
+    /// The milliseconds until the first certificate of its chain expires; `None` without TLS.
     pub certificate_remaining_ms: Option<u64>,
     /// Whether its elections are exported as traces; `None` from older releases.
     #[serde(default)]
@@ -108,7 +107,7 @@ pub struct MemberStatus {
     pub role: Option<String>,
     /// The time since it was last heard from, in milliseconds; `None` if never.
     pub heard_ms: Option<u64>,
-    /// Its disk: `unknown`, `good`, `amnesiac`, `failed`.
+    /// Its disk: `unknown`, `good`, `amnesiac` (new, so it may not vote yet), `failed`.
     pub disk: String,
     /// The number of records by which its disk is behind; `None` if unknown.
     pub lag: Option<u64>,
@@ -121,25 +120,25 @@ pub struct MemberStatus {
     pub says: Option<String>,
 }
 
-/// The state of a member's work, and its failures since the member started.
+/// The state of a member's work (its leader-only code), and its failures since the member started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct WorkStatus {
-    /// Its [`WorkState::code`](crate::observer::WorkState::code).
+    /// The work's state, as a [`WorkState::code`](crate::observer::WorkState::code).
     pub state: String,
     /// The number of failures.
     pub failures: u64,
     /// The newest failure.
     pub last_failure: Option<FailureStatus>,
-    /// The milliseconds since work was last killed at the drain limit or the end of its lease.
+    /// The milliseconds since work was last killed for stopping too slowly or outlasting its lease.
     pub killed_ago_ms: Option<u64>,
 }
 
-/// A failure of a member's work.
+/// A failure of a member's work: the application code or command that runs only on the leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FailureStatus {
-    /// Its [`WorkFailure::code`](crate::observer::WorkFailure::code).
+    /// The kind of failure, as a [`WorkFailure::code`](crate::observer::WorkFailure::code).
     pub kind: String,
     /// The error, exit status or signal as text.
     pub message: String,
@@ -169,7 +168,7 @@ pub struct TelemetryStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ConditionStatus {
-    /// Its [`ConditionKind::code`](crate::observer::ConditionKind::code).
+    /// The kind of problem, as a [`ConditionKind::code`](crate::observer::ConditionKind::code).
     pub kind: String,
     /// The time since it began, in milliseconds.
     pub for_ms: u64,
@@ -189,8 +188,7 @@ pub struct ElectionStatus {
     pub term: u64,
     /// The time since the election began, in milliseconds.
     pub ago_ms: u64,
-    /// A one-sentence summary of the outcome, followed by each request and each reply with its
-    /// reason.
+    /// A one-sentence summary of the outcome, then each request, and each reply with its reason.
     pub told: String,
 }
 
@@ -262,7 +260,7 @@ pub enum Order {
         #[serde(default)]
         force: bool,
     },
-    /// End the receiving member's drain: [`Elector::undrain`](crate::Elector::undrain).
+    /// Let the receiving member run work again: [`Elector::undrain`](crate::Elector::undrain).
     Undrain {
         /// The name that the receiving member must have.
         member: Option<NodeId>,

@@ -129,13 +129,11 @@ name!(
     ClusterId
 );
 name!(
-    /// The name of a group: an independent election within a cluster. Most clusters have only one,
-    /// `main`.
+    /// The name of a group: an independent election within a cluster. Most have only one, `main`.
     GroupId
 );
 name!(
-    /// The name of a member. It stays the same across restarts, address changes and disk
-    /// replacements.
+    /// The name of a member. It is kept across restarts, address changes and disk replacements.
     NodeId
 );
 
@@ -170,8 +168,8 @@ number!(
     Incarnation, "i"
 );
 number!(
-    /// A random id drawn at each start. It distinguishes two processes that run on copies of one
-    /// disk, and so have the same incarnation (D1). Earlier releases send 0, which means unknown.
+    /// A random id drawn at each process start. It distinguishes two processes that run on copies
+    /// of one disk, and so have the same incarnation. Earlier releases send 0, which means unknown.
     StartId, ""
 );
 number!(
@@ -181,7 +179,8 @@ number!(
 );
 
 impl ClusterHash {
-    /// Sent to non-members in place of the cluster's hash (S13). No record has this hash.
+    /// The placeholder sent to non-members, who could use the real hash to pose as members. No
+    /// cluster has this hash.
     pub const WITHHELD: ClusterHash = ClusterHash(u64::MAX);
 }
 
@@ -194,7 +193,7 @@ impl Term {
 }
 
 /// The random id of a disk, generated when the node's hard state file is created. A member is
-/// identified by its node name and its disk id (D1).
+/// identified by its node name and its disk id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct DiskId(pub u128);
@@ -233,7 +232,7 @@ impl TryFrom<String> for DiskId {
 /// of two nodes' clocks cannot be compared.
 ///
 /// The clock never goes back, and must count the time during which the machine sleeps
-/// (`CLOCK_BOOTTIME` on Linux, E9).
+/// (`CLOCK_BOOTTIME` on Linux), or a lease would outlast a suspend.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -274,8 +273,7 @@ impl fmt::Display for Time {
     }
 }
 
-/// Displays a duration in milliseconds, with at most three decimals and no trailing zeros: `153ms`,
-/// `0.24ms`.
+/// Displays a duration in milliseconds, with up to three decimals: `153ms`, `0.24ms`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Millis(pub Duration);
 

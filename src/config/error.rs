@@ -91,7 +91,7 @@ pub enum ConfigError {
         /// The configured member list.
         members: Vec<NodeId>,
     },
-    /// `fence_floor` is above `FENCE_FLOOR_MAX`.
+    /// `fence_floor`, the lower bound of a new cluster's terms, is above `FENCE_FLOOR_MAX`.
     #[error(
         "fence_floor {given} is more than {FENCE_FLOOR_MAX}: terms cannot go that high. If another system \
          issued the earlier fencing tokens, reset the token that the resource has stored"
@@ -100,7 +100,7 @@ pub enum ConfigError {
         /// The given value.
         given: u64,
     },
-    /// The tolerance for pauses is out of range.
+    /// `tolerate_pauses`, the pause that a leader must survive, is not within 10 ms to 5 minutes.
     #[error(
         "tolerate_pauses {given} must be between 10ms and 5 minutes; tolerate_pauses 2000ms would work"
     )]

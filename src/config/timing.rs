@@ -9,8 +9,9 @@ use crate::types::{Millis, nanos};
 
 /// The protocol's intervals and timeouts. Give all members the same values.
 ///
-/// While a rolling restart changes them, every member follows its leader's timing. Members with
-/// volatile storage refuse each other instead (E10).
+/// While a rolling restart changes them, every member follows its leader's timing. Members that
+/// keep no state on disk (`Config::volatile`) refuse messages from a member with other values:
+/// after a restart they could not know how long their earlier lease grants last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timing {
     /// The interval between two heartbeats. It should be at least four round trips: a recently
@@ -30,7 +31,7 @@ pub struct Timing {
     /// and a shorter one only shortens the lease.
     pub promise: Duration,
     /// The longest promise that a leader may ever ask for. A node that restarts, or starts on a new
-    /// disk, votes only after this time (E3). Default: [`Timing::promise`].
+    /// disk, waits this long to vote, in case it gave one. Default: [`Timing::promise`].
     pub promise_max: Duration,
     /// The longest round trip with which a leader keeps its lease. The margins ([`Timing::margin`])
     /// and timer lateness ([`LATENESS_MAX`]) are allowed for separately. Default 20 ms.
@@ -108,8 +109,8 @@ impl Timing {
         scaled(lease, MILLION + drift, MILLION.saturating_sub(drift), true)
     }
 
-    /// Returns how long before the lease expires the user's work must have ended: 1/32 of the
-    /// lease, between 1 ms and 50 ms. The work is asked to stop one margin earlier.
+    /// Returns the safety margin by which leader-only work must end before the lease does: 1/32 of
+    /// the lease, between 1 ms and 50 ms. The work is asked to stop one margin earlier.
     #[must_use]
     pub fn margin(&self) -> Duration {
         margin_of(self.lease_of(self.promise))
@@ -141,7 +142,7 @@ impl Timing {
         self.outlasting(renewal.saturating_add(margins).saturating_add(self.heartbeat / 2))
     }
 
-    /// Returns a hash of the timing values that members must share (E10).
+    /// Returns a hash of the timing values, which members compare to detect a mismatch.
     #[must_use]
     pub fn fingerprint(&self) -> u32 {
         let parts = [

@@ -1,4 +1,5 @@
-//! Derives a timing from a pause tolerance, and the tolerated pause from a timing.
+//! Derives a timing from a *tolerance*, the longest process or network pause that a leader's lease
+//! must survive, and the reverse. A *promise* is one follower's grant of that lease.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use crate::types::{Millis, nanos, whole_millis};
 
 /// The longest derived heartbeat interval: a longer one saves little CPU, and lengthens the lease.
 const HEARTBEAT_MAX: Duration = Duration::from_millis(250);
-/// [`Timing::round_timeout`] of the default timing.
+/// The lower bound of [`Timing::round_timeout`], and its value with the default timing.
 const ROUND_TIMEOUT_MIN: Duration = Duration::from_millis(150);
 /// The longest reconnect backoff at the default timing.
 pub(crate) const RECONNECT_BACKOFF: Duration = Duration::from_millis(60);

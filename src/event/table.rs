@@ -24,18 +24,14 @@ pub(crate) struct EventInfo {
     pub(crate) attributes: &'static [&'static str],
 }
 
-/// The value of an attribute.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Value<'a> {
     /// A count, term, index or sequence.
     Count(u64),
-    /// A duration.
     Seconds(Duration),
-    /// A boolean.
     Flag(bool),
     /// A text that is known at compile time.
     Code(&'static str),
-    /// Any text.
     Text(Cow<'a, str>),
 }
 

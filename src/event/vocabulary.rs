@@ -1,4 +1,6 @@
-//! The enums in events (roles, triggers, causes, outcomes), each with its stable code.
+//! The enums in events (roles, triggers, causes, outcomes), each with its stable code. The *record*
+//! is the single replicated log entry, which holds the membership. The *work* is the application
+//! code that runs only on the leader. A *start* is one run of a process on a disk.
 
 use serde::{Deserialize, Serialize};
 
@@ -46,7 +48,7 @@ codes! {
 codes! {
     /// The kind of a round: pre-vote or vote.
     Ballot {
-        /// Asks whether the voters would vote (dissertation §9.6). Changes no node's state (S9).
+        /// Asks whether the voters would vote (dissertation §9.6). Changes no node's state.
         PreVote "pre_vote",
         /// Asks for votes in the current term.
         Vote "vote",
@@ -157,7 +159,7 @@ codes! {
         StorageStalled "storage_stalled",
         /// The process or its driver was paused until after the lease expired.
         Paused "paused",
-        /// The node is no longer a member, or a later start of its disk is known.
+        /// The node is no longer a member, or runs on an outdated copy of its disk.
         Removed "removed",
         /// The node shut down.
         Shutdown "shutdown",
@@ -234,11 +236,12 @@ codes! {
         AbsurdTerm "absurd_term",
         /// A message of another cluster or group was refused.
         WrongCluster "wrong_cluster",
-        /// A newer start of this node's own disk is running: this one stops.
+        /// Another process started later on a copy of this node's disk, and still runs: this one
+        /// stops.
         DuplicateNode "duplicate_node",
-        /// A node runs as an earlier start of its disk than the newest known one: an older image
-        /// was restored, or two processes run on copies of the disk. Its messages are refused until
-        /// it has a new disk id, or has stopped.
+        /// A node runs on an outdated copy of its disk: an older image was restored, or two
+        /// processes run on copies of the disk. Its messages are refused until it has a new disk
+        /// id, or has stopped.
         Outlived "outlived",
         /// A node that is not a member was refused.
         UnknownNode "unknown_node",
@@ -269,7 +272,7 @@ codes! {
     }
 }
 
-/// Why the hard state is written.
+/// Why a node writes its persistent state (term, vote and membership record) to disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "cause", rename_all = "snake_case")]
 pub enum PersistCause {
@@ -295,7 +298,7 @@ pub enum PersistCause {
     DiskAdmission,
     /// The storage is rewritten, after a failed write or because the disk got a new id.
     StorageRestart,
-    /// An increase of the longest promise that this node may give.
+    /// A change of the longest promise (lease grant) that this node may give.
     PromiseMax,
     /// A higher term was seen.
     Term,
@@ -321,7 +324,7 @@ impl PersistCause {
 }
 
 codes! {
-    /// Why a leader created a record.
+    /// Why a leader created a membership record, the single entry of the replicated log.
     RecordCause {
         /// The no-op that begins a term, and commits earlier records (paper §8).
         NoOp "no_op",

@@ -1,5 +1,7 @@
 //! Message validation: checks the sender's identity, version, term and record before any rule of
-//! the protocol applies. A refused message changes no state (S11).
+//! the protocol applies. A refused message changes no state (S11). The *record* is the single
+//! replicated log entry, which holds the membership. Ids such as S11 name rules in
+//! `src/properties.md`.
 
 use super::Node;
 use super::claims::SenderError;
@@ -15,11 +17,10 @@ const TERM_JUMP_MAX: u64 = 1 << 32;
 /// The limit for a node without a record, which joins at whatever term recoveries have produced.
 const FIRST_TERM_JUMP_MAX: u64 = 1 << 48;
 
-/// The reason for a refusal, and the alarm to raise.
 type Rejection = (Reason, Option<Alarm>);
 
 impl Node {
-    /// Checks that the sender is a member and that the request is well-formed.
+    /// Checks the request and its sender. `peer` is the name that the transport authenticated.
     pub(super) fn admit_request(
         &mut self,
         request: &Request,
@@ -90,8 +91,8 @@ impl Node {
 }
 
 impl Common {
-    /// Emits `RequestReceived`, except for the periodic requests: heartbeats and record probes.
-    /// Returns whether it emitted the event.
+    /// Emits `RequestReceived`, except for the periodic requests: heartbeats and probes (pre-votes
+    /// that only ask for the record). Returns whether it emitted the event.
     pub(super) fn announce_request(
         &mut self,
         call: CallId,
@@ -155,7 +156,6 @@ impl Common {
         Ok(())
     }
 
-    /// The highest term accepted in a message.
     fn term_max(&self) -> Term {
         let jump = if self.hard.record.is_some() { TERM_JUMP_MAX } else { FIRST_TERM_JUMP_MAX };
         Term(self.hard.term.0.saturating_add(jump))

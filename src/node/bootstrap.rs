@@ -1,4 +1,5 @@
-//! Bootstrap: creates the cluster's first membership record (D2).
+//! Bootstrap: creates the cluster's first *record*, the single replicated log entry, which holds
+//! the membership. Ids such as D2 name rules in `src/properties.md`.
 //!
 //! A node without a record *probes* every configured member: it sends `PreVote { last: None }`,
 //! which asks for the receiver's record. Either it learns the record of an existing cluster, or all
@@ -99,7 +100,6 @@ impl Bootstrap {
         }
     }
 
-    /// Starts a round of probes.
     fn probe_all(&mut self, common: &mut Common) {
         self.next_round = common.now + common.probe_interval();
         self.rounds.rotate_left(1);
@@ -134,7 +134,6 @@ impl Bootstrap {
         common.hard.record.is_some() && reply.id < self.first_request
     }
 
-    /// Handles the reply to a probe.
     pub(super) fn receive_reply(&mut self, common: &mut Common, reply: &Reply) {
         if reply.id < self.first_request.max(self.rounds[0]) {
             return;
@@ -289,7 +288,6 @@ fn may_form_cluster_with(common: &Common, from: &Identity) -> bool {
 }
 
 impl Common {
-    /// The interval between two rounds of probes.
     pub(super) fn probe_interval(&self) -> Duration {
         self.timing.round_timeout() / 4
     }

@@ -1,4 +1,6 @@
-//! The rounds of pre-votes and votes in one election attempt, for pre-candidate and candidate.
+//! The rounds of pre-votes and votes in one election attempt, for pre-candidate and candidate. The
+//! *record* is the single replicated log entry, which holds the membership. Ids such as V6 name
+//! rules in `src/properties.md`.
 
 use std::time::Duration;
 
@@ -17,7 +19,6 @@ use crate::types::{NodeId, Term, Time};
 pub(super) struct Campaign {
     pub(super) trigger: Trigger,
     pub(super) started: Time,
-    /// The number of rounds started.
     pub(super) rounds: u64,
     /// The leader that has handed over to this node, and its term.
     pub(super) transfer: Option<(Instance, Term)>,
@@ -37,7 +38,6 @@ pub(super) struct Round {
     answers: Vec<(NodeId, Answer)>,
 }
 
-/// A voter's answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Answer {
     Awaited,
@@ -51,12 +51,10 @@ pub(super) enum Answer {
         free_at: Time,
         voted_for: Option<NodeId>,
     },
-    /// The call brought no reply.
     Failed(CallError),
 }
 
 impl Answer {
-    /// Converts a reply that was received at `now`.
     fn of(reply: &Reply, now: Time) -> Answer {
         let free_at = now + remainder_of(&reply.body);
         match reply.verdict {
@@ -280,7 +278,6 @@ impl Campaign {
     }
 }
 
-/// Ending and retrying.
 impl Campaign {
     /// Ends a lost campaign. The next starts at `retry_at`, or after an election timeout.
     pub(super) fn end(
@@ -298,7 +295,7 @@ impl Campaign {
             retry_in: retry_at.map(|at| at.since(common.now)),
             evidence: self.evidence(common, lost_to),
         });
-        // The exemption of a transfer holds for one campaign (E4).
+        // E4: only the first campaign after a transfer may override the voters' lease grants.
         let trigger = match self.trigger {
             Trigger::Transfer => Trigger::LeaderResigned,
             other => other,

@@ -1,4 +1,6 @@
-//! The candidate role: requests votes in a new term (paper §5.2).
+//! The candidate role: requests votes in a new term (paper §5.2). A voter that acknowledges a
+//! leader gives it a *lease grant* (`promise`): it elects no other for a limited time. Ids such as
+//! E3 name rules in `src/properties.md`.
 
 use super::campaign::{Answer, Campaign};
 use super::common::Common;
@@ -8,7 +10,6 @@ use crate::message::{CallError, Reply, RequestId};
 use crate::quorum::{Tally, within};
 use crate::types::{NodeId, Time};
 
-/// The state of a candidate.
 #[derive(Debug)]
 pub(super) struct Candidate {
     campaign: Campaign,
@@ -108,8 +109,8 @@ impl Candidate {
         }
     }
 
-    /// When the lease grants to former leaders have ended on a quorum that includes this node.
-    /// Every quorum that granted a lease shares a voter with this one (E1).
+    /// When the grants to former leaders have ended on a quorum that includes this node. Every
+    /// quorum that granted a lease shares a voter with this one (E1).
     fn barrier(&self, common: &Common) -> Time {
         let free_at = |(node, answer): (&NodeId, &Answer)| match answer {
             Answer::Granted { free_at } if *node != common.config.node => Some(*free_at),

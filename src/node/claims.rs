@@ -1,9 +1,10 @@
-//! Verifies claims of a newer membership record before this node accepts them (S13).
+//! Verifies a sender's *claim* to hold a newer record (the single replicated log entry, which holds
+//! the membership) before this node accepts it: rule S13 in `src/properties.md`.
 //!
 //! A member that was offline does not know which members were added meanwhile, and any sender can
-//! forge a newer record. So it refuses a request that its own record cannot validate, and probes
-//! the members of that record for theirs. They follow the same rule, so any record that they hold
-//! was created by a leader of this cluster.
+//! forge a newer record. So it refuses a request that its own record cannot validate, and *probes*
+//! the members of that record: it asks for theirs with `PreVote { last: None }`. They follow the
+//! same rule, so any record that they hold was created by a leader of this cluster.
 //!
 //! This costs a round trip. Also, a member whose record lists no remaining member cannot tell its
 //! cluster from another, and stops taking part. It raises [`Alarm::ForeignRecord`], and an operator
@@ -27,12 +28,10 @@ pub(super) struct Claim {
     id: RecordId,
 }
 
-/// The reason why a request's sender is not trusted.
 #[derive(Debug)]
 pub(super) enum SenderError {
     /// The sender is not a member, and claims no newer record.
     Unknown,
-    /// The sender's claim must be verified first.
     Unverified(Claim),
 }
 

@@ -1,5 +1,7 @@
 //! The state that all roles share (paper, figure 2: the state on all servers), and the shared
-//! operations: emitting an event, sending a request and advancing the term.
+//! operations: emitting an event, sending a request and advancing the term. The *record* is the
+//! single replicated log entry, which holds the membership. A *start* is one run of a process on a
+//! disk. Ids such as E10 name rules in `src/properties.md`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +27,6 @@ const ALARMS_MAX: usize = 16;
 /// The largest factor by which a slow disk extends a timeout.
 const SLOW_DISK_FACTOR_MAX: u32 = 16;
 
-/// The state of a node that outlives its roles.
 #[derive(Debug)]
 pub(super) struct Common {
     pub(super) config: Config,
@@ -34,7 +35,6 @@ pub(super) struct Common {
     /// The timing in force: that of the term's leader, or else the configured one (E10). The `Arc`
     /// is shared with the heartbeats that carry it.
     pub(super) timing: Arc<Timing>,
-    /// The sender identity in this node's messages.
     pub(super) identity: Arc<Identity>,
     /// Term, vote and record as decided in memory; the disk may be behind (S12).
     pub(super) hard: HardState,
@@ -63,7 +63,6 @@ pub(super) struct Common {
     pub(super) handover: Option<Handover>,
     /// The willingness that the user last set. [`Common::willingness`] is the effective one.
     pub(super) wants_to_lead: Willingness,
-    /// The user has asked for a shutdown.
     pub(super) stopping: bool,
     pub(super) now: Time,
     pub(super) next_request: RequestId,
@@ -96,9 +95,10 @@ pub(super) struct Handover {
 pub(super) struct History {
     pub(super) lost: Option<LostLeader>,
     pub(super) leaderless_since: Time,
-    /// The rank that the last leader gave to this node.
+    /// This node's place in the last leader's order of succession; 0 campaigns first.
     pub(super) rank: Option<u8>,
     pub(super) attempts: u64,
+    /// The pre-votes repeated since the leader appeared to crash; the exponent of their backoff.
     pub(super) evidence_retries: u32,
 }
 
@@ -248,7 +248,6 @@ impl Common {
         id
     }
 
-    /// Emits `RequestSent`, and sends the request.
     pub(super) fn send_announced(
         &mut self,
         to: &NodeId,

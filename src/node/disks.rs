@@ -1,5 +1,6 @@
-//! Disk admission (D2). A member is a node *and* a disk. A wiped disk has lost its votes, so it is
-//! *amnesiac*: it does not count until a committed record names its new id.
+//! Disk admission (D2 in `src/properties.md`). A member is a node *and* a disk. A wiped disk has
+//! lost its votes, so it is *amnesiac*: it does not count until a committed record (the single
+//! replicated log entry, which holds the membership) names its new id.
 
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use crate::event::{Alarm, EventKind, PersistCause};
 use crate::message::Identity;
 
 impl Common {
-    /// Whether this disk may not vote yet (D2), or no longer: a newer start of it is known (D1).
+    /// Whether this disk may not vote yet (D2), or no longer: a later process has used it (D1).
     pub(super) fn is_amnesiac(&self) -> bool {
         let durable = &self.storage.durable;
         let replaced = durable.disk != self.hard.disk;

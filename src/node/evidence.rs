@@ -1,6 +1,7 @@
-//! Evidence that the leader's process is gone (E2): this node's own outbound connection to it
-//! closed, *and* an immediate reconnect failed. A closed connection alone proves nothing, since a
-//! proxy may have closed it.
+//! Evidence that the leader's process is gone (E2 in `src/properties.md`): this node's own outbound
+//! connection to it closed, *and* an immediate reconnect failed. A closed connection alone proves
+//! nothing, since a proxy may have closed it. With evidence a follower may vote before its lease
+//! grant (`promise`) to that leader has expired.
 
 use super::Node;
 use super::common::{Common, CrashEvidence};

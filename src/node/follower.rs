@@ -1,4 +1,6 @@
-//! The follower role: accepts a leader's heartbeats and records, and campaigns when they stop.
+//! The follower role: accepts a leader's heartbeats and records, and campaigns when they stop. The
+//! *record* is the single replicated log entry, which holds the membership. Ids such as V6 name
+//! rules in `src/properties.md`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +16,6 @@ use crate::message::{Instance, Reason, Verdict};
 use crate::record::{Record, RecordId};
 use crate::types::{Term, Time, TraceContext};
 
-/// The state of a follower.
 #[derive(Debug)]
 pub(super) struct Follower {
     leader: Option<Following>,
@@ -25,7 +26,6 @@ pub(super) struct Follower {
     waiting_since: Time,
 }
 
-/// The leader that is followed.
 #[derive(Debug)]
 pub(super) struct Following {
     pub(super) instance: Instance,
@@ -34,6 +34,7 @@ pub(super) struct Following {
     pub(super) contact: Time,
     /// The election timeout, used unless the leader assigns a rank.
     timeout: Duration,
+    /// This node's place in the order of succession. Each place campaigns one slot later.
     rank: Option<u8>,
 }
 
@@ -45,7 +46,6 @@ struct CampaignCause {
 }
 
 impl CampaignCause {
-    /// The cause of a campaign that starts on request, without a wait.
     fn of(trigger: Trigger) -> CampaignCause {
         CampaignCause { trigger, waited: None, retry_after: None }
     }
@@ -63,7 +63,6 @@ pub(super) struct AppendEntries<'a> {
     pub(super) timing: Option<&'a Timing>,
 }
 
-/// Waiting for a leader.
 impl Follower {
     pub(super) fn waiting(common: &Common, wait: Wait) -> Follower {
         let campaign_at = if common.is_promotable() { wait.until } else { Time::NEVER };
@@ -150,7 +149,6 @@ impl Follower {
     }
 }
 
-/// Campaigning.
 impl Follower {
     /// Campaigns now at the user's request. A node that cannot campaign keeps its leader.
     pub(super) fn campaign_on_request(&mut self, common: &mut Common) -> Next {
@@ -229,7 +227,6 @@ impl Follower {
     }
 }
 
-/// Following.
 impl Follower {
     /// Paper §5.2, §5.3. The caller has checked that the sender leads the current term.
     pub(super) fn receive_append_entries(

@@ -1,5 +1,6 @@
 //! The last phase of a handover (dissertation §3.10): `TimeoutNow` was sent, and no new leader is
-//! known yet. This phase may outlast the leadership that it ends.
+//! known yet. This phase may outlast the leadership that it ends. Ids such as E4 name rules in
+//! `src/properties.md`.
 
 use super::common::{Common, Handover};
 use crate::event::{EventKind, TransferOutcome};
@@ -14,8 +15,8 @@ impl Common {
         self.handover = Some(Handover { to, request, deadline });
     }
 
-    /// Sends `Resign`, which releases the lease grants to this node in `term`. The guard must be
-    /// revoked and the user's work must have ended (E5).
+    /// Sends `Resign`, which releases the lease grants to this node in `term`. The application's
+    /// leader-only work must have lost its permission to act, and must have ended (E5).
     pub(super) fn send_resign(&mut self, term: Term) {
         self.emit(EventKind::Resigned { resigned_term: term });
         for node in self.others() {

@@ -1,5 +1,5 @@
-//! Leader hints: a leader that a peer can reach and this node cannot (V6). A hint only informs the
-//! user. It neither refuses a vote nor delays a campaign.
+//! Leader hints: a leader that a peer can reach and this node cannot (V6 in `src/properties.md`). A
+//! hint only informs the user. It neither refuses a vote nor delays a campaign.
 
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! The inputs and outputs of a node.
+//! The inputs and outputs of a node. The *driver* is the caller that performs its I/O. The *work*
+//! is the application code that runs only on the leader, and checks the lease through a *guard*.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::types::{NodeId, TraceContext};
 /// An input to a node: a command, or an external event. No input makes a node panic.
 #[derive(Debug, Clone)]
 pub enum Input {
-    /// The node's deadline was reached.
+    /// The time that `Node::deadline` returned was reached.
     Tick,
     /// A request arrived. Its reply will carry the same `call`.
     Request {
@@ -38,7 +39,7 @@ pub enum Input {
     },
     /// Everything up to this write is durable.
     Persisted(WriteId),
-    /// This write, or a copy made after it, failed. The disk's content is unknown.
+    /// This write, or its backup copy, failed with this message. The disk's content is unknown.
     PersistFailed(WriteId, String),
     /// The outbound connection to a peer was established.
     PeerConnected(NodeId),
@@ -56,15 +57,15 @@ pub enum Input {
     /// Resign from leadership once the user's work has ended.
     Resign,
     /// The driver has revoked the lease guard for this reason, and told the user's work to stop.
-    /// Leadership ends when the work does, regardless of later acknowledgements (E11).
+    /// Leadership ends when the work does, regardless of later acknowledgements.
     Revoke(Revocation),
-    /// The user's work did not end within the drain limit. The leader steps down without sending
-    /// `Resign`, so the followers' lease grants expire on their own.
+    /// The user's work did not end in the time allowed for stopping. The leader steps down without
+    /// sending `Resign`, so the followers' lease grants expire on their own.
     DrainExpired,
-    /// Transfer leadership to this member, or to the best successor. Ignored unless this node
-    /// leads: ask [`Node::can_transfer`](super::Node::can_transfer).
+    /// Transfer leadership to this member, or with `None` to the best successor. Ignored unless
+    /// this node leads: ask [`Node::can_transfer`](super::Node::can_transfer).
     Transfer(Option<NodeId>),
-    /// Replace the proclaimed value. Ignored unless this node leads.
+    /// Replace the small value that is replicated to all members. Ignored unless this node leads.
     Proclaim(Bytes),
     /// Add a node as a voter: the leader first learns its disk, then makes it a member without a
     /// vote, then a voter. Ignored unless [`Node::can_change`](super::Node::can_change) permits it.
@@ -82,13 +83,13 @@ pub enum Input {
     Heartbeat,
     /// The process was paused, and the tick is late by this duration.
     Paused(Duration),
-    /// Shut down gracefully: drain the work, transfer leadership, then stop.
+    /// Shut down gracefully: wait for the work to end, transfer leadership, then stop.
     Shutdown,
     /// Set this node's availability to lead, with the application's explanation. A node is willing
     /// by default.
     SetWillingness(Willingness, Option<String>),
     /// As leader, send heartbeats at this interval from now on, at most the configured one. The
-    /// term's other timing values scale in proportion (E10).
+    /// term's other timing values scale in proportion.
     Pace(Duration),
 }
 
@@ -123,7 +124,7 @@ impl Output {
     }
 }
 
-/// A request to write the hard state.
+/// A request to the driver to write the node's persistent state to disk.
 #[derive(Debug, Clone)]
 pub struct Persist {
     /// The id to pass to `Input::Persisted` or `Input::PersistFailed`.

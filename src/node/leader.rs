@@ -1,4 +1,9 @@
-//! The leader role: renews its lease with heartbeats, and steps down without a quorum of replies.
+//! The leader role: renews its lease with heartbeats, and steps down without a quorum of replies. A
+//! *promise* is one follower's lease grant. The *record* is the single replicated log entry, which
+//! holds the membership. The *work* is the application code that runs only on the leader, and
+//! checks the lease through a *guard*. A leader is *established* once its no-op is committed, and
+//! *exclusive* once all former leases have ended too. Ids such as E6 name rules in
+//! `src/properties.md`.
 
 mod commit;
 mod ending;
@@ -28,7 +33,6 @@ use crate::types::{NodeId, Time};
 use followers::{Followers, SenderStatus};
 use state::{Idleness, PendingChange, Phase, Rounds};
 
-/// The state of a leader.
 #[derive(Debug)]
 pub(super) struct Leader {
     election: Election,
@@ -47,10 +51,11 @@ pub(super) struct Leader {
     /// The first request of this leadership. Replies to earlier ones are ignored.
     first_request: RequestId,
     committed: Option<RecordId>,
-    /// A value that the user proclaimed while a record was uncommitted.
+    /// A value to replicate (proclaim), which waits until the previous record is committed.
     queued_proposal: Option<Bytes>,
     /// The change of members that is under way (dissertation §4).
     change: Option<PendingChange>,
+    /// When a voter first acknowledged this leader.
     first_accepted: Option<Time>,
     exclusive_announced: bool,
     idleness: Idleness,
@@ -208,7 +213,6 @@ impl Leader {
     }
 }
 
-/// Replies and finished writes.
 impl Leader {
     /// Paper §5.3.
     pub(super) fn receive_append_reply(&mut self, common: &mut Common, reply: &Reply) -> Next {
@@ -338,7 +342,6 @@ impl Leader {
     }
 }
 
-/// Commands and queries from the driver.
 impl Leader {
     /// Sets the length of the requested lease grants. Ignored if it exceeds `promise_max`, or if
     /// the lease would not cover a heartbeat interval and a round trip (E10).
@@ -367,12 +370,10 @@ impl Leader {
         self.send_heartbeats(common);
     }
 
-    /// The proclaimed value that waits for the previous record to commit.
     pub(super) fn queued_proposal(&self) -> Option<&Bytes> {
         self.queued_proposal.as_ref()
     }
 
-    /// When the newest round of heartbeats was sent.
     pub(super) fn heartbeats_sent_at(&self) -> Time {
         self.rounds.newest().1
     }
@@ -386,7 +387,6 @@ impl Leader {
         self.followers.get(voter).is_some_and(|follower| follower.is_reachable(now))
     }
 
-    /// The willingness that a member last reported.
     pub(super) fn willingness_of(&self, node: &NodeId) -> Option<Willingness> {
         let follower = self.followers.get(node)?;
         (follower.replied_at > Time::ZERO).then_some(follower.willingness)

@@ -1,5 +1,6 @@
-//! The replicated log, one record long. Every new record replaces the one before, so that there is
-//! nothing to compact and no snapshot to install.
+//! The replicated log: a single entry, the *record*, which holds the membership. Every new record
+//! replaces the one before, so that there is nothing to compact and no snapshot to install. Ids
+//! such as L2 name rules in `src/properties.md`.
 
 use std::sync::Arc;
 

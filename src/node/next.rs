@@ -8,7 +8,6 @@ use crate::types::{Term, Time};
 #[derive(Debug)]
 #[must_use]
 pub(super) enum Next {
-    /// Keep the current role.
     Stay,
     /// Become a follower without a leader, and campaign when the wait ends.
     Wait(Wait),
@@ -16,15 +15,14 @@ pub(super) enum Next {
     PreVote(Campaign),
     /// Become a candidate in a new term (paper §5.2).
     Vote(Campaign),
-    /// Become the leader.
     Lead(Victory),
-    /// Turn from leader into follower, and resign once no work runs.
+    /// Turn from leader into follower, and resign once the application's leader-only work has
+    /// ended.
     StepDown,
     /// Become a follower in a later term that another node has reached (paper §5.1).
     EnterTerm(Term),
 }
 
-/// A won election.
 #[derive(Debug)]
 pub(super) struct Victory {
     pub(super) campaign: Campaign,

@@ -1,4 +1,5 @@
-//! Writes the hard state, and holds replies until the state that they depend on is durable.
+//! Writes the hard state, and holds replies until the state that they depend on is durable. Ids
+//! such as S12 name rules in `src/properties.md`.
 //!
 //! State changes in memory in the step that decides it; only replies wait (S12). One write is in
 //! flight at a time, and later changes go into the next one.
@@ -42,7 +43,6 @@ impl Common {
         self.release_answers();
     }
 
-    /// Sends every held reply whose write has finished.
     pub(super) fn release_answers(&mut self) {
         if self.storage.held.is_empty() {
             return;

@@ -1,4 +1,6 @@
 //! The pre-candidate role: checks that it could win (dissertation §9.6), and adopts newer records.
+//! The *record* is the single replicated log entry, which holds the membership. Ids such as S9 name
+//! rules in `src/properties.md`.
 
 use std::sync::Arc;
 
@@ -14,7 +16,6 @@ use crate::record::Record;
 use crate::record::RecordId;
 use crate::types::{NodeId, Term, Time};
 
-/// The state of a pre-candidate.
 #[derive(Debug)]
 pub(super) struct PreCandidate {
     campaign: Campaign,

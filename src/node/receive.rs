@@ -1,4 +1,8 @@
-//! Dispatches requests, replies and write results to the current role.
+//! Dispatches requests, replies and write results to the current role. The *record* is the single
+//! replicated log entry, which holds the membership. A *probe* is a pre-vote without `last`, which
+//! only asks for the receiver's record: to bootstrap, or to verify a sender's *claim* to hold a
+//! newer one. A *start* is one run of a process on a disk; a newer start of this node's disk means
+//! that this process runs on an outdated copy. Ids such as E4 name rules in `src/properties.md`.
 
 use std::time::Duration;
 
@@ -19,7 +23,6 @@ use crate::message::{
 };
 use crate::types::{NodeId, Term, TraceContext};
 
-/// Requests.
 impl Node {
     pub(super) fn receive_request(
         &mut self,
@@ -29,6 +32,7 @@ impl Node {
         peer: Option<&NodeId>,
     ) {
         let mut open = PendingRequest::new(call, request, self.common.now);
+        // If the request gets an event, so does its reply.
         open.announced = self.common.announce_request(call, request, context);
         if let Err((reason, alarm)) = self.admit_request(request, peer) {
             if let Some(alarm) = alarm {
@@ -42,7 +46,7 @@ impl Node {
             self.common.verify_newer_start(&request.from.node, newer_start);
         }
         match request.body {
-            // The prober would take the usual reply as consent to bootstrap.
+            // This node may not form a cluster yet, and the usual reply would say that it may.
             RequestBody::PreVote { last: None } if self.bootstrap.lacks_consent(&self.common) => {
                 self.common.refuse(&open, Reason::Unverified);
             }
@@ -161,7 +165,6 @@ impl Node {
     }
 }
 
-/// Replies.
 impl Node {
     pub(super) fn receive_reply(&mut self, reply: &Reply) {
         if self.is_outdated_refusal(reply) {
@@ -292,7 +295,6 @@ impl Node {
     }
 }
 
-/// Write results.
 impl Node {
     /// Handles a finished write, and releases the replies that waited for it (S3).
     pub(super) fn receive_persisted(&mut self, write: WriteId) {
@@ -301,6 +303,7 @@ impl Node {
             let wait = self.common.election_timeout(Trigger::ElectionTimeout);
             self.enter(Next::Wait(wait));
         }
+        // `refresh_identity` returns true if this write admitted the disk, which may now vote.
         if self.common.refresh_identity() && self.common.is_leaderless() {
             let wait = self.common.first_campaign();
             self.enter(Next::Wait(wait));

@@ -4,7 +4,7 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransferRefused {
-    /// This node does not lead, or is not established.
+    /// This node does not lead, or has not yet committed an entry in its term.
     #[error("this node does not lead")]
     NotLeader,
     /// The leader is already handing over or resigning.
@@ -25,7 +25,7 @@ pub enum TransferRefused {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MembershipRefused {
-    /// This node does not lead, or is not established: ask the leader.
+    /// This node does not lead, or has not yet committed an entry in its term: ask the leader.
     #[error("this node does not lead")]
     NotLeader,
     /// A former leader's lease has not expired yet: retry shortly.
@@ -34,7 +34,8 @@ pub enum MembershipRefused {
     /// Another change is under way, or leadership is being given up.
     #[error("another membership change or a handover is in progress")]
     InProgress,
-    /// The cluster is volatile: members rebuild the membership from their configuration.
+    /// The members keep no state on disk (volatile), and rebuild the membership from their
+    /// configuration.
     #[error(
         "members of a volatile cluster cannot be changed: change the peer list of every member instead"
     )]
@@ -51,8 +52,7 @@ pub enum MembershipRefused {
     /// The node is the leader itself: hand over first, and ask the new leader.
     #[error("the leader cannot remove itself: hand over first")]
     IsLeader,
-    /// Too few of the remaining voters are in contact to be a quorum: the cluster would have no
-    /// leader.
+    /// Too few of the remaining voters are in contact to form a quorum and keep a leader.
     #[error("too few of the remaining voters are in contact")]
     WouldLoseQuorum,
 }

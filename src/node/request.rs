@@ -17,7 +17,7 @@ pub(super) struct PendingRequest {
     pub(super) received: Time,
     /// The request had an event, so the reply gets one too.
     pub(super) announced: bool,
-    /// The sender is a member, so the reply may reveal this node's full identity and term (S13).
+    /// The sender is a member, so the reply may reveal this node's full identity and term.
     pub(super) from_member: bool,
 }
 

@@ -1,4 +1,5 @@
-//! The roles of a node, each with its own data.
+//! The roles of a node, each with its own data. The *record* is the single replicated log entry,
+//! which holds the membership.
 
 use super::candidate::Candidate;
 use super::common::Common;
@@ -20,7 +21,6 @@ pub(super) enum Role {
 }
 
 impl Role {
-    /// The role as reported in events.
     pub(super) fn name(&self) -> event::Role {
         match self {
             Role::Follower(_) => event::Role::Follower,
@@ -123,8 +123,8 @@ impl Role {
     pub(super) fn give_up(&mut self, common: &mut Common, cause: LeadershipEnd) -> Next {
         match self {
             Role::Follower(follower) => {
-                // With a leader, keep the deadline, so that a silent leader is still forgotten
-                // (V6). The node is then leaderless when it recovers, and campaigns.
+                // With a leader, keep the deadline, so that a silent leader is still forgotten. The
+                // node is then leaderless when it recovers, and campaigns.
                 if follower.leader().is_none() {
                     follower.cancel_campaign();
                 }

@@ -1,5 +1,6 @@
-//! Detects outdated copies of a disk (D1). A *start* is one run of a process on a disk. A message
-//! from a start earlier than the newest known one is refused, and the refusal names the newer one.
+//! Detects outdated copies of a disk (D1 in `src/properties.md`). A *start* is one run of a process
+//! on a disk. A message from a start earlier than the newest known one is refused, and the refusal
+//! names the newer one.
 //!
 //! There are two causes. If an older image of the disk was restored, the node has lost the newer
 //! start's state, and continues under a new disk id like a member that lost its disk (D2). If two
@@ -8,7 +9,8 @@
 //! running.
 //!
 //! A request that reports a newer start is not trusted, since anyone can send one. The receiver
-//! probes the sender, and acts only on the reply, which is addressed to this exact start.
+//! *probes* the sender with an empty pre-vote, and acts only on the reply, which is addressed to
+//! this exact start.
 
 use super::common::{Common, EarlierStart, Peer};
 use crate::event::{Alarm, Role};
@@ -27,8 +29,7 @@ pub(super) enum NewerStartAction {
 }
 
 impl Common {
-    /// Whether the sender is an earlier start of its disk. If so, records it for later
-    /// notification.
+    /// Whether the sender is an earlier start of its disk. If so, records it, to notify it later.
     pub(super) fn is_superseded(&mut self, from: &Identity) -> bool {
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.newest.node == from.node) else {
             return false;

@@ -7,7 +7,7 @@ use crate::event::{CallId, PersistCause, WriteId};
 use crate::record::{HardState, RecordId};
 use crate::types::{DiskId, NodeId, Term, Time};
 
-/// The state that is known to be on disk.
+/// The part of [`HardState`] known to be on disk; `last` is the id of its single log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Durable {
     pub(super) disk: DiskId,
@@ -25,9 +25,7 @@ pub(super) struct Storage {
     /// The id of the newest write that was started.
     pub(super) started: WriteId,
     pub(super) in_flight: Option<InFlight>,
-    /// The duration of the newest finished write.
     pub(super) last_write_time: Duration,
-    /// The write in flight takes too long.
     pub(super) stalled: bool,
     /// The changes since the newest write was started.
     pub(super) changes: Vec<PersistCause>,
@@ -42,7 +40,7 @@ pub(super) struct InFlight {
     pub(super) since: Time,
 }
 
-/// A reply to a granted vote or an accepted record, held until that is durable (S3, L5).
+/// A reply to a granted vote or an accepted record, held until the write `needs` is durable.
 #[derive(Debug)]
 pub(super) struct HeldAnswer {
     pub(super) request: PendingRequest,
@@ -62,7 +60,7 @@ pub(super) struct Failure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ResetCause {
     WriteFailed,
-    /// The node has switched to a new disk id (D1).
+    /// The node has switched to a new disk id, because its disk was an outdated copy.
     NewDisk,
 }
 

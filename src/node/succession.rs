@@ -1,4 +1,4 @@
-//! Decides whether and when a node campaigns.
+//! Decides whether and when a node campaigns. Ids such as E3 name rules in `src/properties.md`.
 //!
 //! Each heartbeat gives every member a rank. When the leader is gone, rank 0 campaigns at once and
 //! each further rank one slot later, so that votes seldom split. Without a rank the slot is random.
@@ -29,7 +29,6 @@ impl Wait {
     }
 }
 
-/// Eligibility.
 impl Common {
     /// Whether this node is eligible to campaign (etcd: `promotable`). Temporary delays, such as a
     /// quarantine or an [`obstacle`](Common::obstacle), are not considered.
@@ -40,7 +39,6 @@ impl Common {
         is_voter && !self.is_amnesiac() && !self.storage.has_failed() && !self.stopping
     }
 
-    /// Whether this node may campaign now.
     pub(super) fn can_campaign(&self) -> bool {
         self.is_promotable() && self.obstacle().is_none() && self.hard.term.next().is_some()
     }
@@ -69,27 +67,23 @@ impl Common {
         }
     }
 
-    /// Whether this node is a follower without a leader.
     pub(super) fn is_leaderless(&self) -> bool {
         self.role == Role::Follower && self.leader.is_none()
     }
 
-    /// Whether this node is the leader of that term.
     pub(super) fn leads(&self, term: Term) -> bool {
         self.role == Role::Leader && self.hard.term == term
     }
 }
 
-/// Campaign times.
 impl Common {
-    /// Paper §5.2: a fresh random election timeout for each wait. After a restart the quarantine
-    /// must be over, too (E3).
+    /// Paper §5.2: a fresh random election timeout for each wait. It also outlasts the
+    /// *quarantine*, the time after a restart in which a node does not vote (E3).
     pub(super) fn election_timeout(&mut self, trigger: Trigger) -> Wait {
         let drawn = self.draw_election_timeout();
         Wait { trigger, until: (self.now + drawn).max(self.after_quarantine()) }
     }
 
-    /// A random election timeout of the timing in force.
     pub(super) fn draw_election_timeout(&mut self) -> Duration {
         self.draw(self.timing.election_timeout_min, self.timing.election_timeout_max)
     }

@@ -1,4 +1,4 @@
-//! Selects the timing in force (E10).
+//! Selects the timing in force (E10 in `src/properties.md`). A *promise* is a lease grant.
 //!
 //! A term uses its leader's timing. Heartbeats carry it to members with another configuration, so
 //! that a rolling restart can change the timing of a running cluster. Leases do not depend on it:
@@ -58,7 +58,7 @@ impl Common {
         doubled.min(self.timing.election_timeout_min)
     }
 
-    /// The timeout of each handover step. It covers disk writes, so it ignores the adaptive pace.
+    /// The timeout of each handover step. It covers disk writes, so it uses the configured timing.
     pub(super) fn handover_timeout(&self) -> Duration {
         self.config.timing.election_timeout_min / 2
     }

@@ -1,4 +1,5 @@
-//! Read-only accessors of a node.
+//! Read-only accessors of a node. The *record* is the single replicated log entry, which holds the
+//! membership. The *work* is the application code that runs only on the leader.
 
 use std::sync::Arc;
 
@@ -64,7 +65,7 @@ impl Node {
         &self.common.hard
     }
 
-    /// The newest record that is durable here.
+    /// Returns the id of the newest membership record that is synced to this node's disk, if any.
     #[must_use]
     pub fn durable(&self) -> Option<RecordId> {
         self.common.storage.durable.last
@@ -76,20 +77,19 @@ impl Node {
         self.common.storage.last_write_time
     }
 
-    /// The newest record known to be committed. Memory only: unknown after a restart.
+    /// Returns the newest membership record known to be committed; `None` at first after a restart.
     #[must_use]
     pub fn committed(&self) -> Option<&Record> {
         self.common.committed.as_deref()
     }
 
-    /// Returns the promises (lease grants) that bind this node to leaders, former leaders and
-    /// itself.
+    /// Returns the lease grants that this node has given, which restrict when it may vote.
     #[must_use]
     pub fn promises(&self) -> &Promises {
         &self.common.promises
     }
 
-    /// The term under which user work runs; the work may outlive the leadership.
+    /// Returns the term in which the running leader-only work began, which may be a past one.
     #[must_use]
     pub fn working(&self) -> Option<Term> {
         self.common.working
@@ -107,8 +107,8 @@ impl Node {
         self.common.can_campaign()
     }
 
-    /// Whether the node's disk may not vote: it is not admitted yet (PROPERTIES D2), or a newer
-    /// start of it is known (D1).
+    /// Whether the node may not vote because its disk may have lost earlier votes: no committed
+    /// membership record lists the disk yet, or it is an outdated copy.
     #[must_use]
     pub fn is_amnesiac(&self) -> bool {
         self.common.is_amnesiac()
@@ -124,7 +124,6 @@ impl Node {
     }
 }
 
-/// Leader state.
 impl Node {
     fn leading(&self) -> Option<&Leader> {
         match &self.role {
@@ -133,8 +132,7 @@ impl Node {
         }
     }
 
-    /// Returns the leader's lease; `None` unless this node leads. The user's guard is published
-    /// from it.
+    /// Returns the lease, during which no other node may lead; `None` unless this node leads.
     #[must_use]
     pub fn lease(&self) -> Option<&Lease> {
         self.leading().map(|leader| &leader.lease)
@@ -169,15 +167,14 @@ impl Node {
         self.leading()?.willingness_of(node)
     }
 
-    /// Whether this leader is in contact with a member whose disk is being admitted, or is about to
-    /// be (PROPERTIES D2).
+    /// Whether this node leads and is in contact with a member whose new disk may not vote yet.
     #[must_use]
     pub fn is_admitting_disk(&self) -> bool {
         self.leading().is_some_and(|leader| leader.is_admitting_disk(&self.common))
     }
 
-    /// Checks that a transfer to `to`, or to the best successor, can begin now. Returns the
-    /// successor.
+    /// Checks that a leadership transfer to `to` can begin now, and returns the successor. `None`
+    /// picks the best one.
     ///
     /// # Errors
     /// [`TransferRefused`]; nothing was changed.
@@ -204,7 +201,7 @@ impl Node {
         self.is_handing_over() || self.leading().is_some_and(Leader::is_transferring)
     }
 
-    /// Checks that this membership change can begin now.
+    /// Checks that this node, as leader, can begin to add or remove `node` now.
     ///
     /// # Errors
     /// [`MembershipRefused`]; nothing was changed.
@@ -213,13 +210,11 @@ impl Node {
         leader.can_change(&self.common, change, node)
     }
 
-    /// Whether a change of the members is under way.
     #[must_use]
     pub(crate) fn is_changing_members(&self) -> bool {
         self.changing_member().is_some()
     }
 
-    /// The node that is being added or removed.
     pub(crate) fn changing_member(&self) -> Option<&NodeId> {
         self.leading()?.changing_member()
     }

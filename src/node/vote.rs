@@ -1,5 +1,7 @@
 //! Decides votes. One check serves both pre-votes and votes, so that a pre-vote is refused exactly
-//! when the vote would be.
+//! when the vote would be. The *record* is the single replicated log entry, which holds the
+//! membership. A *promise* is a lease grant, and a *start* is one run of a process on a disk. Ids
+//! such as S9 name rules in `src/properties.md`.
 
 use std::time::Duration;
 
@@ -11,9 +13,9 @@ use crate::message::{Instance, Reason, ReplyBody, Verdict};
 use crate::record::RecordId;
 use crate::types::{Term, Time};
 
-/// A candidate's request for a vote or pre-vote.
 pub(super) struct Candidacy<'a> {
     pub(super) candidate: &'a Instance,
+    /// The candidate's disk is new, and no committed record lists it yet.
     pub(super) amnesiac: bool,
     pub(super) term: Term,
     /// The candidate's newest record: the paper's `lastLogTerm` and `lastLogIndex`.
@@ -22,7 +24,6 @@ pub(super) struct Candidacy<'a> {
     pub(super) transfer: Option<&'a (Instance, Term)>,
 }
 
-/// A refused vote.
 pub(super) struct Refusal {
     pub(super) reason: Reason,
     /// The time until the reason expires, if it does.

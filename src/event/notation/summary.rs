@@ -43,7 +43,6 @@ impl Event {
     }
 }
 
-/// The summary of a leaderless period.
 struct Leaderless<'a> {
     lost: Option<&'a LostLeader>,
     leader: &'a NodeId,
@@ -63,7 +62,6 @@ impl Display for Leaderless<'_> {
     }
 }
 
-/// The summary of an election that has ended.
 struct EndedElection<'a> {
     event: &'a Event,
     outcome: Outcome,

@@ -1,4 +1,7 @@
-//! Appending and committing records, establishing the leader, and admitting new disks.
+//! Appending and committing records, establishing the leader, and admitting new disks. The *record*
+//! is the single replicated log entry, which holds the membership. A leader is *established* once
+//! its no-op is committed, and *exclusive* once all former leases have ended too. Ids such as L5
+//! name rules in `src/properties.md`.
 
 use std::sync::Arc;
 
@@ -31,7 +34,8 @@ impl Leader {
         }
     }
 
-    /// Commits the newest record once a quorum of disks holds it, the leader's own among them (L5).
+    /// Commits the newest record once a quorum of disks holds it. The leader's disk counts too
+    /// (L5).
     pub(super) fn advance_commit(&mut self, common: &mut Common) {
         let Some(record) = &common.hard.record else { return };
         let id = record.id;
@@ -106,7 +110,6 @@ impl Leader {
     }
 }
 
-/// Disk admission (D2).
 impl Leader {
     /// Appends a record with the new disk of a member that lost its old one: one member at a time,
     /// and only while exclusive. The member's replies do not count until the new disk is admitted.

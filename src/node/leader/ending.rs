@@ -1,7 +1,8 @@
 //! Ending a leadership: by transfer, resignation, shutdown or loss of the quorum.
 //!
-//! The order is fixed: the guard is revoked, the user's work ends, and only then are the followers'
-//! lease grants released (E5).
+//! The *work* is the application code that runs only on the leader, and its *guard* is its
+//! permission to act. The order is fixed: the guard is revoked, the work ends (*drains*), and only
+//! then are the followers' lease grants released (E5 in `src/properties.md`).
 
 use super::Leader;
 use super::state::{AfterDrain, Phase};
@@ -15,7 +16,6 @@ use crate::node::next::Next;
 use crate::node::refused::TransferRefused;
 use crate::types::NodeId;
 
-/// Transfer.
 impl Leader {
     pub(crate) fn can_transfer(
         &self,
@@ -107,7 +107,6 @@ impl Leader {
     }
 }
 
-/// Resignation and shutdown.
 impl Leader {
     /// Revokes the guard and begins to resign, unless the leadership is already ending.
     pub(crate) fn revoke(&mut self, common: &mut Common, cause: Revocation) -> Next {

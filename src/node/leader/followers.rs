@@ -1,4 +1,6 @@
-//! The leader's view of each follower: its lease grant, replication progress and succession rank.
+//! The leader's view of each follower: its lease grant, replication progress and succession rank. A
+//! *promise* is a lease grant: a voter's agreement to elect no other leader for a limited time. The
+//! *record* is the single replicated log entry, which holds the membership.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -33,7 +35,7 @@ pub(crate) struct Progress {
     pub(super) append: Option<(RequestId, Time)>,
     /// The follower has replied, and is configured with the leader's timing.
     pub(super) has_same_timing: bool,
-    /// The follower's disk is not admitted yet (D2).
+    /// The follower's disk is new, and may not vote until a committed record lists it.
     pub(super) amnesiac: bool,
     /// The record on that disk whose commit the follower has yet to learn.
     pub(super) holds_uncommitted: Option<RecordId>,
@@ -45,7 +47,6 @@ pub(crate) struct Progress {
     priority: u8,
 }
 
-/// The status of a reply's sender in the newest record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SenderStatus {
     /// The record names the node.
@@ -82,7 +83,7 @@ impl Progress {
     }
 
     /// Records the sender's disk, priority and willingness. Returns whether the acknowledgement
-    /// counts: only from the disk that the record names, and only once that disk may vote (D2).
+    /// counts: only from the disk that the record names, and only once that disk may vote.
     pub(super) fn record_reply(
         &mut self,
         reply: &Reply,
@@ -147,7 +148,6 @@ impl Progress {
     }
 }
 
-/// Every other member, and a node that is about to become one.
 #[derive(Debug, Default)]
 pub(crate) struct Followers(Vec<Progress>);
 

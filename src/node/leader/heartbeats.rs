@@ -1,4 +1,5 @@
-//! Sends heartbeats: to all followers once per interval, and again to those that do not reply.
+//! Sends heartbeats: to all followers once per interval, and again to those that do not reply. The
+//! *record* is the single replicated log entry, which holds the membership.
 
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ impl Leader {
         let interval = common.timing.heartbeat;
         self.next_heartbeat = common.now + interval;
         if common.config.volatile && self.lease.barrier > common.now {
-            // Volatile followers can grant a lease from the barrier on.
+            // Followers without a disk grant a lease only once former leases end, at the barrier.
             self.next_heartbeat = self.next_heartbeat.min(self.lease.barrier);
         }
         self.repeat_at = common.now + interval / REPEATS;
@@ -36,8 +37,8 @@ impl Leader {
         }
     }
 
-    /// V12: a lost heartbeat costs a quarter of an interval, not a whole one. For the lease a
-    /// repeated one counts as sent with its round.
+    /// A lost heartbeat costs a quarter of an interval, not a whole one. For the lease a repeated
+    /// one counts as sent with its round.
     fn repeat_heartbeats(&mut self, common: &mut Common) {
         self.repeat_at = common.now + common.timing.heartbeat / REPEATS;
         for follower in self.followers.iter().filter(|follower| follower.awaited) {
@@ -53,7 +54,6 @@ impl Leader {
         }
     }
 
-    /// When a heartbeat is due, new or repeated.
     pub(super) fn heartbeat_due(&self) -> Time {
         let awaits = self.followers.iter().any(|follower| follower.awaited);
         if awaits { self.next_heartbeat.min(self.repeat_at) } else { self.next_heartbeat }

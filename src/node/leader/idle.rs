@@ -1,4 +1,5 @@
-//! Yielding leadership (E12). A leader that has no work or is unfit hands over to a willing member,
+//! Yielding leadership (E12 in `src/properties.md`). A leader whose application runs no leader-only
+//! code (*work*), or reports itself *unfit*, hands over to a member that is *willing* to run it,
 //! and one whose disk is stalled resigns. If no other member is willing, the leader stays, so that
 //! members can still be changed and new disks admitted.
 

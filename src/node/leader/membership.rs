@@ -1,4 +1,5 @@
-//! Membership changes, one member at a time (dissertation §4.1).
+//! Membership changes, one member at a time (dissertation §4.1). The members are listed in the
+//! *record*, the single replicated log entry. Ids such as L6 name rules in `src/properties.md`.
 //!
 //! Any two memberships that can be in force together must have intersecting quorums, for votes,
 //! records and leases alike. So a leader appends a change only to a record committed in its own
@@ -57,7 +58,6 @@ impl Leader {
         }
     }
 
-    /// The node that is being added or removed.
     pub(crate) fn changing_member(&self) -> Option<&NodeId> {
         self.change.as_ref().map(|change| &change.node)
     }

@@ -1,5 +1,6 @@
 //! Parts of the leader's state: its phase, a pending membership change, its idle time, and the send
-//! times of its heartbeats.
+//! times of its heartbeats. The *work* is the application code that runs only on the leader, and
+//! its *guard* is its permission to act.
 
 use std::time::Duration;
 
@@ -50,7 +51,6 @@ impl AfterDrain {
     }
 }
 
-/// A membership change in progress.
 #[derive(Debug, Clone)]
 pub(super) struct PendingChange {
     pub(super) change: Change,
@@ -61,7 +61,6 @@ pub(super) struct PendingChange {
     pub(super) deadline: Time,
 }
 
-/// Tracks how long a leader has been idle.
 #[derive(Debug)]
 pub(super) struct Idleness {
     pub(super) since: Time,
