@@ -1,9 +1,10 @@
-//! The event loop that runs the core: receive, step, publish, persist, transmit, wait.
+//! The event loop that runs the core (the I/O-free Raft state machine) for each election group.
 //!
 //! This module is public for compatibility only: import its types from [`crate::elector`].
 //!
 //! All groups of a member share one loop with one timer, one writer thread and one observer thread.
-//! Everything reaches the loop through `mailbox`, awaited replies first (V5).
+//! Everything reaches the loop through `mailbox`, awaited replies first (V5). *The work* is the
+//! application's code that runs only on the leader. Ids such as V5 are rules in src/properties.md.
 //!
 //! | part | job |
 //! |---|---|
@@ -14,7 +15,7 @@
 //! | `monitor` | derives readiness, conditions, status and telemetry |
 //!
 //! After each step the loop publishes the lease, starts the write, sends requests and then replies,
-//! and passes the events to the observers. So a guard is revoked before any peer can learn of it
+//! and passes the events to the observers. So the work sees its lease revoked before any peer can
 //! (E5). The loop writes no log line, and runs no user code except a custom transport's.
 
 #[cfg(feature = "_internals")]
@@ -80,7 +81,6 @@ use crate::transport;
 use crate::transport::{AddressRule, AnyTransport, Health, HealthWatch, Inbox};
 use crate::types::NodeId;
 
-/// The arguments of [`start`].
 pub(crate) struct Setup {
     /// One for each group, all for the same node.
     pub(crate) configs: Vec<Config>,

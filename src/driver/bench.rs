@@ -11,7 +11,7 @@ use crate::node::{Input, Node, Output};
 use crate::observer::{DriverGauges, Gauges, Notice, Observer, Propagator};
 use crate::types::{GroupId, Time, TraceContext};
 
-/// The peer table, monitors and observers of one member.
+/// A benchmark fixture: the peer table, monitors and observers that a driver updates in each step.
 #[derive(Debug)]
 pub struct Watch {
     heartbeats: Option<HeartbeatSampler>,
@@ -34,7 +34,7 @@ impl std::fmt::Debug for Telemetry {
 }
 
 impl Watch {
-    /// Returns the bookkeeping without telemetry: heartbeat counts and member states.
+    /// Returns a fixture without telemetry, which only counts heartbeats and tracks member states.
     #[must_use]
     pub fn counting() -> Watch {
         Watch {
@@ -47,14 +47,14 @@ impl Watch {
         }
     }
 
-    /// Returns the bookkeeping with telemetry, which samples one in `every` heartbeat rounds.
+    /// Returns a fixture that reports to `telemetry`, and samples one in `every` heartbeat rounds.
     #[must_use]
     pub fn with(telemetry: impl Observer + Propagator + Clone, every: u64) -> Watch {
         let (observer, propagator) = (Box::new(telemetry.clone()), Box::new(telemetry));
         Watch { every, telemetry: Some(Telemetry { observer, propagator }), ..Watch::counting() }
     }
 
-    /// Call before each step.
+    /// Records the `input` that `node` is about to process. Call before each step.
     pub fn before(&mut self, now: Time, node: &Node, input: &Input) {
         let every = self.every;
         let heartbeats = self.heartbeats.get_or_insert_with(|| {
@@ -69,7 +69,7 @@ impl Watch {
         }
     }
 
-    /// Call after each step. Appends the trace context of each request.
+    /// Records a step's output. With telemetry, appends each request's trace context to `contexts`.
     pub fn after(
         &mut self,
         now: Time,

@@ -19,6 +19,7 @@ impl<T> Caller<T> {
         }
     }
 
+    /// Sends the result if there is one, and returns whether there is.
     pub(super) fn answer_if_decided(&mut self, answer: Option<T>) -> bool {
         let is_decided = answer.is_some();
         answer.into_iter().for_each(|answer| self.answer(answer));

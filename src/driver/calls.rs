@@ -1,5 +1,6 @@
 //! Sends requests. Untraced heartbeats go straight to the transport. Every other request gets a
-//! short task, so that a dead peer delays no other.
+//! short task, so that a dead peer delays no other. A *poll* is a group's vote requests or probes
+//! in flight. A *probe* is a pre-vote that the driver sends only to see who answers.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -30,7 +31,6 @@ const LATE_REPLY_FACTOR: u32 = 4;
 /// A call times out this long after its deadline, whatever the transport does.
 const GRACE: Duration = Duration::from_millis(20);
 
-/// Sends requests, and posts their replies and failures to the mailbox.
 pub(super) struct Calls {
     transport: Arc<dyn AnyTransport>,
     mail: MailSender,
@@ -183,8 +183,7 @@ impl Calls {
         Some(held)
     }
 
-    /// Returns a token that is cancelled when the calls that carry the group's resignation have all
-    /// ended. `None` if none is in flight.
+    /// Returns a token that is cancelled when the group's resignation calls in flight, if any, end.
     pub(super) fn resignation(&self, group: usize) -> Option<CancellationToken> {
         let (token, guard) = self.resignations.get(group)?;
         (guard.strong_count() > 0).then(|| token.clone())
@@ -349,7 +348,6 @@ impl Drop for PendingCall {
     }
 }
 
-/// Describes the node that answered in place of the one that was asked.
 fn describe_stray(me: &Identity, who: &Identity) -> String {
     match who.cluster == me.cluster {
         true => format!("answered by {}", who.node),

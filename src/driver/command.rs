@@ -1,4 +1,5 @@
-//! Commands from the elector and from running work to the driver.
+//! Commands to the driver, from the elector and from the work (the code that runs on the leader). A
+//! *guard* is the work's hold on a leadership. A *drained* member votes but runs no work.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::event::Change;
 use crate::observer::{CollectiveState, HandoverReason, STATUS_LEN_MAX, WorkFailure};
 use crate::types::{NodeId, Term, TraceContext};
 
-/// When user work may begin.
+/// When a newly elected leader may start its work, the application's leader-only code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum StartWhen {
@@ -29,7 +30,7 @@ pub enum StartWhen {
     Elected,
 }
 
-/// The response to stalled work. See `ElectorBuilder::work_timeout`.
+/// The response to work that reports no progress within `ElectorBuilder::work_timeout`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum OnStall {
@@ -40,7 +41,7 @@ pub enum OnStall {
     HandOver,
 }
 
-/// The outcome of one run of work. Public only for `hustings run`, and not part of the API.
+/// How one run of the leader's work ended. Public only for `hustings run`, and not part of the API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WorkEnd {
@@ -48,7 +49,7 @@ pub enum WorkEnd {
     Finished,
     /// The work finished. The member keeps leadership, and starts no more work in this term.
     FinishedUntilNextTerm,
-    /// The work finished. The member keeps leadership and restarts it, with backoff if short.
+    /// The work finished. The member keeps leadership and reruns it, with backoff if it was short.
     FinishedToRepeat,
     /// The work failed, and the member hands over.
     Failed(WorkFailure),
@@ -112,7 +113,6 @@ pub(crate) enum Command {
         caller: Option<Caller<Result<(), ResignError>>>,
     },
     Transfer(Transfer),
-    /// Replace the proclaimed value.
     Proclaim {
         value: Bytes,
         caller: Caller<Result<(), ProclaimError>>,
@@ -135,7 +135,6 @@ pub(crate) enum Command {
     },
     /// Store whether this member is drained, and then apply that to all of its groups.
     SetDrained(DrainChange),
-    /// Set the application's status text.
     SetStatus {
         status: Option<Arc<str>>,
         of_work: Option<Term>,
@@ -144,7 +143,7 @@ pub(crate) enum Command {
     AwaitResignation {
         caller: Caller<CancellationToken>,
     },
-    /// Drain the work, hand over, and stop the group.
+    /// Let the work finish, hand over, and stop the group.
     Shutdown,
 }
 

@@ -1,7 +1,7 @@
 //! Each group's next deadline, and the queue of groups that wait to campaign.
 //!
 //! If many groups lost their leaders and all campaigned at once, every reply would come too late.
-//! So due followers queue while many polls are unanswered. Campaigning later is always safe.
+//! So due followers queue while many campaigns await a reply. Campaigning later is always safe.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -34,7 +34,7 @@ fn leader_hint(leader: &Option<NodeId>) -> String {
     }
 }
 
-/// Why an elector did not start. Nothing runs, and nothing listens.
+/// The error of starting an elector. After it, no election runs and no port is open.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
@@ -57,7 +57,7 @@ pub enum StartError {
     /// Two groups of a member have the same name. Nothing was started.
     #[error("the group {0} is named twice")]
     GroupTwice(GroupId),
-    /// A text is too long.
+    /// The value of a setting exceeds its length limit.
     #[error("{what}: {len} bytes exceed the maximum of {max}")]
     TooLong {
         /// The setting.
@@ -70,16 +70,16 @@ pub enum StartError {
     /// The configuration contradicts itself.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The hard state cannot be read or written. Its incarnation may have been raised.
+    /// The stored state cannot be read or written. The stored count of starts may have been raised.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// Listening failed. The incarnation was raised.
+    /// The transport failed to listen. The stored count of starts (the incarnation) was raised.
     #[error(transparent)]
     Transport(#[from] TransportError),
     /// The journal cannot be written. Nothing was started.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// The driver's thread or its runtime could not be made.
+    /// A thread or the async runtime of the election loop failed to start.
     #[error("the driver could not be started: {0}")]
     Driver(String),
     /// The member list does not have the size that `expect_members` demands. Nothing was written.
@@ -146,7 +146,7 @@ impl StartError {
 pub struct GiveUp(BoxError);
 
 impl GiveUp {
-    /// Wraps `error`.
+    /// Marks `error` as fatal, so that the work that returns it is not restarted.
     pub fn new(error: impl Into<BoxError>) -> GiveUp {
         GiveUp(error.into())
     }
@@ -192,12 +192,12 @@ pub enum LossCause {
     Transferring,
     /// The user asked to shut down; the node leads until the work has ended.
     ShuttingDown,
-    /// The work that ran under it has ended, or its last guard was dropped.
+    /// The leader's work has ended, or the last handle that kept the leadership was dropped.
     WorkEnded,
     /// The work reported no progress for too long (`OnStall::HandOver`); the node leads until the
     /// work has ended.
     WorkStalled,
-    /// The driver is gone, and nothing renews the lease.
+    /// The elector has stopped, so nothing renews the lease.
     Stopped,
     /// The work was asked to stop, and did not end within
     /// [`drain_limit`](crate::elector::ElectorBuilder::drain_limit). Only
@@ -220,7 +220,6 @@ codes! {
 }
 
 impl LossCause {
-    /// The cause that users see when the core revokes a lease.
     pub(super) fn of(revocation: Revocation) -> LossCause {
         match revocation {
             Revocation::WorkEnded => LossCause::WorkEnded,
@@ -257,7 +256,7 @@ impl std::fmt::Display for LossCause {
 
 impl std::error::Error for LossCause {}
 
-/// Why leadership was not given up.
+/// The error of a request to resign, that is, to give up leadership.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ResignError {
@@ -270,8 +269,8 @@ pub enum ResignError {
     /// The elector has stopped. This node leads nothing.
     #[error("the elector has stopped")]
     Stopped,
-    /// The caller is the work whose end this call waits for. Leadership is being given up, and ends
-    /// with that work.
+    /// The leader's own work made this call, which would wait for that work to end. The request was
+    /// accepted: leadership ends when the work returns.
     #[error("request accepted: leadership ends when the calling work returns")]
     AfterThisWork,
 }
@@ -284,7 +283,7 @@ codes! {
     }
 }
 
-/// Why the application's status was not set. The former one remains.
+/// The error of setting the status text that a member reports. The former text remains.
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StatusError {
@@ -312,7 +311,7 @@ codes! {
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransferError {
-    /// This node does not lead, or is not established. Nothing was changed.
+    /// This node does not lead, or has not committed an entry in its term yet. Nothing was changed.
     #[error("this node does not lead{}", leader_hint(leader))]
     NotLeader {
         /// The leader, as far as this node knows.
@@ -331,8 +330,8 @@ pub enum TransferError {
     /// changed.
     #[error("the successor still runs work from an earlier term")]
     WorkRunning,
-    /// The successor could not be brought up to date in time, or stayed in its restart quarantine.
-    /// This node still leads.
+    /// The successor could not be brought up to date in time, or has restarted too recently to
+    /// vote. This node still leads.
     #[error(
         "the successor was not ready in time: it is behind, or has just restarted. Try again once it is ready"
     )]
@@ -343,11 +342,11 @@ pub enum TransferError {
     /// The elector has stopped. This node leads nothing.
     #[error("the elector has stopped")]
     Stopped,
-    /// The caller is the work whose end this call waits for. Leadership is being given up, and ends
-    /// with that work.
+    /// The leader's own work made this call, which would wait for that work to end. The request was
+    /// accepted: leadership ends when the work returns.
     #[error("request accepted: leadership ends when the calling work returns")]
     AfterThisWork,
-    /// The successor is drained, or is a witness. Nothing was changed.
+    /// The successor runs no work: an operator drained it, or it is a witness. Nothing was changed.
     #[error("the successor is drained or is a witness, and runs no work")]
     RunsNoWork,
 }
@@ -368,7 +367,6 @@ codes! {
 }
 
 impl TransferError {
-    /// Converts the core's refusal. `leader`: the leader, if it is another node.
     pub(super) fn refused(refused: TransferRefused, leader: Option<NodeId>) -> TransferError {
         match refused {
             TransferRefused::NotLeader => TransferError::NotLeader { leader },
@@ -380,7 +378,7 @@ impl TransferError {
     }
 }
 
-/// Why a value was not proclaimed.
+/// The error of proclaiming: setting the small value that the leader replicates to all members.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProclaimError {
@@ -416,7 +414,7 @@ codes! {
     }
 }
 
-/// Why the members were not changed, or may not have been.
+/// The error of adding, moving or removing a member. Each variant says if it may still take effect.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MembershipError {
@@ -461,7 +459,6 @@ codes! {
 }
 
 impl MembershipError {
-    /// Converts the core's refusal. `leader`: the leader, if it is another node.
     pub(super) fn refused(refused: MembershipRefused, leader: Option<NodeId>) -> MembershipError {
         match refused {
             MembershipRefused::NotLeader => MembershipError::NotLeader { leader },

@@ -1,4 +1,6 @@
-//! One election group: its core, its published state, and the calls that wait for it.
+//! One election group: its core (the Raft state machine), its published state, and the API calls
+//! that wait for it. The *record* is the one replicated log entry, and lists the members. A *guard*
+//! is the hold that the application's work has on a leadership. Rule ids: see src/properties.md.
 
 mod outcomes;
 mod work;
@@ -48,7 +50,6 @@ pub(crate) struct Published {
     pub(crate) members: watch::Sender<Vec<Member>>,
 }
 
-/// Running work that the core knows of.
 #[derive(Debug)]
 struct Work {
     lease: Arc<LeaseCell>,
@@ -70,7 +71,6 @@ pub(super) struct GroupSetup {
 
 #[derive(Debug)]
 pub(super) struct Group {
-    /// The group's index in this driver.
     pub(super) index: usize,
     pub(super) id: GroupId,
     pub(super) node: Node,
@@ -207,7 +207,6 @@ impl Group {
         cell.publish(lease, timing.margin());
     }
 
-    /// Publishes the events to [`Events`](super::Events).
     pub(super) fn publish_events(&self, events: &[Event]) {
         if !events.is_empty()
             && let Some(sender) = self.published.events.get().filter(|to| to.receiver_count() > 0)
@@ -320,7 +319,7 @@ impl Group {
         (!revoked).then(|| lease.cause().map_or(Revocation::LeaseLapsed, LossCause::revocation))
     }
 
-    /// Whether the work runs on after its deadline, while this node still leads.
+    /// Whether work that was asked to stop runs past its deadline, while this node still leads.
     pub(super) fn drain_expired(&self, now: Time) -> bool {
         now >= self.drained_at()
     }
@@ -338,7 +337,7 @@ impl Group {
         self.willingness.set_fit(fit, why);
     }
 
-    /// Sets whether this member is drained. A witness stays on standby either way.
+    /// Sets whether an operator has barred this member from work. A witness runs none either way.
     pub(super) fn set_drained(&mut self, drained: bool) {
         self.maintenance.is_drained = drained;
         let standby = self.maintenance.standby();
@@ -395,6 +394,7 @@ impl Group {
         self.admission_wait_until.take_if(done).is_some()
     }
 
+    /// Whether `lease` belongs to the current leadership. It may be revoked already.
     pub(super) fn holds_lease(&self, lease: &Arc<LeaseCell>) -> bool {
         self.lease.as_ref().is_some_and(|current| Arc::ptr_eq(current, lease))
     }
@@ -404,7 +404,6 @@ impl Group {
         self.lease.clone().filter(|lease| term.is_none_or(|term| term == lease.term))
     }
 
-    /// The newest record that is known to be committed.
     pub(super) fn committed(&self) -> Option<RecordId> {
         self.committed
     }
@@ -418,7 +417,6 @@ impl Group {
         self.waiters.push(waiter);
     }
 
-    /// Answers the calls whose outcome is decided.
     pub(super) fn answer_waiters(&mut self, events: &[Event]) {
         if self.waiters.is_empty() {
             return;

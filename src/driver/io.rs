@@ -43,7 +43,6 @@ pub(super) struct Io {
     pub(super) out: Output,
 }
 
-/// A request that waits for this node's reply.
 #[derive(Debug)]
 pub(super) struct OpenRequest {
     pub(super) group: usize,
@@ -152,7 +151,6 @@ impl Io {
         }
     }
 
-    /// Gives the transport the stored addresses.
     pub(super) fn restore_addresses(&mut self) {
         for node in self.addresses.learned() {
             let Some(address) = self.addresses.of(&node) else { continue };

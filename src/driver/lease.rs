@@ -1,4 +1,4 @@
-//! The lease as the application's work sees it, and the watchdog that ends the work with it.
+//! The leader's lease as the application sees it, and the watchdog that stops its work in time.
 
 pub(super) mod guard;
 pub(super) mod lease_cell;

@@ -1,4 +1,4 @@
-//! The loop's input queues, called lanes, in order of priority (V5).
+//! The event loop's input queues, called lanes, in order of priority (rule V5, src/properties.md).
 //!
 //! | lane | holds | bounded by |
 //! |---|---|---|
@@ -30,7 +30,7 @@ pub(crate) enum Mail {
     /// A reply, a failed call or a completed write.
     Input(usize, Input),
     Command(usize, Command),
-    /// The reply to a probe, which the core does not see.
+    /// The reply to a probe: a pre-vote that the driver sent by itself, and the core does not see.
     ProbeReply(usize, Box<Reply>),
     /// The round trip of a pre-vote to that member.
     Distance {
@@ -57,10 +57,10 @@ pub(crate) enum Mail {
     /// A connection was made or lost: an input for the cores of all groups.
     Connection(Input),
     MemberRequest(InboundRequest),
+    /// A request from a non-member.
     StrangerRequest(InboundRequest),
 }
 
-/// The sending end of the mailbox.
 #[derive(Debug, Clone)]
 pub(crate) struct MailSender {
     awaited: mpsc::UnboundedSender<Mail>,
@@ -100,7 +100,6 @@ impl MailSender {
     }
 }
 
-/// The receiving end, which the loop owns.
 #[derive(Debug)]
 pub(super) struct Mailbox {
     awaited: mpsc::UnboundedReceiver<Mail>,
@@ -177,7 +176,6 @@ impl Mailbox {
     }
 }
 
-/// Takes from a lane whose quota is not used up.
 fn within<T>(quota: &mut usize, take: impl FnOnce() -> Option<T>) -> Option<T> {
     let rest = quota.checked_sub(1)?;
     take().inspect(|_| *quota = rest)

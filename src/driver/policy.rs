@@ -1,5 +1,5 @@
-//! Decisions that the driver adds to the core's. A policy sends nothing and does not step the core:
-//! it returns an input or a choice, and the loop applies it.
+//! Decisions that the driver adds to those of the Raft core. A policy sends nothing and does not
+//! step the core: it returns an input or a choice, and the event loop applies it.
 
 pub(super) mod addresses;
 pub(super) mod advertisement;

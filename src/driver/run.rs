@@ -1,4 +1,5 @@
-//! Starts the driver and runs its loop: receive, step, serve deadlines, wait.
+//! Starts the driver and runs its event loop for all groups: receive, step, serve deadlines, wait.
+//! The *record* is the replicated member list. A *drained* member votes but runs no work.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ use crate::types::{GroupId, NodeId, Time};
 const SEND_YIELDS: usize = 2;
 /// The yields after a pause, so that messages that arrived are read before any group campaigns.
 const CATCH_UP_YIELDS: usize = 16;
-/// The retry interval for queued groups, since not every call ends with mail.
+/// The retry interval for groups that queue to campaign, since not every call ends with mail.
 const QUEUE_POLL: Duration = Duration::from_millis(5);
 const REFUSALS_LOGGED_EVERY: Duration = Duration::from_secs(60);
 /// The time that the last calls get to finish in a shutdown.
@@ -73,7 +74,6 @@ struct Driver {
     ended: Vec<CancellationToken>,
     by_name: HashMap<GroupId, usize>,
     reconnect: Reconnect,
-    /// A buffer for the due groups, reused in each iteration.
     due: Vec<usize>,
     /// The count of refused requests at the last log line, and its time.
     refusals_logged: (u64, Option<Time>),

@@ -1,4 +1,5 @@
-//! One step of a group: passes an input to the core, and executes its output.
+//! One step of a group: passes an input to the core (the Raft state machine), and executes its
+//! output. The *record* is the replicated member list. Ids such as E5: see src/properties.md.
 
 mod commands;
 mod drive;
@@ -20,7 +21,6 @@ use crate::node::{Input, Output, Persist};
 use crate::observer::HandoverReason;
 use crate::types::Time;
 
-/// A group together with the driver's shared I/O.
 pub(super) struct GroupMut<'a> {
     pub(super) group: &'a mut Group,
     pub(super) io: &'a mut Io,
@@ -219,7 +219,6 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Sets the group's next deadline.
     fn schedule(&mut self, now: Time) {
         let GroupMut { group, io } = self;
         let deadline = group.deadline(now).min(io.bootstrap.deadline(now, &group.node));

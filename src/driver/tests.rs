@@ -61,7 +61,6 @@ async fn lead(handle: &Handle) -> Arc<super::Guard> {
     guard.await.expect("it runs").accept().expect("accepted once")
 }
 
-/// Each group elects its own leader, and shuts down independently.
 #[tokio::test]
 async fn a_driver_serves_many_groups() {
     let network = MemoryNetwork::new(1);
@@ -130,7 +129,6 @@ impl Storage for Gated {
     }
 }
 
-/// Writes that queue behind a slow disk are saved in one batch, and each is answered.
 #[tokio::test]
 async fn waiting_writes_share_one_sync() {
     let (mail, mut mailbox) = Mailbox::new(Inbox::of_driver(Clock::default()).1);

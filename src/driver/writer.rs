@@ -1,4 +1,5 @@
-//! The thread that writes hard states, so that no heartbeat waits for a slow disk.
+//! The thread that writes hard states, so that no heartbeat waits for a slow disk. After a save,
+//! `Storage::settle` writes a second copy. A *drain* is the stored flag that bars a member's work.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -22,8 +23,8 @@ use crate::types::{GroupId, Time};
 /// After this many batches in a row, [`Storage::settle`] is called even if more writes wait.
 const UNSETTLED_MAX: usize = 16;
 
-/// The second copy waits as long as the save took, and at least this long. A node that has voted or
-/// won writes again in a moment, and would otherwise wait for the copy.
+/// The minimum delay of the second copy, which otherwise waits as long as the save took. A node
+/// that has voted or won writes again in a moment, and would otherwise wait for the copy.
 const COPY_DELAY_MIN: Duration = Duration::from_millis(5);
 
 /// The minimum time from the start of a large batch to the next, so that more writes share a sync.
@@ -341,7 +342,6 @@ impl Watched for RunningCheck {
     }
 }
 
-/// Returns the error of a storage operation, or of its panic.
 fn catch_error(operation: impl FnOnce() -> Result<(), StorageError>) -> Option<String> {
     match catch_unwind(AssertUnwindSafe(operation)) {
         Ok(Ok(())) => None,
@@ -357,7 +357,6 @@ mod tests {
     use crate::transport::Inbox;
     use crate::types::DiskId;
 
-    /// The core must learn of the failure even if the thread dies.
     #[test]
     fn a_dropped_job_is_reported_as_failed() {
         let (mail, mut mailbox) = Mailbox::new(Inbox::of_driver(Clock::default()).1);

@@ -1,4 +1,4 @@
-//! Derives the results of waiting calls from a group's state and events.
+//! Derives the results of waiting API calls, such as `resign`, from a group's state and events.
 
 use std::sync::Arc;
 
@@ -137,7 +137,7 @@ fn proclaim_outcome(
     (!group.holds_lease(lease)).then(|| Err(ProclaimError::Lost(cause())))
 }
 
-/// The index of the record that carries the proclaimed value.
+/// The index of the log entry that carries the application's replicated (proclaimed) value.
 fn proclaimed_at(events: &[Event]) -> Option<u64> {
     events.iter().find_map(|event| match event.kind {
         EventKind::RecordAppended { id, cause: RecordCause::Proclaim, .. } => Some(id.index),

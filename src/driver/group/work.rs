@@ -1,4 +1,5 @@
-//! Decides when a group's work may start, and which calls get the guard.
+//! Decides when a group's work (the application's leader-only code) may start, and which waiting
+//! API calls get the term's guard. The work has ended when the last of them drops that guard.
 
 use std::sync::Arc;
 
@@ -104,7 +105,6 @@ impl Group {
         }
     }
 
-    /// Whether work runs, or a call waits for leadership.
     pub(in crate::driver) fn is_wanted(&self) -> bool {
         self.work.is_some() || self.waiters.iter().any(Waiter::wants_leadership)
     }

@@ -1,4 +1,5 @@
-//! The guard that keeps a leadership alive for its work, and its delivery to waiting calls.
+//! The guard: a reference-counted token that all of the application's work in one term holds. The
+//! driver sends it to each API call that waits to lead, and a call *claims* it by accepting it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,7 +9,7 @@ use crate::message::Identity;
 use crate::observer::RunningWork;
 use crate::types::Term;
 
-/// The group that has issued a guard.
+/// The channel back to the group that has issued a guard.
 pub(crate) trait Issuer: std::fmt::Debug + Send + Sync {
     /// The last holder has dropped the guard of that term.
     fn end_work(&self, term: Term);
@@ -23,9 +24,7 @@ pub(crate) struct Guard {
     pub(crate) lease: Arc<LeaseCell>,
     issuer: Arc<dyn Issuer>,
     pub(crate) running_work: Arc<RunningWork>,
-    /// A call has accepted the guard.
     claimed: AtomicBool,
-    /// Dropping the guard has no effect.
     is_disarmed: bool,
 }
 

@@ -1,4 +1,12 @@
-//! One leadership's lease as its work sees it: atomics that the driver writes and guards read.
+//! One leadership's lease, in atomics that the driver writes and the work (the application's
+//! leader-only code) reads. It ends in two stages, which may coincide. Neither is ever undone.
+//!
+//! 1. *Revoked*: the work is asked to stop. `holds` is false, `cause` is set and `token` is
+//!    cancelled. The leader still renews the lease while the work finishes (*drains*).
+//! 2. *Lost*: the lease is gone, or the drain limit has passed. `is_held` is false, `loss` is set
+//!    and `loss_token` is cancelled.
+//!
+//! Ids such as E11 are rules in src/properties.md.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -18,7 +26,6 @@ use crate::types::{Term, Time, TraceContext, nanos};
 /// which a container's CPU limit can stop the observer thread.
 const ELECTION_CONTEXT_WAIT: Duration = Duration::from_millis(250);
 
-/// The stage of a leadership, from the point of view of its work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
     /// The lease is valid.
@@ -29,8 +36,7 @@ pub(crate) enum Phase {
     Expired,
 }
 
-/// The lease of one term. Only the driver extends it. A reader, the watchdog or the driver latches
-/// its end, whichever sees it first, and that is never undone.
+/// Only the driver extends the lease. A reader, the watchdog or the driver may latch its end.
 #[derive(Debug)]
 pub(crate) struct LeaseCell {
     pub(crate) term: Term,
@@ -40,9 +46,10 @@ pub(crate) struct LeaseCell {
     clock: Clock,
     /// Nanoseconds between the work's deadline and the lease's end. Varies with the lease length.
     margin: AtomicU64,
+    /// When all former leaders' leases have ended. `u64::MAX` until the no-op is committed.
     begin: AtomicU64,
     end: AtomicU64,
-    /// Latched once the lease is found invalid (E6).
+    /// Latched once the lease is revoked or found invalid (E6).
     over: AtomicBool,
     /// The user has resigned. The core learns it from a command and not from `over`, so that
     /// earlier commands are handled first.
@@ -51,13 +58,10 @@ pub(crate) struct LeaseCell {
     pending_commands: AtomicUsize,
     cause: OnceLock<LossCause>,
     token: CancellationToken,
-    /// Why the lease cannot be relied on any more. A request to stop leaves this empty: the leader
-    /// renews its lease while the work drains.
     loss: OnceLock<LossCause>,
-    /// Cancelled once `loss` is set.
     loss_token: CancellationToken,
     phase: watch::Sender<Phase>,
-    /// The time that work gets to end once it was asked to.
+    /// The time that the work gets to finish once it is asked to stop.
     drain_limit: Duration,
     /// The longest wait for the lease to end after the drain limit. The lease of a single member
     /// needs no acknowledgement, and never ends.
@@ -162,13 +166,13 @@ impl LeaseCell {
         }
     }
 
-    /// Whether the lease is held at `now`, even if it is being given up. `false` is final.
+    /// Whether the lease is not lost at `now`, even if it is revoked. `false` is final.
     pub(crate) fn is_held(&self, now: Time) -> bool {
         self.check_loss(now, self.end());
         self.loss().is_none()
     }
 
-    /// Makes every guard invalid at once. The caller then tells the driver.
+    /// Asks the work to stop at once, because the user resigns. The caller then tells the driver.
     pub(crate) fn resign(&self) {
         self.begin_drain(self.now(), LossCause::Resigning);
         self.resigned.store(true, Ordering::Release);
@@ -238,7 +242,7 @@ impl LeaseCell {
         now.since(Time(self.revoked_at.load(Ordering::Acquire)))
     }
 
-    /// When handles still held become invalid: at the drain limit, or at the lease's end if later.
+    /// When undropped `Leadership`s become invalid: the later of drain limit and lease end.
     pub(super) fn abandoned_at(&self) -> Time {
         match Time(self.revoked_at.load(Ordering::Acquire)) {
             Time::NEVER => Time::NEVER,
@@ -267,12 +271,10 @@ impl LeaseCell {
         }
     }
 
-    /// Sets the trace context of the election. The first one is kept.
     pub(crate) fn set_election(&self, election: TraceContext) {
         let _ = self.election.set(election);
     }
 
-    /// The trace context of the election; none until it is known.
     pub(crate) fn election(&self) -> TraceContext {
         self.election.get().copied().unwrap_or_default()
     }
@@ -296,7 +298,7 @@ impl LeaseCell {
         self.clock.now()
     }
 
-    /// Whether the lease is valid at `now`. `false` is final.
+    /// Whether the lease is valid at `now`, and the work was not asked to stop. `false` is final.
     pub(crate) fn holds(&self, now: Time) -> bool {
         if self.has_resigned() {
             return false;
@@ -324,6 +326,7 @@ impl LeaseCell {
         self.begin.load(Ordering::Acquire) <= now.0
     }
 
+    /// Whether the lease was revoked or found invalid. `resign` alone does not set this.
     pub(crate) fn is_over(&self) -> bool {
         self.over.load(Ordering::Acquire)
     }

@@ -1,7 +1,13 @@
-//! Sessions: one for each call of `while_leader` or `campaign` that leads.
+//! A session is one call of `while_leader` or `campaign` while it leads. *The work* is the code
+//! that the application runs under it. Ids such as E11 are rules in src/properties.md.
 //!
-//! All sessions of a term share one guard. A session ends when its owner drops it, or when the
-//! leadership ends. `Leadership` clones that do not own it keep nothing alive, and become invalid.
+//! All sessions of a term share one `Guard`, whose drop tells the driver that the work has ended. A
+//! session ends when its owner drops it, or when the leadership ends. `Leadership` clones that do
+//! not own it keep nothing alive, and become invalid.
+//!
+//! A leadership ends in two stages. First the work is *asked to stop*: see `holds`, `cause`,
+//! `token` and `lost`. It may then finish (*drain*) under a lease that is still renewed. Then the
+//! *lease is gone*: see `holds_lease`, `loss`, `loss_token` and `lease_lost`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
@@ -23,7 +29,7 @@ use crate::types::{Millis, Time, whole_millis};
 /// Work that delays the end of a leadership for this long is logged.
 const SLOW_DRAIN_LOG_AFTER: Duration = Duration::from_secs(1);
 
-/// The interval at which stalled work is checked for a sign of life.
+/// The interval at which stalled work is checked for new progress.
 const STALL_POLL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
@@ -39,7 +45,7 @@ pub(crate) struct Session {
     /// The work's outcome, if known before the session ends. The first is kept.
     work_end: OnceLock<WorkEnd>,
     cause: OnceLock<LossCause>,
-    /// The headers that identify the leadership in messages, cached once the election is known.
+    /// The headers that identify this leadership in the application's outgoing messages, cached.
     pub(crate) carried: OnceLock<Vec<(String, String)>>,
     #[cfg(feature = "telemetry")]
     pub(crate) open_spans: super::open_spans::OpenSpans,
@@ -52,9 +58,9 @@ pub(crate) struct Session {
     slow_drain_logged: AtomicBool,
     running_work: Arc<RunningWork>,
     liveness: Arc<Liveness>,
-    /// The work timeout, and the response to a stall.
+    /// The longest time that the work may report no progress, and the response to such a stall.
     timeout: Option<(Duration, OnStall)>,
-    /// The owner, if users hold handles that they may forget to drop.
+    /// Set only for `campaign`: the owner, shared by `Leadership`s that the user may never drop.
     handles: Option<Weak<OwnedSession>>,
 }
 
@@ -74,8 +80,8 @@ impl OwnedSession {
         OwnedSession(session)
     }
 
-    /// Starts a session for `campaign`. The user's handles share it, and become invalid at the
-    /// drain limit after leadership is given up.
+    /// Starts a session for `campaign`. The user's `Leadership` handles share it, and become
+    /// invalid at the drain limit after leadership is given up.
     pub(crate) fn of_handles(
         handle: &Handle,
         guard: Arc<Guard>,
@@ -152,12 +158,12 @@ impl Session {
         );
     }
 
-    /// Whether the session is open and the lease is valid. `false` is final.
+    /// Whether the session is open, the lease valid and no stop requested. `false` is final.
     pub(crate) fn holds(&self, now: Time) -> bool {
         !self.over.load(Ordering::Acquire) && self.lease.holds(now)
     }
 
-    /// Whether the session is open and the lease is held, even if it is being given up.
+    /// Whether the session is open and the lease not gone, even if the work was asked to stop.
     pub(crate) fn holds_lease(&self) -> bool {
         // Read `over` last: the end of the session is what lets the successor begin.
         self.lease.is_held(self.lease.now()) && !self.over.load(Ordering::Acquire)
@@ -181,7 +187,7 @@ impl Session {
         if self.over.load(Ordering::Acquire) { Time::ZERO } else { self.lease.valid_until() }
     }
 
-    /// Why the leadership is over or being given up, once it is.
+    /// Why the work was asked to stop or the session ended, once either has happened.
     pub(crate) fn cause(&self) -> Option<LossCause> {
         self.lease.cause().or(self.cause.get().copied())
     }
@@ -197,12 +203,11 @@ impl Session {
         self.cause().unwrap_or(LossCause::Stopped)
     }
 
-    /// Records a sign of life of the work.
     pub(crate) fn record_progress(&self) {
         self.liveness.renew(self.lease.now());
     }
 
-    /// When the work is stalled, unless it gives another sign of life.
+    /// When the work counts as stalled, unless it reports progress before then.
     fn stalls_at(&self) -> Time {
         self.timeout.map_or(Time::NEVER, |(limit, _)| self.liveness.alive_at() + limit)
     }
@@ -225,6 +230,7 @@ impl Session {
         if stalled { now + limit.min(STALL_POLL) } else { until }
     }
 
+    /// `holds` is true if the stall begins, and false if it ends.
     fn report_stall(&self, now: Time, holds: bool, on_stall: OnStall) {
         let silent_for = whole_millis(now.since(self.liveness.alive_at()));
         let work_term = self.lease.term;
@@ -239,7 +245,6 @@ impl Session {
         let _ = self.work_end.set(end);
     }
 
-    /// Records that the work was polled after it was asked to end.
     pub(crate) fn mark_polled(&self) {
         self.was_polled.store(true, Ordering::Relaxed);
     }
@@ -272,7 +277,6 @@ impl Session {
         });
     }
 
-    /// Whether the session belongs to that handle's group and driver.
     pub(crate) fn is_of(&self, handle: &Handle) -> bool {
         self.group == handle.group && self.mail.is_same(&handle.mail)
     }

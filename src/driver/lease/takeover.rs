@@ -1,4 +1,4 @@
-//! A leadership's predecessor, and the time between the two.
+//! Records the previous leader and the gap until this leader's work began, for telemetry.
 
 use std::collections::HashSet;
 use std::sync::{Mutex, OnceLock};
@@ -10,7 +10,7 @@ use crate::types::Time;
 #[derive(Debug)]
 #[cfg_attr(not(feature = "agent"), allow(dead_code, reason = "only tasks read it"))]
 pub(crate) enum Predecessor {
-    /// The group has had none.
+    /// The group has had no leader before.
     None,
     /// There was one, but it has not contacted this node since this node started.
     Unheard,
@@ -24,7 +24,7 @@ pub(crate) struct Takeover {
     pub(crate) predecessor: OnceLock<Predecessor>,
     /// When its first work began, by the lease's clock and by the wall clock.
     pub(crate) work_began: OnceLock<(Time, SystemTime)>,
-    /// Hashes of the tasks that this leadership has taken over.
+    /// Hashes of the agent tasks (feature `agent`) that this leader took over from a former one.
     #[cfg_attr(not(feature = "agent"), allow(dead_code, reason = "only tasks read it"))]
     tasks: Mutex<HashSet<u64>>,
 }

@@ -1,4 +1,5 @@
-//! API calls that wait for an outcome in the core.
+//! API calls that wait for an outcome in the Raft core. `lease` identifies the leadership in which
+//! a call was made, and a *record* is the replicated log entry.
 
 use std::sync::Arc;
 
@@ -56,7 +57,6 @@ impl Waiter {
         matches!(self, Waiter::Lead { caller, .. } if !caller.is_gone())
     }
 
-    /// Whether the call has been cancelled.
     pub(crate) fn is_gone(&self) -> bool {
         match self {
             Waiter::Lead { caller, .. } => caller.is_gone(),

@@ -1,4 +1,4 @@
-//! Ends work with its lease, even if the driver or its runtime is blocked.
+//! Stops the application's leader-only work when its lease ends, even if the driver is blocked.
 //!
 //! One thread per process waits for the next lease to end. A blocked or dead driver renews no
 //! lease, so the last published end applies. A renewed lease is checked about once per lease

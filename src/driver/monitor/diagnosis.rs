@@ -1,4 +1,5 @@
-//! Derives a group's readiness and conditions from the peer table and the core's steps.
+//! Derives a group's readiness and conditions (lasting problems, such as `no_quorum`) from the peer
+//! table and the core's steps. A *record* is the replicated log entry that lists the members.
 
 mod anomalies;
 mod certificates;
@@ -172,7 +173,6 @@ impl Diagnosis {
         }
     }
 
-    /// Records since when the work here has been stalled, if it is.
     pub(crate) fn record_work(&mut self, stalled_since: Option<Time>) {
         self.is_stale |= self.symptoms.record_work(stalled_since);
     }

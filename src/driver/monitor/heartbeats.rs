@@ -13,11 +13,10 @@ use crate::types::{NodeId, Term, Time, TraceContext};
 /// A silence longer than this many heartbeat intervals is a gap.
 const GAP: u32 = 2;
 
-/// The limit on the sampled requests of one round.
 const SAMPLED_MAX: usize = 64;
 
-/// A follower sends its wall clock unasked at this interval: twice per lifetime of `clocks_differ`.
-/// Not in every reply, since a repeated reply is sent in a short form.
+/// The interval at which a follower sends its wall clock unasked: twice per lifetime of the
+/// condition `clocks_differ`. Not in every reply, since a repeated reply is sent in a short form.
 const SEND_CLOCK_EVERY: Duration = Duration::from_secs(4);
 
 #[derive(Debug)]
@@ -74,7 +73,7 @@ pub(crate) struct ClockReading {
 }
 
 impl ClockReading {
-    /// A retransmitted packet delays one direction only, which looks like an offset.
+    /// Whether the offset exceeds the round trip. A one-way delay also looks like an offset.
     pub(crate) fn is_significant(self) -> bool {
         self.offset.size() > 2 * self.error
     }

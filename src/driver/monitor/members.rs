@@ -1,4 +1,5 @@
-//! Builds the status of all members from the peer table, and decides when to publish it.
+//! Builds the status of all members from the peer table, and decides when to publish it. A member
+//! on *standby* is drained or a witness: it votes, but runs none of the application's work.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,6 @@ pub(crate) struct MemberMonitor {
     running_work: Arc<RunningWork>,
 }
 
-/// The state of this node's disk and application.
 #[derive(Debug, Default)]
 struct OwnState {
     disk_latency: Option<Duration>,
@@ -114,8 +114,8 @@ impl MemberMonitor {
     }
 
     /// Returns the status text if it is due to be sent to the leader. It is resent each second,
-    /// since replies get lost and leaders change. A member on standby sends it with every reply,
-    /// since a new leader of release b7a8ccd has no other way to recognise it.
+    /// since replies get lost and leaders change. A member on standby sends it with every reply: a
+    /// new leader that runs the last release (b7a8ccd) has no other way to recognise it.
     pub(crate) fn status_to_send(&mut self, now: Time) -> Option<Arc<str>> {
         let status = self.own.status.as_ref()?;
         let was_sent = self.own.status_sent.is_some_and(|sent| now.since(sent) < PUBLISH_EVERY);

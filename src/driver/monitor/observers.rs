@@ -1,6 +1,5 @@
 //! Feeds the observers and queries the trace propagator. Both run on their own thread, so that no
-//! heartbeat waits for user code or for a blocked log. The loop flushes its items once per
-//! iteration.
+//! heartbeat waits for user code or a blocked log. The loop flushes its items once per iteration.
 //!
 //! A traced request needs its context from the propagator. Its task waits for that for at most
 //! [`context_max`]. After a timeout, requests leave without a context until the observers have
@@ -76,7 +75,6 @@ pub(crate) struct Observed<'a> {
     pub(crate) heartbeats: &'a mut HeartbeatSampler,
 }
 
-/// A unit of work for the observer thread.
 enum Item {
     Event(Event),
     Notice(Notice),

@@ -1,4 +1,4 @@
-//! A group's public view, and its stream of events.
+//! A node's public view of its election group (leader, term and role), and its stream of events.
 
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -21,7 +21,7 @@ pub struct View {
     /// The value that the leader advertises
     /// ([`ElectorBuilder::advertise`](crate::ElectorBuilder::advertise)).
     pub advertised: Option<Arc<str>>,
-    /// The term.
+    /// The current Raft term, as this node knows it.
     pub term: Term,
     /// The role of this node.
     pub role: Role,
@@ -36,7 +36,7 @@ pub struct View {
     pub election_id: Option<Arc<str>>,
 }
 
-/// The cause of a change of the [`View`].
+/// The reason why a node's [`View`] of its leader, term or role last changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Cause {
@@ -44,13 +44,13 @@ pub enum Cause {
     Started,
     /// The node began to campaign.
     Campaigning(Trigger),
-    /// The node was elected, and is not established yet.
+    /// The node won the election, but has not committed an entry in its term yet.
     Elected,
-    /// The node is established as leader: its no-op is committed.
+    /// The node leads, and has committed the first entry of its term (the no-op).
     Established,
     /// The node began to follow a leader.
     LeaderFound,
-    /// The leader is lost.
+    /// The node no longer has a leader to follow, for this reason.
     LeaderLost(LossOfLeader),
     /// The node's own leadership ended.
     LeadershipEnded(LeadershipEnd),
@@ -100,7 +100,6 @@ impl Cause {
     }
 }
 
-/// Publishes the view of a node, if it has changed.
 pub(crate) fn publish(
     node: &Node,
     events: &[Event],
@@ -189,8 +188,8 @@ impl ViewWatch {
     }
 }
 
-/// A stream of events. A reader more than 1,024 events behind loses the oldest, and
-/// [`Events::dropped`] counts them.
+/// A stream of one node's election events. A reader more than 1,024 events behind loses the oldest,
+/// and [`Events::dropped`] counts them.
 #[derive(Debug)]
 pub struct Events {
     /// `None` if the node had stopped before.
@@ -212,7 +211,7 @@ impl Events {
         }
     }
 
-    /// The next event; `None` once the node has stopped.
+    /// Waits for the next election event. Returns `None` once the node has stopped.
     pub async fn next(&mut self) -> Option<Arc<Event>> {
         loop {
             match self.receiver.as_mut()?.recv().await {
@@ -225,7 +224,7 @@ impl Events {
         }
     }
 
-    /// Returns the number of events that this reader has lost.
+    /// Returns the number of events that this reader has missed because it fell behind.
     #[must_use]
     pub fn dropped(&self) -> u64 {
         self.dropped

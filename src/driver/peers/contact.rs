@@ -1,4 +1,4 @@
-//! The outcome of the latest call to each node, and whether its round trip is too long.
+//! The outcome of the latest call to each node, and its *distance*: the round trip of a pre-vote.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,7 +61,6 @@ impl Peers {
         }
     }
 
-    /// Records the outcome of a call.
     pub(crate) fn record_outcome(&mut self, now: Time, name: &NodeId, cause: PeerCause) {
         self.record_reach(now, name, &cause);
         let has_answered = cause == PeerCause::Answers;
@@ -148,7 +147,6 @@ impl Peers {
         self.contact(name).map_or(PeerCause::Untried, |contact| contact.cause.clone())
     }
 
-    /// Returns a node's address, and the outcome of the latest call to it.
     pub(crate) fn state_of(&self, name: &NodeId) -> PeerState {
         self.state_with(name, self.row(name).map_or(PeerCause::Untried, Peer::outcome))
     }

@@ -1,4 +1,4 @@
-//! A leader's data on its followers: their gauges, and how long each has been healthy.
+//! A leader's data on its followers: their metrics (gauges), and how long each has been healthy.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Detects lost and regained members, and measures round trips for signs of life.
+//! Detects members that become unreachable (*lost*) or reachable again (*regained*), and measures
+//! round trips for *signs of life*: the periodic reports of this member's state.
 
 use std::time::Duration;
 
@@ -16,7 +17,6 @@ pub(crate) const ROUND_TRIPS_MAX: u32 = 9;
 const LOSSES_BURST: u32 = 10;
 const LOSSES_EVERY: Duration = Duration::from_secs(10);
 
-/// The reachability of another member.
 #[derive(Debug, Default)]
 pub(super) struct Reach {
     votes: bool,

@@ -1,9 +1,9 @@
 //! The members' addresses: the configured list, and those that `add_member` has set since.
 //!
-//! A set address has a version. Requests carry these addresses, and each member keeps the highest
+//! A set (*learned*) address has a version. Requests carry these, and each member keeps the highest
 //! version. It overrides the list until the list names it, or names an address that is new to this
 //! member, which means that the operator has edited it. From then on the list wins, even after a
-//! rollback. Addresses are not in the record: no safety rule depends on them (D1).
+//! rollback. Addresses are not in the Raft log: no safety rule depends on them (D1).
 
 mod stored;
 
@@ -19,11 +19,12 @@ use crate::record::MEMBERS_MAX;
 use crate::transport::{ADDRESSES_LEN_MAX, AddressRule};
 use crate::types::NodeId;
 
-/// The time to listen before a bootstrap if nodes join by themselves, which needs DNS lookups.
+/// The time to listen for an existing cluster if an `AddressRule` is set, which needs DNS lookups.
 pub(crate) const LISTEN_TIME_WITH_RULE: Duration = Duration::from_secs(2);
 
 pub(crate) use stored::AddressStore;
 
+/// The limit on the former addresses that are remembered for one node.
 const SUPERSEDED_MAX: usize = 16;
 
 #[derive(Debug)]
@@ -66,7 +67,6 @@ impl Addresses {
         self.in_force(node).map(|learned| learned.address.clone()).or_else(|| self.configured(node))
     }
 
-    /// Returns the addresses of all listed and learned nodes.
     pub(crate) fn all(&self) -> BTreeMap<NodeId, Arc<str>> {
         let known = |node: &NodeId| Some((node.clone(), self.of(node)?.into()));
         self.listed.keys().chain(self.learned.keys()).filter_map(known).collect()
@@ -162,8 +162,7 @@ impl Addresses {
     }
 
     /// Encodes the addresses for requests, newest first: `d=host:port,@version,b=host:port`. Older
-    /// releases skip the versions. Empty until one is learned. Also returns the nodes that did not
-    /// fit.
+    /// releases skip the versions. Empty until one is learned. Also returns the nodes left out.
     pub(crate) fn encode(&self, is_member: impl Fn(&NodeId) -> bool) -> (String, Vec<NodeId>) {
         let (mut text, mut left_out) = (String::new(), Vec::new());
         if self.learned.is_empty() {

@@ -29,7 +29,7 @@ pub(crate) struct Announcement {
 struct DeliveryState {
     /// The first request that carried the value.
     first_request: Option<RequestId>,
-    /// The start id of the process that has acknowledged the value.
+    /// The run of the member's process that has acknowledged the value. A restart changes it.
     confirmed_by: Option<StartId>,
 }
 
@@ -97,7 +97,6 @@ impl Advertisement {
         }
     }
 
-    /// Returns the current leader's value.
     pub(crate) fn of_leader(&self, node: &Node) -> Option<&Arc<str>> {
         let leader = node.leader()?;
         if *leader == node.config().node {

@@ -1,4 +1,4 @@
-//! Tracks the nodes that want to join. A non-member asks to join by probing the members.
+//! Tracks the non-members that ask to join. They do so with a probe: a pre-vote with no log entry.
 
 use std::time::Duration;
 
@@ -23,7 +23,6 @@ pub(crate) struct Applicant {
 
 #[cfg(test)]
 impl Applicant {
-    /// Returns an unauthenticated applicant.
     pub(crate) fn unauthenticated(node: NodeId) -> Applicant {
         Applicant { node, is_authenticated: false, asked_at: Time::ZERO }
     }

@@ -1,4 +1,5 @@
-//! Decides whether a group without a record takes part in a bootstrap.
+//! Decides whether a group that has no record (the replicated log entry that lists the members)
+//! takes part in a bootstrap, which creates the first one.
 //!
 //! The core asks only the listed nodes, and the list may be older than the cluster. So a member
 //! first listens for other nodes, and never bootstraps once one has shown a record. A new group
@@ -12,7 +13,7 @@ use crate::node::{Consent, Node};
 use crate::record::Record;
 use crate::types::{NodeId, Time};
 
-/// A running member redials a peer within 0.4 election timeouts, and within half a second.
+/// The longest time to listen. A running member redials within 0.4 election timeouts and 0.5 s.
 const LISTEN_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// The bootstrap state that all groups of a member share.
@@ -90,8 +91,8 @@ impl Bootstrap {
         }
     }
 
-    /// Chooses the group whose members a new group gets. Every member chooses the same: the first by
-    /// name of those whose record is known to be committed.
+    /// Chooses the group whose members a new group gets. Every member chooses the same: the first
+    /// by name of those whose record is known to be committed.
     pub(crate) fn review<'a>(
         &mut self,
         mut groups: impl Iterator<Item = (&'a Node, &'a [NodeId])> + Clone,

@@ -1,4 +1,4 @@
-//! The lifecycle of one group's work: its state, its recent failures, and when it may start again.
+//! Tracks a group's work (the leader-only user code): its state, failures and next start.
 //!
 //! After a failure, leadership moves on at once. The next leader backs off only if its own work has
 //! been failing. So a healthy member never waits, and more members do not mean more attempts.
@@ -10,10 +10,10 @@ use crate::driver::command::{EndedRun, WorkEnd};
 use crate::observer::{FailedRun, RunningWork, WorkFailure, WorkState, WorkSummary};
 use crate::types::{Term, Time};
 
-/// The backoff after the first failure of work. It doubles with each further failure in the group,
-/// and the time that the failed run took counts towards it.
+/// The delay before a leader's work is retried after its first failure. It doubles with each
+/// further failure in the group, and the time that the failed run took counts towards it.
 pub const RETRY_MIN: Duration = Duration::from_millis(100);
-/// The longest backoff: work that fails on every member is tried at most 12 times a minute.
+/// The longest delay before failed work is retried: at most 12 tries a minute if it always fails.
 pub const RETRY_MAX: Duration = Duration::from_secs(5);
 /// For this long, a failure ranks a member behind the others, and makes the next one a repeat.
 const RECENT: Duration = Duration::from_secs(600);
@@ -59,7 +59,6 @@ struct Streak {
     stable_since: Option<(Term, Time)>,
 }
 
-/// The current activity of a group's work.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Activity {
     Running,

@@ -1,4 +1,5 @@
-//! Times the automatic transfers: from a drained member or a witness, after failures, and failback.
+//! Times the automatic leadership transfers: from a member on *standby* (drained or a witness, so
+//! it runs no work), after failed work, and *failback* to a member of higher priority.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -19,6 +20,7 @@ const ROTATION_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Failback {
+    /// The stable period: how long the preferred member must have been healthy.
     pub(crate) after: Duration,
     /// Priorities were raised by less than the member count, to spread the groups over the members.
     pub(crate) is_spread: bool,
@@ -93,7 +95,7 @@ impl Maintenance {
         node.leader().filter(|leader| is_campaign && is_third(leader)).cloned()
     }
 
-    /// Returns the member that sent such a probe, if a handover is due. Doubles the next wait.
+    /// Returns `asked_by` if a leader on standby should hand over now. Doubles the next wait.
     pub(crate) fn take_rotation(&mut self, now: Time, node: &Node) -> Option<NodeId> {
         let wait = match self.rotated {
             Some((at, waited)) if now.since(at) < ROTATION_MAX * 10 => ROTATION_MAX.min(waited * 2),

@@ -15,7 +15,7 @@ use crate::node::{Input, Node};
 use crate::types::Time;
 
 const STABLE_PERIOD_MIN: Duration = Duration::from_secs(10);
-/// The stable period for such a successor.
+/// The stable period for a new leader whose predecessor had just used a shortened interval.
 const SUCCESSOR_STABLE_PERIOD: Duration = Duration::from_secs(1);
 const STABLE_PERIOD_MAX: Duration = Duration::from_secs(3600);
 /// The interval is at least this multiple of the longest observed delay.
@@ -30,9 +30,7 @@ pub(crate) struct Pace {
     delay_max: Duration,
     /// When the newest round of this leadership was sent.
     round: Option<Time>,
-    /// The interval is shorter than configured.
     is_shortened: bool,
-    /// When `is_shortened` was last true.
     shortened_at: Option<Time>,
 }
 

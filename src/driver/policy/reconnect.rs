@@ -1,8 +1,8 @@
 //! Delays vote requests while this voter's reconnect to its leader is in progress.
 //!
 //! All followers lose their connections to a dead leader at once, and the first whose reconnect is
-//! refused campaigns (E2). A voter that is still reconnecting would reply that the leader is alive,
-//! and the election would have to start again. Replying later is always safe.
+//! refused campaigns (rule E2). A voter that is still reconnecting would reply that the leader is
+//! alive, and the election would have to start again. Replying later is always safe.
 
 use crate::event::Ballot;
 use crate::message::Request;
@@ -14,7 +14,7 @@ use crate::types::{NodeId, Time};
 pub(crate) struct Reconnect {
     /// The peer and the start time of the reconnect in progress.
     to: Option<(NodeId, Time)>,
-    /// Delayed requests and their deadlines. Bounded, since they still count against their lane.
+    /// Delayed requests and their deadlines. Bounded: they still count against the inbox's limit.
     held: Vec<(InboundRequest, Time)>,
 }
 
@@ -30,7 +30,7 @@ impl Reconnect {
     }
 
     /// Returns the end of the delay, if the reconnect decides the reply. It lasts one succession
-    /// slot, which is what a refusal would cost.
+    /// slot (the gap between two followers' campaigns), which is what a refusal would cost.
     pub(crate) fn holds_until(&self, node: &Node, request: &Request) -> Option<Time> {
         let (to, since) = self.to.as_ref()?;
         let decides = node.leader() == Some(to) && Ballot::of(request.body.kind()).is_some();

@@ -1,4 +1,5 @@
-//! Members that vote and run no work, and how the leader recognises them.
+//! Members on standby, which vote but never run the application's work: those that an operator has
+//! drained, and witnesses. Also how the leader recognises them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,8 +10,8 @@ use crate::types::truncated;
 
 /// Why a member runs no work, whatever its application wants.
 ///
-/// The leader learns it from the member's [`Willingness`]. Release b7a8ccd sends and reads `Idle`
-/// with a mark before the status text instead, so the mark is still written and read.
+/// The leader learns it from the member's [`Willingness`]. The last release (b7a8ccd) uses `Idle`
+/// and a status text that begins with a mark, such as `[drained]`, so that is still supported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Standby {
     Drained,

@@ -1,4 +1,5 @@
-//! Chooses the member that a leader hands over to.
+//! Chooses the member that a leader hands over to, by how likely it is to run the application's
+//! work. A member on *standby* (drained, or a witness) votes but runs none.
 
 use std::cmp::Reverse;
 
@@ -42,7 +43,7 @@ pub(crate) fn after_failure(node: &Node, peers: &Peers, is_first: bool) -> Optio
     able.max().map(|(_, name)| name).or_else(itself).cloned()
 }
 
-/// Returns a reachable voter that is in its restart quarantine.
+/// Returns a reachable voter that has restarted too recently to vote.
 pub(crate) fn quarantined(node: &Node) -> Option<NodeId> {
     let is_quarantined = |name: &&NodeId| {
         node.willingness_of(name) == Some(Willingness::Quarantined) && node.reaches(name)
@@ -54,7 +55,6 @@ pub(crate) fn is_willing(node: &Node, peers: &Peers, name: &NodeId) -> bool {
     suitability(node, peers, name) == Some(Suitability::Willing)
 }
 
-/// Whether the member has reported that it is drained or a witness.
 pub(crate) fn is_on_standby(node: &Node, peers: &Peers, name: &NodeId) -> bool {
     let state = peers.last_state(name);
     state

@@ -1,4 +1,5 @@
-//! Tells the core whether this member is willing to lead: it is fit, and a call waits or works.
+//! Tells the Raft core whether this member is willing to lead: the application reports itself
+//! healthy (*fit*), and an API call waits for leadership or runs work under it.
 
 use std::time::Duration;
 
@@ -37,7 +38,7 @@ impl WillingnessTracker {
         self.standby = standby;
     }
 
-    /// Reports `Idle` without delay, because the waiting call did not claim its guard.
+    /// Reports `Idle` without delay, because the waiting call did not accept the leadership.
     pub(crate) fn decline(&mut self, now: Time) {
         self.idle_at = now;
     }

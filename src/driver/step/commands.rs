@@ -1,4 +1,4 @@
-//! Executes the elector's commands.
+//! Executes the commands that the public API (`Elector`) and the leader's work send to a group.
 
 use std::sync::Arc;
 
@@ -172,7 +172,7 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Begins the shutdown. A disk admission in progress is completed first.
+    /// Begins the shutdown. If a member's new disk is being admitted to vote, that completes first.
     fn shut_down(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         self.group.begin_shutdown(now);

@@ -1,4 +1,5 @@
-//! Serves a group's deadline, starts its work, reports its willingness, and sends probes.
+//! Serves a group's deadline, starts its work (the leader-only user code), reports its willingness
+//! to lead, and sends probes: pre-votes that change no state, and only show who answers.
 
 use super::{GroupMut, HasLeft};
 use crate::driver::peers::{is_member, other_members};
@@ -45,7 +46,7 @@ impl GroupMut<'_> {
         Ok(())
     }
 
-    /// Gives the guard to the waiting calls, and tells the core if that starts the work.
+    /// Gives the leadership to the waiting API calls, and tells the core if that starts the work.
     pub(in crate::driver) fn drive_work(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         if self.group.resumes_shutdown(now) {
@@ -63,7 +64,6 @@ impl GroupMut<'_> {
         Ok(())
     }
 
-    /// Tells the core whether this member is willing to lead, if that has changed.
     pub(in crate::driver) fn drive_willingness(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         match self.group.willingness_input(now) {
@@ -83,9 +83,8 @@ impl GroupMut<'_> {
         }
     }
 
-    /// An added or moved member, which older lists lack, shows its record to a newly connected
-    /// peer: the peer may have lost its disk, and be about to bootstrap. If there is a leader, it
-    /// does that.
+    /// An added or moved member, which older lists lack, probes a newly connected peer to show that
+    /// the cluster exists: it may have lost its disk, and bootstrap. A leader, if any, does that.
     pub(in crate::driver) fn probe_if_added(&mut self, peer: &NodeId) {
         let node = &self.group.node;
         let is_added = node.config().join_existing || self.io.addresses.has_own();

@@ -1,4 +1,5 @@
-//! Starts the automatic transfers: from a drained member, a witness or failed work, and failback.
+//! Starts the automatic leadership transfers: after failed work, back to a member of higher
+//! priority (*failback*), and from a member on *standby* (drained or a witness: it runs no work).
 
 use super::{GroupMut, HasLeft};
 use crate::driver::error::{LossCause, TransferError};
@@ -102,7 +103,7 @@ impl GroupMut<'_> {
         choices.find(|name| peers.can_lead(node, name)).cloned()
     }
 
-    /// Just after an election, a better successor may not have answered yet.
+    /// Whether to stop waiting for a better successor, which may not have answered a new leader.
     fn is_final_choice(&self, successor: Option<&NodeId>) -> bool {
         let node = &self.group.node;
         successor.is_some_and(|to| succession::is_willing(node, &self.group.peers, to))

@@ -42,8 +42,8 @@ impl GroupMut<'_> {
         let MemberChange { change, node, caller, .. } = request;
         let lease = self.group.lease_in(None);
         if let (true, Some(lease)) = (is_move, &lease) {
-            // Members store an address before a record that comes with it. So a quorum has the
-            // address once a record is committed, even one that changes nothing.
+            // Members store an address before the log entry that comes with it. So a quorum has the
+            // address once an entry is committed, even one that changes nothing.
             let value = self.group.node.newest_proposal().cloned().unwrap_or_default();
             self.group.wait(Waiter::Move { lease: lease.clone(), index: None, caller });
             return self.receive(Input::Proclaim(value));

@@ -1,4 +1,5 @@
-//! Feeds each input and output to the peer table, policies and monitors; publishes the diagnosis.
+//! Records each input and output of the Raft core in the peer table, policies and monitors. Then
+//! publishes the diagnosis: readiness, and conditions (lasting problems, such as `no_quorum`).
 
 use std::time::Duration;
 

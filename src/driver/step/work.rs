@@ -1,4 +1,5 @@
-//! Handles the end of work: records the outcome, and keeps or gives up the leadership.
+//! Handles the end of work (the leader-only user code): records the outcome, and keeps or gives up
+//! the leadership. Each API call that leads is one *run*. All runs of a term share one *guard*.
 
 use std::sync::Arc;
 
@@ -44,7 +45,7 @@ impl GroupMut<'_> {
         });
     }
 
-    /// Handles the end of all work of that term.
+    /// Handles the end of all work of that term, when its guard is dropped.
     pub(super) fn end_work(&mut self, term: Term) -> Result<(), HasLeft> {
         if !self.group.end_work(term) {
             return Ok(());

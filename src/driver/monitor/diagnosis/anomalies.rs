@@ -8,10 +8,11 @@ use crate::node::Node;
 use crate::observer::condition::{ConditionKind, PeerCause, TimingSeen, same_bootstrap};
 use crate::types::{NodeId, Time};
 
-/// An anomaly counts as a condition for this long.
+/// An anomaly is reported as a lasting problem (a condition) for this long after it was last seen.
 pub(super) const ANOMALY_TTL: Duration = Duration::from_secs(10);
+/// The limit on the anomalies that are kept, one per kind and sender.
 pub(super) const SENDERS_MAX: usize = 16;
-/// The limit on the timing fingerprints that are identified.
+/// The limit on the fingerprints (hashes of a peer's timing settings) that are traced to a timing.
 pub(super) const TIMINGS_MAX: usize = 4;
 /// The largest plausible rise of the term in one message.
 const TERM_JUMP_MAX: u64 = 1 << 32;

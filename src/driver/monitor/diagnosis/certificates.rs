@@ -1,4 +1,4 @@
-//! The conditions that the transport reports about this node's certificates.
+//! Turns the transport's reports of rejected or expiring TLS certificates into logged conditions.
 
 use std::time::Duration;
 
@@ -6,11 +6,12 @@ use super::conditions::{Finding, REPORT_EVERY};
 use crate::observer::DriverGauges;
 use crate::observer::condition::{CertificateReport, ConditionKind};
 
-/// A near expiry may last for two weeks, which is too long for a line every few seconds.
+/// The log interval for a near expiry. That may last two weeks: too long to log every few seconds.
 const EXPIRY_REPORT_EVERY: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Default)]
 pub(super) struct Certificates {
+    /// The version of the last report that was read.
     seen: u64,
     report: Option<Box<CertificateReport>>,
 }

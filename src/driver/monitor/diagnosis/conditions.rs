@@ -1,4 +1,5 @@
-//! Tracks the open conditions. Each is reported after its grace, then periodically, and at its end.
+//! Tracks the open conditions: lasting problems, such as `no_quorum`. Each is reported once it has
+//! lasted for its grace period, then periodically, and at its end.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,7 +84,6 @@ impl Conditions {
         }
     }
 
-    /// Watches the conditions that were reported and have not ended.
     pub(super) fn subscribe(&self) -> watch::Receiver<Vec<Condition>> {
         self.published.subscribe()
     }
@@ -148,7 +148,6 @@ impl Conditions {
         reports
     }
 
-    /// Opens or updates the finding's condition.
     fn open(&mut self, now: Time, finding: Finding) -> &mut Open {
         let Finding { kind, since, peers, detail, .. } = finding;
         let known = self.open.iter().position(|open| open.condition.kind == kind);

@@ -1,4 +1,5 @@
-//! Discovers an existing cluster: probes nodes that the core does not call, for a record.
+//! Discovers an existing cluster: finds the nodes that hold a record (the replicated member list).
+//! Nodes that the Raft core does not call get a probe, which is a pre-vote that changes no state.
 
 use std::time::Duration;
 

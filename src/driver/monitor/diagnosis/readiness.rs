@@ -1,4 +1,6 @@
-//! Computes whether a member is ready, and if not, why: see [`Unready`].
+//! Computes whether a member is ready, and if not, why: see [`Unready`]. The *record* is the
+//! replicated member list. The *quarantine* is the time after a restart in which a member does not
+//! vote. A *probe* is a pre-vote that only tests whether a peer answers.
 
 use crate::driver::peers::Peers;
 use crate::event::Role;
@@ -27,7 +29,6 @@ impl Readiness {
         Readiness { is_new, ..Readiness::default() }
     }
 
-    /// Records whether this node follows a leader, or leads and so has reached a quorum.
     pub(super) fn record_step(&mut self, node: &Node) {
         let leads = node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
         self.leader_seen |= leads || (node.role() == Role::Follower && node.leader().is_some());
@@ -159,7 +160,6 @@ fn reaches_quorum(node: &Node, peers: &Peers) -> bool {
     voters.filter(|member| is_reached(&member.node)).count() >= quorum(record.voters())
 }
 
-/// Whether the newest record lists this node.
 pub(super) fn is_listed(node: &Node) -> bool {
     let record = node.hard_state().record.as_ref();
     record.is_some_and(|record| record.member(&node.config().node).is_some())

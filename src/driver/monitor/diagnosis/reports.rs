@@ -1,4 +1,5 @@
-//! Builds a group's reports of conditions, and its signs of life (periodic state reports).
+//! Builds a group's reports for the journal and other observers: conditions (lasting problems) that
+//! begin or end, and *signs of life*, which are periodic reports of the member's state.
 
 use std::time::Duration;
 
@@ -24,9 +25,11 @@ pub(crate) struct Reports {
     groups: u32,
     /// This member leads, and its work has finished.
     pub(super) has_finished: bool,
+    /// When the next sign of life is due.
     alive_at: Time,
     /// When round trips are measured next.
     timed_at: Time,
+    /// The longest delay in serving a deadline since the last sign of life.
     stall: Duration,
     /// The conditions that hold, as they were reported last.
     conditions: Vec<Condition>,
@@ -64,7 +67,6 @@ impl Reports {
         is_timed
     }
 
-    /// Records how late the group's deadline is served.
     pub(crate) fn record_lag(&mut self, lag: Duration) {
         self.stall = self.stall.max(lag);
     }

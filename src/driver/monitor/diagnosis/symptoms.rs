@@ -1,4 +1,5 @@
-//! Tracks this node's own problems from its events, and derives the conditions that hold.
+//! Tracks this node's own problems from its events, and derives the conditions (lasting problems to
+//! log) that hold. The *record* is the replicated member list, *work* the leader-only user code.
 
 use std::time::Duration;
 
@@ -23,7 +24,6 @@ pub(super) struct Symptoms {
     /// The members say that this node is not a member.
     is_rejected: bool,
     storage_error: Option<String>,
-    /// The durations of the last two writes.
     writes: [Duration; 2],
     leaderless_since: Option<Time>,
     /// Since when this node has led without running work, and why.
@@ -84,7 +84,7 @@ impl Symptoms {
         self.is_rejected
     }
 
-    /// Returns all conditions that hold now.
+    /// Returns all conditions that hold now. `holders`: the nodes known to have a record.
     pub(super) fn findings(
         &self,
         node: &Node,

@@ -1,4 +1,4 @@
-//! The thread that runs the observers and the propagator. Any that panics is dropped.
+//! The thread that runs the user's observers and trace propagator. Any that panics is dropped.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,7 +25,6 @@ pub(super) struct ObserverThread {
     pub(super) observers: Vec<Box<dyn Observer>>,
     pub(super) propagator: Option<Box<dyn Propagator>>,
     pub(super) groups: Vec<(GroupId, Arc<Published>)>,
-    /// Holds the backlog counters.
     pub(super) driver_gauges: Arc<DriverGauges>,
 }
 
@@ -61,7 +60,6 @@ impl ObserverThread {
         }
     }
 
-    /// Calls `notify` on each observer, and drops those that panic.
     fn notify_all(&mut self, notify: impl Fn(&mut dyn Observer)) {
         self.observers.retain_mut(|observer| {
             let result = catch_unwind(AssertUnwindSafe(|| notify(&mut **observer)));
@@ -117,7 +115,6 @@ impl ObserverThread {
     }
 }
 
-/// Queries the propagator, and drops it if it panics.
 fn ask_propagator<T: Default>(
     propagator: &mut Option<Box<dyn Propagator>>,
     query: impl FnOnce(&mut dyn Propagator) -> T,

@@ -1,4 +1,4 @@
-//! Keeps learned addresses in the member's storage.
+//! Stores the member addresses that were learned at run time, so that they survive a restart.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
