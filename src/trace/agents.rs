@@ -1,4 +1,5 @@
-//! Analyses the exported spans of agents: request timelines, costs and the call graph.
+//! Analyses the exported spans of agents: request timelines, costs and the call graph. An *act* is
+//! one operation of an agent, such as a model call. A *request* is the acts of one job.
 //!
 //! ```
 //! use hustings::trace::Reader;
@@ -43,7 +44,7 @@ pub use stats::TaskStats;
 /// The longest parent chain that is followed. A corrupt trace may contain a cycle.
 const DEPTH_MAX: usize = 256;
 
-/// One operation of an agent. Nested spans of the same call are merged into one act.
+/// One operation of an AI agent, such as a model or tool call, read from the spans that record it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Act {
     /// The kind of operation.

@@ -1,4 +1,5 @@
-//! Explains incidents: merges the records of all members, finds the cause, and gives advice.
+//! Explains incidents: merges the records of all members, finds the cause, and gives advice. *The
+//! evidence* is all records that were read. An *era* is a term that had a leader.
 //!
 //! ```
 //! use hustings::trace::Reader;

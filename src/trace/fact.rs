@@ -102,7 +102,7 @@ pub struct SignOfLife {
     pub peers: Box<[Peer]>,
     /// The smallest election timeout in force.
     pub election_timeout: Duration,
-    /// The longest delay of its timers since the previous sign of life.
+    /// The longest delay of its timers since the previous report.
     pub stall: Duration,
     /// The codes of the conditions that hold now.
     pub conditions: Box<[Name]>,
@@ -349,7 +349,7 @@ pub enum Fact {
         /// The new leader.
         leader: Name,
     },
-    /// The user's work began under the node's term.
+    /// The application's leader-only work began in the node's current term.
     WorkStarted,
     /// The user's work ended.
     WorkEnded {
@@ -520,7 +520,7 @@ pub enum Fact {
         term: u64,
         /// The cause code: `drain_limit`, `lease_lost`.
         cause: Name,
-        /// The member's drain limit.
+        /// The time that the member allows work to finish after asking it to stop.
         drain_limit: Duration,
     },
     /// Work finished or failed.

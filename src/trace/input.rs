@@ -76,14 +76,14 @@ impl Reader {
         Reader::default()
     }
 
-    /// Also collects the acts of [`agents`](super::agents).
+    /// Also collects acts, the operations of [`agents`](super::agents), for `take_acts`.
     #[must_use]
     pub fn with_acts(mut self) -> Reader {
         self.span_reader.acts = Some(Collector::default());
         self
     }
 
-    /// Removes and returns the acts read so far, without duplicates.
+    /// Removes and returns the agent operations read so far, without duplicates. Needs `with_acts`.
     pub fn take_acts(&mut self) -> Vec<Act> {
         self.take_acts_and_notes().0
     }

@@ -1,4 +1,5 @@
-//! Parses journal lines: `{"v":2,"event":{...}}`. Version 1 has other names for some fields.
+//! Parses journal lines: `{"v":2,"event":{...}}`. Version 1 has other names for some fields. A
+//! journal is a member's event file. Its `run` lines name a process and give its wall-clock time.
 
 mod kind;
 mod scan;

@@ -1,4 +1,4 @@
-//! The position of the reader in its input, for sources and flaws.
+//! The file and line being read, for the sources of records and for flaws (read errors).
 
 use super::{Flaw, Name, Source, printable};
 

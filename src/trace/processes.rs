@@ -1,4 +1,4 @@
-//! Assigns records to processes, and processes to clusters.
+//! Assigns records (events read from a trace) to processes, and processes to clusters.
 //!
 //! Clusters with the same name differ in their bootstrap hash. A node lacks it at its first start,
 //! so its records are buffered until a later one has the hash, or the input ends.

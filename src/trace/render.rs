@@ -70,7 +70,7 @@ pub struct Timeline {
     has_untimed: bool,
 }
 
-/// Elections that are ready to be rendered.
+/// The elections of a trace, ready to be rendered as HTML, SVG or Mermaid.
 #[derive(Debug)]
 pub struct Chart {
     groups: Vec<GroupChart>,
@@ -121,7 +121,7 @@ impl Timeline {
         Timeline { part, histories, acts, far: Some(Vec::new()), has_untimed }
     }
 
-    /// Adds the acts of agents, which only the HTML page shows.
+    /// Adds the recorded operations of agents, which only [`Chart::html`] draws.
     pub fn add_acts(&mut self, acts: Vec<Act>) {
         self.acts.extend(acts);
     }
@@ -262,7 +262,8 @@ impl Chart {
         self.groups.iter().flat_map(|group| &group.elections).filter_map(Election::term).count()
     }
 
-    /// Returns the number of agent tasks on the page.
+    /// Returns the number of agent requests (tasks, and traces without one) in the time range
+    /// drawn. They come from [`Timeline::add_acts`], and only [`Chart::html`] shows them.
     #[must_use]
     pub fn tasks(&self) -> usize {
         self.groups.iter().map(|group| group.tasks.all).sum()

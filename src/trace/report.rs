@@ -1,4 +1,5 @@
-//! Parses the status reports of members: signs of life, peers, work and conditions.
+//! Parses what members report in journal lines and spans: periodic status (signs of life), lost
+//! peers, the outcome of leader-only work, and conditions (lasting problems).
 
 use std::time::Duration;
 

@@ -22,6 +22,7 @@ pub(super) struct Spans<'s> {
     pub(super) within: Within,
 }
 
+/// The kind of JSON value being visited: the top level, one of `WRAPPERS`, or a list of spans.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Within {
     Nothing,

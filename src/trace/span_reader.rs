@@ -1,4 +1,5 @@
-//! Converts exported `raft.*` spans and their events to records.
+//! Converts exported `raft.*` spans to records. A span gives a fact (a typed event) for its start,
+//! for its end, and for each of its events, where those apply.
 
 use std::time::Duration;
 

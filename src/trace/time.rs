@@ -11,7 +11,7 @@ use jiff::{Span, SpanRelativeTo, Timestamp};
 
 const SECOND: u64 = 1_000_000_000;
 const DAY: u64 = 86_400 * SECOND;
-/// The largest clock offset that is considered.
+/// The largest clock offset between nodes that is allowed for, in nanoseconds.
 const NEAR: u64 = 600 * SECOND;
 
 /// A time as given by a user; the message of [`NoTime`] lists the forms. It covers a range: `08:18`

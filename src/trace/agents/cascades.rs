@@ -1,4 +1,5 @@
-//! Finds the agents in which chains of errors and slowdowns began.
+//! Finds the agents in which chains of errors and slowdowns began. An agent's *own time* is its
+//! duration less its waits and its calls to other agents.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt;
@@ -46,7 +47,7 @@ struct Slowdown {
 }
 
 impl Cascades {
-    /// Finds the origins in `acts`.
+    /// Finds where errors and slowdowns began among `acts`, the recorded operations of agents.
     #[must_use]
     pub fn of(acts: &[Act]) -> Cascades {
         let above = Ancestors::of(acts);

@@ -1,4 +1,4 @@
-//! Collects acts in any order, connects them, and keeps one act for each real call.
+//! Collects acts (agent operations, read from spans), links them, and keeps one per real call.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -18,6 +18,7 @@ pub(in crate::trace) struct Collector {
     acts: Vec<Act>,
     /// Trace, id and parent of the other spans, which may lie between two acts.
     others: Vec<(u128, u64, u64)>,
+    /// Whether the limit was reported for other spans, for acts, and for notes.
     has_warned: [bool; 3],
     pub(in crate::trace) notes: Option<Notes>,
 }
@@ -96,6 +97,7 @@ impl Collector {
     }
 }
 
+/// For each act, the index of the nearest enclosing act.
 struct Tree(Vec<Option<usize>>);
 
 impl Tree {

@@ -1,4 +1,5 @@
-//! Converts a span to an act, by the GenAI, OpenLLMetry, OpenInference or task conventions.
+//! Converts a span to an act (one operation of an agent), by the attribute conventions of
+//! OpenTelemetry GenAI, OpenLLMetry, OpenInference, or the task spans of hustings.
 
 use super::{Act, Kind, Link};
 use crate::trace::name::Names;

@@ -42,7 +42,7 @@ pub struct Cost {
 }
 
 impl Costs {
-    /// Sums the costs of `acts`.
+    /// Sums the usage and cost of `acts`, the recorded operations of agents.
     #[must_use]
     pub fn of(acts: &[Act]) -> Costs {
         Costs::of_matching(acts, |_| true)
@@ -72,13 +72,13 @@ impl Costs {
         Costs { rows }
     }
 
-    /// All input and output tokens that are stated.
+    /// Returns the input and output tokens of all rows, as far as the spans state them.
     #[must_use]
     pub fn tokens(&self) -> [u64; 2] {
         self.sum().tokens
     }
 
-    /// All money, by currency.
+    /// Returns the money spent in all rows, by currency.
     #[must_use]
     pub fn total(&self) -> BTreeMap<Name, f64> {
         self.sum().money
@@ -92,7 +92,7 @@ impl Costs {
 }
 
 impl Cost {
-    /// Adds another sum.
+    /// Adds the calls, tokens, time and money of `other` to this total.
     pub fn merge(&mut self, other: &Cost) {
         self.calls += other.calls;
         self.failed += other.failed;

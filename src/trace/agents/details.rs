@@ -1,4 +1,4 @@
-//! A request with its plans and events, and with the work that it triggered.
+//! Adds events and triggered work to a request: the acts (agent operations) done for one job.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
@@ -21,6 +21,7 @@ pub struct RequestDetails<'a> {
     remarks: Vec<String>,
 }
 
+/// The index of the request that owns each span, and those of the requests in each trace.
 struct Owners {
     by_span: HashMap<(u128, u64), usize>,
     by_trace: HashMap<u128, BTreeSet<usize>>,
@@ -115,7 +116,7 @@ impl<'a> RequestDetails<'a> {
         &self.triggered
     }
 
-    /// Returns `events` and `notes`.
+    /// Returns a JSON object with the request's `events`, and `notes` on related requests.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let event = |note: &Note| {

@@ -1,4 +1,4 @@
-//! The call graph of agents, models and tools.
+//! Builds the call graph of agents, models and tools from acts (their recorded operations).
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Write as _;
@@ -25,7 +25,7 @@ pub struct Graph {
 /// An agent, a model or a tool.
 #[derive(Debug, Clone, Default)]
 pub struct Node {
-    /// The number of terms that it led.
+    /// The number of terms in which it assigned steps as leader.
     pub led: usize,
     /// Whether it is a model or a tool rather than an agent.
     pub is_asked: bool,

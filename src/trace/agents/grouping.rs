@@ -1,4 +1,5 @@
-//! Assigns acts to requests: one per task, and one for the rest of each trace.
+//! Groups acts (agent operations, read from spans) into requests: one per task, and one for the
+//! rest of each trace. A task is announced, its steps are awarded, and its outcome is reported.
 
 use std::collections::{BTreeMap, HashSet};
 use std::iter::successors;
@@ -90,6 +91,7 @@ fn lost_steps<'a>(acts: &'a [Act], task: &'a [usize]) -> impl Iterator<Item = Ra
     })
 }
 
+/// The acts of one task within one trace. `positions` are their indexes.
 struct Part<'a> {
     task: &'a Name,
     start: u64,

@@ -1,4 +1,4 @@
-//! Collects the plans, events, compensations and published states in agent spans.
+//! Collects notes: the plans, events, compensations (undo steps) and states in agent spans.
 
 use std::time::Duration;
 

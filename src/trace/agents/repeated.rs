@@ -16,7 +16,8 @@ pub struct RepeatedStep {
     pub step: Name,
     /// The worker of this attempt.
     pub worker: Name,
-    /// The leader ran it itself and was interrupted, so its work is lost. Another worker may have kept its result.
+    /// Whether its work is lost, because the leader ran the step itself and was interrupted.
+    /// Another worker may have kept its result.
     pub is_lost: bool,
     /// The time until its span ended or its leader was last heard, whichever is first, if known.
     pub ran: Option<Duration>,

@@ -1,4 +1,4 @@
-//! The timeline of one request.
+//! The timeline of one request: the acts (agent operations, read from spans) done for one job.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -9,7 +9,11 @@ use super::{Act, Cost, Kind, grouping};
 use crate::trace::explain::{Moment, spoken};
 use crate::trace::{Name, printable};
 
-/// A task, or the part of a trace that belongs to no task. `Display` gives its timeline.
+/// One job that agents worked on, with its operations ([`Act`]s) and timing. `Display` gives its
+/// timeline.
+///
+/// It holds all acts of one task, even across traces and leaders. The acts of a trace that have no
+/// task form one request of their own.
 #[derive(Debug, Clone)]
 pub struct Request {
     /// The trace id.
@@ -30,7 +34,7 @@ pub struct Request {
     pub acts: Vec<Act>,
 }
 
-/// Returns the requests by start time. A task that was submitted several times counts once.
+/// Groups `acts` into requests, by start time. A task submitted several times counts once.
 #[must_use]
 pub fn requests(acts: &[Act]) -> Vec<Request> {
     let copy = |positions: Vec<usize>| positions.into_iter().map(|at| acts[at].clone()).collect();

@@ -1,4 +1,4 @@
-//! Divides the time of a request into parts that add up.
+//! Divides the time of a request (a job of agents) into no leader, working, queued and other.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt;
@@ -26,11 +26,12 @@ pub struct Shares {
     /// Coordination, `wait` spans, and time that the trace does not explain.
     pub other: Duration,
     pub(super) other_waits: Duration,
+    /// The number of leader changes whose time without a leader was not recorded.
     unknown_gaps: usize,
 }
 
 impl Request {
-    /// Breaks down [`lasted`](Request::lasted).
+    /// Splits the request's duration into time queued, without a leader, working, and other.
     #[must_use]
     pub fn shares(&self) -> Shares {
         let (from, until) = (self.from.0, self.from.after(self.lasted).0);

@@ -10,6 +10,7 @@ use super::{Act, Cost, Kind, Request};
 use crate::trace::Name;
 use crate::trace::explain::{History, Moment, Spread};
 
+/// The time allowed for exporting spans. A leader's last ones may be lost with its process.
 const EXPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// Statistics of tasks. If no span has a task id, each trace counts as one task.
@@ -40,7 +41,8 @@ impl TaskStats {
         TaskStats::measure(requests, None)
     }
 
-    /// Like [`of`](Self::of), but uses `history` to see that a leader outlived a hanging step.
+    /// Computes the statistics of `requests`, and uses the election `history` to count a task as
+    /// stuck if its leader outlived a hanging step.
     #[must_use]
     pub fn during(requests: &[&Request], history: &History) -> TaskStats {
         TaskStats::measure(requests, Some(history))

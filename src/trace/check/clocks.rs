@@ -24,6 +24,7 @@ struct Exchange {
 #[derive(Debug)]
 pub(super) struct Clocks(Vec<Exchange>);
 
+/// A time on the clock of `process`, which is an index into `Group::processes`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Moment {
     pub(super) term: u64,

@@ -1,4 +1,4 @@
-//! Checks the leader of each term against the votes: S1 and S7.
+//! Checks that a term has at most one leader (rule S1), elected by a quorum of votes (S7).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

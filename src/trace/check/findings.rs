@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::trace::{Name, Source};
 
-/// The result of checking one rule.
+/// The result of checking one rule of the election protocol against a trace.
 #[derive(Debug, Clone)]
 pub struct Judgement {
     /// The rule id, such as `S1`.
     pub rule: &'static str,
-    /// The statement of the rule.
+    /// The rule in words, such as `a term has at most one leader`.
     pub says: &'static str,
     /// Whether it held.
     pub verdict: Verdict,
@@ -40,7 +40,7 @@ pub enum Verdict {
     Untold,
 }
 
-/// A violation.
+/// One violation of a protocol rule, with the records that prove it.
 #[derive(Debug, Clone)]
 pub struct Proof {
     /// A description of the violation.
@@ -49,7 +49,7 @@ pub struct Proof {
     pub sources: Vec<Source>,
 }
 
-/// Evidence that a trace lacks.
+/// Records that a trace lacks, and without which a protocol rule cannot be checked.
 #[derive(Debug, Clone)]
 pub struct Missing {
     /// A description of the evidence.

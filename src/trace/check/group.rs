@@ -1,4 +1,5 @@
-//! Collects the evidence of one group by term, and checks S8, L4 and D1.
+//! Collects one group's votes, candidacies and commits by term, and runs all checks. Rule ids such
+//! as S8 are stated in `findings::RULES`. A `usize` process or voter indexes `Group::processes`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -321,7 +322,7 @@ impl Group {
         }
     }
 
-    /// Checks S8.
+    /// Checks S8: no log entry is of a later term than its node.
     fn add_entry(&mut self, record: &Record, entry: LogId) {
         let Some(term) = record.term.filter(|_| record.state.is_some()) else { return };
         if entry.term <= term {
@@ -392,7 +393,7 @@ impl Group {
         !gaps.any(|(first, last)| (*first..=*last).contains(&term))
     }
 
-    /// Checks D1, and counts the processes for which S4 and S5 held.
+    /// Checks D1 (unique incarnations), and counts the processes for which S4 and S5 held.
     fn judge_starts(&self, findings: &mut Findings) {
         let mut starts: BTreeMap<(&Name, u128, u64), &Process> = BTreeMap::new();
         for process in &self.processes {

@@ -1,4 +1,5 @@
-//! Checks that exclusive leaderships do not overlap, and that their tokens rise: E1 and F1.
+//! Checks that at most one leader is exclusive at a time (rule E1), and that fencing tokens rise
+//! (F1). A leader is exclusive once its voters' lease grants to former leaders have expired.
 
 use std::time::Duration;
 

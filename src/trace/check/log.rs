@@ -1,4 +1,5 @@
-//! Checks the logs of leaders (L3, E8), and the state recovered after a restart (S3, S4).
+//! Checks that a leader has all committed entries (rule L3) and commits one before it works (E8),
+//! and that a restart keeps the vote (S3) and the term (S4).
 
 use std::collections::BTreeMap;
 

@@ -102,7 +102,7 @@ impl Outcome {
         judgements.map(worst).fold(read, Overall::max)
     }
 
-    /// Writes the report in `format`.
+    /// Writes the report in `format`. With `strict`, a rule that has no evidence does not pass.
     ///
     /// # Errors
     /// Any error from `out`.

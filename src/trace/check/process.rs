@@ -1,4 +1,5 @@
-//! Tracks the terms, votes and disk writes of one process, and checks S4 and S5.
+//! Tracks the terms, votes and disk writes of one process (one run of a node). Checks that its term
+//! never decreases (rule S4), and that its vote does not change within a term (S5).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -25,6 +26,7 @@ pub(super) struct Process {
     pub(super) adopted: BTreeSet<LogId>,
     /// The number of `Started` records.
     pub(super) starts: u64,
+    /// The trace id and span id of the election span read last.
     pub(super) election: Option<(u128, u64)>,
     pub(super) source: Source,
 }
@@ -35,7 +37,9 @@ struct TermState {
     term: u64,
     first: u64,
     last: u64,
+    /// Whether `first` is the event that began the term, or the process.
     from_start: bool,
+    /// Whether it had no vote at `first`.
     is_unvoted: bool,
     /// The sequence number of the first write with this term's vote.
     vote_write: Option<u64>,

@@ -1,7 +1,8 @@
-//! A set of event sequence numbers, stored as ranges.
+//! A set of event sequence numbers, stored as ranges, which shows the gaps in a journal.
 
 use std::collections::BTreeMap;
 
+/// A sequence number, and the event's monotonic time in nanoseconds.
 type Event = (u64, u64);
 
 /// The first and last event of each contiguous run. Sorted only after [`join`](Ranges::join).

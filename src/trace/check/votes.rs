@@ -1,4 +1,5 @@
-//! Checks individual votes: S2, S3 and S6.
+//! Checks that a node votes at most once in a term (rule S2), that the vote is on disk before it
+//! counts (S3), and that no vote goes to a candidate with an older log (S6).
 
 use std::collections::BTreeMap;
 use std::iter::repeat;
@@ -11,7 +12,7 @@ use crate::trace::{Name, Source};
 pub(super) struct GrantedVote<'t> {
     pub(super) voter: usize,
     pub(super) candidate: &'t Name,
-    /// A candidate requests votes while its own is being written, so a crash may undo that one.
+    /// False for an unelected candidate's own vote, which a crash may undo before it is written.
     pub(super) is_counted: bool,
     pub(super) source: Option<&'t Source>,
 }

@@ -47,7 +47,7 @@ impl AgentState {
         Some(state)
     }
 
-    /// One cell for each of [`AgentState::COLUMNS`].
+    /// Formats the state as a table row for `member`, in the order of [`AgentState::COLUMNS`].
     #[must_use]
     pub fn cells(&self, member: &str) -> [String; 7] {
         let name = |name: &Option<Name>| name.as_deref().unwrap_or("-").to_owned();

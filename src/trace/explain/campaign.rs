@@ -46,6 +46,7 @@ pub(crate) struct Round {
 pub(crate) struct Vote {
     pub(crate) voter: Name,
     pub(crate) asked: Option<Moment>,
+    /// When the voter received the request, and when it responded.
     pub(crate) handled: Option<(Moment, Moment)>,
     pub(crate) returned: Option<Moment>,
     pub(crate) answer: Answer,

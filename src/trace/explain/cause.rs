@@ -1,4 +1,5 @@
-//! The causes of incidents, with their evidence and advice.
+//! The causes of incidents (leader changes, member faults), with their evidence and advice. *The
+//! work* is the application code that runs only on the leader.
 
 use serde_json::{Value, json};
 
@@ -46,15 +47,15 @@ pub enum Cause {
     LostDisk,
     /// Names, addresses, certificates or timing of the members do not fit together.
     Misconfigured,
-    /// The work returned an error, exited with another status than 0, or died of a signal.
+    /// The leader's work returned an error, exited with a nonzero status, or died of a signal.
     WorkFailed,
     /// The work showed no progress within the `work_timeout`.
     WorkStalled,
     /// The work ended without an error, and was not started again.
     WorkFinished,
-    /// The members that could have run the work were drained.
+    /// An operator had told the members that could have run the work to run none.
     Drained,
-    /// There was a leader, but no reachable member asked to run the work.
+    /// There was a leader, but no reachable member asked to run the leader-only work.
     NoWorker,
     /// Members refused each other's certificates, which had expired.
     CertificateExpired,

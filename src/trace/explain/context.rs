@@ -1,4 +1,5 @@
-//! The events and contact failures around one incident, from which it is diagnosed.
+//! The events and contact failures around one incident, from which it is diagnosed. A *miss* is one
+//! member's recorded failure to reach or hear a peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,6 +23,7 @@ pub(super) struct IncidentContext<'h> {
     pub(super) history: &'h History,
     pub(super) members: &'h Members,
     pub(super) incident: &'h Incident,
+    /// The leaderships before and after the incident, if it is a leader change.
     pub(super) before: Option<&'h Era>,
     pub(super) after: Option<&'h Era>,
     /// When the fault began: a leader steps down some time after that.
@@ -204,6 +206,7 @@ impl<'h> IncidentContext<'h> {
         slow
     }
 
+    /// Counts the failed elections by outcome.
     pub(super) fn failures(&self) -> BTreeMap<&'h str, u64> {
         const HARMLESS: [&str; 4] = ["won", "superseded", "higher_term", "cancelled"];
         let mut failures: BTreeMap<&str, u64> = BTreeMap::new();

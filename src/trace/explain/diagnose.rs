@@ -1,4 +1,6 @@
-//! Selects an incident's cause from the findings about members and links.
+//! Selects an incident's cause from the findings about members and links. A *finding* is one fault
+//! with its evidence. An *obstacle* is a fault that prolonged the outage: it becomes the cause, and
+//! the first fault becomes the trigger.
 
 use std::time::Duration;
 
@@ -82,7 +84,8 @@ impl IncidentContext<'_> {
             _ => None,
         })?;
         let (before, text) = (self.before?, format!("{candidate} campaigned on request"));
-        // Failed work is handed over in the same way. Releases without signs of life resigned instead.
+        // Failed work is handed over in the same way. Releases without periodic status reports
+        // resigned instead.
         if before.end.is_none() && self.members.interval().is_some() && self.has_resigned() {
             let leader = &before.leader;
             let text =

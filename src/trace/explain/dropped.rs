@@ -1,4 +1,5 @@
-//! Work that a leader dropped, and the time until work began again.
+//! Reports leader-only work that was cancelled because the lease was lost, or because it did not
+//! stop within the drain limit (its grace period), and the time until work began again.
 
 use std::fmt;
 use std::time::Duration;

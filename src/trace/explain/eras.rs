@@ -1,4 +1,6 @@
-//! Reconstructs each leadership from the records: its leader, start, end and cause.
+//! Reconstructs each era (a term that had a leader) from the records: its leader, start and end.
+//! *Work* is the leader-only application code, and the *guard* its local check of the lease. A
+//! *sign of life* is a member's periodic status report.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,9 +27,9 @@ pub struct Era {
     pub established: Option<Moment>,
     /// The time at which all lease grants to former leaders had expired.
     pub exclusive: Option<Moment>,
-    /// The time at which work began under it.
+    /// The time at which the application's leader-only work began in this term.
     pub work_began: Option<Moment>,
-    /// The time at which work ended under it.
+    /// The time at which the application's leader-only work ended in this term.
     pub work_ended: Option<Moment>,
     /// The time of its step-down, or else its last evidence. `None` if nothing shows an end.
     pub until: Option<Moment>,
@@ -37,18 +39,23 @@ pub struct Era {
     pub last_contact: Option<Moment>,
     /// Whether the leader's own records cover this term.
     pub is_told: bool,
-    /// The reason for its handover: `drain`. Releases up to b7a8ccd record none.
+    /// The reason for its handover: `drain`. The last release (b7a8ccd) records none.
     pub(super) handover: Option<Name>,
     pub(super) runs: Runs,
+    /// The latest time at which its work may still have run.
     pub(super) may_work_until: Moment,
     lasted: Option<Duration>,
+    /// Whether its election is in the records.
     pub(super) has_beginning: bool,
     /// The time and cause of its guard's revocation: `transferring`.
     pub(super) revoked: Option<(Moment, Name)>,
     /// The time and cause of dropping its work, and the drain limit.
     pub(super) dropped: Option<(Moment, Name, Duration)>,
+    /// The target and cause of its leadership transfer.
     pub(super) transfer: Option<(Name, Option<Name>)>,
+    /// The voters whose missing acknowledgements ended it.
     pub(super) missing: Box<[Name]>,
+    /// Whether followers found the leader's process gone.
     pub(super) is_gone: bool,
     led_until: Moment,
 }
@@ -87,13 +94,14 @@ impl Era {
         self.established.is_some() || !self.is_told
     }
 
-    /// The end of the time in which it provably led and no successor did.
+    /// Returns the last time at which the records prove that this leader led, and no successor did.
     #[must_use]
     pub fn led_until(&self) -> Moment {
         self.led_until
     }
 
-    /// Returns its duration as text: `at least 4.00 s` if its start is not in the evidence.
+    /// Returns how long this leadership lasted, as text such as `4.00 s`. The text begins with
+    /// `at least` if the records hold neither its election nor its total duration.
     #[must_use]
     pub fn tenure(&self) -> String {
         let seen = spoken(self.until.unwrap_or(self.led_until).since(self.since));
@@ -113,6 +121,7 @@ impl Era {
         self.runs.all.last().is_some_and(Run::has_failed)
     }
 
+    /// Whether it handed over because its work failed, but the failed run is not in the records.
     pub(super) fn hides_failure(&self) -> bool {
         self.handover.as_deref() == Some("failure") && !self.has_beginning && !self.has_failed()
     }
@@ -209,6 +218,7 @@ impl Fact {
 
 struct EraBuilder<'h> {
     era: Era,
+    /// The leader's last record in this term. `heard` has each follower's last contact with it.
     own: Moment,
     heard: BTreeMap<&'h Name, Moment>,
     /// The followers that lost it and did not find it again: when, and whether it refused them.

@@ -1,4 +1,5 @@
-//! The state of a group at the end of the evidence.
+//! The state of a group at the end of the evidence (the records read), from the members' signs of
+//! life (periodic status reports) and the conditions (lasting problems) that those list.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -29,11 +30,11 @@ const EXPIRING: &str = "certificate_expiring";
 /// Conditions that the state of the work covers.
 const OF_WORK: [&str; 3] = ["leads_without_work", "work_failing", "work_stalled"];
 
-/// The state of a group at the end of the evidence. Its `Display` is one sentence.
+/// The health of a group at the time of its last record. Its `Display` is one sentence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Health {
-    /// The end of the evidence.
+    /// The time of the last record.
     pub at: Moment,
     /// The overall status.
     pub status: Status,
@@ -43,7 +44,8 @@ pub struct Health {
     pub missing: Vec<Name>,
     /// The active conditions, each with the members that report it.
     pub conditions: BTreeMap<Name, Vec<Name>>,
-    /// The silence so far, if signs of life are [overdue](super::Review::observed_until).
+    /// The time since the last record, if status reports are
+    /// [overdue](super::Review::observed_until).
     pub silent_for: Option<Duration>,
     pub(super) interval: Option<Duration>,
     pub(super) work: WorkStatus,
@@ -81,7 +83,7 @@ impl Status {
 }
 
 impl History {
-    /// The state at the end of the evidence.
+    /// Returns the group's health at the time of its last record.
     #[must_use]
     pub fn health(&self) -> Health {
         let (at, interval) = (self.span().1, self.members.interval());
@@ -152,6 +154,7 @@ impl History {
     }
 }
 
+/// Returns the active conditions with their reporters, and the members that are in contact.
 fn reported<'h>(
     recent: &'h [Event],
     era: Option<&'h Era>,

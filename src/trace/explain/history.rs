@@ -1,4 +1,5 @@
-//! Merges the records of all members into one ordered history per group.
+//! Merges the records of all members into one ordered history per group. A record is one event from
+//! a journal or span. A *sign of life* is a periodic status report.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -163,10 +164,10 @@ fn is_replication(fact: &Fact) -> bool {
 }
 
 impl History {
-    /// Reads `evidence`, and returns one history per group. Meant for tests.
+    /// Reads a journal or trace, and returns one history per group. Meant for tests.
     ///
     /// # Errors
-    /// The first flaw.
+    /// The first read error.
     pub fn read(evidence: impl Evidence) -> Result<Vec<History>, Flaw> {
         let (mut histories, mut wrong) = (Histories::default(), None);
         evidence.read(&mut Reader::new(), &mut |read| match read {
@@ -216,13 +217,13 @@ impl History {
         &self.eras
     }
 
-    /// The whole time of the evidence, divided into led, leaderless and unobserved.
+    /// Returns the recorded time, divided into led, leaderless and unobserved intervals.
     #[must_use]
     pub fn intervals(&self) -> &[Interval] {
         &self.intervals
     }
 
-    /// All incidents, in order.
+    /// Returns all leader changes and member faults, in time order.
     #[must_use]
     pub fn incidents(&self) -> &[Incident] {
         &self.incidents

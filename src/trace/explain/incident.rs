@@ -1,4 +1,5 @@
-//! Finds incidents: leader changes, and members that lost contact, stalled or restarted.
+//! Finds incidents: leader changes, and members that lost contact, stalled or restarted. An *era*
+//! is a term that had a leader. A *sign of life* is a member's periodic status report.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use super::{Fact, Name, Role};
 /// Within this time of the newest incident, a more significant one is preferred.
 pub(super) const RECENT: Duration = Duration::from_secs(600);
 
+/// The time within which two incidents count as related.
 pub(super) const NEAR: Duration = Duration::from_secs(60);
 
 /// A leader change or a member fault in a group.
@@ -89,7 +91,7 @@ impl Incident {
     }
 }
 
-/// All incidents, in order.
+/// Returns the leader changes and member faults of `history`, in order. `_eras` is ignored.
 #[must_use]
 pub fn incidents(history: &History, _eras: &[Era]) -> Vec<Incident> {
     history.incidents().to_vec()
@@ -122,6 +124,7 @@ pub(super) fn nearest(history: &History, at: Moment) -> Option<(usize, Duration)
     near.min_by_key(rank).map(|(place, incident)| (place, distance(incident)))
 }
 
+/// Returns all incidents, and the voters that are still absent at the end, each since when.
 pub(super) fn find(history: &History) -> (Vec<Incident>, Vec<(Name, Moment)>) {
     let mut found = changes(history);
     let incidents = MemberIncidents::of(history);
@@ -177,7 +180,7 @@ fn changes(history: &History) -> Vec<Incident> {
 struct MemberIncidents<'h> {
     history: &'h History,
     found: Vec<Incident>,
-    /// The place of the newest one of each member, and of each member's disk.
+    /// The index in `found` of the newest incident, by member and whether it is of its disk.
     newest: BTreeMap<(&'h Name, bool), usize>,
 }
 

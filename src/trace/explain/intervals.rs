@@ -1,4 +1,4 @@
-//! Divides the timeline into led, leaderless and unobserved intervals.
+//! Divides the recorded time into led, leaderless and unobserved (too few records) intervals.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::incident::{Incident, IncidentKind};
 use super::members::{CLOCK_ERROR, Process};
 use super::moment::{Moment, iso};
 
-/// An interval of the timeline.
+/// A stretch of time in which a group was led, leaderless or unobserved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Interval {

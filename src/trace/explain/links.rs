@@ -1,4 +1,5 @@
-//! Diagnoses network faults and misconfiguration. The network is blamed only if both ends ran.
+//! Diagnoses network faults and misconfiguration. The network is blamed only if both ends ran. A
+//! *miss* is a member's failure to reach a peer, and a *cut* is a network partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -120,6 +121,7 @@ impl<'h> IncidentContext<'h> {
             && self.members.stalls(node, since, at.after(2 * self.timeout)).is_empty()
     }
 
+    /// Returns the lasting misses between running members, except those of `faulty` members.
     fn broken(&self, faulty: &[&Name]) -> Vec<ContactFailure<'h>> {
         let is_broken = |miss: &&ContactFailure<'h>| {
             // A leader that has stepped down sends no heartbeats.

@@ -1,5 +1,6 @@
 //! Diagnoses the faults of each process and its disk. Each finding needs a record that only its
-//! cause produces; a member that is merely silent gets an unknown cause.
+//! cause produces; a member that is merely silent gets an unknown cause. A *sign of life* is a
+//! member's periodic status report, and an *era* is a term that had a leader.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use super::{Fact, Name, plain};
 
 /// The number of crashes that make a restart loop, and of stalls that make CPU starvation.
 pub(super) const REPEATED: usize = 3;
-/// Orchestrators wait up to five minutes before a restart.
+/// The window for counting restarts. Orchestrators wait up to five minutes before one.
 const RESTARTS_WITHIN: Duration = Duration::from_secs(900);
 const STALLS_WITHIN: Duration = Duration::from_secs(60);
 
@@ -64,7 +65,7 @@ impl<'h> IncidentContext<'h> {
         }
         let revoked = era.revoked.as_ref().map(|(_, cause)| &**cause);
         let (to, cause) = era.transfer.as_ref().map(|(to, cause)| (to, cause.as_deref())).unzip();
-        // Releases up to b7a8ccd record a drain as a transfer on request.
+        // The last release (b7a8ccd) records an operator's drain as a transfer on request.
         let standby = self.members.standby(node, era.led_until());
         let reason = era.handover.as_deref().or(standby).or(cause.flatten()).or(revoked);
         let reason = reason.or(era.end.as_deref())?;

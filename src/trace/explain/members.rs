@@ -1,4 +1,11 @@
 //! Tracks each member's processes and stalls, the set of voters, and the election timeout.
+//!
+//! A *sign of life* is the status report that a running member records every few seconds. Older
+//! releases record none. A *stall* is a time in which a process did not run.
+//!
+//! A *sign of life* is the status report that a running member records every few seconds. Older
+//! releases record none. A *stall* is a time in which a process did not run, so its timers were
+//! late.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,11 +15,13 @@ use super::moment::Moment;
 use super::{Fact, Name, Role, SignOfLife};
 use crate::trace::LogId;
 
+/// The error code of a call that found nothing listening at the peer's address.
 pub(super) const REFUSED: &str = "connection_refused";
 
 /// The smallest election timeout, where the evidence shows none.
 const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);
-/// Without signs of life, a member that has no leader still writes a summary once a minute.
+/// The longest gap in the records of a running, leaderless member that writes no signs of life. It
+/// still writes a summary once a minute.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(75);
 /// The error that may remain between two corrected clocks.
 pub(super) const CLOCK_ERROR: Duration = Duration::from_millis(50);
@@ -24,19 +33,25 @@ pub(in crate::trace) struct Process {
     pub(in crate::trace) incarnation: u64,
     pub(in crate::trace) first: Moment,
     pub(in crate::trace) last: Moment,
+    /// Whether its shutdown is recorded.
     pub(in crate::trace) is_stopped: bool,
+    /// Whether its start is recorded. If not, it may have run long before `first`.
     pub(super) has_start: bool,
     /// Whether it runs on an empty disk, or on an older copy of its own.
     pub(super) has_lost_disk: bool,
+    /// Whether any of its records came from a journal, rather than from spans.
     pub(super) is_journal: bool,
-    /// Between its signs of life; `None` if it records none.
+    /// The time between its signs of life; `None` if it records none.
     pub(super) interval: Option<Duration>,
+    /// The time ranges that its records cover without a long gap.
     pub(super) observed: Vec<(Moment, Moment)>,
     /// When a peer first found nothing listening at its address, after its last record.
     pub(super) refused_at: Option<Moment>,
     /// Its records end well before a leader last heard it.
     pub(super) is_incomplete: bool,
+    /// The peers that it has heard from.
     pub(super) reached: BTreeSet<Name>,
+    /// Its random process id. Older spans have none.
     start: Option<u64>,
 }
 
@@ -45,11 +60,13 @@ pub(super) struct Stall {
     /// The bounds of the stall, which may be shorter.
     pub(super) from: Moment,
     pub(super) until: Moment,
+    /// How late its timers fired.
     pub(super) lag: Duration,
     /// Whether it has its own record. A shorter stall shows only in the next sign of life.
     pub(super) is_exact: bool,
 }
 
+/// Each member's processes and stalls. A `Vec<(Moment, _)>` lists a value's changes in time order.
 #[derive(Debug, Default)]
 pub(super) struct Members {
     processes: BTreeMap<Name, Vec<Process>>,
@@ -57,11 +74,12 @@ pub(super) struct Members {
     voters: Vec<(Moment, BTreeSet<Name>)>,
     /// When a certificate of each member expired, and when it was replaced.
     expired: BTreeMap<Name, Vec<(Moment, bool)>>,
+    /// The log entry of the newest membership seen.
     entry: Option<LogId>,
     /// The nodes that have records, or that others name in an election.
     named: BTreeSet<Name>,
     timeouts: Vec<(Moment, Duration)>,
-    /// When each member became `drained`, a `witness`, or neither.
+    /// When each member became `drained` or a `witness` (it votes, but runs no work), or neither.
     standby: BTreeMap<Name, Vec<(Moment, Option<&'static str>)>>,
 }
 
@@ -78,6 +96,7 @@ impl Members {
         members
     }
 
+    /// Marks a process as incomplete if a peer heard it well after its last record.
     fn apply_contact(&mut self, event: &Event) {
         let mut heard = |peer: &Name, at: Moment, within: Duration| {
             if let Some(process) = self.process_mut(peer, at) {
@@ -164,7 +183,7 @@ impl Members {
                 change(self.expired.entry(me.clone()).or_default(), at, has_expired);
             }
             Fact::WillingnessChanged { willingness, why } => {
-                // Release b7a8ccd records `idle`, with the reason as text.
+                // The last release (b7a8ccd) records `idle`, with the reason as text.
                 let reason = why.as_ref().filter(|_| *willingness == "idle").unwrap_or(willingness);
                 self.apply_standby(me, at, reason);
             }
@@ -238,17 +257,20 @@ impl Members {
         self.process_at(node, at).0
     }
 
+    /// Returns the process before the one that ran at `at`.
     pub(super) fn former(&self, node: &Name, at: Moment) -> Option<&Process> {
         let processes = self.processes(node);
         processes.get(processes.partition_point(|process| process.first <= at).checked_sub(2)?)
     }
 
+    /// Returns the member's stalls that overlap a time range.
     pub(super) fn stalls(&self, node: &Name, from: Moment, until: Moment) -> &[Stall] {
         let stalls = self.stalls.get(node).map_or(&[][..], Vec::as_slice);
         let stalls = &stalls[stalls.partition_point(|stall| stall.until < from)..];
         &stalls[..stalls.iter().take_while(|stall| stall.from <= until).count()]
     }
 
+    /// Returns the voters at `at`, or all known nodes if no membership is recorded.
     pub(super) fn voters(&self, at: Moment) -> &BTreeSet<Name> {
         in_force(&self.voters, at).unwrap_or(&self.named)
     }
@@ -264,6 +286,7 @@ impl Members {
         changes[first..].iter().any(|(since, has_expired)| *has_expired && *since <= until)
     }
 
+    /// Describes the voter changes, drains and undrains in a time range.
     pub(super) fn maintenance(&self, from: Moment, until: Moment) -> Vec<(Moment, String)> {
         let mut found = Vec::new();
         for ((_, old), (at, new)) in self.voters.iter().zip(self.voters.iter().skip(1)) {
@@ -289,6 +312,7 @@ impl Members {
         members * 2 >= self.voters(at).len()
     }
 
+    /// Returns the smallest election timeout in force at `at`.
     pub(super) fn timeout(&self, at: Moment) -> Duration {
         in_force(&self.timeouts, at).copied().unwrap_or(TIMEOUT_DEFAULT)
     }
@@ -320,12 +344,14 @@ impl Process {
         }
     }
 
-    /// Whether a sign of life is missing by then. Spans wait for their batch to be exported.
+    /// Whether a sign of life is missing at `at`: after 1.2 intervals in a journal, and after 2.2
+    /// in spans, which wait for their batch to be exported.
     pub(super) fn is_overdue(&self, at: Moment) -> bool {
         let tenths = if self.is_journal { 12 } else { 22 };
         self.interval.is_some_and(|interval| at.since(self.last) > interval * tenths / 10)
     }
 
+    /// Whether a start recorded at `at` must be that of another process.
     fn began_before(&self, at: Moment) -> bool {
         self.has_start || at.since(self.first) > Duration::from_secs(1)
     }
@@ -361,12 +387,14 @@ impl Process {
     }
 }
 
+/// Appends `value` unless it equals the last one.
 fn change<T: PartialEq>(values: &mut Vec<(Moment, T)>, at: Moment, value: T) {
     if values.last().is_none_or(|(_, last)| *last != value) {
         values.push((at, value));
     }
 }
 
+/// Returns the value at `at`, or the first value if `at` precedes all changes.
 fn in_force<T>(values: &[(Moment, T)], at: Moment) -> Option<&T> {
     let later = values.partition_point(|(since, _)| *since <= at);
     values.get(later.saturating_sub(1)).map(|(_, value)| value)

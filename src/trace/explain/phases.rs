@@ -1,4 +1,4 @@
-//! Splits the time without a leader into phases.
+//! Splits the time without a leader into phases, from detecting the loss to the first commit.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Builds the output of `hustings why`: the state, one incident, and the faults around it.
+//! Builds the output of `hustings why`: the state, one incident, and the faults around it. A *gap*
+//! is a time in which no leader-only work ran. *The evidence* is the records that were read.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -40,7 +41,7 @@ pub struct Review {
     pub explanation: Option<Explanation>,
     /// The time without a leader; `None` if the leader stayed.
     pub outage: Option<Outage>,
-    /// Other faults in it, within a minute of it, or not over at the end.
+    /// Other faults during the incident, within a minute of it, or ongoing at the last record.
     pub also: Vec<Finding>,
     /// The cause, followed by the trigger if there is one.
     causes: Vec<Finding>,
@@ -54,7 +55,7 @@ pub struct Review {
 /// faults, and the range of a duration that is partly unobserved.
 ///
 /// # Errors
-/// Nothing of that kind is in the trace.
+/// The history has no incident, or lacks the requested term or trace.
 pub fn explain(history: &History, wanted: Wanted) -> Result<Explanation, String> {
     review(history, wanted)?.explanation.ok_or_else(|| {
         let History { cluster, group, .. } = history;
@@ -62,7 +63,7 @@ pub fn explain(history: &History, wanted: Wanted) -> Result<Explanation, String>
     })
 }
 
-/// Reviews an incident of a group.
+/// Diagnoses the incident that `wanted` selects, and adds the group's health and nearby faults.
 ///
 /// # Errors
 /// The term or the trace that is asked for is not in the evidence.
@@ -264,7 +265,7 @@ impl Review {
         self.also = known;
     }
 
-    /// Sets the end of the observation, usually now, so that overdue signs of life are reported.
+    /// Sets the end of the observation, usually now, to report members that have stopped recording.
     pub fn observed_until(&mut self, until: Moment) {
         let (silent, state) = (until.since(self.state.at), &mut self.state);
         let is_overdue = state.interval.is_some_and(|interval| silent > 2 * interval);

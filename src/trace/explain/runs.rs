@@ -1,4 +1,5 @@
-//! The runs of the work under one leader, from that leader's own records.
+//! Reconstructs the runs of the work (the leader-only application code) from one leader's records.
+//! Its signs of life (periodic status reports) fill in for missing starts and ends.
 
 use std::time::Duration;
 
@@ -23,20 +24,23 @@ pub(super) enum End {
     Open,
     /// Asked to stop, or killed.
     Stopped,
+    /// Ended without an error.
     Finished,
     Failed(Box<str>),
     /// The run ends with its last progress.
     Stalled,
-    /// Ended by itself. Releases up to b7a8ccd do not record how.
+    /// Ended by itself. The last release (b7a8ccd) does not record whether it failed.
     Returned,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Runs {
     pub(super) all: Vec<Run>,
+    /// The time ranges in which the records do not show whether work ran.
     pub(super) unrecorded: Vec<(Moment, Moment)>,
     /// When the leader reported that no work runs or waits, and whether it had finished.
     pub(super) idle: Vec<(Moment, bool)>,
+    /// The time of the last record that showed the state of the work.
     known: Option<Moment>,
     /// Set while signs of life still report work that has stalled or finished.
     is_masked: bool,

@@ -14,7 +14,7 @@ use crate::trace::printable;
 /// A service level objective.
 #[derive(Debug, Clone)]
 pub struct Objective {
-    /// Its name.
+    /// The name of its TOML table, followed by `.measure` if the table has several.
     pub name: String,
     measure: Measure,
     share: f64,
@@ -70,7 +70,7 @@ const KEYS: &str = "leaderless, time_to_election, time_to_leadership, heartbeat_
 const UNDECIDED: &str = "undecided: ";
 
 impl Objective {
-    /// Reads a file such as this:
+    /// Parses objectives from TOML text such as this:
     ///
     /// ```toml
     /// [failover]                # any name
@@ -93,7 +93,7 @@ impl Objective {
     /// A table with several measures gives one objective for each.
     ///
     /// # Errors
-    /// The line, and what could have stood there.
+    /// A message with the invalid line and what was expected there.
     pub fn parse(text: &str) -> Result<Vec<Objective>, String> {
         let text = text.trim_start_matches('\u{feff}');
         let line = |at: usize| text.as_bytes()[..at].split(|byte| *byte == b'\n').count();
@@ -167,6 +167,7 @@ impl Objective {
     }
 }
 
+/// Bounds on the fraction that met an objective. It is not final during an outage.
 struct Share {
     least: f64,
     most: f64,
@@ -268,7 +269,7 @@ fn available(stats: &Stats, of: Available) -> Result<Share, String> {
             ongoing.or(bounds.workless),
         ),
     };
-    // The objective is judged from the leader's first sign of life on.
+    // The objective is judged from the leader's first status report on.
     let total = stats.until.since(stats.from).saturating_sub(opening).max(Duration::from_nanos(1));
     let share = |part: Duration| part.div_duration_f64(total).min(1.0);
     let (least, unobserved) = (share(good), share(unobserved.saturating_sub(opening)));
@@ -316,7 +317,8 @@ fn price(text: &str) -> Option<(f64, &str)> {
 }
 
 impl Judged {
-    /// Whether it was met or missed, or why that cannot be said.
+    /// Returns whether the objective was met or missed, had nothing to measure, or is undecided
+    /// because of unobserved time or an ongoing outage.
     #[must_use]
     pub fn verdict(&self) -> ObjectiveVerdict {
         match self.is_met {

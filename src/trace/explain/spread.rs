@@ -12,18 +12,20 @@ pub struct Spread<T = Duration>(pub(super) Vec<T>, pub(super) Option<Box<Uncerta
 /// The uncertainty that unobserved time adds to the outage statistics.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Uncertainty {
-    /// The lower bound of each outage, including an ongoing one.
+    /// The lower bound of each outage (time without a leader), including an ongoing one.
     pub(super) at_least: Vec<Duration>,
     pub(super) ongoing: Option<Duration>,
     pub(super) unobserved: Duration,
+    /// The part of `unobserved` (too few records) in which there may have been a leader.
     pub(super) perhaps_led: Duration,
     /// The time in which it is unknown whether work ran, and the part of that in which it may have.
     pub(super) work_unobserved: Duration,
     pub(super) perhaps_worked: Duration,
     pub(super) unrecorded: Duration,
-    /// The time at the beginning before the first sign of life of the leader.
+    /// The time at the beginning, before the leader's first periodic status report.
     pub(super) opening: Duration,
     pub(super) workless: Option<Duration>,
+    /// Whether the records end right after the first election.
     pub(super) is_start_only: bool,
 }
 

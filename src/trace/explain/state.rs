@@ -74,7 +74,7 @@ impl MemberState {
         let is_absent =
             history.absent.iter().any(|(node, since)| *node == self.node && *since <= at);
 
-        // Without signs of life, silence shows nothing.
+        // Without periodic status reports, silence shows nothing.
         let is_overdue = process.interval.is_some() && process.is_overdue(at.min(history.span().1));
         let has_left = at > process.last && (next.is_some() || is_absent || is_overdue);
         let is_unobserved =
@@ -84,7 +84,7 @@ impl MemberState {
         let leads = era.is_some_and(|era| at <= era.led_until());
         let is_deposed = self.role == Some(Role::Leader)
             && era.and_then(|era| era.until).is_some_and(|until| until < at);
-        // A command of release b7a8ccd keeps its `Leadership` after it has finished.
+        // In the last release (b7a8ccd), a command keeps its `Leadership` after it has finished.
         self.is_working &= era.is_none_or(|era| {
             era.runs.all.last().is_none_or(|run| run.end != End::Finished || at < run.until)
         });
@@ -149,7 +149,7 @@ impl MemberState {
         }
     }
 
-    /// One cell for each of [`MemberState::COLUMNS`].
+    /// Formats the state as a table row, in the order of [`MemberState::COLUMNS`].
     #[must_use]
     pub fn cells(&self) -> [String; 8] {
         let name = |name: &Option<Name>| name.as_deref().unwrap_or("-").to_owned();

@@ -169,7 +169,7 @@ impl Stats {
         const START: Duration = Duration::from_secs(4);
         let of =
             |kind| history.intervals().iter().filter(move |i| i.kind == kind).map(Interval::lasted);
-        // If the records of all members are there, one that ran would have left a sign of life.
+        // If the records of all members are there, one that ran would have left a status report.
         let interval = history.members.interval().filter(|_| history.silent().is_empty());
         let perhaps_led = |unobserved: Duration| interval.map_or(unobserved, |i| unobserved.min(i));
         let mut bounds = Uncertainty {
@@ -265,7 +265,7 @@ impl Stats {
         nodes.into_iter().map(middle).max_by_key(|(_, took)| *took)
     }
 
-    /// Assesses the election timeout against the measured round trips.
+    /// Returns sentences on whether the election timeout suits the measured round trips.
     #[must_use]
     pub fn advice(&self) -> Vec<String> {
         const ENOUGH: usize = 20;

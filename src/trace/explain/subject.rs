@@ -1,4 +1,5 @@
-//! Chooses what a review explains: an incident of the members, a gap in the work, or both.
+//! Chooses what `hustings why` explains: an incident (a leader change or member fault), a gap (a
+//! time in which no leader-only work ran), or both.
 
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ pub(super) struct Subject<'h> {
     pub(super) incident: Option<usize>,
     pub(super) gap: Option<&'h Gap>,
     pub(super) finding: Option<Finding>,
+    /// How far it is from the requested time.
     pub(super) distance: Duration,
 }
 
@@ -34,7 +36,7 @@ impl<'h> Subject<'h> {
         };
         let is_open = gap.after.is_none() || history.is_failing(gap);
         let prevails = match incident.weight(history) {
-            // The evidence may end during a handover.
+            // Weight 4 is an ongoing outage, but the records may just end during a handover.
             4 => {
                 is_open
                     && history.span().1.since(incident.from) < history.members.timeout(gap.until)

@@ -1,4 +1,5 @@
-//! The timeline of the work: when it ran, when it did not, and when the evidence does not say.
+//! The timeline of the work (the application code that runs only on the leader): when it ran, when
+//! it did not, and when the records do not say. An *era* is a term that had a leader.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -157,6 +158,7 @@ pub(super) struct WorkStatus {
     verb: &'static str,
     /// When the running work was asked to stop, and how long ago.
     stopping: Option<(Moment, Duration)>,
+    /// The number of runs that ended without an error under the current leader.
     finished: usize,
 }
 

@@ -1,4 +1,5 @@
-//! Diagnoses gaps in the work under a leader: the work failed, stalled, finished or had no member.
+//! Diagnoses gaps in the work (the leader-only application code): it failed, stalled, finished or
+//! had no member to run on. A *drained* member or a *witness* votes, but runs no work.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use crate::trace::printable;
 
 /// A drained or witness leader that hands over within this time is not the cause of a gap.
 const PASSING: Duration = Duration::from_secs(2);
+/// The longest delay that is expected before failed work restarts.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 const QUOTED_MAX: usize = 3;
 

@@ -1,4 +1,4 @@
-//! The states that workers publish as spans, without being members.
+//! The states that workers (agents that are not cluster members) publish as spans.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub struct WorkerStates {
     len: usize,
 }
 
-/// A worker at a moment.
+/// The state that one worker, an agent outside the cluster, had published at a given time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WorkerState {
@@ -55,7 +55,7 @@ impl WorkerStates {
         self.records.values().filter_map(|records| records.keys().next_back()).copied().max()
     }
 
-    /// Returns each worker that had published by then. `end` is the end of all evidence.
+    /// Returns the workers' states at `at`. `end`, the end of the input, shows which fell silent.
     #[must_use]
     pub fn at(&self, at: Moment, end: Moment) -> Vec<WorkerState> {
         let mut by_agent: BTreeMap<&Name, Vec<(&Name, WorkerState)>> = BTreeMap::new();
@@ -78,7 +78,9 @@ impl WorkerStates {
         by_agent.into_values().flat_map(running).collect()
     }
 
-    /// Like [`impasses`](super::impasses), for these workers together with a group's members.
+    /// Returns the deadlocks and livelocks at `at` among these workers and, if `members` is given,
+    /// the agents of that group. `end` is the time at which the input ends: a worker that had
+    /// stopped repeating its state by then is left out.
     #[must_use]
     pub fn impasses(&self, members: Option<&History>, at: Moment, end: Moment) -> Vec<Impasse> {
         let mut histories =

@@ -1,4 +1,4 @@
-//! Converts the `kind` object of a journal event to a fact.
+//! Converts the `kind` object of a line in a member's journal to a `Fact`, the typed event.
 
 use std::time::Duration;
 

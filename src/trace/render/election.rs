@@ -1,4 +1,5 @@
-//! Groups campaigns into elections for display, one per incident.
+//! Groups campaigns (one node's attempts to become leader) into elections for display, one per
+//! incident (a leader change or member fault).
 
 use crate::trace::Ballot;
 use crate::trace::explain::{Campaign, Era, History, Incident, IncidentKind, Round, Status};

@@ -1,4 +1,4 @@
-//! Converts each node's roles and activities to bands on a time axis.
+//! Builds a node's lane: its row in the chart, with time ranges (bands) for roles and activities.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +8,7 @@ use crate::trace::explain::{Event, History};
 use crate::trace::time::{Band, nanos};
 use crate::trace::{Fact, Name, Role};
 
+/// The bands of one node, by CSS class.
 pub(super) type Lane = BTreeMap<&'static str, Vec<Band>>;
 
 /// A band's CSS class, legend text, offset from the lane's middle, and height (unique per role).

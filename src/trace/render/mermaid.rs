@@ -41,7 +41,7 @@ impl Diagram<'_> {
         let _ = writeln!(self.text, "    {line}");
     }
 
-    /// Members without a lane share one extra id.
+    /// Members beyond the limit of those drawn share one extra id.
     fn id(&self, node: &Name) -> String {
         format!("g{}n{}", self.number, self.group.node(node).unwrap_or(self.group.nodes.len()))
     }

@@ -1,4 +1,4 @@
-//! Converts the messages of an election to arrows between lanes.
+//! Converts the messages of an election to arrows between lanes (the chart's rows, one per node).
 
 use std::collections::HashMap;
 

@@ -227,7 +227,7 @@ fn is_rare(fact: &Fact) -> bool {
     )
 }
 
-/// Whether an event is a sign of life, or a vote response that its request span repeats.
+/// Whether an event is a status report, or a vote response that its request span repeats.
 fn is_noise(event: &Event) -> bool {
     let record = &event.record;
     match &record.fact {

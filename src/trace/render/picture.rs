@@ -1,4 +1,5 @@
-//! Renders the SVG image: an overview of the whole time, and each election in detail.
+//! Renders the SVG image: an overview of the whole time, and each election in detail. A *lane* is
+//! the row of one node, and a *card* the detailed view of one election. Sizes are pixels.
 
 use super::election::Election;
 use super::lane::{DETAILS, Mark, OUTAGES, ROLES};

@@ -1,4 +1,4 @@
-//! SVG drawing primitives and the time axis.
+//! SVG drawing primitives and the time axis, which maps bands (time ranges) to strips of pixels.
 
 use std::fmt::Write;
 

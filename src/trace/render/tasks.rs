@@ -1,4 +1,4 @@
-//! Selects the agent tasks to draw beside a group's elections.
+//! Selects the tasks of agents, with their acts (operations), to draw beside a group's elections.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -18,6 +18,7 @@ pub(super) struct Tasks {
     pub(super) waits: Vec<Band>,
     /// Those that failed, that were resumed, and that took longest, in this order.
     pub(super) listed: Vec<Request>,
+    /// The number of tasks, listed or not.
     pub(super) all: usize,
 }
 

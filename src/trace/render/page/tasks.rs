@@ -1,4 +1,5 @@
-//! Converts the tasks of agents to data for the HTML page.
+//! Converts the tasks of agents and their acts (operations) to data for the HTML timeline. A *lane*
+//! is a row of that timeline, and a *band* a time range in it.
 
 use std::collections::HashMap;
 
