@@ -74,8 +74,8 @@ struct Member {
 }
 
 impl TestClusterBuilder {
-    /// Changes a member's builder at each of its starts: timing, `start_when`, `drain_limit`, a
-    /// journal. A second call adds to the first.
+    /// Sets a function that changes a member's elector builder at each of its starts, such as its
+    /// timing, `start_when`, `drain_limit` or journal. A second call adds to the first.
     ///
     /// The builder comes with a cluster name, a disk in memory and no default telemetry; add
     /// [`telemetry`](ElectorBuilder::telemetry) for spans. The member's name, its peers and the
@@ -101,11 +101,11 @@ impl TestClusterBuilder {
         self
     }
 
-    /// Starts the members, and does not wait for a leader. In the work, [`Leadership::node`] names
-    /// the member that runs it.
+    /// Starts the members, each of which runs `work` while it leads, and does not wait for a
+    /// leader. In the work, [`Leadership::node`] names the member that runs it.
     ///
     /// # Errors
-    /// [`StartError`] if a member refuses its configuration; nothing runs.
+    /// [`StartError`] if a member refuses its configuration. No member is left running then.
     pub async fn start<F, Fut>(self, work: F) -> Result<TestCluster, StartError>
     where
         F: Fn(Leadership) -> Fut + Send + Sync + 'static,
@@ -162,7 +162,7 @@ impl TestCluster {
         self.member(node.as_ref()).running("get the elector of").elector.clone()
     }
 
-    /// The network, for one-way cuts, delay and loss.
+    /// Returns the in-memory network between the members, to add one-way cuts, delay and loss.
     #[must_use]
     pub fn network(&self) -> &MemoryNetwork {
         &self.network
@@ -178,7 +178,7 @@ impl TestCluster {
         self.wait_for_leader(None).await
     }
 
-    /// As [`leader`](Self::leader), for any member but this one.
+    /// Waits like [`leader`](Self::leader), but for a leader other than `node`.
     pub async fn leader_other_than(&self, node: impl AsRef<str>) -> NodeId {
         self.wait_for_leader(Some(&self.member(node.as_ref()).name)).await
     }
@@ -222,7 +222,7 @@ impl TestCluster {
     /// Starts a member that was killed or stopped, or has left, with its disk as it was.
     ///
     /// # Errors
-    /// [`StartError`]; the member stays down.
+    /// [`StartError`] if the member's elector fails to start. The member then stays down.
     pub async fn restart(&self, node: impl AsRef<str>) -> Result<(), StartError> {
         let member = self.member(node.as_ref());
         if let Ok(service) = member.state() {
@@ -243,8 +243,8 @@ impl TestCluster {
         self.member(node.as_ref()).running("pause").process.pause(length);
     }
 
-    /// Cuts these members off from the others, in both directions, until [`heal`](Self::heal).
-    /// Messages are lost, and no connection closes. It adds to earlier partitions.
+    /// Cuts the members in `side` off from the others, in both directions, until
+    /// [`heal`](Self::heal). Messages are lost, and no connection closes. Earlier partitions stay.
     ///
     /// # Panics
     /// If either side is empty.

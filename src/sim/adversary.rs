@@ -6,7 +6,7 @@
 //! some random reactions, a clock drift bound, and the options of links, disks and users. When a
 //! node wins an election, grants a lease, votes or steps down, the reactions to that trigger run,
 //! at once or after a delay. Runs are short and have no recovery phase: they check that no two
-//! nodes are ever exclusive leaders at once (E1), and every other safety rule.
+//! nodes are ever *exclusive* (entitled to act as leader) at once, and every other safety rule.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -30,13 +30,14 @@ use crate::event::Role;
 use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 use crate::types::Time;
 
-/// Runs a seed. With [`Detail::All`] the report holds the full log.
+/// Simulates the cluster and the targeted faults that `seed` generates, and reports the first
+/// violation of a safety rule, if any. With [`Detail::All`] the report holds the full log.
 #[must_use]
 pub fn run(seed: u64, detail: Detail) -> Report {
     run_counting(seed, detail).0
 }
 
-/// Runs a seed, and counts the rare event sequences that occurred.
+/// Like [`run`], and also counts the rare event sequences that endanger a lease.
 #[must_use]
 pub fn run_counting(seed: u64, detail: Detail) -> (Report, Chains) {
     let mut adversary = Adversary::draw(seed, detail);
@@ -44,7 +45,7 @@ pub fn run_counting(seed: u64, detail: Detail) -> (Report, Chains) {
     adversary.report(seed)
 }
 
-/// Runs a seed, and checks only that leaderships never overlap or reorder in true time (E1, F1).
+/// Like [`run`], but checks only that leaders never act at the same time or out of term order.
 ///
 /// This shows whether a bug leads to two leaders; [`run`] stops at any violation.
 #[must_use]
@@ -68,7 +69,6 @@ const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 enum Task {
     Act(Action, usize),
     Start(usize),
-    /// Runs a random reaction without its trigger.
     Random,
 }
 
@@ -145,7 +145,6 @@ impl Adversary {
         adversary
     }
 
-    /// Picks the options of disks, clocks, users and links.
     fn set_up(&mut self) {
         let promise = self.promise;
         let write = promise.mul_f64([0.002, 0.02, 0.1][self.rng.index(3)]);
@@ -312,7 +311,6 @@ impl Adversary {
         self.cluster.start(at);
     }
 
-    /// Runs a random reaction without its trigger, and schedules the next one.
     fn act_at_random(&mut self) {
         if !self.reactions.is_empty() {
             let reaction = self.reactions[self.rng.index(self.reactions.len())];

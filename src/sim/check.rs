@@ -1,7 +1,8 @@
 //! Checks the rules of `src/properties.md` after every step, against the whole history of a run.
 //!
-//! The checkers see true time, all disks and every message. They share types with the node but none
-//! of its logic, so that they do not share its bugs.
+//! The checkers see *true time* (the simulator's own clock), all disks and every message. They
+//! share types with the node but none of its logic, so that they do not share its bugs. A *step* is
+//! one input to a node, `at` the index of its host, and the *record* its single log entry.
 
 use std::fmt;
 use std::time::Duration;
@@ -30,10 +31,10 @@ use promises::Grants;
 use records::Records;
 use starts::Starts;
 
-/// A violation of a rule of the protocol.
+/// A violation of a safety or liveness rule, found in a simulated run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// The id of the rule, such as `E1`, or the name of another check, such as `shutdown`.
+    /// The rule's id in `src/properties.md`, such as `E1`, or a check's name, such as `shutdown`.
     pub property: &'static str,
     /// The time of the violation on the simulator's clock.
     pub time: Time,
@@ -109,18 +110,15 @@ impl Step<'_> {
     }
 }
 
-/// Totals of a run so far.
 #[derive(Debug)]
 pub(crate) struct Counts {
     /// Terms with an exclusive leader.
     pub(crate) exclusive: usize,
     /// Terms with a leader.
     pub(crate) elections: usize,
-    /// Committed records.
     pub(crate) commits: usize,
 }
 
-/// All checkers, and the first violation.
 #[derive(Debug)]
 pub(crate) struct Checker {
     members: Vec<NodeId>,
@@ -132,7 +130,6 @@ pub(crate) struct Checker {
     /// Whether only the checks between steps are reported: E1 and F1 in true time.
     overlaps_only: bool,
     violation: Option<Violation>,
-    /// Whether all checks are disabled.
     pub(crate) is_off: bool,
     /// The rules that do not apply to this run.
     exempt: Vec<&'static str>,
@@ -233,7 +230,6 @@ impl Checker {
         self.wrote(true_time, at, disk);
     }
 
-    /// Checks the disk after a write has ended.
     pub(crate) fn wrote(&mut self, true_time: Time, at: usize, disk: &Disk) {
         if let Some(state) = disk.durable() {
             let result = self.records.written(&self.members[at], state);

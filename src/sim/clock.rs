@@ -1,4 +1,4 @@
-//! Simulated clocks that drift from true time.
+//! Simulated clocks that drift from *true time*, the simulator's own clock, which no node can read.
 
 use crate::types::Time;
 
@@ -13,7 +13,7 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// A clock that reads `reading` at `truth` and runs `ppm` parts per million fast.
+    /// A clock that reads `reading` at `true_time` and runs `ppm` parts per million fast.
     pub(crate) fn new(true_time: Time, reading: Time, ppm: i32) -> Clock {
         Clock { true_time, reading, ppm }
     }

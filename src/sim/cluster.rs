@@ -1,4 +1,6 @@
-//! A simulated cluster: real nodes in one thread, in virtual time.
+//! A simulated cluster: real nodes in one thread, in virtual time. Each host has a clock, a disk
+//! and a *user*: a simulated application, whose *work* runs while its node leads. A leader is
+//! *exclusive* once no other node can act as leader. Rule ids refer to `src/properties.md`.
 
 mod delivery;
 pub(crate) mod disk;
@@ -84,9 +86,9 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Creates a cluster with one host for each name, and no process running.
-    ///
-    /// Messages and writes take 1 ms, and clocks are exact.
+    /// Creates a cluster with one host for each name, and no process running. `seed` decides all
+    /// random choices, every node uses `timing`, and `detail` sets how much is logged. Messages and
+    /// writes take 1 ms, and clocks are exact.
     ///
     /// # Errors
     /// [`NameError`] if a name is not a valid [`NodeId`].
@@ -100,10 +102,7 @@ impl Cluster {
     }
 
     /// Creates a cluster that the first `founders` hosts bootstrap. Each other host lists them and
-    /// itself, has `join_existing` set, and can be added later.
-    ///
-    /// # Errors
-    /// [`NameError`] if a name is not a valid [`NodeId`].
+    /// itself, has `join_existing` set, and can be added later. Fails if a name is invalid.
     pub(crate) fn with_founders(
         seed: u64,
         names: &[&str],
@@ -200,7 +199,7 @@ impl Cluster {
         &self.hosts[at].name
     }
 
-    /// The node that runs at `at`, if one does.
+    /// The node that runs on the host with index `at`, or `None` if its process is down.
     #[must_use]
     pub fn node(&self, at: usize) -> Option<&Node> {
         self.hosts[at].process.as_ref().map(|process| &process.node)
@@ -212,14 +211,14 @@ impl Cluster {
         self.hosts[at].process.as_ref().is_some_and(|process| process.paused.is_some())
     }
 
-    /// Whether the node at `at` is the exclusive leader, by its own clock.
+    /// Whether the node on host `at` leads and, by its own clock, is the only one entitled to act.
     #[must_use]
     pub fn is_exclusive(&self, at: usize) -> bool {
         let local = self.hosts[at].local(self.now);
         self.node(at).and_then(Node::lease).is_some_and(|lease| lease.is_exclusive(local))
     }
 
-    /// Whether the user's work runs at `at`.
+    /// Whether the simulated application on host `at` is running its leader-only work.
     #[must_use]
     pub fn is_working(&self, at: usize) -> bool {
         self.hosts[at].user.work.is_some()
@@ -238,7 +237,6 @@ impl Cluster {
         self.input(at, Input::SetWillingness(willingness, None));
     }
 
-    /// The state on the disk at `at`.
     pub(crate) fn durable(&self, at: usize) -> Option<&HardState> {
         self.hosts[at].disk.durable()
     }
@@ -264,7 +262,7 @@ impl Cluster {
         &mut self.faults
     }
 
-    /// The configuration with which the next process at `at` starts.
+    /// Returns the configuration with which the next process on host `at` starts, to change it.
     pub fn config(&mut self, at: usize) -> &mut Config {
         &mut self.hosts[at].config
     }
@@ -289,7 +287,7 @@ impl Cluster {
         self.hosts[at].version = version;
     }
 
-    /// Starts a process at `at`, unless one runs.
+    /// Starts a node's process on the host with index `at`, unless one is running there.
     pub fn start(&mut self, at: usize) {
         if self.hosts[at].process.is_some() {
             return;
@@ -384,7 +382,6 @@ impl Cluster {
         }
     }
 
-    /// Resumes the process at `at`, if it is paused.
     pub(crate) fn resume_now(&mut self, at: usize) {
         if let Some(process) = &self.hosts[at].process {
             let start_id = process.start_id;
@@ -448,18 +445,16 @@ impl Cluster {
         found
     }
 
-    /// The first violation of a rule, if any.
+    /// The first violation of a protocol rule, which ends the run, or `None` if all rules held.
     #[must_use]
     pub fn violation(&self) -> Option<&Violation> {
         self.checker.violation()
     }
 
-    /// A hash of everything that has happened.
     pub(crate) fn fingerprint(&self) -> u64 {
         self.log.fingerprint()
     }
 
-    /// Takes the log lines written since the last call.
     pub(crate) fn take_log(&mut self) -> Vec<String> {
         self.log.take()
     }

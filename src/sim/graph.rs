@@ -1,10 +1,10 @@
 //! Partitions a healthy cluster into every connectivity graph, and checks whether a leader emerges,
-//! how soon, and whether it stays (V1, V2, V4).
+//! how soon, and whether it stays (rules V1, V2 and V4 of `src/properties.md`).
 //!
-//! A case is a graph, the leader before the cut, and the nodes that lack its newest record. All links
-//! change to those of the graph at one moment, and stay. A node is *quorum-connected* if it has two-way
-//! links to a majority, itself included. If there is such a node, a leader must emerge and stay. If
-//! there is none, no term may grow.
+//! A case is a graph, the leader before the cut, and the nodes that lack its newest *record* (the
+//! single log entry). All links change to those of the graph at one moment, and stay. A node is
+//! *quorum-connected* if it has two-way links to a majority, itself included. If there is such a
+//! node, a leader must emerge and stay. If there is none, no term may grow.
 //!
 //! ```
 //! use hustings::sim::graph::{Graph, cases, survey};
@@ -32,15 +32,15 @@ mod survey;
 pub use self::links::Graph;
 pub use self::survey::{Failure, Spread, Survey, cases, outcomes, survey};
 
-/// The time after the cut within which a leader must emerge, in election timeouts.
+/// The default time after a partition within which a leader must emerge, in election timeouts.
 pub const HORIZON: u32 = 10;
-/// The time for which that leader must then stay, in election timeouts.
+/// The default time for which a leader must stay after a partition, in election timeouts.
 pub const WINDOW: u32 = 5;
 
 /// One partition scenario: the links that remain, the old leader, and the nodes that lag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Case {
-    /// The links from the cut on.
+    /// The links that still deliver messages after the partition.
     pub graph: Graph,
     /// The index of the leader before the cut.
     pub leader: usize,
@@ -62,7 +62,7 @@ impl fmt::Display for Case {
 /// The condition that a node must meet to count as the leader of a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
-    /// A node that leads exclusively.
+    /// A leader that holds a lease, after the leases of all former leaders have ended.
     Exclusive,
     /// A quorum-connected leader whose no-op is committed, for protocols without leases.
     Established,
@@ -77,7 +77,7 @@ pub struct Rules {
     pub horizon: u32,
     /// The time for which it must then stay, in election timeouts.
     pub window: u32,
-    /// Whether every property is checked after every step.
+    /// Whether the protocol's safety rules are checked after every step.
     pub checked: bool,
 }
 
@@ -135,6 +135,7 @@ struct Run {
     case: Case,
     rules: Rules,
     cluster: Cluster,
+    /// The minimum election timeout.
     et: Duration,
     rng: Rng,
     cut_at: Time,

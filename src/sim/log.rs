@@ -38,7 +38,6 @@ impl Log {
         std::mem::take(&mut self.lines)
     }
 
-    /// The recorded events; empty with [`Detail::Hash`].
     pub(crate) fn events(&self) -> &[Event] {
         &self.events
     }
@@ -68,7 +67,7 @@ impl Log {
         }
     }
 
-    /// Records an action of a user, with its fencing token.
+    /// Records an action of a simulated application, with its fencing token.
     pub(crate) fn user_action(&mut self, true_time: Time, at: usize, fence: u64, what: &str) {
         (true_time, at, fence, what).hash(&mut self.hash);
         if self.detail == Detail::All {

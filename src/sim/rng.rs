@@ -31,7 +31,6 @@ impl Rng {
         u64::try_from(product >> 64).unwrap_or(0)
     }
 
-    /// An index in `0..len`.
     pub(crate) fn index(&mut self, len: usize) -> usize {
         usize::try_from(self.below(len as u64)).unwrap_or(0)
     }

@@ -35,8 +35,8 @@ pub struct Shrunk {
     pub runs: usize,
 }
 
-/// Reduces a failing [`swarm`] seed to a short script, in at most `runs` simulator runs; 2000 are
-/// plenty. Returns `None` if the seed violates no rule.
+/// Reduces the [`swarm`] run of `seed` and `bias` to a short script that violates the same rule, in
+/// at most `runs` simulator runs; 2000 are plenty. Returns `None` if the run violates no rule.
 #[must_use]
 pub fn shrink(seed: u64, bias: Bias, runs: usize) -> Option<Shrunk> {
     let (setting, commands, violation) = swarm::script(seed, bias);
@@ -123,7 +123,6 @@ impl Search {
         }
     }
 
-    /// Delta debugging: drops ever smaller parts of the script.
     fn leave_out_commands(&mut self) {
         let mut part = self.best.commands.len().div_ceil(2);
         while part > 0 && self.left > 0 {

@@ -43,7 +43,8 @@
 //!
 //! # Checks
 //!
-//! Users record their actions. Whenever no task can run, that history is checked:
+//! Users record their actions. Whenever no task can run, that history is checked (the ids are those
+//! of `src/properties.md`):
 //! - E1, with work that still runs: only one member works exclusively, in true time.
 //! - E11 and E12: while another member is waiting to work, a leader whose work has ended, or has
 //!   exceeded its drain limit, leads for at most two election timeouts plus the lease grants to
@@ -84,7 +85,8 @@ use super::Detail;
 use super::swarm::Report;
 use crate::config::Timing;
 
-/// Runs a seed. With [`Detail::All`] the report holds the full log.
+/// Simulates real electors under the applications and faults that `seed` generates, and reports the
+/// first violation of a rule, if any. With [`Detail::All`] the report holds the log.
 #[must_use]
 pub fn run(seed: u64, detail: Detail) -> Report {
     finish(
@@ -94,8 +96,8 @@ pub fn run(seed: u64, detail: Detail) -> Report {
     )
 }
 
-/// Runs a seed with [an operator](self#with-an-operator), and counts its actions. The run has nothing
-/// in common with [`run`] of the same seed.
+/// Simulates a cluster that [an operator](self#with-an-operator) changes during faults. Returns the
+/// report, and counts of the operator's actions. The run is unrelated to [`run`] of the same seed.
 #[must_use]
 pub fn operate(seed: u64, detail: Detail) -> (Report, Actions) {
     let simulation = Simulation::new(seed, Plan::operated(seed), Timing::default(), detail);
@@ -107,7 +109,7 @@ pub fn operate(seed: u64, detail: Detail) -> (Report, Actions) {
     (report, actions)
 }
 
-/// Checks that a leader keeps its lease under load without faults; a failure is reported as V5.
+/// Checks in a run without faults that a leader keeps its lease under load (rule V5).
 ///
 /// An observer blocks for two lease grants at every event, messages take as long as `timing`
 /// permits, and the leader's loop is sometimes late.

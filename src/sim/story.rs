@@ -47,7 +47,6 @@ pub struct Story {
     lines: Vec<Line>,
 }
 
-/// A line of a script, with its command if it has one.
 #[derive(Debug)]
 struct Line {
     number: usize,
@@ -55,7 +54,7 @@ struct Line {
     command: Option<Command>,
 }
 
-/// The output and the failures of a story, from [`Story::tell`].
+/// The output and the failures of a scenario script, from [`Story::tell`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Told {
     /// The script with the output below each command.
@@ -64,16 +63,16 @@ pub struct Told {
     pub failures: Vec<Failure>,
 }
 
-/// The result of [`Story::run`].
+/// The result of running a scenario script without output, from [`Story::run`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
     /// The first violation of a rule, if any.
     pub violation: Option<Violation>,
-    /// A hash of all events and inputs.
+    /// A hash of all events and inputs. The same script gives the same hash.
     pub fingerprint: u64,
 }
 
-/// An unmet expectation or a violated rule in a story.
+/// An unmet expectation or a violated protocol rule in a scenario script.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {text}")]
 pub struct Failure {
@@ -108,10 +107,9 @@ impl Story {
     ///   `heal disk a`, `clock a 9000ppm`.
     /// - Users: `campaign a`, `resign a`, `transfer a b`, `add a d`, `remove a b` (sent to a),
     ///   `proclaim a "x"`, `ask a 5s` (the lease grant to request), `pace a 20ms` (the heartbeat
-    ///   interval), `work a hold 500ms` (runs work
-    ///   from the next exclusive term on, which ends that long after it is cancelled),
-    ///   `work a elected hold 0ms..1s after 0ms..50ms for 2s` (`after` delays the start, and `for`
-    ///   ends the work by itself), `idle a`.
+    ///   interval), `work a hold 500ms` (runs work from the next exclusive term on, which ends that
+    ///   long after it is cancelled), `work a elected hold 0ms..1s after 0ms..50ms for 2s` (`after`
+    ///   delays the start, and `for` ends the work by itself), `idle a`.
     /// - Other: `version a 2`,
     ///   `faults crash=0.01 absence=0ms..1s stray=0.1 truncate=0.1 corrupt=0.1 replay=0.1 replay_max=1s`
     ///   (for all processes and links), `calm` (ends all faults but cut and stalled links, and

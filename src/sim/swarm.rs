@@ -1,8 +1,8 @@
 //! Swarm testing: runs a cluster under a random mix of faults, and checks that it recovers.
 //!
 //! Each seed picks its own mix, in which most faults are disabled. A run has these phases: chaos, a
-//! fixed partition with a quorum-connected node, sometimes one without, healed links, and minor
-//! disturbances.
+//! fixed partition in which some node reaches a quorum, sometimes one in which none does, healed
+//! links, and minor disturbances.
 //!
 //! Every fault and every liveness check is a command of a [story](super::story). [`story`] prints
 //! them as a script that reproduces the run exactly.
@@ -25,7 +25,7 @@ use crate::types::NodeId;
 use self::chaos::Chaos;
 use self::mix::Mix;
 
-/// The result of running one seed.
+/// The result of one simulated run, which its seed determines.
 #[derive(Debug, Clone)]
 pub struct Report {
     /// The seed of the run.
@@ -38,13 +38,13 @@ pub struct Report {
     pub violation: Option<Violation>,
     /// The number of terms that had a leader.
     pub elections: usize,
-    /// The number of terms that had an exclusive leader.
+    /// The number of terms that had an exclusive leader: one entitled to act, under its lease.
     pub exclusive: usize,
-    /// The number of committed records.
+    /// The number of committed membership records (log entries).
     pub commits: usize,
     /// The number of disks that were lost.
     pub wipes: usize,
-    /// The liveness measurements.
+    /// The recovery times and other liveness measurements of the run.
     pub figures: Figures,
     /// The log lines, at the requested [`Detail`].
     pub log: Vec<String>,
@@ -70,15 +70,15 @@ impl fmt::Display for Report {
 pub enum Bias {
     /// No bias: any fault may occur.
     None,
-    /// Faults that stress lease grants: transfers, resignations, connection resets and clock drift.
+    /// Faults that stress leases: transfers, resignations, connection resets and clock drift.
     Promises,
-    /// As `Promises`, while leaders keep changing their heartbeat interval (E10).
+    /// The faults of `Promises`, while leaders keep changing their heartbeat interval.
     Pace,
     /// Faults that stress durability: crashes, and slow or lost disks.
     Disks,
     /// Storage that is empty after a restart. Rules that need durable state are not checked.
     Volatile,
-    /// The loss of every tenth message and nothing else, for a thousand election timeouts (V12).
+    /// The loss of a tenth of all messages and nothing else, for a thousand election timeouts.
     Losses,
 }
 
@@ -105,7 +105,8 @@ impl Bias {
     }
 }
 
-/// Runs a seed. With [`Detail::All`] the report holds the full log.
+/// Simulates a cluster under the faults that `seed` picks from the family `bias`, and reports the
+/// first violation of a rule, if any. With [`Detail::All`] the report holds the full log.
 #[must_use]
 pub fn run(seed: u64, bias: Bias, detail: Detail) -> Report {
     let Swarm { mut engine, .. } = Swarm::run(seed, bias, detail);
@@ -169,7 +170,6 @@ struct Swarm {
     setting: Setting,
     engine: Engine,
     chaos: Chaos,
-    /// The commands executed so far.
     script: Vec<Command>,
 }
 

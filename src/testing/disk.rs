@@ -1,4 +1,4 @@
-//! A member's disk: memory that outlives its process.
+//! The disk of a `TestCluster` member: state in memory that survives kills and restarts.
 
 use std::sync::{Arc, Mutex};
 
@@ -8,7 +8,6 @@ use crate::storage::memory::VolatileStorage;
 use crate::storage::{Storage, StorageError};
 use crate::types::GroupId;
 
-/// A shared handle to a member's disk.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Disk {
     states: Arc<Mutex<VolatileStorage>>,

@@ -1,4 +1,4 @@
-//! A member's process: tokio tasks that are paused and killed together, on tokio's clock.
+//! A `TestCluster` member's process: tasks that are paused and killed together, on tokio's clock.
 
 use std::future::{Future, pending, poll_fn, ready};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -57,7 +57,7 @@ impl Host {
     }
 }
 
-/// The tasks of one start of a member, or those of the network.
+/// The tasks of a member from one start until it ends, or those of the network.
 #[derive(Debug)]
 pub(super) struct Process {
     state: Arc<State>,
@@ -69,7 +69,7 @@ struct State {
     name: String,
     host: Arc<Host>,
     is_dead: AtomicBool,
-    /// Zero if it was never paused.
+    /// The end of the last pause, as a `Time`. Zero if the process was never paused.
     paused_until: AtomicU64,
 }
 

@@ -1,4 +1,5 @@
-//! One start of a member: an elector, and the main loop that runs the user's work under it.
+//! A running `TestCluster` member: an elector, and the main loop that runs the *work* (the
+//! application code under test) while the member leads.
 
 use std::future::{Future, pending};
 use std::pin::{Pin, pin};
@@ -15,11 +16,10 @@ use crate::elector::{BoxError, Elector, LeadError, Leadership};
 pub(super) type Job = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
 pub(super) type WorkFn = Arc<dyn Fn(Leadership) -> Job + Send + Sync>;
 
-/// The user's work, shared by all members.
 pub(super) struct Work {
     /// Dropped after a panic, which closes the channels that the test may be waiting on.
     function: Mutex<Option<WorkFn>>,
-    /// Notified when it begins on any member.
+    /// Notified when the work begins on any member.
     pub(super) begun: Notify,
 }
 
@@ -36,7 +36,6 @@ pub(super) struct Service {
     pub(super) signal: CancellationToken,
     /// Cancelled when the main loop has returned, or was killed.
     pub(super) ended: CancellationToken,
-    /// The result of the main loop.
     pub(super) result: Mutex<Option<Result<(), LeadError>>>,
 }
 
@@ -78,7 +77,7 @@ impl Service {
         }
     }
 
-    /// See [`Process::kill`].
+    /// Aborts the member's tasks, as [`Process::kill`] does.
     pub(super) fn kill(&self) -> Vec<JoinHandle<()>> {
         let tasks = self.process.kill();
         // No driver receives this. It only keeps the elector's drop from warning of a forgotten shutdown.

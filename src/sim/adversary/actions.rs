@@ -1,4 +1,5 @@
-//! The faults and commands that the adversary applies to a node.
+//! The faults and commands that the adversary (the fault injector that targets leases) applies to a
+//! node. A *lease grant* (`promise`) is a voter's pledge to elect no other leader for a time.
 
 use std::time::Duration;
 
@@ -11,7 +12,6 @@ use crate::sim::check::arithmetic::majority;
 use crate::sim::cluster::options::LinkOptions;
 use crate::types::Time;
 
-/// A fault or a command, applied to one target node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     /// Kills the process, which closes its connections, and restarts it later.
@@ -86,7 +86,6 @@ pub(super) const ACTIONS: [Action; 25] = [
     Action::SkewAgainst,
 ];
 
-/// The node to which an action is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
     /// The node that caused the trigger.
@@ -163,7 +162,7 @@ impl Adversary {
         self.schedule_start(later, at);
     }
 
-    /// D2 and D4: wipes the disk only after bootstrap, and if a quorum remains to admit a new one.
+    /// Wipes the disk only after bootstrap, and if a quorum remains to admit a new one (D2, D4).
     fn wipe(&mut self, at: usize) {
         let nodes = self.cluster.len();
         let admitted = |at: usize| self.cluster.is_admitted(at);

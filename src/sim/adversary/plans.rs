@@ -1,10 +1,12 @@
-//! The adversary's reactions to triggers: known ways to break a lease, and random ones.
+//! The faults with which the adversary reacts to events: known ways to break a lease, and random
+//! ones. A *lease grant* (`promise`) is a voter's pledge to elect no other leader for a time. A
+//! leader is *exclusive* once its no-op is committed and the grants to former leaders have ended;
+//! only then should its *work*, the application's code, run.
 
 use super::actions::{ACTIONS, Action, Target};
 use super::triggers::Trigger;
 use crate::sim::rng::Rng;
 
-/// An action that follows a trigger, with some probability and after a random delay.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reaction {
     pub(super) trigger: Trigger,

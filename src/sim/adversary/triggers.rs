@@ -1,4 +1,7 @@
-//! The events that the adversary reacts to, and counters of rare sequences of them.
+//! The events that the adversary (a fault injector) reacts to, and counters of rare sequences of
+//! them. A *lease grant* (`promise`) is a voter's pledge to elect no other leader for a time. A
+//! leader is *established* once its no-op is committed, and *exclusive* once the grants to former
+//! leaders have ended too. Its *work* (application code) checks the lease through a *guard*.
 
 use std::time::Duration;
 
@@ -33,7 +36,6 @@ pub(crate) enum Trigger {
     DiskAdmitted,
 }
 
-/// A trigger that occurred on the node at `at`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TriggerEvent {
     pub(crate) at: usize,
@@ -42,7 +44,6 @@ pub(crate) struct TriggerEvent {
     pub(crate) length: Duration,
 }
 
-/// The triggers that the adversary has not handled yet.
 #[derive(Debug, Default)]
 pub(crate) struct TriggerQueue(Vec<TriggerEvent>);
 
@@ -56,7 +57,6 @@ impl TriggerQueue {
         std::mem::swap(&mut self.0, empty);
     }
 
-    /// Records the triggers in the output of a step of the node at `at`.
     pub(crate) fn record(&mut self, at: usize, out: &Output) {
         for event in &out.events {
             let trigger = match &event.kind {
@@ -104,9 +104,9 @@ impl TriggerQueue {
     }
 }
 
-/// Counts of the rare event sequences that occurred in a run.
-///
-/// They measure coverage: runs in which none occurs say little about leases.
+/// Coverage counters of an adversary run: how often each of the rare event sequences that endanger
+/// a lease occurred, such as three elections in quick succession, or the restart of a voter that
+/// has just granted a lease. A run without any of them says little about the safety of leases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Chains {
     /// Elections with at least two others less than one lease grant earlier.
@@ -125,7 +125,7 @@ pub struct Chains {
     broken_transfers: u64,
     /// Leaders that stepped down with work running.
     left_working: u64,
-    /// Votes of such a node before its own lease was over.
+    /// Votes of a former leader whose work was still running under its own lease.
     votes_owing_itself: u64,
     /// Leaders elected while longer lease grants to earlier leaders were in force.
     short_after_long: u64,
@@ -134,7 +134,7 @@ pub struct Chains {
 }
 
 impl Chains {
-    /// Returns each count with its description.
+    /// Returns a short description of each kind of event sequence, with the number of occurrences.
     #[must_use]
     pub fn all(&self) -> [(&'static str, u64); 11] {
         [
@@ -168,7 +168,6 @@ impl Chains {
     }
 }
 
-/// Counts [`Chains`] from the triggers of a run.
 #[derive(Debug)]
 pub(super) struct ChainCounter {
     promise: Duration,
@@ -186,7 +185,6 @@ struct NodeHistory {
     handed_over: Option<Time>,
 }
 
-/// The state of the cluster at a trigger.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Context {
     pub(super) now: Time,
@@ -257,7 +255,6 @@ impl ChainCounter {
         }
     }
 
-    /// Records a crash or a partition.
     pub(super) fn record_fault(&mut self, now: Time) {
         let recent =
             |node: &NodeHistory| node.handed_over.is_some_and(|then| then + self.promise > now);

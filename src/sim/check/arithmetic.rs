@@ -1,4 +1,5 @@
-//! Quorum and clock arithmetic, written apart from the node's so that they share no bugs.
+//! Quorum and clock arithmetic, written apart from the node's so that they share no bugs. A *lease
+//! grant* is a voter's pledge to elect no other leader for a time; drift shortens it for a leader.
 
 use std::time::Duration;
 
@@ -7,7 +8,6 @@ use crate::types::{Time, nanos};
 
 const MILLION: u128 = 1_000_000;
 
-/// The smallest number that is more than half of `voters`.
 pub(crate) fn majority(voters: usize) -> usize {
     (1..=voters).find(|count| 2 * count > voters).unwrap_or(1)
 }
@@ -32,6 +32,7 @@ pub(super) fn reached_by_majority(mut ends: Vec<Time>) -> Time {
     ends.get(majority(ends.len()) - 1).copied().unwrap_or_default()
 }
 
+/// The slowest and the fastest clock rate within the drift bound, in millionths.
 fn rates(timing: &Timing) -> (u128, u128) {
     let drift = u128::from(timing.drift_ppm);
     (MILLION - drift, MILLION + drift)

@@ -1,4 +1,7 @@
-//! Checks exclusive leadership in true time: E1, E4, E5, E6, E8, and the order of fences (F1).
+//! Checks that at most one node may act as leader (is *exclusive*) at any *true time*, which is the
+//! simulator's own clock: rules E1, E4, E5, E6, E8 and F1 of `src/properties.md`. A lease rests on
+//! *grants*, the voters' pledges to elect no other leader for a time. The *work* (application code)
+//! checks the lease through a *guard*, which the leader revokes when it gives up.
 
 use std::collections::VecDeque;
 
@@ -33,7 +36,6 @@ struct Leadership {
     sent: VecDeque<(RequestId, Time)>,
     /// The end of each node's lease grant. Not by disk: a new disk honors the old one's (D2).
     promised: Vec<(NodeId, Time)>,
-    /// Whether the guard has been revoked in this term.
     was_revoked: bool,
     was_exclusive: bool,
 }
@@ -62,7 +64,6 @@ impl Leadership {
     }
 }
 
-/// All claims, and the history of exclusive leaders.
 #[derive(Debug)]
 pub(crate) struct Claims {
     names: Vec<NodeId>,
@@ -80,12 +81,10 @@ impl Claims {
         Claims { names, timing, claims, leaderships, exclusive_terms: Vec::new() }
     }
 
-    /// The number of terms that had an exclusive leader.
     pub(crate) fn total(&self) -> usize {
         self.exclusive_terms.len()
     }
 
-    /// Drops the claims of a process that has ended.
     pub(crate) fn ended(&mut self, at: usize) {
         self.claims[at].clear();
         self.leaderships[at] = Leadership::default();

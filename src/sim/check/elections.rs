@@ -1,4 +1,6 @@
-//! Checks votes and terms: S1 to S11.
+//! Checks votes and terms: rules S1 to S11 of `src/properties.md`. The *record* is the single log
+//! entry, which holds the membership. A *lease grant* is a voter's pledge to elect no other leader
+//! for a time, and a new leader's *barrier* is the time at which grants to former leaders end.
 
 use std::collections::BTreeMap;
 
@@ -56,7 +58,6 @@ impl Elections {
         self.floors.remove(&(name.clone(), disk));
     }
 
-    /// The number of terms that had a leader.
     pub(crate) fn total(&self) -> usize {
         self.led.len()
     }
@@ -270,7 +271,8 @@ impl Elections {
     }
 }
 
-/// S4, S5, S6 and S8.
+/// Terms never fall (S4) or lag the record (S8). A vote is final (S5), and goes only to a candidate
+/// whose record is at least as new as the voter's (S6).
 fn check_terms_and_votes(step: &Step<'_>) -> CheckResult {
     let (before, after) = (&step.before.state, step.node.hard_state());
     hold!(after.term >= before.term, "S4", "the term falls from {} to {}", before.term, after.term);

@@ -1,4 +1,6 @@
-//! Checks the lease grants of voters: E2, E3, E5 and E7.
+//! Checks *lease grants* (`promise`), the pledges of a voter to elect no other leader for a time:
+//! rules E2, E3, E5 and E7 of `src/properties.md`. After a start a node does not vote during its
+//! *quarantine*, because a grant from before the start may still be in force.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +14,6 @@ use crate::node::Input;
 use crate::record::HardState;
 use crate::types::{NodeId, Term, Time};
 
-/// A lease grant, as the node reported it in a reply.
 #[derive(Debug, Clone)]
 struct Grant {
     to: Instance,
@@ -31,6 +32,7 @@ pub(crate) struct Grants {
     /// The grants to leaders before the current one.
     earlier: Vec<Grant>,
     released: Vec<(Instance, Term)>,
+    /// The peers whose connection closed. `lost` holds those to which a reconnect then failed.
     closed: Vec<NodeId>,
     lost: Vec<NodeId>,
     /// The peers proven dead, and when. No grant to them binds, even if its reply is sent later.
@@ -81,7 +83,6 @@ impl Grants {
         last.max(self.quarantine_until).max(now)
     }
 
-    /// Returns the term of an unanswered request.
     pub(crate) fn asked(&self, call: CallId) -> Term {
         self.calls.get(&call).map(|call| call.term).unwrap_or_default()
     }

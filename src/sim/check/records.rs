@@ -1,4 +1,6 @@
-//! Checks the membership record: L1 to L6, A1, D2 and S13.
+//! Checks the *record*, the single replicated log entry, which holds the membership: rules L1 to
+//! L6, A1, D2 and S13 of `src/properties.md`. A node may vote only from an *admitted* disk, which a
+//! committed record lists. A leader is *exclusive* once no other node can act as leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,7 +35,6 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    /// The number of committed records.
     pub(crate) fn total(&self) -> usize {
         self.committed.len()
     }
@@ -117,7 +118,6 @@ impl Records {
         Ok(())
     }
 
-    /// Whether record `id` is `ancestor` or descends from it.
     fn contains(&self, mut id: RecordId, ancestor: RecordId) -> bool {
         while id > ancestor {
             let Some(record) = self.contents.get(&id) else { return false };
@@ -269,7 +269,6 @@ impl Records {
         Ok(())
     }
 
-    /// Records a non-voter's acknowledgement of a heartbeat.
     fn record_non_voter(&mut self, step: &Step<'_>, reply: &Reply) {
         let promises =
             matches!(reply.body, ReplyBody::Append { promised, .. } if !promised.is_zero());

@@ -1,5 +1,6 @@
-//! Checks that starts and fencing tokens are unique (D1, F1), the wait of a new disk (D2), and the
-//! age of leader hints (V6).
+//! Checks that each *start* (one run of a process on a disk) and each fencing token is unique (D1,
+//! F1), that a new disk outwaits the leases that the lost one granted (D2), and the age of *leader
+//! hints*, with which voters name a leader they know of (V6). Ids refer to `src/properties.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +12,6 @@ use crate::node::Input;
 use crate::record::HardState;
 use crate::types::{DiskId, Incarnation, NodeId, Term, Time};
 
-/// The history of starts and fencing tokens, and each process's contacts with leaders.
 #[derive(Debug)]
 pub(crate) struct Starts {
     incarnations: BTreeMap<(NodeId, DiskId), Incarnation>,

@@ -249,7 +249,6 @@ fn claim_version(identity: &mut Arc<Identity>, version: Option<u16>) {
     }
 }
 
-/// Returns the message in a frame, or `None` if it cannot be decoded.
 fn read<T>(frame: Frame<T>, decode: impl FnOnce(&[u8]) -> Result<T, wire::WireError>) -> Option<T> {
     match frame {
         Frame::Message(message) => Some(message),

@@ -1,4 +1,6 @@
-//! A simulated disk with the real two-slot format. Writes can be slow, fail, tear or be lost.
+//! A simulated disk, whose writes can be slow, fail, tear or be lost. It has the real format: a
+//! state is written to one of two *slots*, acknowledged, and then copied to the other, so that one
+//! unreadable slot loses nothing (rule D3 of `src/properties.md`).
 
 use std::path::Path;
 use std::time::Duration;
@@ -21,9 +23,9 @@ struct Image {
     durable: HardState,
 }
 
+/// The number of backups that are kept.
 const IMAGES: usize = 4;
 
-/// One node's disk: what is durable, and the write under way.
 #[derive(Debug)]
 pub(crate) struct Disk {
     pub(crate) options: DiskOptions,
@@ -69,10 +71,8 @@ impl Disk {
         self.durable.as_ref()
     }
 
-    /// Loads a starting process's state, or initializes an empty disk. Stores the next incarnation.
-    ///
-    /// # Errors
-    /// D3: the slots do not hold the last acknowledged state.
+    /// Loads a starting process's state, or initializes an empty disk, and stores the next
+    /// incarnation (start count). Fails if the slots do not hold the last acknowledged state (D3).
     pub(crate) fn recover(&mut self, config: &Config) -> Result<HardState, String> {
         let promise_max = config.timing.promise_max;
         if config.volatile {

@@ -1,4 +1,4 @@
-//! One host: its clock, its disk, its user, and the process that runs on it.
+//! One simulated host: its clock, disk, *user* (simulated application) and the node's process.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +40,6 @@ pub(crate) struct Host {
     pub(crate) disk: Disk,
     pub(crate) user: User,
     pub(crate) process: Option<Process>,
-    /// The way in which the last process ended.
     pub(crate) death: Death,
     /// The protocol version that its messages claim, if not the real one.
     pub(crate) version: Option<u16>,
@@ -84,7 +83,6 @@ impl Process {
         }
     }
 
-    /// Registers an inbound call, and returns its id.
     pub(crate) fn receive_call(&mut self, from: Caller) -> CallId {
         self.next_call += 1;
         let call = CallId(self.next_call);
@@ -98,7 +96,6 @@ impl Host {
         self.process.as_ref().is_some_and(|process| process.start_id == start_id)
     }
 
-    /// The reading of the host's clock.
     pub(crate) fn local(&self, true_time: Time) -> Time {
         self.clock.read(true_time)
     }

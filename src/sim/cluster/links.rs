@@ -6,7 +6,7 @@ use super::Cluster;
 use super::options::{DiskOptions, LinkOptions};
 
 impl Cluster {
-    /// Cuts the link between two hosts, in both directions.
+    /// Cuts the link between the hosts with indices `a` and `b`, in both directions.
     pub fn partition(&mut self, a: usize, b: usize) {
         self.cut(a, b);
         self.cut(b, a);
@@ -23,7 +23,7 @@ impl Cluster {
         self.network.link(from, to).cut
     }
 
-    /// Opens every link that was cut.
+    /// Restores every link that was cut, so that messages pass again.
     pub fn heal(&mut self) {
         for from in 0..self.len() {
             for to in 0..self.len() {

@@ -1,6 +1,6 @@
-//! The fault probabilities and delays of links, disks, users and processes.
-//!
-//! A pair of durations is a range, from which each event picks a random value.
+//! The fault probabilities and delays of links, disks, processes and *users*: the simulated
+//! applications, whose *work* runs on the leader until the *guard* (its handle to the lease) is
+//! revoked. A pair of durations is a range, from which each event picks a random value.
 
 use std::time::Duration;
 
@@ -44,7 +44,6 @@ impl LinkOptions {
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct DiskOptions {
-    /// The duration of a write.
     pub(crate) write: (Duration, Duration),
     /// The probability that a write takes longer than `write`.
     pub(crate) slow: f64,

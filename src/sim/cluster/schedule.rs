@@ -1,4 +1,4 @@
-//! The simulator's event queue, ordered by true time and then by insertion.
+//! The simulator's event queue, ordered by true time (the simulator's clock), then by insertion.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -46,7 +46,7 @@ pub(crate) enum SimEvent {
     WriteEnds(usize, StartId, WriteId),
     WorkStarts(usize, StartId, Term),
     WorkEnds(usize, StartId, Term),
-    /// The user checks whether its lease has ended.
+    /// The simulated application checks whether the lease under which it works has ended.
     WorkWatched(usize, StartId),
     Resumes(usize, StartId),
     /// A process starts, unless one runs.
@@ -89,7 +89,6 @@ impl Schedule {
         self.queue.push(Reverse((at, self.sequence, slot)));
     }
 
-    /// Schedules the deadline of a call.
     pub(crate) fn push_deadline(&mut self, at: Time, caller: Caller) {
         if self.deadlines.back().is_some_and(|(newest, _, _)| *newest > at) {
             return self.push(at, SimEvent::CallFails(caller, CallError::Timeout));

@@ -1,4 +1,5 @@
-//! The event loop of a [`Cluster`]: advances virtual time, steps nodes and applies their outputs.
+//! The event loop of a [`Cluster`]: advances *true time* (the simulator's clock), feeds inputs to
+//! nodes and applies their outputs. A *guard* is an application's handle to its node's lease.
 
 use super::Cluster;
 use super::host::{Death, StartId};
@@ -217,7 +218,6 @@ impl Cluster {
         }
     }
 
-    /// Moves the recorded triggers into `empty`.
     pub(crate) fn take_triggers(&mut self, empty: &mut Vec<TriggerEvent>) {
         if let Some(triggers) = &mut self.triggers {
             triggers.swap(empty);

@@ -60,7 +60,6 @@ impl Telemetry {
         }
     }
 
-    /// The trace context of the caller's request.
     pub(super) fn context(&self, from: Caller) -> TraceContext {
         self.contexts.get(&(from.host, from.id)).copied().unwrap_or_default()
     }

@@ -1,5 +1,5 @@
-//! A simulated application (*user*): starts work when the guard permits it, and ends the work some
-//! time after the guard is revoked.
+//! A simulated application (*user*). It starts its leader-only *work* when the *guard* (its handle
+//! to the node's lease) permits it, and ends the work some time after the guard is revoked.
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use crate::types::{Term, Time};
 pub(crate) struct Work {
     /// Its fencing token.
     pub(crate) term: Term,
-    /// Whether it relies on an exclusive leadership.
+    /// Whether it relies on an exclusive leadership: that no other node can act as leader.
     pub(crate) exclusive: bool,
-    /// The start, in true time.
+    /// The start, on the simulator's clock.
     pub(crate) began: Time,
     /// The work's deadline on the local clock: the end of the lease, as last read from the guard.
     pub(crate) until: Time,

@@ -1,4 +1,5 @@
-//! Starts and ends the work of the users of a [`Cluster`].
+//! Starts and ends the leader-only *work* of the *users* (simulated applications) of a [`Cluster`].
+//! Work is *exclusive* if it relies on no other node acting as leader.
 
 use super::Cluster;
 use super::host::StartId;

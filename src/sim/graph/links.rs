@@ -83,7 +83,7 @@ impl Graph {
         self.links & bit(from, to) != 0
     }
 
-    /// Whether that node has two-way links to a majority, itself included.
+    /// Whether the node with index `at` has two-way links to a majority, itself included.
     #[must_use]
     pub fn is_quorum_connected(&self, at: usize) -> bool {
         let both = |other: &usize| *other == at || (self.has(at, *other) && self.has(*other, at));
@@ -173,7 +173,6 @@ fn permutations(nodes: usize) -> Vec<Vec<usize>> {
 mod tests {
     use super::*;
 
-    /// The known numbers of graphs up to isomorphism.
     #[test]
     fn class_counts_match_the_known_numbers() {
         let count = |nodes, directed| Graph::classes(nodes, directed).len();

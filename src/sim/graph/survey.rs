@@ -1,11 +1,12 @@
-//! Runs many cases in parallel, and summarizes their outcomes.
+//! Runs many partition scenarios (*cases*) in parallel, and summarizes their outcomes. A node is
+//! *quorum-connected* if it has two-way links to a majority, itself included.
 
 use std::fmt;
 
 use super::{Case, Graph, HORIZON, Outcome};
 use crate::sim::run_parallel;
 
-/// All cases of these graphs: each old leader, with each set of stale followers.
+/// Returns all scenarios for `graphs`: each old leader, with each set of stale followers.
 #[must_use]
 pub fn cases(graphs: &[Graph]) -> Vec<Case> {
     let mut cases = Vec::new();
@@ -24,12 +25,12 @@ pub fn cases(graphs: &[Graph]) -> Vec<Case> {
     cases
 }
 
-/// A summary of the outcomes of many cases.
+/// A summary of the outcomes of many partition scenarios ([`Case`]).
 #[derive(Debug, Clone, PartialEq)]
 pub struct Survey {
     /// The number of cases that ran.
     pub cases: usize,
-    /// The number of cases with a quorum-connected node.
+    /// The number of cases in which some node has two-way links to a majority.
     pub connected: usize,
     /// The number of `connected` cases in which a leader emerged and stayed.
     pub recovered: usize,
@@ -60,10 +61,10 @@ pub struct Spread {
     pub max: f64,
 }
 
-/// A case that violated a rule.
+/// A partition scenario that failed, with the reason.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Failure {
-    /// The case.
+    /// The scenario, which can be run again.
     pub case: Case,
     /// A description of the violation.
     pub text: String,

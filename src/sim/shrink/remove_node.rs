@@ -1,4 +1,4 @@
-//! Removes one node from a script.
+//! Removes one node from a failing simulator script, to try it on a smaller cluster.
 
 use crate::node::Input;
 use crate::sim::story::command::{Command, Edge, Inject, Misconfigured, Setting};

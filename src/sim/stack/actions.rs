@@ -1,10 +1,10 @@
-//! The operator's actions in a run, generated in advance so that the shrinker can drop some.
+//! The actions of the simulated operator, who scales, restarts and repairs the cluster during a
+//! run. They are generated in advance, so that the shrinker can drop some from a failing run.
 
 use std::fmt;
 
 use crate::sim::rng::Rng;
 
-/// The way in which members are configured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Deployment {
     /// By lists of names, over a transport that needs no addresses.
@@ -76,7 +76,6 @@ pub(super) struct Step {
     pub(super) seed: u64,
 }
 
-/// The operator's part of a plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Schedule {
     pub(super) deployment: Deployment,

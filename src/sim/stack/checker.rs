@@ -1,4 +1,6 @@
-//! The full-stack simulator's checks. They run over all members whenever no task is ready.
+//! The full-stack simulator's checks, which run over all members whenever no task is ready. *Work*
+//! is the application code that runs on the leader; it *drains* from its cancellation until it
+//! ends. A *contender* is a member that waits to lead. Rule ids refer to `src/properties.md`.
 
 mod reports;
 
@@ -18,7 +20,6 @@ use crate::quorum::quorum;
 use crate::transport::Health;
 use crate::types::{NodeId, Term, Time};
 
-/// The state that is kept between checks.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     /// For each member that leads without work: its term, whether cancelled work is still draining,
@@ -31,7 +32,6 @@ pub(super) struct Checker {
     /// The time for which each member has been continuously waiting to lead.
     contends: Vec<Duration>,
     reports: ReportChecker,
-    /// A buffer, reused to avoid allocations.
     statuses: Vec<Option<Status>>,
 }
 
@@ -213,7 +213,6 @@ impl Status {
     }
 }
 
-/// The state of the simulation, as the checker reads it.
 #[derive(Debug)]
 pub(super) struct Snapshot<'a> {
     pub(super) executor: &'a Executor,
@@ -232,7 +231,7 @@ pub(super) struct Snapshot<'a> {
     pub(super) quiet: bool,
     /// No link is cut or lossy, timings do not change, and no operator action is in progress.
     pub(super) links_ok: bool,
-    /// There is a `work_timeout`.
+    /// Whether members have a `work_timeout`, which detects work that makes no progress.
     pub(super) watches_progress: bool,
 }
 
@@ -316,7 +315,6 @@ impl Snapshot<'_> {
         })
     }
 
-    /// Whether cancelled work still runs on the member.
     fn drains(&self, at: usize) -> bool {
         let drains = |work: &Work| work.at == at && work.token.is_cancelled();
         self.history.with(|entries| entries.works.values().any(drains))

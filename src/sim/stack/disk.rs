@@ -1,4 +1,6 @@
-//! Simulated storage that can be slow, fail, hang or panic. A kill may lose a write in progress.
+//! Simulated storage that can be slow, fail, hang or panic. A kill may lose a write in progress. It
+//! holds a state for each *group* (independent election; `main` is the default), which includes the
+//! *record*: the single log entry, which lists the members and their disks.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,7 +18,7 @@ use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, NodeId, Term, Time};
 pub(super) struct DiskOptions {
     /// The shortest and the longest time that a write takes.
     pub(super) takes: (Duration, Duration),
-    /// The probability that a call hangs.
+    /// The probability that a call hangs, for the duration `hang`.
     pub(super) hangs: f64,
     pub(super) hang: Duration,
     /// The probability that a write fails.
@@ -51,7 +53,6 @@ struct Content {
     records: Vec<Arc<Record>>,
 }
 
-/// A shared handle to a host's disk.
 #[derive(Debug, Clone)]
 pub(super) struct Disk(Arc<Mutex<Content>>);
 
@@ -103,7 +104,6 @@ impl Disk {
         }
     }
 
-    /// Replaces the disk with an empty one.
     pub(super) fn replace(&self) {
         let mut content = lock(&self.0);
         (content.before, content.addresses) = (None, None);
@@ -154,7 +154,6 @@ impl Disk {
         lock(&self.0).records.iter().any(|record| record.has_voter(node, disk))
     }
 
-    /// Every record that was ever stored here.
     pub(super) fn records(&self) -> Vec<Arc<Record>> {
         lock(&self.0).records.clone()
     }

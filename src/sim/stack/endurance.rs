@@ -19,12 +19,12 @@ pub enum Surroundings {
     Continent,
     /// As `Loopback`, but in 80 % of all 100 ms periods each process is stalled for 5 to 60 ms.
     Throttled,
-    /// Each of the others for ten minutes in turn.
+    /// Each of the other four conditions in turn, for ten minutes each.
     Changing,
 }
 
 impl Surroundings {
-    /// All variants.
+    /// All network and CPU conditions, to run each in turn.
     pub const ALL: [Surroundings; 5] = [
         Surroundings::Loopback,
         Surroundings::Region,
@@ -51,7 +51,7 @@ impl Surroundings {
 pub struct Endurance {
     /// The number of elections after the first. All were needless, since no member crashed.
     pub elections: usize,
-    /// The number of times that exclusive work was interrupted.
+    /// The number of times that the leader's work was interrupted and had to start again.
     pub interruptions: usize,
     /// The mean interval between two heartbeats to the same member.
     pub heartbeat: Duration,
@@ -59,9 +59,9 @@ pub struct Endurance {
     pub violation: Option<Violation>,
 }
 
-/// Runs three members for `length` of virtual time, without crashes.
-///
-/// `fastest` is the shortest heartbeat interval to which a leader may adapt.
+/// Simulates three members for `length` of virtual time under `surroundings`, without crashes, and
+/// counts the needless elections. The members use `timing`, and `fastest` is the shortest heartbeat
+/// interval to which a leader may adapt.
 #[must_use]
 pub fn endure(
     seed: u64,

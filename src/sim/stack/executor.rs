@@ -31,7 +31,6 @@ pub(super) const WRITER: &str = "hustings-writer";
 /// The thread of the work's watchdog.
 pub(super) const WATCH: &str = "hustings-watch";
 
-/// A shared handle to the executor.
 #[derive(Clone)]
 pub(super) struct Executor(Arc<Inner>);
 
@@ -54,7 +53,6 @@ fn wake(woken: &Woken, id: TaskId) {
 
 struct Core {
     now: Time,
-    /// A buffer, reused to avoid allocations.
     due: Vec<Waker>,
     order: Rng,
     tasks: BTreeMap<TaskId, Task>,
@@ -93,7 +91,6 @@ impl Lane {
     }
 }
 
-/// The result of [`Executor::step`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
     Polled,
@@ -127,7 +124,7 @@ impl Executor {
         }))
     }
 
-    /// True time, which no node can see.
+    /// True time: the simulator's own clock, which no node can read.
     pub(super) fn now(&self) -> Time {
         Time(self.0.now.load(Ordering::Relaxed))
     }
@@ -185,7 +182,6 @@ impl Executor {
         *is_stalled = until.max(*is_stalled);
     }
 
-    /// Ends the lane's stall.
     pub(super) fn resume(&self, lane: LaneId) {
         let mut core = self.core();
         core.lanes[lane.0].stalled_until = core.now;
@@ -330,7 +326,6 @@ impl Executor {
         self.core().due = due;
     }
 
-    /// Completes at `at` of true time.
     pub(super) fn until(&self, at: Time) -> Until {
         Until { executor: self.clone(), at, key: None }
     }

@@ -1,4 +1,5 @@
-//! The faults of a run. They are generated in advance, so that the shrinker can drop some.
+//! The faults of a full-stack simulation. They are generated in advance, so that the shrinker can
+//! drop some from a failing run.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,32 +8,36 @@ use super::options::Options;
 use crate::config::Timing;
 use crate::sim::rng::Rng;
 
+/// The effect of a fault on its node. Stalls, cuts and downtimes last for the fault's `span`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FaultKind {
-    /// The driver's thread is stalled.
+    /// The thread that drives the node's state machine is stalled.
     Driver,
     /// The storage writer's thread is stalled.
     Writer,
-    /// The user's runtime is stalled.
+    /// The async runtime of the simulated application is stalled.
     User,
     /// The library's other threads are stalled, except the watchdog.
     Others,
-    /// The whole process is stalled.
+    /// All threads of the process are stalled, as by SIGSTOP.
     Process,
+    /// The process is killed, and restarts later.
     Killed,
     /// The process is killed and loses its disk, but only if all members are ready.
     LosesDisk,
-    /// The member shuts down gracefully.
+    /// The member shuts down gracefully, and restarts later.
     Leaves,
-    /// The node's messages to this member are lost.
+    /// The node's messages to the member with this index are lost.
     Cut(usize),
+    /// All messages to and from the node are lost.
     Isolated,
     /// `count` messages arrive at once: forged ones if `strangers`, otherwise replayed ones.
     Flood {
         strangers: bool,
         count: u32,
     },
-    /// The leader adds the spare node. With `Departs` it removes that node.
+    /// The leader adds (`Joins`) or removes (`Departs`) the spare node, which starts as a
+    /// non-member.
     Joins,
     Departs,
 }
@@ -61,7 +66,6 @@ impl Source {
         Source { rng, probability }
     }
 
-    /// The fault of this round, if there is one.
     fn fault(
         &mut self,
         at: Duration,

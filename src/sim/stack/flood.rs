@@ -1,4 +1,4 @@
-//! Generates the requests of a flood: replayed or forged ones, whose replies are ignored.
+//! Generates the requests of a *flood*, a simulated burst of replayed or forged requests.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::message::{Identity, Request};
 use crate::sim::rng::Rng;
 use crate::types::{ClusterHash, ClusterId, NodeId, Term};
 
-/// Returns a request for `to`, with its authenticated sender if it has one.
+/// Returns a request for `to`, forged if `strangers`, with its authenticated sender if it has one.
 pub(super) fn message(
     traffic: &Traffic,
     to: &NodeId,

@@ -1,4 +1,7 @@
-//! The actions of users, as they record them. The checker trusts these, not the library's reports.
+//! The actions of *users* (simulated applications), as they record them. The checker trusts these,
+//! not the library's reports. A user's *work* runs on the leader, and *acts* as if it wrote to a
+//! shared resource with its *fence* (fencing token). It is *exclusive* if it relies on no other
+//! member acting as leader. Rule ids refer to `src/properties.md`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -11,7 +14,6 @@ use crate::sim::check::Violation;
 use crate::sim::log::{Detail, Log};
 use crate::types::{NodeId, Term, Time};
 
-/// A shared handle to the history.
 #[derive(Debug, Clone)]
 pub(super) struct History {
     executor: Executor,
@@ -35,6 +37,7 @@ pub(super) struct Entries {
     /// The fence of the last work that outlived its process, and when it ends.
     orphan: (u64, Time),
     elected: BTreeMap<Term, NodeId>,
+    /// The number of leaderships under which exclusive work began.
     pub(super) exclusive: usize,
     violation: Option<Violation>,
     log: Log,
@@ -102,7 +105,6 @@ impl History {
         History::new(&self.executor, lock(&self.entries).leaderships.len(), Detail::Hash)
     }
 
-    /// Reads or changes what was recorded.
     pub(super) fn with<T>(&self, read: impl FnOnce(&mut Entries) -> T) -> T {
         read(&mut lock(&self.entries))
     }
@@ -133,7 +135,6 @@ impl History {
         lock(&self.entries).elected.len()
     }
 
-    /// The highest term that had a leader.
     pub(super) fn highest_term(&self) -> u64 {
         lock(&self.entries).elected.keys().next_back().map_or(0, |term| term.0)
     }

@@ -1,4 +1,5 @@
 //! The simulated clock, random numbers and threads of a process, as implementations of `Simulated`.
+//! Each thread is a *lane* of the simulator's single executor.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,7 +15,7 @@ pub(super) struct Machine {
     executor: Executor,
     clock: Clock,
     rng: Mutex<Rng>,
-    /// The user's own runtime.
+    /// The async runtime of the simulated application.
     pub(super) user: LaneId,
     threads: Mutex<Vec<LaneId>>,
 }
@@ -41,7 +42,6 @@ impl Machine {
         self.threads().into_iter().chain([self.user]).collect()
     }
 
-    /// The newest thread of that name.
     pub(super) fn thread_named(&self, name: &str) -> Option<LaneId> {
         self.threads().into_iter().rev().find(|lane| self.executor.name(*lane) == name)
     }
@@ -60,7 +60,6 @@ impl Machine {
         self.executor.stall_status(&lock(&self.threads), self.user)
     }
 
-    /// Ends all threads of the process.
     pub(super) fn kill(&self) {
         for lane in self.lanes() {
             self.executor.end(lane);

@@ -51,7 +51,6 @@ pub(super) struct BlockingObserver {
     pub(super) share: f64,
     /// The maximum of an extra block, which occurs with probability `share`.
     pub(super) most: Duration,
-    /// Whether blocking is enabled.
     pub(super) blocks: Arc<AtomicBool>,
 }
 

@@ -1,4 +1,5 @@
-//! The random options of a run: the behavior of users, network, disks, clocks and observers.
+//! The random options of a full-stack simulation: the behavior of network, disks, clocks, observers
+//! and *users*. A user is a simulated application, whose *work* runs while its member leads.
 
 use std::time::Duration;
 
@@ -9,8 +10,9 @@ use crate::sim::rng::Rng;
 pub(super) enum WorkKind {
     /// Watches its cancellation token, cleans up, and returns.
     Watches,
-    /// As `Watches`, and checks its guard at a high rate.
+    /// As `Watches`, and checks at a high rate whether its leadership is valid.
     Asks,
+    /// Ignores its cancellation token, and runs until it is dropped.
     Ignores,
     /// Waits for tasks of its own, each with a clone of the leadership.
     Children,
@@ -22,9 +24,9 @@ pub(super) enum WorkKind {
     Panics,
     /// Fails, and the application keeps a clone of its leadership.
     Keeps,
-    /// Resigns from inside.
+    /// Resigns from inside the work.
     Resigns,
-    /// Transfers the leadership from inside.
+    /// Transfers the leadership from inside the work.
     Transfers,
     /// Calls `verify` before each action.
     Verifies,
@@ -106,7 +108,6 @@ impl Usage {
         }
     }
 
-    /// A description to append to the member's name.
     fn describe(&self) -> String {
         let mut text = match self.work {
             Some(kind) => format!(" has work that {}", format!("{kind:?}").to_lowercase()),
@@ -147,6 +148,7 @@ pub(super) struct Options {
     /// Whether the spare node is admitted automatically, and removed when it is silent.
     pub(super) admits: bool,
     pub(super) drain_limit: Duration,
+    /// Whether work starts at the election, without waiting for former leaders' leases to end.
     pub(super) elected: bool,
     pub(super) delay: (Duration, Duration),
     pub(super) loss: f64,
@@ -169,6 +171,7 @@ pub(super) struct Options {
     pub(super) disk_panics: f64,
     /// The virtual time that a poll of the driver takes.
     pub(super) poll_time: Duration,
+    /// Whether clocks drift.
     pub(super) clocks: bool,
     /// The driver is a task of the user's runtime.
     pub(super) on_current_runtime: bool,
@@ -345,7 +348,6 @@ impl Options {
         |usage| usage.again = true,
     ];
 
-    /// Describes the options, one sentence per entry.
     pub(super) fn describe(&self) -> Vec<String> {
         let share = |share: f64, what: &str| {
             (share > 0.0).then(|| format!("{:.2} % of {what}", share * 100.0))

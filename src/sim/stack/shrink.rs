@@ -21,7 +21,7 @@ pub fn shrink(seed: u64, runs: usize) -> Option<String> {
     shrink_plan(seed, Plan::draw(seed), runs)
 }
 
-/// Like [`shrink`], for a seed of [`operate`](super::operate). Also drops operator actions.
+/// Like [`shrink`], for a failing seed of [`operate`](super::operate). Also drops its actions.
 #[must_use]
 pub fn shrink_operated(seed: u64, runs: usize) -> Option<String> {
     shrink_plan(seed, Plan::operated(seed), runs)
@@ -54,7 +54,6 @@ fn fails(seed: u64, plan: &Plan) -> Option<Violation> {
 
 struct Search {
     seed: u64,
-    /// The smallest failing plan so far.
     plan: Plan,
     violation: Violation,
     left: usize,

@@ -1,4 +1,6 @@
-//! One run: all members start, faults come and end, and all members shut down.
+//! One run of the full-stack simulator: real electors start, faults come and end, and all shut
+//! down. Each has a *user*, a simulated application. `at` is the index of a host, and rule ids
+//! refer to `src/properties.md`.
 
 mod broken_work;
 mod endure;
@@ -43,7 +45,6 @@ pub(super) struct Plan {
     pub(super) faults: Vec<Fault>,
     /// The length of the phase with faults.
     pub(super) length: Duration,
-    /// The operator's actions, if the run has an operator.
     pub(super) schedule: Option<Schedule>,
 }
 
@@ -76,7 +77,6 @@ impl Plan {
         names.filter_map(|name| NodeId::new(name).ok()).collect()
     }
 
-    /// No faults, and slow observers.
     pub(super) fn steady(delay: Duration, observer_takes: Duration) -> Plan {
         Plan {
             options: Options::steady(delay, observer_takes),
@@ -96,7 +96,6 @@ pub(super) struct Simulation {
     timing: Timing,
     network: MemoryNetwork,
     traffic: Arc<Mutex<Traffic>>,
-    /// Whether blocking observers are enabled.
     blocks: Arc<AtomicBool>,
     /// The first members, and then the nodes that may join them.
     names: Arc<Vec<NodeId>>,
@@ -107,11 +106,12 @@ pub(super) struct Simulation {
     clocks: Vec<Clock>,
     processes: Vec<Option<Process>>,
     restart_at: Vec<Option<Time>>,
+    /// The links that are cut: until when, from which host, and to which.
     cuts: Vec<(Time, usize, usize)>,
     checker: Checker,
     faults_over: bool,
     polls_max: u64,
-    /// `None` for the elector's default.
+    /// The shortest heartbeat interval to which a leader may adapt; `None` for the default.
     pub(super) fastest_heartbeat: Option<Duration>,
 }
 
@@ -239,7 +239,6 @@ impl Simulation {
         }
     }
 
-    /// Starts a process at `at`, unless one runs.
     fn start(&mut self, at: usize) {
         let Some(disk) = self.disks[at].open(&self.executor) else { return };
         self.starts += 1;
@@ -323,7 +322,6 @@ impl Simulation {
         }
     }
 
-    /// Adds the observers, the propagator and telemetry.
     fn with_observers(
         &self,
         builder: ElectorBuilder,
@@ -442,7 +440,6 @@ impl Simulation {
         }
     }
 
-    /// The time limit of a shutdown.
     fn shutdown_bound(&self) -> Duration {
         self.plan.options.drain_limit
             + self.timing.election_timeout_max * 2

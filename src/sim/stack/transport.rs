@@ -1,4 +1,4 @@
-//! A member's transport, which records traffic and can inject panics.
+//! A simulated member's transport, which records traffic for the checker and can inject panics.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
@@ -13,7 +13,7 @@ use crate::transport::memory::MemoryTransport;
 use crate::transport::{Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::types::{NodeId, TraceContext};
 
-/// The number of recent requests that are kept for floods.
+/// The number of recent requests that are kept, to be replayed or forged as a fault.
 const COPIES_MAX: usize = 64;
 
 /// The nodes that have answered a process since its start.
@@ -45,9 +45,8 @@ impl AddressBook {
 pub(super) struct Traffic {
     /// The nodes that have received a heartbeat since their start, or have sent one.
     pub(super) contacted: BTreeSet<NodeId>,
-    /// Every record that was sent, without consecutive duplicates.
+    /// Every membership record that was sent, without consecutive duplicates.
     pub(super) records: Vec<Arc<Record>>,
-    /// Copies of the newest requests.
     pub(super) copies: VecDeque<Request>,
     /// The number of `AppendEntries` requests sent, with or without a record.
     pub(super) heartbeats: u64,

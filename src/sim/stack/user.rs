@@ -1,4 +1,6 @@
-//! The simulated applications (*users*): one process each, with the tasks that call its elector.
+//! The simulated applications (*users*): one process each, with the tasks that call its elector. A
+//! user's *work* runs while its member leads, and *acts*: it records in the history, for the
+//! checker, that it would now write to a shared resource. A *group* is one independent election.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -23,7 +25,6 @@ use crate::node::MembershipRefused;
 use crate::sim::rng::Rng;
 use crate::types::{GroupId, NodeId};
 
-/// A shared handle to a process with an elector.
 #[derive(Debug, Clone)]
 pub(super) struct Process {
     pub(super) at: usize,
@@ -110,7 +111,6 @@ impl Process {
         lock(&self.rng).index(len)
     }
 
-    /// Starts the elector and the user's tasks.
     pub(super) async fn start(self, builder: ElectorBuilder, poll_time: Duration) {
         let start = async {
             if self.others.is_empty() {
@@ -324,7 +324,6 @@ impl Process {
         }
     }
 
-    /// Sends random commands in a loop.
     async fn send_commands(self) {
         loop {
             self.sleep(self.random_duration(8)).await;
@@ -369,7 +368,6 @@ impl Process {
         }
     }
 
-    /// Toggles the member's fitness at random intervals.
     async fn change_fitness(self) {
         let mut fit = true;
         loop {
@@ -414,7 +412,6 @@ impl Process {
         }
     }
 
-    /// Adds or removes a member.
     pub(super) fn change(&self, node: &NodeId, joins: bool) {
         let (own, node) = (self.clone(), node.clone());
         let bound = self.drain_limit + self.timeout * 40;

@@ -1,4 +1,6 @@
-//! The commands of a story, as data.
+//! The commands of a *story* (a simulator script), as data. `Story::parse` documents each one. The
+//! *mark* is the moment of the last `mark` command, the *record* is the single log entry, and a
+//! leader is *exclusive* once no other can act as leader. Rule ids refer to `src/properties.md`.
 
 use std::time::Duration;
 
@@ -30,9 +32,7 @@ pub(crate) struct Setting {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Misconfigured {
     pub(crate) node: usize,
-    /// Its cluster name, if that differs.
     pub(crate) cluster: Option<String>,
-    /// Its timing, if that differs.
     pub(crate) timing: Option<Timing>,
 }
 
@@ -54,7 +54,6 @@ impl Setting {
         self.nodes.iter().map(String::as_str).collect()
     }
 
-    /// The number of bootstrap members.
     pub(crate) fn founders(&self) -> usize {
         self.founders.unwrap_or(self.nodes.len()).min(self.nodes.len())
     }
@@ -84,7 +83,6 @@ pub(crate) enum Command {
     Wipe(usize),
     /// Wipes the disk, unless too few admitted disks would remain to admit a new one (D2, D4).
     Lose(usize),
-    /// Restores a backup of the disk.
     Restore(usize),
     Retime(Timing),
     Pause(usize, Duration),
@@ -162,7 +160,6 @@ pub(crate) enum Require {
     DisksAdmitted(Duration),
 }
 
-/// The level of detail of the output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Show {
     All,
@@ -202,7 +199,6 @@ pub(crate) struct Expectation {
     pub(crate) not: bool,
     pub(crate) fact: Fact,
     pub(crate) since_mark: bool,
-    /// The source text.
     pub(crate) text: String,
 }
 

@@ -1,4 +1,6 @@
-//! Executes commands on a cluster, for stories and for the swarm.
+//! Executes the commands of a *story* (a simulator script, written or randomly generated) on a
+//! cluster. The *record* is the single log entry, which holds the membership. A node may vote only
+//! from an *admitted* disk, which a committed record lists. Rule ids refer to `src/properties.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +28,6 @@ pub(crate) struct Engine {
     /// The number of bootstrap members. The other hosts are spares.
     pub(crate) founders: usize,
     pub(crate) figures: Figures,
-    /// The number of disks that were lost.
     pub(crate) losses: usize,
     /// The hosts on which a backup was restored, with its disk id.
     pub(super) restored: BTreeMap<usize, DiskId>,
@@ -34,7 +35,7 @@ pub(crate) struct Engine {
     leaving: BTreeSet<usize>,
     /// Whether the disks of all bootstrap members have been admitted.
     bootstrapped: bool,
-    /// The time of the last `calm`.
+    /// The time of the last `calm`, the command that ends faults.
     pub(super) calm_since: Option<Time>,
     pub(super) links_changed: Time,
     /// Whether a leader was confirmed since the last command that could disturb it.
@@ -44,10 +45,7 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    /// Creates the cluster, with no process running.
-    ///
-    /// # Errors
-    /// [`NameError`] if the name of a node or a cluster is invalid.
+    /// Creates the cluster, with no process running. Fails if a node or cluster name is invalid.
     pub(crate) fn new(setting: &Setting, detail: Detail) -> Result<Engine, NameError> {
         let founders = setting.founders();
         let mut cluster = Cluster::with_founders(
@@ -157,7 +155,6 @@ impl Engine {
         self.cluster.node(at).filter(|node| node.role() == Role::Leader).map(Node::term)
     }
 
-    /// All leaders, with their terms.
     pub(crate) fn leaders(&self) -> Vec<(usize, Term)> {
         (0..self.cluster.len()).filter_map(|at| self.leads(at).map(|term| (at, term))).collect()
     }

@@ -1,4 +1,4 @@
-//! Evaluates the expectations of a story.
+//! Evaluates the `expect` and `run until` conditions of a *story* (a simulator script).
 
 use super::command::{Compare, EventText, Expectation, Fact};
 use crate::event::{Event, EventKind, Role};
@@ -10,17 +10,14 @@ use crate::sim::Cluster;
 pub(super) struct Texts(Vec<String>);
 
 impl Texts {
-    /// Formats the events that are new since the last call.
     pub(super) fn catch_up(&mut self, events: &[Event]) {
         let new = events.iter().skip(self.0.len()).map(|event| event.to_string());
         self.0.extend(new);
     }
 }
 
-/// Evaluates `expectation` on the state of the cluster and on the events from index `from` on.
-///
-/// # Errors
-/// A description of the actual state, if the expectation is not met.
+/// Evaluates `expectation` on the state of the cluster and on the events from index `from` on. If
+/// it is not met, the error describes the actual state.
 pub(super) fn evaluate(
     expectation: &Expectation,
     cluster: &Cluster,
@@ -40,6 +37,7 @@ struct Evaluator<'a> {
 }
 
 impl Evaluator<'_> {
+    /// Returns whether the fact holds, and a description of the actual state.
     // tidy: a table, one arm for each fact
     fn evaluate(&self, fact: &Fact) -> (bool, String) {
         let cluster = self.cluster;

@@ -1,5 +1,5 @@
-//! The options of links, disks and faults as stories write them: `loss=0.1 tail_max=1s`. One table
-//! for the parser, the printer and the shrinker.
+//! The options of links, disks and faults as simulator scripts write them: `loss=0.1 tail_max=1s`.
+//! One table for the parser, the printer and the shrinker.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Parses the text of a story into commands.
+//! Parses the text of a *story* (a simulator script) into commands. `Story::parse` has the syntax.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ mod tokens;
 
 use tokens::Tokens;
 
-/// A syntax error in a story.
+/// A syntax error in a scenario script, with its position.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{file}:{line}:{column}: expected {expected}, found {found}")]
 pub struct ParseError {

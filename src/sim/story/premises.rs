@@ -1,4 +1,6 @@
-//! The premises of the liveness properties, evaluated on the state of the cluster.
+//! The premises under which the liveness rules of `src/properties.md` apply, evaluated on the state
+//! of a simulated cluster. The *record* is the single log entry, which holds the membership. `calm`
+//! is the script command that ends faults, and `et` the minimum election timeout.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

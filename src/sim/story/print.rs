@@ -1,4 +1,4 @@
-//! Formats commands as the text of a story: the inverse of parsing.
+//! Formats commands as the text of a *story* (a simulator script): the inverse of parsing.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -303,7 +303,6 @@ fn shown(show: Show) -> &'static str {
     }
 }
 
-/// One duration where both ends are the same.
 fn range((low, high): (Duration, Duration)) -> String {
     if low == high { duration(low) } else { format!("{}..{}", duration(low), duration(high)) }
 }

@@ -1,7 +1,7 @@
-//! The checks of `require`: each tests a liveness rule if its premises are met.
-//!
-//! Premises depend on the state of the cluster, not on earlier commands, so that a shrunk script
-//! keeps its meaning.
+//! The checks of `require` in a simulator script: each tests a liveness rule of `src/properties.md`
+//! if its premises are met. Premises depend on the state of the cluster, not on earlier commands,
+//! so that a shrunk script keeps its meaning. A leader is *exclusive* once no other can act as
+//! leader, and the *record* is the single log entry, which holds the membership.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ impl Engine {
         starting || self.quorum_connected(&|a, b| self.cluster.is_open(a, b)).is_some()
     }
 
-    /// V1 and V11.
+    /// V1 and V11: an exclusive leader emerges within `limit`.
     fn require_leader(&mut self, property: &'static str, limit: Duration) {
         let applies = self.can_elect() && self.is_calm();
         let since = self.cluster.now();
@@ -93,7 +93,7 @@ impl Engine {
         self.cluster.node(at).is_some_and(|node| node.newest_write_took() > self.et / 10)
     }
 
-    /// V2, V3 and V8.
+    /// V2, V3 and V8: the leader stays, and its lease does not lapse, for `length`.
     fn require_leader_kept(&mut self, property: &'static str, length: Duration) {
         let applies = self.settled;
         let before = self.leaders();
@@ -113,7 +113,7 @@ impl Engine {
         self.cluster.run_for(left);
     }
 
-    /// V3.
+    /// V3: the leader is the same as at the last `mark` command.
     fn require_same_leader(&mut self) {
         let Some(marked) = self.marked.clone() else { return };
         let open = |a, b| self.cluster.is_open(a, b);
@@ -132,7 +132,7 @@ impl Engine {
         self.settled = true;
     }
 
-    /// V4.
+    /// V4: without a quorum, no term grows for `length`.
     fn require_no_term_growth(&mut self, length: Duration) {
         let applies = self.lacks_quorum();
         let before = self.terms();
@@ -143,7 +143,7 @@ impl Engine {
         }
     }
 
-    /// V5. Heartbeats need no separate check, since only leaders send them.
+    /// V5: no node leads without a quorum. Only leaders send heartbeats, so that covers them too.
     fn require_no_leader(&mut self) {
         if self.lacks_quorum() && !self.leaders().is_empty() {
             let text = format!("leads without a quorum: {}", self.roles());
@@ -151,9 +151,9 @@ impl Engine {
         }
     }
 
-    /// V6. A node is exempt if its disk is not admitted or it is no voter in its own record,
-    /// because it then sends no pre-votes and gets no leader hints. A node also asks only the
-    /// voters of its own record.
+    /// V6: a node knows the leader if it can reach a node that does. It is exempt if its disk is
+    /// not admitted or it is no voter in its own record, because it then sends no pre-votes and
+    /// gets no leader hints. A node also asks only the voters of its own record.
     fn require_leader_known(&mut self) {
         let [(leader, term)] = self.leaders()[..] else { return };
         if !self.settled {
@@ -198,7 +198,7 @@ impl Engine {
         }
     }
 
-    /// V7.
+    /// V7: a transfer completes or is cancelled within `limit`.
     fn require_handover(&mut self, limit: Duration) {
         let Some((_, term)) = self.marked.as_ref().and_then(|marked| marked.first().copied())
         else {
@@ -232,7 +232,7 @@ impl Engine {
         self.settled = applies && self.leaders().len() == 1;
     }
 
-    /// V9.
+    /// V9: a leader whose disk fails resigns within `limit`.
     fn require_resignation(&mut self, limit: Duration) {
         let marked = self.marked.clone().unwrap_or_default();
         let leader = marked.first().copied();
@@ -259,7 +259,7 @@ impl Engine {
         }
     }
 
-    /// V10.
+    /// V10: the size of each process's state is bounded.
     fn require_bounded_memory(&mut self) {
         for at in 0..self.cluster.len() {
             let Some(process) = &self.cluster.hosts[at].process else { continue };
@@ -272,7 +272,7 @@ impl Engine {
         }
     }
 
-    /// V12.
+    /// V12: the leader changes at most once per 1,000 election timeouts of `length`.
     fn require_few_changes(&mut self, length: Duration) {
         let applies = self.is_fully_connected();
         let before = self.cluster.checker().counts().elections;
@@ -337,7 +337,6 @@ impl Engine {
     }
 }
 
-/// Whether a node votes by that record.
 fn votes(record: &Record, node: &NodeId) -> bool {
     record.member(node).is_some_and(|member| member.voter)
 }

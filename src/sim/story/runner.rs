@@ -1,4 +1,4 @@
-//! Runs the commands of a story, and writes what happened below each.
+//! Runs the commands of a *story* (a simulator script), and writes the events below each command.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

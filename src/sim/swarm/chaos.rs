@@ -1,4 +1,5 @@
-//! The chaos phase, which injects the faults of the seed's mix at random times.
+//! The chaos phase of a randomized simulation, which injects the seed's *mix* (its enabled faults)
+//! at random times. `at` is the index of a host, and `et` the minimum election timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +19,6 @@ use crate::sim::story::command::{
 };
 use crate::types::{NodeId, Term, Time};
 
-/// A kind of fault or command that the chaos phase injects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     Crash,
@@ -160,7 +160,6 @@ impl Chaos {
 }
 
 impl Swarm {
-    /// Disturbs the cluster at random moments.
     pub(super) fn run_chaos(&mut self) -> Result<(), Violated> {
         // Most seeds first let the cluster settle, because bootstrap needs all members at once.
         let settles = if self.chaos.rng.chance(0.9) { 6 } else { 0 };
@@ -397,7 +396,7 @@ impl Swarm {
         }
     }
 
-    /// Forges a request that only a non-member or a faulty member would send (S11, S13).
+    /// Forges a request that only a non-member or a faulty member would send; it must be refused.
     fn forge_request(&mut self, at: usize) -> Vec<Command> {
         let from = self.other(at);
         let rng = &mut self.chaos.rng;

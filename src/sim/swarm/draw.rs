@@ -1,4 +1,4 @@
-//! Random values that both the setup and the chaos phase need.
+//! Random values for a simulation's setup and faults. `et` is the minimum election timeout.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::sim::rng::Rng;
 use crate::sim::story::command::{Edge, micros};
 use crate::types::{Time, nanos};
 
-/// A random user: it may start early or late, outlast its cancellation, finish, or never work.
+/// A random application, whose work may start late, outlast its cancellation, finish or never run.
 pub(super) fn user(et: Duration, bias: Bias, rng: &mut Rng) -> UserOptions {
     let linger = micros(et.mul_f64([0.0, 0.1, 1.0, 5.0][rng.index(4)]));
     let starts = if bias.is_about_promises() { 2 } else { 4 };

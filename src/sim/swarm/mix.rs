@@ -1,5 +1,5 @@
-//! Generates a seed's fault mix: the setting, the options of links, disks and users, and the
-//! weights of the chaos phase.
+//! Generates a seed's *mix*: the configuration, the options of links, disks and users (simulated
+//! applications), and the weights of faults. `et` is the minimum election timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! The phases of a run, and the liveness rules that each checks.
+//! The phases of a randomized simulation, and the liveness rules of `src/properties.md` that each
+//! checks. `et` is the minimum election timeout, and `Calm` ends most faults.
 
 use std::time::Duration;
 
@@ -29,7 +30,6 @@ impl Swarm {
         self.disturb_lightly()
     }
 
-    /// Runs only the chaos phase and the healing.
     pub(super) fn chaos_and_heal(&mut self, setup: Vec<Command>) -> Result<(), Violated> {
         self.start_founders(setup)?;
         self.run_chaos()?;
@@ -44,7 +44,7 @@ impl Swarm {
         self.execute(Command::Start((0..self.engine.founders).collect()))
     }
 
-    /// Applies a fixed random partition with a quorum-connected node: V1, V2 and V6.
+    /// Applies a fixed partition in which a node reaches a quorum: a leader must emerge and stay.
     fn freeze(&mut self) -> Result<(), Violated> {
         let et = self.engine.et;
         let everything = all_edges(self.engine.cluster.len());
@@ -67,7 +67,7 @@ impl Swarm {
         self.execute(Command::Require(Require::LeaderKept("V2", et * 5)))
     }
 
-    /// Cuts all links: V4, V5 and V10.
+    /// Cuts all links: no node may lead (V5), and neither terms (V4) nor memory (V10) may grow.
     fn isolate_all(&mut self) -> Result<(), Violated> {
         let et = self.engine.et;
         let everything = all_edges(self.engine.cluster.len());
@@ -79,7 +79,7 @@ impl Swarm {
         self.execute(Command::Require(Require::MemoryBounded))
     }
 
-    /// Heals all links: V11, V8, V6 and V10. Every replaced disk must be admitted (D2).
+    /// Heals all links: a leader must emerge and stay, and every replaced disk must be admitted.
     fn heal(&mut self) -> Result<(), Violated> {
         let et = self.engine.et;
         let everything = all_edges(self.engine.cluster.len());
@@ -166,7 +166,7 @@ impl Swarm {
         self.execute(Command::Require(Require::DisksAdmitted(self.engine.et * 12)))
     }
 
-    /// V3.
+    /// V3: after `timeouts` election timeouts, the leader is the same as at the last `Mark`.
     fn require_same_leader(&mut self, timeouts: u32) -> Result<(), Violated> {
         self.run_for(self.engine.et * timeouts)?;
         self.execute(Command::Require(Require::SameLeader))
@@ -188,7 +188,7 @@ impl Swarm {
         Command::Inject(Inject::new((from, to), body, term))
     }
 
-    /// V7.
+    /// V7: a transfer to `other` completes or is cancelled within an election timeout.
     fn hand_over(&mut self, leader: usize, other: usize) -> Result<(), Violated> {
         let to = self.engine.cluster.name(other).clone();
         self.execute(Command::Input(leader, Input::Transfer(Some(to))))?;

@@ -1,4 +1,6 @@
-//! Checks that members report the truth about their readiness, their conditions and the leader.
+//! Checks that simulated members report the truth about their readiness, their *conditions*
+//! (lasting problems, such as no quorum) and the leader. The *record* is the single log entry,
+//! which lists the members and their disks. Rule ids refer to `src/properties.md`.
 
 use std::time::Duration;
 
@@ -172,7 +174,6 @@ impl ReportChecker {
 }
 
 impl Member {
-    /// Verifies the member's first report that it is ready.
     fn check_readiness(&mut self, snapshot: &Snapshot<'_>, at: usize) {
         if self.ready {
             return;

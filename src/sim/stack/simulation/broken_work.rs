@@ -1,4 +1,5 @@
-//! Setup and checks for the seeds in which work fails, finishes or hangs.
+//! Setup and checks for the simulations in which *work*, the application code that runs on the
+//! leader, fails, finishes or hangs. A member without work is a *witness*, which only votes.
 
 use super::Simulation;
 use crate::elector::{ElectorBuilder, OnStall, RETRY_MAX};
@@ -12,13 +13,13 @@ impl Simulation {
         if options.usage[at].work.is_none() { builder.witness() } else { builder }
     }
 
-    /// V13: work that would succeed runs after at most one attempt by each other member.
+    /// Checks that work that would succeed runs after at most one attempt by each other member.
     pub(super) fn check_good_work_runs(&mut self) {
         let options = &self.plan.options;
         let Some(work_timeout) = options.work_timeout else { return };
         let succeeds = |at: &usize| options.usage[*at].work.is_some_and(WorkKind::succeeds);
         let good: Vec<usize> = self.members.iter().copied().filter(succeeds).collect();
-        // The longest run that fails or hangs, with its handover.
+        // The longest attempt of work that fails or hangs, with its handover.
         let turn = RETRY_MAX + self.timeouts(6) + work_timeout + options.drain_limit;
         let bound = turn * u32::try_from(self.members.len() - 1).unwrap_or(u32::MAX);
         let until = self.executor.now() + bound;
@@ -29,7 +30,7 @@ impl Simulation {
                 );
                 return self.history.report("V13", text);
             }
-            // Shorter than the shortest run.
+            // Poll more often than the shortest work lasts, so that none is missed.
             self.run(self.timing.election_timeout_min / 50);
         }
     }

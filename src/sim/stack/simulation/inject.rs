@@ -1,4 +1,6 @@
-//! Injects the faults of a plan, and ends them when they are due.
+//! Injects the planned faults into a full-stack simulation, and ends them when they are due. In all
+//! methods `at` is the index of the affected host, and `span` the duration of the fault. A *lane*
+//! is a simulated thread, and the *user* is the simulated application.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -15,7 +17,6 @@ use crate::sim::stack::user::Process;
 use crate::types::{Time, TraceContext};
 
 impl Simulation {
-    /// Runs until `until`, and ends faults as they become due.
     pub(super) fn run_until(&mut self, until: Time) {
         while self.executor.now() < until && self.history.violation().is_none() {
             let due = self
@@ -35,7 +36,7 @@ impl Simulation {
         let (at, span) = (self.target(fault), fault.span);
         match fault.kind {
             FaultKind::Driver => self.stall(at, "its driver stands", span, |process| {
-                // Without a thread of its own it runs on the user's.
+                // A driver without a thread of its own runs on the application's.
                 vec![process.machine.thread_named(DRIVER).unwrap_or(process.machine.user)]
             }),
             FaultKind::Writer => self.stall(at, "its writer stands", span, |process| {
@@ -85,6 +86,7 @@ impl Simulation {
         self.processes.iter().position(leads)
     }
 
+    /// Stalls the threads that `which` selects, and logs `what`.
     fn stall(
         &self,
         at: usize,
@@ -105,8 +107,8 @@ impl Simulation {
         }
     }
 
-    /// Wipes the disk only if all members are ready, and the others are a quorum to admit a new
-    /// one.
+    /// Kills the member and wipes its disk, but only if all members are ready and the others are a
+    /// quorum: a new disk cannot vote until they have committed its admission.
     fn lose_disk(&mut self, at: usize, span: Duration) {
         let ready = |process: &Option<Process>| {
             let elector = process.as_ref().and_then(Process::elector);
@@ -121,6 +123,7 @@ impl Simulation {
         }
     }
 
+    /// Delivers up to `count` requests at once: forged if `strangers`, otherwise replayed.
     fn flood(&self, at: usize, strangers: bool, count: u32) {
         let Some((process, elector)) =
             self.processes[at].as_ref().and_then(|process| Some((process, process.elector()?)))
@@ -129,7 +132,7 @@ impl Simulation {
         };
         self.history.note(&self.names[at], "is flooded");
         if !strangers {
-            // The replayed requests include heartbeats.
+            // Replays include heartbeats, which the readiness check counts as contact by a leader.
             lock(&self.traffic).contacted.insert(self.names[at].clone());
         }
         let (traffic, name) = (self.traffic.clone(), self.names[at].clone());
@@ -139,7 +142,7 @@ impl Simulation {
                 let drawn = flood::message(&lock(&traffic), &name, strangers, &mut rng);
                 let Some((request, peer)) = drawn else { continue };
                 let mut call = pin!(elector.handle(request, TraceContext::NONE, peer));
-                // Nobody waits for the answer.
+                // Poll once to deliver the request, and drop the call without its reply.
                 poll_fn(|context| {
                     let _ = call.as_mut().poll(context);
                     Poll::Ready(())
@@ -150,7 +153,8 @@ impl Simulation {
         self.executor.spawn(process.machine.user, Box::pin(body));
     }
 
-    /// Asks the leader to add the spare node if `joins`, and otherwise to remove it.
+    /// Asks the leader to add the spare (initially non-member) node if `joins`, or else to remove
+    /// it.
     fn change(&self, joins: bool) {
         let leader = self.leader().and_then(|at| self.processes[at].as_ref());
         if let (Some(leader), Some(spare)) = (leader, self.names.get(self.plan.options.members)) {

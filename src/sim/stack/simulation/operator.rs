@@ -1,4 +1,6 @@
-//! A run with an operator: the configuration of hosts, and the steps that its actions consist of.
+//! A simulation in which an operator changes the cluster: the configuration of hosts, and the steps
+//! that its actions consist of. A *group* is one of several independent elections (`main` is the
+//! default), *work* is the application code on its leader, and a *fence* is a fencing token.
 
 mod procedures;
 
@@ -43,7 +45,6 @@ struct Host {
     groups: Vec<GroupId>,
 }
 
-/// The operator's state and configuration.
 #[derive(Debug)]
 pub(super) struct Operator {
     deployment: Deployment,
@@ -101,7 +102,6 @@ impl Operator {
         }
     }
 
-    /// Adds a host's configuration.
     pub(super) fn configure(
         &self,
         builder: ElectorBuilder,
@@ -129,7 +129,6 @@ impl Operator {
             .then(|| AddressBook::new(listed.collect(), self.directory.clone()))
     }
 
-    /// A host's groups beside `main`.
     pub(super) fn groups_of(&self, at: usize) -> Vec<(GroupId, History)> {
         let runs = |(group, _): &&(GroupId, History)| self.hosts[at].groups.contains(group);
         self.histories.iter().filter(runs).cloned().collect()
@@ -208,7 +207,6 @@ impl Session<'_> {
         }
     }
 
-    /// `main` and the other groups.
     fn groups(&mut self) -> Vec<GroupId> {
         [GroupId::default()].into_iter().chain(self.operator().groups.clone()).collect()
     }
@@ -325,7 +323,6 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Describes the state of each process in each of its groups.
     fn describe(&self) -> String {
         let processes = self.simulation.processes.iter().flatten();
         let electors = processes.flat_map(Process::groups).filter_map(|group| group.elector());

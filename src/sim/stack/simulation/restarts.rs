@@ -1,4 +1,5 @@
-//! Work that outlives its member, and the seeds in which members restart with other timings.
+//! Simulates *work* (the leader's application code) that outlives its killed member, and runs in
+//! which members restart with other timings.
 
 use std::time::Duration;
 

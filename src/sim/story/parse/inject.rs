@@ -1,4 +1,4 @@
-//! Parses `inject FROM -> TO KIND key=value ...`, the command for a forged request.
+//! Parses `inject FROM -> TO KIND key=value ...`, a simulator script's command to forge a request.
 
 use super::tokens::Tokens;
 use super::{Parsed, Parser};

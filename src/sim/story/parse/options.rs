@@ -1,4 +1,4 @@
-//! Parses the arguments of `link`, `disk`, `faults`, `work` and `require`.
+//! Parses the arguments of `link`, `disk`, `faults`, `work` and `require` in a simulator script.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ pub(super) fn keyed<T: Keyed>(tokens: &mut Tokens<'_>, mut options: T) -> Parsed
     Ok(options)
 }
 
-/// `None` for a value of another type.
+/// Sets the option of `key`. Returns `None` if `value` cannot be parsed as its type.
 fn set<T>(options: &mut T, key: &Key<T>, value: &str) -> Option<()> {
     match key.field {
         Field::Probability(of) => *of(options) = probability(value)?,
@@ -32,7 +32,7 @@ fn set<T>(options: &mut T, key: &Key<T>, value: &str) -> Option<()> {
     Some(())
 }
 
-/// `[elected] hold 500ms [after 0ms..50ms] [for 1s]`.
+/// Parses the application's leader-only work: `[elected] hold 500ms [after 0ms..50ms] [for 1s]`.
 pub(super) fn work(tokens: &mut Tokens<'_>) -> Parsed<UserOptions> {
     let start = if tokens.take("elected") { StartWhen::Elected } else { StartWhen::Exclusive };
     tokens.keyword("hold")?;
@@ -47,7 +47,7 @@ pub(super) fn work(tokens: &mut Tokens<'_>) -> Parsed<UserOptions> {
     Ok(options)
 }
 
-/// `V1 within 1s`, `V2 for 1s`, `V3 since mark`, `V5`.
+/// Parses a rule of `src/properties.md` to check: `V1 within 1s`, `V2 for 1s`, `V3 since mark`.
 pub(super) fn require(tokens: &mut Tokens<'_>, marked: bool) -> Parsed<Require> {
     const PROPERTIES: &str = "a property (V1, V2, V3, V4, V5, V6, V7, V8, V9, V10, V11, V12, D2)";
     let property = tokens.word(PROPERTIES)?;

@@ -1,10 +1,9 @@
-//! Splits a line of a story into tokens, and reports errors with their column.
+//! Splits a line of a simulator script into tokens, and reports errors with their column.
 
 use std::time::Duration;
 
 use super::{ParseError, Parsed};
 
-/// The tokens of a line, with a cursor.
 #[derive(Debug)]
 pub(super) struct Tokens<'a> {
     file: &'a str,
@@ -153,8 +152,7 @@ impl<'a> Tokens<'a> {
         ppm(word).ok_or_else(|| self.reject_last(EXPECTED))
     }
 
-    /// # Errors
-    /// If tokens remain on the line.
+    /// Fails if tokens remain on the line.
     pub(super) fn end(&self) -> Parsed<()> {
         if self.is_at_end() { Ok(()) } else { Err(self.expected("the end of the line")) }
     }

@@ -1,4 +1,6 @@
-//! The operator's actions, step by step as the operations guide and the recovery guide describe them.
+//! The simulated operator's actions, step by step as the operations and recovery guides describe
+//! them. The *record* is the single log entry, which holds the membership. *Work* is the
+//! application code that runs on the leader, and *pods* are members deployed as a `StatefulSet`.
 
 use std::time::Duration;
 
@@ -16,7 +18,6 @@ const WIPED_FOR: Duration = Duration::from_millis(800);
 const PODS_WIPED_FOR: Duration = Duration::from_millis(2800);
 
 impl Session<'_> {
-    /// Draws one of the actions that are possible now, and carries it out.
     pub(super) fn act(&mut self) -> Outcome {
         let possible = self.possible();
         let action = possible[self.rng.index(possible.len())];
@@ -88,7 +89,6 @@ impl Session<'_> {
         size.saturating_sub(least)
     }
 
-    /// The members in random order.
     fn shuffled(&mut self) -> Vec<usize> {
         let mut members = self.members();
         for last in (1..members.len()).rev() {
