@@ -81,7 +81,7 @@ pub use state::{Activity, AgentState};
 pub use step::{Step, StepError};
 pub use task::Task;
 
-/// The target of all spans of this module, for filters.
+/// The `tracing` target of all spans of this module, for use in log filters.
 pub const TARGET: &str = "hustings::agent";
 
 /// An agent's identity, from which its spans are created. Clones are cheap.
@@ -111,7 +111,6 @@ pub enum Content {
     Instructions,
 }
 
-/// The application's function that redacts content before it is recorded.
 #[derive(Clone)]
 struct RedactionRule(Arc<Redaction>);
 
@@ -191,7 +190,7 @@ impl Agent {
         pairs.map(|(key, value)| Some((key, value?.to_string()))).into_iter().flatten()
     }
 
-    /// Returns a span for this agent's handling of a request: `invoke_agent writer`.
+    /// Returns the span `invoke_agent <agent name>`, to cover this agent's handling of a request.
     pub fn invoke(&self) -> Span {
         let span = self.operation("invoke_agent", &self.name, "internal");
         self.set_identity(&span);
@@ -201,7 +200,7 @@ impl Agent {
         span
     }
 
-    /// Returns a client span for a remote call to this agent: `invoke_agent writer`.
+    /// Returns the client span `invoke_agent <agent name>`, to cover a remote call to this agent.
     pub fn call(&self) -> Span {
         let span = self.operation("invoke_agent", &self.name, "client");
         self.set_identity(&span);
@@ -212,7 +211,9 @@ impl Agent {
         span
     }
 
-    /// Returns a span for a workflow that several agents share: `invoke_workflow trip`.
+    /// Returns the span `invoke_workflow <name>`, to cover a job in which several agents take part.
+    /// `name` is the workflow's name, such as `trip`; the span records it in place of this agent's.
+    /// Run the agents' spans inside it. Its duration is recorded as a metric when it closes.
     pub fn workflow(&self, name: &str) -> Span {
         let span = self.operation("invoke_workflow", name, "internal");
         set(&span, "gen_ai.agent.name", Some(name));
@@ -222,15 +223,15 @@ impl Agent {
         span
     }
 
-    /// Returns a span for this agent's planning: `plan writer`.
+    /// Returns the span `plan <agent name>`, to cover the time in which this agent makes a plan.
     pub fn plan(&self) -> Span {
         let span = self.operation("plan", &self.name, "internal");
         self.set_identity(&span);
         span
     }
 
-    /// Returns a span for a tool call: `execute_tool search`. `call` identifies the call: the
-    /// model's id for it, or [`Task::key`].
+    /// Returns the span `execute_tool <tool>`, to cover a tool call. `call` identifies the call:
+    /// the model's id for it, or [`Task::key`].
     pub fn tool(&self, tool: &str, call: &str) -> Span {
         let span = self.operation("execute_tool", tool, "internal");
         set(&span, "gen_ai.tool.name", Some(tool));
@@ -241,8 +242,8 @@ impl Agent {
         span
     }
 
-    /// Returns a span for a model call: `chat small`. For `provider`, use OpenTelemetry's name if
-    /// there is one: `openai`, `anthropic`.
+    /// Returns the span `chat <model>`, to cover a model call. For `provider`, use OpenTelemetry's
+    /// name if there is one: `openai`, `anthropic`.
     pub fn chat(&self, provider: &str, model: &str) -> Span {
         let span = self.operation("chat", model, "client");
         set(&span, "gen_ai.provider.name", Some(provider));
@@ -257,8 +258,8 @@ impl Agent {
         span
     }
 
-    /// Returns a span for idle time, in which this agent waits for a person, a reply or a leader.
-    /// Viewers and `hustings costs` then tell waiting from working.
+    /// Returns the span `wait <what>`, for idle time in which this agent waits for `what`: a
+    /// person, a reply or a leader. Viewers and `hustings costs` then tell waiting from working.
     pub fn wait(&self, what: &str) -> Span {
         let span = self.operation("wait", what, "internal");
         set(&span, "agent.wait.for", Some(what));
@@ -267,8 +268,8 @@ impl Agent {
         span
     }
 
-    /// Records content on `span`, redacted by this agent's rule, as the JSON that the
-    /// conventions require. Text that has that shape already is not wrapped again.
+    /// Records `text` on `span`, redacted by the rule given to `recording`, as the JSON that the
+    /// GenAI conventions require. Text that has that shape already is not wrapped again.
     ///
     /// | content | shape | other text becomes |
     /// |---|---|---|

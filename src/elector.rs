@@ -1,5 +1,5 @@
 //! The API for services: an [`Elector`] takes part in the election, and a [`Leadership`] permits
-//! work.
+//! *work*, the application code that runs only on the leader.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -94,7 +94,7 @@ use crate::observer::explain::Recent;
 use crate::transport::HandleError;
 use crate::types::{GroupId, NodeId, Term, TraceContext};
 
-/// A handle to a running member of one group. Clones refer to the same member.
+/// A handle to a running member of one election group. Clones refer to the same member.
 ///
 /// Dropping the last clone without [`Elector::shutdown`] resigns and leaves in the background; it
 /// never blocks. If the process exits before that is done, the successor waits for the whole lease.
@@ -109,9 +109,9 @@ use crate::types::{GroupId, NodeId, Term, TraceContext};
 /// | [`Leadership::verify`] | after a round trip, or when leadership is lost |
 /// | [`shutdown`](Elector::shutdown) | five seconds after the drain limit and two election timeouts |
 ///
-/// The driver answers these calls. While it is blocked, for example by a custom transport, they
-/// wait for it ([`Elector::health`] is `Stalled` then). Once it has ended, for whatever reason,
-/// each returns at once with an error that the elector has stopped.
+/// The member's event loop, the driver, answers these calls. While it is blocked, as by a custom
+/// transport, they wait for it ([`Elector::health`] is `Stalled` then). Once it has ended, for
+/// whatever reason, each returns at once with an error that the elector has stopped.
 #[derive(Debug, Clone)]
 pub struct Elector {
     shared: Arc<Shared>,
@@ -128,7 +128,6 @@ struct Shared {
     /// The work's stall timeout, and the action on a stall.
     work_timeout: Option<(Duration, OnStall)>,
     clock: Clock,
-    /// Whether `shutdown` was called.
     is_leaving: AtomicBool,
     /// Whether `handle` accepts unauthenticated requests.
     insecure: bool,
@@ -136,7 +135,7 @@ struct Shared {
     all_groups: Arc<[Handle]>,
     is_witness: bool,
     drain_limit: Duration,
-    /// The session of the most recently started work.
+    /// The state of the most recently started run of the work.
     session: Mutex<Weak<Session>>,
 }
 
@@ -220,7 +219,7 @@ impl Elector {
         leadership.is_valid().then_some(leadership)
     }
 
-    /// Returns the state of this member's work: see [the lifecycle](crate::guide::work).
+    /// Returns the [lifecycle state](crate::guide::work) of this member's leader-only work.
     #[must_use]
     pub fn work_state(&self) -> WorkState {
         self.shared.handle.gauges.running_work().summary().state
@@ -233,8 +232,8 @@ impl Elector {
         ViewWatch::new(self.shared.handle.view.clone())
     }
 
-    /// Streams the events from now on. A reader more than 1,024 events behind loses the oldest;
-    /// [`Events::dropped`] counts them.
+    /// Streams this member's election events from now on. A reader more than 1,024 events behind
+    /// loses the oldest; [`Events::dropped`] counts them.
     #[must_use]
     pub fn events(&self) -> Events {
         Events::from_weak(&self.shared.handle.events)
@@ -269,14 +268,15 @@ impl Elector {
         self.shared.handle.ended.cancelled().await;
     }
 
-    /// Answers a request that the application has received by a protocol of its own, such as HTTP
-    /// or NATS.
+    /// Returns the reply to another member's Raft `request`, which the application has received by
+    /// a protocol of its own, such as HTTP or NATS. `context` is the trace context that came with
+    /// it, or `TraceContext::NONE`.
     ///
     /// `peer` is the authenticated sender. `None` is refused unless [`ElectorBuilder::insecure`]
     /// was set, since one forged request can depose a leader.
     ///
     /// # Errors
-    /// [`HandleError`]; there is no reply.
+    /// [`HandleError`] if the request was refused or dropped: there is no reply to send back.
     pub async fn handle(
         &self,
         request: Request,
@@ -290,7 +290,6 @@ impl Elector {
     }
 }
 
-/// Returns the trace context of the caller's current span, if any.
 fn caller_context() -> TraceContext {
     #[cfg(feature = "telemetry")]
     return crate::telemetry::caller();

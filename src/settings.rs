@@ -25,7 +25,7 @@ pub use self::keys::Key;
 use self::value::Value;
 use crate::elector::StartWhen;
 
-/// The default of [`Settings::tolerate_pauses`].
+/// The longest pause that a leader survives by default: see [`Settings::tolerate_pauses`].
 pub const TOLERATE_PAUSES: Duration = Duration::from_secs(2);
 
 /// The settings of one member. `None` stands for the default.
@@ -55,7 +55,7 @@ pub struct Settings {
     pub peers: Vec<(String, String)>,
     /// The data directory.
     pub data: Option<PathBuf>,
-    /// Keeps votes in memory, instead of `data`.
+    /// Keeps the term and vote in memory instead of in `data`, so that a restart forgets them.
     pub volatile: bool,
     /// Runs as the only member. Needs no other setting.
     pub single: bool,
@@ -75,8 +75,8 @@ pub struct Settings {
     pub insecure: bool,
     /// With `insecure`, accepts admin commands from `127.0.0.1` and `::1`.
     pub local_admin: bool,
-    /// The longest pause that the leader survives; zero is off. Default [`TOLERATE_PAUSES`], or off
-    /// if a heartbeat, an election timeout or the promise is set.
+    /// The longest process or network pause that the leader survives; zero is off. Default
+    /// [`TOLERATE_PAUSES`], or off if a heartbeat, an election timeout or `timing.promise` is set.
     pub tolerate_pauses: Option<Duration>,
     /// A fixed heartbeat interval, from which the timeouts are scaled.
     pub heartbeat: Option<Duration>,
@@ -102,7 +102,7 @@ pub struct Settings {
     pub failback_after: Option<Duration>,
     /// A value that this member publishes while it leads, such as its URL.
     pub advertise: Option<String>,
-    /// The fences of a new cluster start above this number.
+    /// The fencing tokens of a new cluster start above this number.
     pub fence_floor: Option<u64>,
     /// Treats a refused connection as proof that the leader is dead.
     pub trust_connection_refused: bool,
@@ -116,12 +116,12 @@ pub struct Settings {
     has_default_journal: bool,
 }
 
-/// The table `statefulset`: see
+/// The settings that take the members from the pods of a Kubernetes `StatefulSet`: see
 /// [`ElectorBuilder::peers_of_statefulset`](crate::ElectorBuilder::peers_of_statefulset).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StatefulSetSettings {
-    /// The headless Service.
+    /// The name of the headless Service through which the pods reach each other.
     pub service: Option<String>,
     /// The number of replicas at the first start. It stays when the set is scaled.
     pub bootstrap_replicas: Option<u32>,
@@ -133,7 +133,7 @@ pub struct StatefulSetSettings {
     pub remove_after: Option<Duration>,
 }
 
-/// The table `timing`: the fields of [`Timing`](crate::Timing) that differ from the derived ones.
+/// Overrides for fields of [`Timing`](crate::Timing), in the table `timing`. `None` is derived.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TimingSettings {
@@ -148,7 +148,7 @@ pub struct TimingSettings {
     pub promise_max: Option<Duration>,
     /// The longest round trip with which a leader keeps its lease.
     pub round_trip_max: Option<Duration>,
-    /// The delay between the campaigns of two successors.
+    /// The delay between the campaigns of two members that are next in line to succeed a leader.
     pub succession_slot: Option<Duration>,
     /// The bound on clock drift, in parts per million.
     pub drift_ppm: Option<u32>,
@@ -169,8 +169,8 @@ struct Origin {
 
 impl Settings {
     /// Sets a key from text, parsed like its environment variable:
-    /// `set("heartbeat", "500ms", source)`. A list is separated by commas, and replaces the former
-    /// one.
+    /// `set("heartbeat", "500ms", source)`. Errors name `source`. A comma-separated list replaces
+    /// the former one.
     ///
     /// # Errors
     /// The key is unknown, or the text is not a value of it. Nothing was changed.
@@ -198,7 +198,6 @@ impl Settings {
         Settings { has_default_journal: true, ..self }
     }
 
-    /// The directory of the default journal, if one is kept.
     fn default_journal(&self) -> Option<&Path> {
         let is_kept =
             self.has_default_journal && self.journal.is_none() && self.journal_bytes_max != Some(0);
@@ -220,7 +219,6 @@ impl Settings {
         Ok(())
     }
 
-    /// Whether `key` is set.
     fn has(&self, key: &str) -> bool {
         Key::named(key).and_then(|key| (key.write)(self)).is_some()
     }

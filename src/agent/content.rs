@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::Content;
 
-/// The finish reason of an answer whose caller has not stated one. Phoenix drops an output message
-/// that has none.
+/// The finish reason of an answer whose caller has not stated one. Phoenix, a trace viewer, drops
+/// an output message that has none.
 pub(super) const UNKNOWN: &str = "unknown";
 
 /// The structural fields of messages and parts, which are never shortened.

@@ -42,7 +42,7 @@ pub struct Entry {
     pub attributes: &'static [&'static str],
 }
 
-/// A metric.
+/// The definition of a metric that agents or tasks export.
 #[derive(Debug, Clone, Copy)]
 pub struct Metric {
     /// The name.
@@ -61,7 +61,7 @@ pub struct Metric {
     pub says: &'static str,
 }
 
-/// An attribute.
+/// The definition of an attribute on the spans, events, metrics or resource of agents.
 #[derive(Debug, Clone, Copy)]
 pub struct Attribute {
     /// The name.
@@ -74,7 +74,7 @@ pub struct Attribute {
 
 const AGENT: &[&str] = &["gen_ai.agent.name", "gen_ai.agent.version", "agent.role"];
 
-/// Every span.
+/// The definitions of all spans that agents and tasks emit.
 pub const SPANS: &[Entry] = &[
     genai(
         "invoke_agent",
@@ -161,7 +161,7 @@ pub const RESOURCE: &[&str] = &[
     "agent.role",
 ];
 
-/// Every event of a span.
+/// The definitions of all span events that agents emit.
 pub const EVENTS: &[Entry] = &[
     own("agent.planned", "a plan was made", &["agent.plan.steps"]),
     own(
@@ -183,7 +183,7 @@ pub const EVENTS: &[Entry] = &[
     own("agent.failed", "an operation failed, and the work continued", &["error.type"]),
 ];
 
-/// Every attribute, each once.
+/// The definitions of all attributes in the telemetry of agents, each listed once.
 pub const ATTRIBUTES: &[Attribute] = &[
     of_genai("gen_ai.operation.name", "the operation, which is the first word of the span name"),
     of_genai("gen_ai.agent.name", "the name of the agent or workflow; also on the resource"),
@@ -289,7 +289,7 @@ impl Origin {
     }
 }
 
-/// Returns the tables as a Markdown page. `conventions.md` is generated from this.
+/// Returns the agent telemetry reference as Markdown. `conventions.md` is generated from this.
 #[must_use]
 pub fn page() -> String {
     let mut page = String::from("# Agent telemetry reference\n");

@@ -53,7 +53,6 @@ pub struct Prices {
     models: BTreeMap<String, Listed>,
 }
 
-/// The serialized form of [`Prices`].
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct List {

@@ -1,4 +1,5 @@
-//! A `tower` layer for an HTTP service that obeys the newest leader only.
+//! A `tower` layer for an HTTP service that obeys the newest leader only. Each request carries its
+//! sender's *fence*: a fencing token, which rises with each leader.
 
 mod body;
 mod completion;
@@ -24,9 +25,9 @@ use store::Store;
 /// The header by which a refused leader learns of the newer fence.
 const NEWEST: &str = "raft-fence";
 
-/// A `tower` layer that admits only requests with the fence of a group's newest leader
-/// ([`Leadership::inject`](crate::elector::Leadership::inject)). It fits an axum router, or any
-/// service whose response body implements `From<String>`.
+/// A `tower` layer that admits only requests with the fencing token (*fence*) of a group's newest
+/// leader ([`Leadership::inject`](crate::elector::Leadership::inject)). It fits an axum router, or
+/// any service whose response body implements `From<String>`.
 ///
 /// ```
 /// use axum::{Extension, Router, routing::post};
@@ -194,7 +195,7 @@ impl FenceLayer {
 }
 
 impl Superseded {
-    /// Returns once the fence of this request is no longer the newest.
+    /// Returns once this request's fencing token is no longer the newest that the layer has seen.
     pub async fn wait(&self) {
         self.0.cancelled().await;
     }

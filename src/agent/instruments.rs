@@ -1,4 +1,4 @@
-//! Creates the instruments of agents and tasks.
+//! Creates the OpenTelemetry metric instruments that `conventions::metrics` defines.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -8,7 +8,6 @@ use opentelemetry::{InstrumentationScope, global};
 use super::TARGET;
 use super::conventions::{Metric, metrics};
 
-/// The instruments of one provider.
 #[derive(Debug)]
 pub(super) struct Instruments {
     pub(super) inference: Histogram<f64>,

@@ -19,11 +19,8 @@ pub(super) enum Operation {
     Workflow,
     /// A request to another agent.
     Call,
-    /// Idle time.
     Wait,
-    /// A model call.
     Inference,
-    /// A call of a tool.
     Tool,
 }
 

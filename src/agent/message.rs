@@ -1,4 +1,4 @@
-//! Propagates trace context, baggage and the leader's fence in messages between agents.
+//! Propagates trace context, baggage and the leader's fencing token (fence) between agents.
 
 use opentelemetry::Context;
 use opentelemetry::baggage::{BaggageExt, KeyValueMetadata};
@@ -110,9 +110,9 @@ impl Sender {
         false
     }
 
-    /// Links `span` to the election of the leader on whose behalf the message was sent, as added by
-    /// [`Leadership::inject`](crate::elector::Leadership::inject). A resource that must obey the
-    /// newest leader reads the fence by [`Fence::from_carrier`].
+    /// Links `span` to the election of the leader of `cluster` and `group` that sent the message,
+    /// as added by [`Leadership::inject`](crate::elector::Leadership::inject). A resource that must
+    /// obey the newest leader reads the fencing token by [`Fence::from_carrier`].
     pub fn authorizes(&self, span: &Span, cluster: &str, group: &str) -> LinkOutcome {
         let fence = Fence::from_carrier(cluster, group, [("baggage", &self.baggage)]);
         let names = (ClusterId::new(cluster), GroupId::new(group));

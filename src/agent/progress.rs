@@ -1,4 +1,5 @@
-//! Records a task's metrics: scheduling delay, time in work and in coordination, and duration.
+//! Records a task's metrics: scheduling delay, duration, and time by phase. The phase is *work*
+//! while a step is assigned (*awarded*) to a worker and unanswered, and otherwise *coordination*.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
@@ -19,7 +20,6 @@ struct State {
     announced: Option<SystemTime>,
     /// The time up to which the task has been measured.
     until: Option<SystemTime>,
-    /// Whether a step was assigned.
     is_scheduled: bool,
     /// A step failed before this copy was loaded, so the wait for a leader was measured then.
     is_retry: bool,

@@ -1,4 +1,4 @@
-//! The state of an agent that is no member, published as spans.
+//! Publishes, as spans, the state of an agent that is not a member of the cluster.
 
 use std::time::Duration;
 
@@ -61,7 +61,7 @@ impl Agent {
 }
 
 impl StatePublisher {
-    /// Replaces the state.
+    /// Replaces the published state, and records a span if it has changed.
     pub fn set(&self, state: &AgentState) {
         self.replace(Some(state.to_string()));
     }

@@ -120,11 +120,11 @@ impl Happening<'_> {
 pub trait AgentSpan {
     /// Records the token counts of a model call.
     fn used(&self, usage: Usage);
-    /// Records the cost.
+    /// Records the cost of the span's operation, such as a model call.
     fn cost(&self, cost: &Cost);
     /// Marks the span as failed. `error` is a low-cardinality error type, such as `timeout`.
     fn failed(&self, error: &str);
-    /// Adds a span event.
+    /// Adds `happening` to the span as a span event.
     fn tell(&self, happening: Happening<'_>);
     /// Links this span to the one that caused it: [`Sender::context`](super::Sender::context), or a
     /// stored context. Do not use it on a root span: Jaeger would report the trace as incomplete.

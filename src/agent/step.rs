@@ -1,4 +1,4 @@
-//! One step of a task, run under a leadership.
+//! Runs one step of a multi-step task on the leader, for as long as that holds its lease.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -12,7 +12,7 @@ use tracing::{Instrument, Span};
 use super::{AgentSpan, TARGET, Task, set};
 use crate::elector::{BoxError, Carrier, Fence, Leadership, LossCause, OutdatedFence};
 
-/// The fence, idempotency key and outgoing headers of a step. [`Task::run`] passes it to the step.
+/// A step's fencing token, idempotency key and outgoing headers, which [`Task::run`] passes to it.
 #[derive(Debug, Clone)]
 pub struct Step {
     fence: Fence,
@@ -56,7 +56,8 @@ impl Step {
         self.headers.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
-    /// Sets those headers in a message. They replace what it has under the same names.
+    /// Writes the step's [`headers`](Step::headers) into an outgoing message: its idempotency key,
+    /// trace context and fencing token. They replace headers of the same names.
     pub fn inject(&self, into: &mut impl Carrier) {
         self.headers().for_each(|(name, value)| into.set(name, value.to_owned()));
     }

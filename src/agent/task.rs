@@ -1,4 +1,5 @@
-//! A task that outlives its leader, with one trace across all leaders.
+//! A task that outlives its leader, with one trace across all leaders. To *announce* a task is to
+//! create it, and to *award* a step is to assign it to a worker. A *fence* is a fencing token.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -69,7 +70,7 @@ struct Stored {
 }
 
 impl Task {
-    /// Announces a task, as a child of the caller's span if there is one.
+    /// Creates a task, and records `task.announce` as a child of the caller's span, if any.
     pub fn announce(id: impl Into<String>) -> Task {
         let id = id.into();
         let span = tracing::info_span!(target: TARGET, "task.announce");
@@ -100,8 +101,8 @@ impl Task {
         Task::new(id.into(), Sender::of(stored).without_fences())
     }
 
-    /// Sets the stored time of the announcement, from which the task's wait and duration are
-    /// measured. Without it they are not measured.
+    /// Sets the stored time of the task's creation, from which its wait and duration are measured.
+    /// Without it they are not measured.
     #[must_use]
     pub fn announced_at(self, at: SystemTime) -> Task {
         Task { announced_at: Some(at), progress: Progress::since(at), ..self }
@@ -153,8 +154,8 @@ impl Task {
         self.announced.inject(into);
     }
 
-    /// Returns a `task.award` span for assigning a step to a worker. Link it, and drop it before
-    /// you await the reply, so that it is exported while the worker runs.
+    /// Returns a `task.award` span for assigning a step to a worker. Pass it to `Leadership::link`,
+    /// and drop it before you await the reply, so that it is exported while the worker runs.
     pub fn award(&self, step: &str, worker: &str) -> Span {
         let span = self.attach(tracing::info_span!(target: TARGET, parent: None, "task.award"));
         set(&span, "agent.task.step", Some(step));
@@ -164,8 +165,8 @@ impl Task {
         span
     }
 
-    /// Records that the worker has replied, or never will. The time until the next award counts as
-    /// coordination.
+    /// Records that the worker of an [`award`](Task::award) has replied, or never will. In the
+    /// metric `agent.task.time`, the time until the next award counts as coordination.
     pub fn answered(&self) {
         self.progress.answered();
     }

@@ -1,4 +1,6 @@
-//! Executes admin commands (`Order`), and describes the result in a sentence for the operator.
+//! Executes admin commands (`Order`), and describes the result in a sentence for the operator. A
+//! *drained* member has been told to run no leader-only work, and a *witness* never runs any. A new
+//! leader is *exclusive* once the leases of all former leaders have ended.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +13,7 @@ use crate::observer::HandoverReason;
 use crate::status::Order;
 use crate::types::{GroupId, NodeId};
 
-/// The time, beyond one promise, that a membership change waits for a new leader to be exclusive.
+/// How long a membership change waits for a new leader to be exclusive, on top of one lease grant.
 const EXCLUSIVE_WAIT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -152,7 +154,6 @@ async fn change_members(
     })
 }
 
-/// The description of an applied change.
 enum Applied {
     Members(String),
     /// An address change, which applies to all groups.

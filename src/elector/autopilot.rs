@@ -1,8 +1,8 @@
 //! Automatic membership changes (Consul's autopilot): the leader adds nodes that ask to join, and
 //! removes members that have been unreachable for too long.
 //!
-//! This is policy, and safety does not depend on it. The core makes one change at a time, and
-//! refuses any that would cost the quorum (L6).
+//! This is policy, and safety does not depend on it. The Raft core makes one change at a time, and
+//! refuses any that would cost the quorum. The *bootstrap members* created the cluster.
 
 use std::time::Duration;
 
@@ -15,15 +15,15 @@ use crate::quorum::quorum;
 use crate::transport::AddressRule;
 use crate::types::{NodeId, Time};
 
-/// The default of [`ElectorBuilder::remove_after`](super::ElectorBuilder::remove_after): longer
-/// than it takes to replace a Kubernetes node, or to fix an image that does not start.
+/// The default silence after which the leader removes a member that joined automatically: see
+/// [`ElectorBuilder::remove_after`](super::ElectorBuilder::remove_after). It is longer than it
+/// takes to replace a Kubernetes node, or to fix an image that does not start.
 pub const REMOVE_AFTER: Duration = Duration::from_secs(600);
 pub(super) const REMOVE_AFTER_MIN: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before a node's failed change is retried, so that it does not block other changes.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// The rules for adding and removing members automatically.
 #[derive(Debug)]
 pub(super) struct Policy {
     /// The addresses of the managed nodes. Other nodes are neither added nor removed.
@@ -31,7 +31,6 @@ pub(super) struct Policy {
     /// Whether to remove only pods above the highest live ordinal. A `StatefulSet` scales down from
     /// the top, so a silent pod below a live one will return.
     pub(super) highest_first: bool,
-    /// The time without contact after which a member is removed.
     pub(super) remove_after: Duration,
     /// Whether a node may join without a certificate for its name.
     pub(super) admits_unauthenticated: bool,
@@ -49,10 +48,9 @@ struct MemberView {
     is_managed: bool,
 }
 
-/// The autopilot's state for one group.
 struct ManagedGroup {
     group: Handle,
-    /// The applicants refused in the last pass, and why, so that each refusal is logged once.
+    /// The nodes whose request to join was refused in the last pass, and why, to log each once.
     refused: Vec<(NodeId, &'static str)>,
     /// The nodes whose change failed, and when each may be retried.
     retry_at: Vec<(NodeId, Time)>,

@@ -31,10 +31,10 @@ use crate::transport::grpc::net::Net;
 use crate::transport::{AddressRule, AnyTransport};
 pub use storage::FORMER_LIFE_MAX;
 
-/// The default of [`ElectorBuilder::drain_limit`].
+/// The default time that work may take to end once asked to stop: [`ElectorBuilder::drain_limit`].
 pub const DRAIN_LIMIT: Duration = Duration::from_secs(10);
-/// The default of [`ElectorBuilder::heartbeats_per_trace`]: one round every five seconds at the
-/// default timing.
+/// The default of [`ElectorBuilder::heartbeats_per_trace`]: one heartbeat round in this many is
+/// traced, which is one every five seconds at the default timing.
 pub const HEARTBEATS_PER_TRACE: u32 = 100;
 
 /// A builder for an [`Elector`]. Create it with [`Elector::builder`], and finish with
@@ -50,7 +50,6 @@ pub struct ElectorBuilder {
     first_ordinal: u32,
     expected_members: Option<usize>,
     maintenance: maintenance::Options,
-    /// The rule given to `admit`.
     admit_rule: Option<AddressRule>,
     remove_after: Duration,
     timing: Option<Timing>,
@@ -88,7 +87,6 @@ pub struct ElectorBuilder {
     sample_every: u32,
 }
 
-/// The configured storage for the hard state.
 enum StorageKind {
     Directory(PathBuf),
     Volatile,
@@ -228,7 +226,6 @@ impl ElectorBuilder {
         self
     }
 
-    /// Uses the clock of a simulation or a test cluster.
     #[cfg(feature = "testing")]
     pub(crate) fn clock(mut self, clock: Clock) -> Self {
         self.clock = clock;

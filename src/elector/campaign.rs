@@ -1,4 +1,5 @@
-//! Waiting for leadership, and the member's willingness to lead.
+//! Waits for leadership, and sets the member's willingness to lead. The event loop (the driver)
+//! grants leadership as a `Guard`, which all of a term's leader-only code (the *work*) shares.
 
 use std::sync::Arc;
 
@@ -66,7 +67,7 @@ impl Elector {
     /// [`Elector::drain`].
     ///
     /// # Errors
-    /// [`StatusError`]; nothing has changed.
+    /// [`StatusError`] if `why` is too long or the elector has stopped. Nothing has changed then.
     pub fn set_fit(&self, fit: bool, why: impl AsRef<str>) -> Result<(), StatusError> {
         let why = why.as_ref();
         if why.len() > STATUS_LEN_MAX {

@@ -1,4 +1,5 @@
-//! Propagates a fence, and its election's trace context, in the W3C `baggage` header of a message.
+//! Propagates a leader's fencing token (*fence*), and its election's trace context, in the W3C
+//! `baggage` header of a message. A *member* here is one `key=value` entry of that header.
 
 pub(crate) mod baggage;
 
@@ -148,8 +149,9 @@ fn joined(values: impl Iterator<Item = impl Into<String>>) -> Option<String> {
 }
 
 impl Leadership {
-    /// Returns the headers that propagate this leadership, for a message that has none of them yet.
-    /// To merge them into existing headers, use [`Leadership::inject`].
+    /// Returns the headers that carry this leader's fencing token (fence) and the trace context,
+    /// for a message that has none of them yet. To merge into existing ones, use
+    /// [`Leadership::inject`].
     ///
     /// `baggage` holds the caller's own baggage (OpenTelemetry's, with the feature `telemetry`),
     /// the fence as `raft.fence.<cluster>.<group>` ([`Fence::from_carrier`] reads it back) and, if
@@ -168,10 +170,12 @@ impl Leadership {
         parent.into_iter().chain(state).chain([(BAGGAGE, baggage)]).collect()
     }
 
-    /// Merges this leadership into a message's headers. Other baggage members stay, this leadership
-    /// appears only once, and an existing `traceparent` stays, with its `tracestate`. Baggage
-    /// members that are invalid, or beyond W3C's limits of 8192 bytes and 180 members, are left
-    /// out; the fence never is.
+    /// Adds this leader's fencing token to the headers of an outgoing message, so that the receiver
+    /// can read it with [`Fence::from_carrier`] and refuse former leaders. The token and the
+    /// election's trace context go into the W3C `baggage` header, where they replace this group's
+    /// earlier ones; other entries stay. An existing `traceparent` stays, with its `tracestate`;
+    /// otherwise both come from the caller's current span. Entries that are invalid, or beyond
+    /// W3C's limits of 8192 bytes and 180 entries, are left out; the token never is.
     ///
     /// ```no_run
     /// # fn example(lead: &hustings::elector::Leadership) {
@@ -194,7 +198,6 @@ impl Leadership {
         }
     }
 
-    /// Returns the baggage members for this leadership's fence and election.
     fn baggage_members(&self) -> Cow<'_, [(String, String)]> {
         let carried = &self.session.carried;
         if let Some(known) = carried.get() {
@@ -211,7 +214,7 @@ impl Leadership {
 }
 
 impl Fence {
-    /// Reads the fence of `cluster` and `group` from a message's headers (see
+    /// Reads the fencing token (fence) of `cluster` and `group` from a message's headers (see
     /// [`Leadership::carrier`]). Header names are case-insensitive, and several `baggage` headers
     /// count as one. The fence may be repeated with the same value. An `http::HeaderMap` can be
     /// passed as it is.
@@ -257,7 +260,6 @@ impl Fence {
     }
 }
 
-/// Returns the trace context of the election that `baggage` carries for this group, if any.
 #[cfg(feature = "agent")]
 pub(crate) fn election(cluster: &str, group: &str, baggage: &str) -> Option<TraceContext> {
     let name = member_name(ELECTION, cluster, group);
@@ -342,7 +344,6 @@ fn member_name(kind: &str, cluster: &str, group: &str) -> String {
     name
 }
 
-/// The state of a search for one group's fence in a message's baggage headers.
 struct FenceReader<'a> {
     fence_name: String,
     cluster: &'a str,
@@ -397,7 +398,6 @@ impl FenceReader<'_> {
     }
 }
 
-/// Returns the cluster and group in a baggage member's name, if the member is a fence.
 fn parse_fence_name(name: &str) -> Option<(String, String)> {
     let (cluster, group) = name.strip_prefix(FENCE)?.split_once('.')?;
     Some((unescape(cluster, b'~')?, unescape(group, b'~')?))

@@ -1,4 +1,7 @@
-//! Detects calls from inside the work. Such a call would deadlock if it waited for the work to end.
+//! Detects calls from inside the *work*, the future that `Elector::while_leader` runs on the
+//! leader. Resigning, transferring and shutting down wait for the work to end, so they would
+//! deadlock if the work itself awaited them. A thread-local records which work is being polled. A
+//! `Session` is one run of the work; all sessions of a term share its lease.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -28,7 +31,7 @@ impl Drop for PolledWork {
     }
 }
 
-/// Returns the session if the caller runs inside this elector's work. Spawned tasks do not count.
+/// Returns the caller's session if it is work of `handle`'s elector. Spawned tasks do not count.
 pub(super) fn of(handle: &Handle) -> Option<Arc<Session>> {
     find_session(|work| work.is_of(handle))
 }
@@ -45,7 +48,7 @@ pub(crate) fn fail_if_dropped(span: &tracing::Span) {
         .with_borrow(|sessions| sessions.iter().for_each(|work| work.open_spans.add(span)));
 }
 
-/// Waits for the outcome of a transfer. Inside the work, returns `AfterThisWork` instead.
+/// Waits for a leadership transfer's outcome. Inside the work, returns `AfterThisWork` instead.
 pub(super) async fn await_transfer(
     current_work: Option<Arc<Session>>,
     outcome: oneshot::Receiver<Result<TransferDone, TransferError>>,

@@ -1,4 +1,6 @@
-//! Drains a member: checks that another can run the work, then waits for the handover.
+//! Drains a member, as for maintenance: it still votes, but runs no leader-only code (*work*). A
+//! drain checks that another member can run the work, then waits for the handover. The *drain
+//! limit* is something else: the time that work may take to end once it is asked to stop.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -9,10 +11,10 @@ use crate::driver::{Command, DrainChange, Handle, Standby};
 use crate::types::{GroupId, NodeId, Time};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The shortest timeout for each wait of a drain. With a slow timing, two promises apply instead.
+/// The shortest timeout for each wait of a drain. Twice the lease grant applies if that is longer.
 const WAIT_MIN: Duration = Duration::from_secs(2);
 
-/// The outcome of a drain: no work runs on this member.
+/// The result of a successful [`Elector::drain`]: no leader-only work runs on this member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DrainDone {
@@ -88,8 +90,8 @@ impl Elector {
         self.drain_with(true).await
     }
 
-    /// Ends a drain, in all groups. This moves no leadership unless the leader runs no work, or
-    /// [`failback_after`](super::ElectorBuilder::failback_after) is set.
+    /// Lets a drained member run work again, in all groups. This moves no leadership unless the
+    /// leader runs no work, or [`failback_after`](super::ElectorBuilder::failback_after) is set.
     ///
     /// # Errors
     /// [`DrainError::Storage`], [`DrainError::Stopped`].
@@ -100,13 +102,14 @@ impl Elector {
         Ok(())
     }
 
-    /// Whether this member is drained.
+    /// Whether [`Elector::drain`] has taken this member out of service: it still votes, but starts
+    /// no leader-only work until [`Elector::undrain`].
     #[must_use]
     pub fn is_drained(&self) -> bool {
         self.shared.handle.is_drained.load(Ordering::Relaxed)
     }
 
-    /// Whether this member is a [witness](super::ElectorBuilder::witness).
+    /// Whether this member is a [witness](super::ElectorBuilder::witness), which only votes.
     #[must_use]
     pub fn is_witness(&self) -> bool {
         self.shared.is_witness

@@ -1,4 +1,4 @@
-//! The fencing token, and the limits that every fenced resource shares.
+//! The fencing token (*fence*), and the limits shared by every resource that checks one.
 
 mod sql;
 
@@ -45,7 +45,7 @@ impl Fence {
         self.term.0
     }
 
-    /// The Raft term.
+    /// Returns the Raft term of the leader that holds this token. It is the token's number.
     #[must_use]
     pub fn term(self) -> Term {
         self.term

@@ -14,9 +14,8 @@ use admission::{Admission, Pass};
 pub use refusal::{FenceRefusal, OutdatedFence};
 
 /// A lock that protects an in-process resource with the fencing tokens of one group, whose leaders
-/// may be remote. It refuses a token that is smaller than one it has seen (PROPERTIES F1), and
-/// admits no newer leader while a write runs: a mere check before the write would race with that
-/// leader.
+/// may be remote. It refuses a token that is smaller than one it has seen, and admits no newer
+/// leader while a write runs: a mere check before the write would race with that leader.
 ///
 /// ```
 /// use hustings::elector::{Fence, FenceGate};

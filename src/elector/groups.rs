@@ -1,4 +1,4 @@
-//! Members with several groups: scales the timing with their number, and balances their leaders.
+//! Scales the timing with the number of groups (independent elections), and balances their leaders.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +7,8 @@ use super::Elector;
 use crate::config::{Config, ConfigError, Timing};
 use crate::types::NodeId;
 
-/// The most groups at the default heartbeat. They cost three members a seventh of a slow core.
+/// The most groups that keep the default heartbeat interval. Their heartbeats cost three members a
+/// seventh of a slow CPU core.
 const GROUPS_AT_DEFAULT_HEARTBEAT: usize = 200;
 /// The most groups that resend heartbeats. Resending can quadruple the traffic.
 const REPEATING_GROUPS_MAX: usize = GROUPS_AT_DEFAULT_HEARTBEAT / 4;

@@ -1,4 +1,4 @@
-//! Giving up leadership: resignations and transfers.
+//! Resignations and transfers. Both first wait for the *work*, the leader-only code, to end.
 
 use std::time::Duration;
 
@@ -38,9 +38,9 @@ impl Elector {
         }
     }
 
-    /// Hands leadership to `to`, or to the best successor, once the work has ended. Returns when
-    /// the successor leads. In the trace, `raft.transfer` links to the caller's current span. A
-    /// drained member or a witness is no successor.
+    /// Hands leadership to `to`, or with `None` to the best successor, once the work has ended.
+    /// Returns when the successor leads. In the trace, `raft.transfer` links to the caller's
+    /// current span. A drained member or a witness is no successor.
     ///
     /// # Errors
     /// [`TransferError::NotLeader`] at once if this node does not lead;

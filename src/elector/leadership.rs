@@ -1,4 +1,5 @@
-//! The `Leadership` handle, with which work checks its lease and gets its fencing token.
+//! The `Leadership` handle, with which *work* (the application code that runs only on the leader)
+//! checks its lease and gets its fencing token. A `Session` is one run of the work.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -30,7 +31,7 @@ impl CancelToken {
     }
 }
 
-/// Leadership of one term. Clones are the same leadership.
+/// A handle to this node's leadership of one term. Clones refer to the same leadership.
 ///
 /// Holding this value is no permission by itself: check [`Leadership::is_valid`] just before each
 /// operation, and send [`Leadership::fence`] with it.
@@ -112,13 +113,13 @@ impl Leadership {
         Fence::new(who.cluster.as_str(), who.group.as_str(), lease.term)
     }
 
-    /// Whether this node leads right now, by its own clock and its lease. Sends no messages, and
-    /// costs a few nanoseconds.
+    /// Whether this node may start a new job as leader: its lease still runs by its own clock, and
+    /// it is not giving up leadership. Sends no messages, and costs a few nanoseconds.
     ///
-    /// It is `false` once the work is asked to stop, so that no new job starts; the current job
-    /// checks [`Leadership::holds_lease`].
+    /// It is `false` once a shutdown, resignation or transfer asks the leader-only code (the work)
+    /// to stop. A job that is already running checks [`Leadership::holds_lease`] before it commits.
     ///
-    /// The first `false` is final. Work that began at [`StartWhen::Elected`] may get `true` while a
+    /// Once `false`, it stays so. Work that began at [`StartWhen::Elected`] may get `true` while a
     /// former leader's lease still runs: see [`Leadership::is_exclusive`].
     #[must_use]
     pub fn is_valid(&self) -> bool {
@@ -165,7 +166,7 @@ impl Leadership {
     /// After that, a call has no effect.
     ///
     /// # Errors
-    /// [`StatusError`]; the status is unchanged.
+    /// [`StatusError`] if the text is too long or the elector has stopped; the status is unchanged.
     pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
         let command = Command::set_status(status.as_ref(), Some(self.session.lease.term))?;
         self.session.send(command).then_some(()).ok_or(StatusError::Stopped)
@@ -199,7 +200,9 @@ impl Leadership {
         verdict.map_err(|cause| self.session.cause().unwrap_or(cause))
     }
 
-    /// Waits until leadership is lost or being given up, and returns why. Returns at once if it is.
+    /// Waits until this node loses leadership or begins to give it up (by a shutdown, resignation
+    /// or transfer), and returns the cause. Returns at once if that has already happened. The lease
+    /// may still be held then: [`Leadership::lease_lost`] waits for its end.
     pub async fn lost(&self) -> LossCause {
         self.session.lost().await
     }
@@ -343,8 +346,8 @@ impl Leadership {
         self.holds_lease().then_some(end)
     }
 
-    /// Hands over to `to`, or to the best successor. Begins at once, whether or not the outcome is
-    /// awaited. In the trace, `raft.transfer` links to the caller's current span.
+    /// Hands leadership to `to`, or with `None` to the best successor. Begins at once, even if the
+    /// outcome is not awaited. In the trace, `raft.transfer` links to the caller's current span.
     ///
     /// The transfer waits for the work to end. Awaited inside that work, this returns
     /// [`TransferError::AfterThisWork`] at once. Elsewhere, do not keep the work from ending while

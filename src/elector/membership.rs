@@ -1,4 +1,5 @@
-//! Reads and changes the replicated record: the members and the proclaimed value.
+//! Reads and changes the *record*, the single replicated log entry. It holds the members, and one
+//! small value that the application can set (*proclaim*).
 
 use bytes::Bytes;
 
@@ -48,15 +49,15 @@ impl Elector {
         self.shared.handle.change_members(Change::Remove, node, None).await
     }
 
-    /// Returns the members in the newest record known to be committed, sorted by name. Empty while
+    /// Returns the newest membership that is known to be committed, sorted by name. Empty while
     /// none is known, as after a restart.
     #[must_use]
     pub fn members(&self) -> Vec<Member> {
         self.shared.handle.members.borrow().clone()
     }
 
-    /// Replaces the value that every member stores, at most 64 KiB. Returns once a quorum has it on
-    /// disk.
+    /// Replaces the application's one replicated value, which every member stores, at most 64 KiB.
+    /// Call it on the leader. Returns once a quorum has it on disk.
     ///
     /// If several values are proclaimed at once, only the newest is sure to be kept.
     ///
@@ -72,8 +73,8 @@ impl Elector {
         outcome.await.unwrap_or(Err(ProclaimError::Stopped))
     }
 
-    /// The newest proclaimed value that is known to be committed. `None` while none is known, as
-    /// after a restart, and after an empty value.
+    /// The newest value of [`Elector::proclaim`] that is known to be committed. `None` while none
+    /// is known, as after a restart, and after an empty value.
     #[must_use]
     pub fn proclaimed(&self) -> Option<Bytes> {
         self.shared.handle.proclaimed.borrow().clone().filter(|value| !value.is_empty())

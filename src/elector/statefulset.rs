@@ -85,7 +85,6 @@ impl StatefulSet {
     }
 }
 
-/// The number at the end of a pod's name.
 pub(super) fn ordinal(pod: &str) -> Option<u32> {
     pod.rsplit_once('-')?.1.parse().ok()
 }

@@ -82,7 +82,7 @@ impl Elector {
     /// [`Leadership::set_status`](super::Leadership::set_status) for that.
     ///
     /// # Errors
-    /// [`StatusError`]; the status is unchanged.
+    /// [`StatusError`] if the text is too long or the elector has stopped; the status is unchanged.
     pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
         let of_work = current_work::of(&self.shared.handle).map(|work| work.lease.term);
         let command = Command::set_status(status.as_ref(), of_work)?;
@@ -102,7 +102,7 @@ impl Elector {
         self.shared.recent.elections(&self.shared.group)
     }
 
-    /// Returns how late the driver's loop served its deadlines, as `(most recent, maximum)`.
+    /// Returns how late this member's event loop served its timers, as `(most recent, maximum)`.
     #[must_use]
     pub fn lag(&self) -> (Duration, Duration) {
         let lag = self.shared.handle.gauges.driver_gauges().lag();

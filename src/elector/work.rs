@@ -1,4 +1,4 @@
-//! Runs user work under a leadership: starts it, asks it to end, drops it, and starts it again.
+//! Starts, stops and restarts the *work*: the application code that runs only on the leader.
 
 use std::error::Error;
 use std::future::{Future, poll_fn};
@@ -17,9 +17,7 @@ use crate::observer::WorkFailure;
 use crate::quorum::quorum;
 use crate::types::{Millis, Term};
 
-/// The way in which the work of one term ended.
 enum Outcome {
-    /// The work returned this result.
     Returned(Result<(), BoxError>),
     /// The work was dropped, because the lease was lost or the drain limit passed.
     Dropped(LossCause),
@@ -182,7 +180,6 @@ impl Elector {
     }
 }
 
-/// Whether the error is a [`GiveUp`], or was caused by one.
 fn gives_up(error: &BoxError) -> bool {
     is_caused_by::<GiveUp>(error)
 }
@@ -233,7 +230,6 @@ fn warn_of_drop(elector: &Elector, term: Term, cause: LossCause, limit: Duration
     });
 }
 
-/// Returns the future's output, or its panic.
 pub(crate) async fn catch_panic<T>(future: impl Future<Output = T>) -> std::thread::Result<T> {
     let mut future = pin!(future);
     poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {

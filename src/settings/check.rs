@@ -49,7 +49,7 @@ pub(super) struct Member {
     pub(super) id: String,
     /// `None` for a single member without a port, and for a pod that listens on the set's port.
     pub(super) listen: Option<String>,
-    /// All members, sorted. Empty for a pod, and without a port.
+    /// All members, sorted. Empty for a pod, and for a single member without a port.
     pub(super) peers: Vec<(String, String)>,
 }
 

@@ -24,7 +24,7 @@ pub enum Source {
     },
     /// The environment variable of this name.
     Variable(String),
-    /// This flag, with its dashes.
+    /// The command-line flag of this name, including its dashes.
     Flag(String),
 }
 
@@ -69,7 +69,6 @@ impl SettingsError {
         SettingsError::new(&name.chars().take(100).collect::<String>(), origin.clone(), text)
     }
 
-    /// Adds a value of this error's key that works.
     pub(super) fn suggest(self, value: &str) -> SettingsError {
         let key = self.key.clone();
         self.advise("Try", &key, value)

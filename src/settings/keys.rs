@@ -1,4 +1,4 @@
-//! The table of keys, from which files, variables, flags and the guide's table follow.
+//! The table of setting keys, which defines their names in files, variables, flags and the guide.
 
 use super::Settings;
 use super::value::{BytesOrOff, Field, OrOff, StopSignal, StopTarget, Value};
@@ -146,7 +146,6 @@ impl Key {
         KEYS.iter().find(|key| normalize(key.name) == name)
     }
 
-    /// The first key of the table with this name.
     pub(super) fn in_table(table: &str) -> Option<&'static Key> {
         KEYS.iter().find(|key| key.name.split_once('.').is_some_and(|(own, _)| own == table))
     }

@@ -1,4 +1,4 @@
-//! Derives the timing from the tolerance, the heartbeat and the table `timing`.
+//! Derives the timeouts from `tolerate_pauses` (the *tolerance*), `heartbeat` and `timing`.
 
 use std::time::Duration;
 

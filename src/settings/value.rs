@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 
 use crate::elector::StartWhen;
 
-/// A longer duration is most likely a wrong unit: `5M` is five months.
+/// The longest accepted duration. A longer one is most likely a wrong unit: `5M` is five months.
 const DURATION_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// A value of any format. Integers and booleans are kept as text.
@@ -216,7 +216,7 @@ impl Field for StopSignal {
     }
 }
 
-/// `group` or `command`.
+/// The processes that get the stop signal: `group` or `command`.
 pub(super) struct StopTarget(pub(super) Option<String>);
 
 impl Field for StopTarget {

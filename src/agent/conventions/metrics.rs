@@ -1,9 +1,9 @@
-//! The table of metrics.
+//! The names, units and histogram buckets of the metrics of AI agents and their tasks.
 
 use super::{Metric, Origin};
 use crate::telemetry::registry::Instrument;
 
-/// Every metric.
+/// The definitions of all metrics that agents and tasks export.
 pub const METRICS: &[Metric] = &[
     INFERENCE,
     INPUT_TOKENS,
@@ -27,7 +27,7 @@ pub const METRICS: &[Metric] = &[
 /// The conventions' buckets for model, tool and agent calls, in seconds.
 const REQUEST_BUCKETS: &[f64] =
     &[0.01, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64, 1.28, 2.56, 5.12, 10.24, 20.48, 40.96, 81.92];
-/// For agents and workflows at work, in seconds: up to 24 hours, as the conventions ask.
+/// The buckets for agents and workflows, in seconds: up to 24 hours, as the conventions ask.
 const WORK_BUCKETS: &[f64] = &[
     0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6, 51.2, 102.4, 204.8, 409.6, 900.0, 1800.0,
     3600.0, 7200.0, 14400.0, 28800.0, 86400.0,

@@ -1,4 +1,4 @@
-//! Stores each new fence before its first request is handled.
+//! Persists each new leader's fencing token before `FenceLayer` handles a request that carries it.
 
 use std::fmt;
 use std::pin::Pin;
@@ -28,7 +28,7 @@ impl Store {
         Store { save: Box::new(move |fence| Box::pin(save(fence))), saved: Arc::default() }
     }
 
-    /// Whether `fence` is stored within `wait_max`. The caller holds a pass for it.
+    /// Whether `fence` is stored within `wait_max`. The caller's `Pass` keeps other leaders out.
     pub(super) async fn ensure(&self, fence: Fence, wait_max: Duration) -> bool {
         tokio::select! {
             biased;

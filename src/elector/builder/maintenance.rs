@@ -1,4 +1,4 @@
-//! The builder's settings for witnesses and failback.
+//! The builder's settings for vote-only members (witnesses) and for failback to a preferred leader.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ impl ElectorBuilder {
     /// three can run one program.
     ///
     /// A witness needs a data directory like any voter. If it wins an election, as it must when it
-    /// alone holds the newest record, it hands over as soon as another member has that record.
+    /// alone holds the newest membership record, it hands over as soon as another member has that.
     pub fn witness(mut self) -> Self {
         self.maintenance.is_witness = true;
         self

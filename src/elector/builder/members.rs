@@ -1,4 +1,6 @@
 //! The builder's membership settings: the peer list, `StatefulSet` discovery and automatic joins.
+//! The *record* is the single replicated log entry, which holds the membership. To *bootstrap* a
+//! cluster is to create its first record.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,9 +25,9 @@ impl ElectorBuilder {
     /// [`ElectorBuilder::members`].
     ///
     /// The cluster is bootstrapped with these names at its first start. After that the stored
-    /// record determines the members, and this list only supplies addresses that
+    /// membership record determines the members, and this list only supplies addresses that
     /// [`Elector::add_member`] has not replaced. A member with an empty disk accepts only a leader
-    /// that is on it.
+    /// that is on this list.
     pub fn peers<N: Into<String>, A: Into<String>>(
         mut self,
         peers: impl IntoIterator<Item = (N, A)>,
@@ -165,13 +167,11 @@ impl ElectorBuilder {
         Ok(())
     }
 
-    /// Whether this is a `StatefulSet` pod that joins the cluster instead of bootstrapping it.
     pub(super) fn is_joining_pod(&self) -> bool {
         let pod = self.node.as_deref().unwrap_or_default();
         self.statefulset.as_ref().is_some_and(|set| set.is_joining_pod(pod))
     }
 
-    /// Returns the policy for automatic membership changes, if `admit` or a `StatefulSet` sets one.
     pub(super) fn autopilot_policy(&self) -> Option<Policy> {
         let statefulset_rule = self.statefulset.as_ref().map(StatefulSet::address_rule);
         #[cfg(feature = "tls-no-provider")]

@@ -89,7 +89,6 @@ impl ElectorBuilder {
         self
     }
 
-    /// Sets a trace context propagator that is not also an observer.
     #[cfg(feature = "sim")]
     pub(crate) fn propagator(mut self, propagator: impl Propagator) -> Self {
         self.propagator = Some(Box::new(propagator));

@@ -1,4 +1,4 @@
-//! Starts electors: turns the builder's settings into configurations, and runs the driver.
+//! Starts electors: turns the settings into one `Config` per group, and runs the event loop.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
@@ -13,15 +13,16 @@ use crate::message::ADVERTISED_LEN_MAX;
 use crate::types::{ClusterId, GroupId, NameError, NodeId};
 
 impl ElectorBuilder {
-    /// Starts the elector: recovers the hard state, listens, and takes part in elections. Returns
-    /// when it listens, and never waits for peers.
+    /// Starts this member and returns its handle: loads its term, vote and membership from storage,
+    /// listens, and takes part in elections. Returns when it listens, and never waits for peers.
     ///
-    /// If an elector of this process was dropped a moment ago and is still leaving, this waits for
-    /// its data directory, for at most [`FORMER_LIFE_MAX`](super::FORMER_LIFE_MAX). Otherwise it
-    /// takes as long as the disk does.
+    /// If an elector of this process was just dropped and is still shutting down, this waits up to
+    /// [`FORMER_LIFE_MAX`](super::FORMER_LIFE_MAX) for it to release the data directory. Otherwise
+    /// it takes as long as reading and writing the storage does.
     ///
     /// # Errors
-    /// [`StartError`]; nothing runs.
+    /// [`StartError`] if a setting is missing or invalid, or the storage or the port cannot be
+    /// opened. The member has not started then.
     pub async fn start(mut self) -> Result<Elector, StartError> {
         self.apply_statefulset()?;
         let mut configs = vec![self.config()?];
@@ -52,7 +53,8 @@ impl ElectorBuilder {
     /// ```
     ///
     /// # Errors
-    /// [`StartError`]; nothing runs.
+    /// [`StartError`] if a setting is missing or invalid, or the storage or the port cannot be
+    /// opened. The member has not started then.
     pub async fn start_groups<G: Into<String>>(
         mut self,
         groups: impl IntoIterator<Item = G>,

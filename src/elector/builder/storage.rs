@@ -1,4 +1,4 @@
-//! The builder's storage settings, and the opening of the storage.
+//! Configures and opens the storage of the *hard state*: the term, vote and membership record.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -20,8 +20,8 @@ const FORK_LOCK_WAIT: Duration = Duration::from_millis(200);
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl ElectorBuilder {
-    /// Keeps the hard state in this directory, which this node must not share. Required, unless
-    /// [`ElectorBuilder::volatile`] or [`ElectorBuilder::storage`] is set.
+    /// Keeps the term, vote and membership in this directory, which this node must not share.
+    /// Required, unless [`ElectorBuilder::volatile`] or [`ElectorBuilder::storage`] is set.
     ///
     /// Use a local disk, and a path that no cleanup deletes; a path below `/tmp` causes a warning.
     /// If the directory is deleted while the member runs, that is noticed before the next save
@@ -31,21 +31,22 @@ impl ElectorBuilder {
         self
     }
 
-    /// Keeps the hard state in memory. A restart forgets votes, so that two leaders in one term are
-    /// possible if a majority restarts within an election. All members must be volatile, or none.
+    /// Keeps the term, vote and membership in memory. A restart forgets votes, so two leaders in
+    /// one term are possible if a majority restarts within an election. All members must be
+    /// volatile, or none.
     pub fn volatile(mut self) -> Self {
         self.storage = Some(StorageKind::Volatile);
         self
     }
 
-    /// Keeps the hard state in a custom storage.
+    /// Keeps the term, vote and membership in a custom storage instead of a data directory.
     pub fn storage(mut self, storage: impl Storage) -> Self {
         self.storage = Some(StorageKind::Custom(Box::new(storage)));
         self
     }
 
-    /// If this start bootstraps the cluster, its fences begin above `fence`, at most
-    /// [`FENCE_FLOOR_MAX`](crate::config::FENCE_FLOOR_MAX). Default 0: they begin at 1.
+    /// If this start bootstraps the cluster, its fencing tokens (fences) begin above `fence`, at
+    /// most [`FENCE_FLOOR_MAX`](crate::config::FENCE_FLOOR_MAX). Default 0: they begin at 1.
     ///
     /// For a cluster that has lost all of its disks and is bootstrapped again: the resource
     /// remembers the former fences and would refuse smaller ones. On every member, set the highest

@@ -64,7 +64,6 @@ impl ElectorBuilder {
         self
     }
 
-    /// Sets the timing, the fastest heartbeat and the storage stall limit of each group.
     pub(super) fn apply_timing(&self, configs: &mut [Config]) -> Result<(), ConfigError> {
         let count = configs.len();
         let timing = match (&self.timing, self.tolerance) {

@@ -47,7 +47,7 @@ impl ElectorBuilder {
     }
 
     /// Treats a refused connection as proof that the leader's process is dead, so that its
-    /// successor is exclusive at once.
+    /// successor starts work at once instead of waiting for the old lease to end.
     ///
     /// Set this only where members connect directly to each other's processes. Anything else that
     /// can refuse a connection while the leader runs causes two exclusive leaders: a proxy, a
@@ -59,14 +59,12 @@ impl ElectorBuilder {
         self
     }
 
-    /// Uses simulated sockets.
     #[cfg(all(feature = "sim", feature = "grpc"))]
     pub(crate) fn net(mut self, net: super::Net) -> Self {
         self.net = net;
         self
     }
 
-    /// Builds the default transport: gRPC on its own port.
     #[cfg(feature = "grpc")]
     pub(super) fn default_transport(
         &self,

@@ -1,4 +1,5 @@
-//! Writes the `baggage` header within the grammar and the limits of W3C Baggage.
+//! Writes the `baggage` header within the grammar and the limits of W3C Baggage. A *member* is one
+//! `key=value` entry. Ours hold a leader's fencing token (fence) and its election's trace context.
 
 use std::fmt::Write as _;
 

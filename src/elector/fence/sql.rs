@@ -1,4 +1,4 @@
-//! The statements that check a fence in SQLite and PostgreSQL.
+//! The SQL that checks a fencing token (*fence*) in SQLite and PostgreSQL, to refuse old leaders.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Admits the writes of one leader at a time, in the order of their fences.
+//! Admits the writes of one leader at a time, in the order of their fencing tokens (*fences*).
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

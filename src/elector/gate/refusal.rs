@@ -1,4 +1,4 @@
-//! The error of a `FenceGate` that refuses a fence.
+//! The error of a `FenceGate` that refuses a leader's fencing token (*fence*).
 
 use std::cmp::Ordering;
 use std::fmt;
