@@ -1,4 +1,5 @@
-//! Observers receive every event; a propagator supplies each request's trace context.
+//! Hooks for watching a node: an `Observer` receives its Raft events, and a `Propagator` supplies
+//! the trace context of its requests. The *driver* is the loop that runs the node.
 
 use std::sync::Arc;
 
@@ -98,13 +99,13 @@ pub enum Notice {
     Gauges(Arc<Gauges>),
     /// A sampled heartbeat: one round in many, the first of a leadership, or one that ends a gap.
     Heartbeat(HeartbeatSample),
-    /// The user gave a command. The events that follow from it come next.
+    /// The application asked for a campaign or a transfer. The resulting events come next.
     Command(UserCommand),
     /// The state of the whole group as this node sees it. Comes right after `Established`, when a
     /// leader sees it change, and when the application sets another status; after the first, at
     /// most once a second.
     Collective(Box<CollectiveState>),
-    /// A condition began, still lasts, or ended.
+    /// A condition (a lasting problem, such as a lost quorum) began, still lasts, or ended.
     Condition(Box<ConditionNews>),
     /// A liveness report, a peer that was lost or regained, or a change of a condition. An observer
     /// that wraps a [`Journal`](journal::Journal) or `Spans` must pass it on.

@@ -1,4 +1,5 @@
-//! The state of the whole group, as one member sees it.
+//! The state of a group (one election within a cluster), as one member sees it. The *record* is the
+//! single replicated log entry, which lists the members; *work* is what only the leader runs.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,28 +21,28 @@ pub struct CollectiveState {
     pub at: Time,
     /// The node whose view it is.
     pub who: Arc<Identity>,
-    /// The term.
+    /// This node's current term.
     pub term: Term,
     /// The leader that is known, this node included.
     pub leader: Option<NodeId>,
     /// The current heartbeat interval, which the leader may have shortened from the configured one.
     pub heartbeat: Duration,
-    /// The current lease grant: the longest that work waits after a crash of the leader.
+    /// The current lease grant: how long a voter promises to elect no other leader. It is the
+    /// longest that work waits after a crash of the leader.
     pub promise: Duration,
     /// Whether this node leads, and the leases of all former leaders have ended.
     pub(crate) is_exclusive: bool,
-    /// The newest record that this node holds in memory.
+    /// The newest membership record that this node holds in memory.
     pub record: Option<RecordId>,
-    /// The members of that record, this node included if it is one; before the first record those
-    /// of the configuration.
+    /// The members in `record`, possibly including this node; without a record, those configured.
     pub members: Vec<MemberState>,
 }
 
-/// One member, as last seen.
+/// The state of one member of a group, as the reporting node last saw it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberState {
-    /// Its name.
+    /// The member's name.
     pub node: NodeId,
     /// The member's address, if known.
     pub address: Option<Arc<str>>,

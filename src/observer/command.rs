@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::message::Identity;
 use crate::types::TraceContext;
 
-/// A user command that the node is about to execute. Any events that it causes follow directly.
+/// A campaign or transfer that the application requested. Any events that it causes come next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserCommand {
     /// The node that executes it.

@@ -23,7 +23,7 @@ macro_rules! kinds {
         pub enum ConditionKind { $($(#[$doc])* $name,)* }
 
         impl ConditionKind {
-            /// Every kind.
+            /// Every kind of condition.
             pub const ALL: &[ConditionKind] = &[$(ConditionKind::$name,)*];
 
             /// A stable name for programs.
@@ -44,11 +44,11 @@ macro_rules! kinds {
 kinds! {
     /// Bootstrap is waiting for members.
     WaitsForMembers "waits_for_members" "waiting for all members: bootstrapping a cluster needs every one of them",
-    /// The record does not list this node.
+    /// The membership record does not list this node.
     NotAMember "not_a_member" "this node is not a member of the cluster: ask the leader to add it",
-    /// The record lists another disk of this node.
+    /// The membership record lists another disk for this node, which therefore cannot vote.
     DiskNotAdmitted "disk_not_admitted" "this disk has no vote until a leader has admitted it",
-    /// A write failed.
+    /// A write to this node's storage failed, so it does not vote.
     StorageFailed "storage_failed" "a write to storage failed: this node does not vote",
     /// Too few voters answer.
     NoQuorum "no_quorum" "no quorum is reachable, so no leader can be elected",
@@ -58,9 +58,9 @@ kinds! {
     TooFar "too_far" "round trips between members are too long for the timing, so no leader can keep its lease",
     /// The disk of this node is slow.
     StorageSlow "storage_slow" "the disk of this node is slow, and elections wait for it",
-    /// Too few disks are left to admit a new one.
+    /// Too few members still have their disks to give a member's new disk the right to vote.
     DiskAdmissionImpossible "disk_admission_impossible" "too few members with their disks are left to admit a new disk",
-    /// This node leads, and no work runs.
+    /// This node leads, but the application runs no leader-only work on it.
     LeadsWithoutWork "leads_without_work" "this node leads, and no work runs or waits here",
     /// The work of this leader is stalled.
     WorkStalled "work_stalled" "the work of this leader has not reported progress within its timeout",
@@ -93,7 +93,7 @@ kinds! {
 }
 
 impl ConditionKind {
-    /// Returns the recommended action, from the table in the module's documentation.
+    /// Returns what an operator should do about this condition, as plain text.
     #[must_use]
     pub fn advice(self) -> String {
         let row = format!("| `{}` |", self.code());
@@ -104,7 +104,6 @@ impl ConditionKind {
     }
 }
 
-/// Replaces each Markdown link with its text.
 fn without_links(markdown: &str) -> String {
     let mut plain = String::new();
     let mut rest = markdown;
@@ -212,7 +211,7 @@ pub enum PeerCause {
     HoldsRecord,
 }
 
-/// Another member's timing: its fingerprint, and its heartbeat interval if that can be inferred.
+/// Another member's differing timing settings, as far as their fingerprint (a hash) reveals them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimingSeen {
     /// The fingerprint of the other member's timing.
@@ -255,7 +254,6 @@ impl fmt::Display for TimingSeen {
 pub(crate) const NO_SUCH_GROUP: &str = "it does not run this group";
 
 impl PeerCause {
-    /// Classifies a failed call.
     pub(crate) fn of(error: &CallError) -> PeerCause {
         let mentions = |text: &str, words: &[&str]| words.iter().any(|word| text.contains(word));
         match error {
@@ -286,8 +284,7 @@ impl PeerCause {
         }
     }
 
-    /// Checks the identity `who` that replied to a call for `asked`; `None` if it is the right
-    /// node.
+    /// Checks the identity `who` that replied to a call for `asked`; `None` if it is that node.
     pub(crate) fn of_wrong_identity(
         me: &Identity,
         asked: &NodeId,
@@ -418,7 +415,7 @@ pub(crate) struct CertificateReport {
     pub(crate) expiring: Option<String>,
 }
 
-/// A notification that a condition began, still lasts, or ended.
+/// A notification that a lasting problem, such as a lost quorum, began, still lasts, or ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConditionNews {
@@ -432,7 +429,7 @@ pub struct ConditionNews {
     pub stage: ConditionStage,
 }
 
-/// The stage of a condition.
+/// Whether a notification reports the beginning, continuation or end of a lasting problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ConditionStage {
     /// The condition is reported for the first time.

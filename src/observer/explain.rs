@@ -1,5 +1,4 @@
-//! The recent elections of each group, kept in memory, with each request, reply and reason.
-//! No collector is needed.
+//! The recent elections of each group, in memory, with each request, reply and reason.
 //!
 //! [`Recent`] is an [`Observer`] and a handle: one clone observes, another one is read. It keeps a
 //! fixed number of elections per group, and of rounds and answers per election, so that a flapping
@@ -22,10 +21,10 @@ use crate::types::{GroupId, NodeId, Term, Time};
 mod fold;
 mod tree;
 
-/// The default number of elections kept per group.
+/// The default number of elections that [`Recent`] keeps per group.
 pub const CAPACITY: usize = 16;
 
-/// Keeps the last elections of each group. Clones share one memory.
+/// An observer that keeps summaries of each group's last elections. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Recent {
     capacity: usize,
@@ -110,8 +109,7 @@ pub struct Campaign {
     pub previous: Option<(NodeId, Term)>,
     /// The last accepted contact with the previous leader.
     pub last_contact: Option<Time>,
-    /// The rounds of pre-votes and votes, in order: the first and the last ones, if there were too
-    /// many.
+    /// The rounds of pre-votes and votes, in order. Middle ones are omitted if there were too many.
     pub rounds: Vec<Round>,
     /// The number of rounds omitted from `rounds`.
     pub rounds_left_out: u64,
@@ -138,7 +136,7 @@ pub struct Round {
     pub round: u64,
     /// The term that was asked for.
     pub asked_term: Term,
-    /// The newest record that the node held.
+    /// The newest membership record (the only log entry) that the candidate held.
     pub last: Option<RecordId>,
     /// The number of votes needed.
     pub quorum: usize,
@@ -152,11 +150,11 @@ pub struct Round {
     pub own_vote: Option<Duration>,
     /// The requests to the voters, in order.
     pub requests: Vec<Question>,
-    /// Records that were learned from refusals, and from whom.
+    /// Newer membership records that the candidate adopted from refusals, each with its sender.
     pub adopted: Vec<(RecordId, NodeId)>,
 }
 
-/// The result of a round.
+/// The result of a round of pre-votes or votes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Decided {
     /// The time of the decision.
@@ -171,7 +169,8 @@ pub struct Decided {
     pub unanswered: Vec<NodeId>,
 }
 
-/// A new leader's progress from elected to established (no-op committed) and exclusive.
+/// A new leader's progress from elected to established (its no-op is committed) and exclusive (the
+/// leases of all former leaders have ended).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Establishing {
     /// The time at which a quorum had granted its votes.
@@ -190,7 +189,7 @@ pub struct Establishing {
     pub exclusive: Option<Time>,
 }
 
-/// A request and its outcome.
+/// A request that a candidate or new leader sent during an election, and its outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Question {
     /// The request's id.
@@ -203,7 +202,7 @@ pub struct Question {
     pub answer: Answered,
 }
 
-/// The outcome of a request.
+/// The outcome of a request sent during an election: pending, answered or failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answered {
@@ -278,9 +277,9 @@ pub enum PhaseName {
     PreVote,
     /// All rounds of votes.
     Vote,
-    /// From elected to established.
+    /// From winning the vote to committing the new leader's no-op.
     Establish,
-    /// From established to exclusive.
+    /// From committing the no-op until the leases of all former leaders have ended.
     Exclusive,
 }
 

@@ -1,5 +1,5 @@
-//! Gauges and counters that the driver updates with atomics on the heartbeat path. Metrics read them
-//! on demand.
+//! Gauges and counters that metrics read on demand. The *driver*, the loop that runs a node's
+//! groups (independent elections), updates them with atomics on the heartbeat path.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,7 +21,7 @@ const ROLES: [Role; 5] =
 const FAILURE_CODES: [&str; 6] =
     ["timeout", "connection_refused", "connection_closed", "unreachable", "tls", "malformed_reply"];
 
-/// The largest lag is remembered for one to two of these windows.
+/// The length of `Lag`'s `current` and `previous` windows, each of which keeps its largest lag.
 const LAG_WINDOW: Duration = Duration::from_secs(60);
 
 /// The gauges of one group on one node. The driver updates them on the heartbeat path, without
@@ -44,7 +44,7 @@ pub struct Gauges {
     peers: Peers,
 }
 
-/// The gauges of a driver, for all of its groups together.
+/// The gauges of a driver (the loop that runs a node's elections), shared by all of its groups.
 #[derive(Debug, Default)]
 pub struct DriverGauges {
     traffic: Arc<Traffic>,
@@ -86,7 +86,7 @@ pub struct Traffic {
     received: AtomicU64,
 }
 
-/// The delay with which the driver served its deadlines.
+/// Timer lag: how long after its deadline the driver (the node's event loop) handled a timer.
 #[derive(Debug, Default)]
 pub struct Lag {
     newest: AtomicU64,
@@ -127,13 +127,13 @@ impl Gauges {
         &self.driver_gauges
     }
 
-    /// The role.
+    /// The node's current Raft role.
     #[must_use]
     pub fn role(&self) -> Role {
         ROLES.get(usize::from(self.role.load(Ordering::Relaxed))).copied().unwrap_or(Role::Stopped)
     }
 
-    /// The term.
+    /// The node's current term.
     #[must_use]
     pub fn term(&self) -> Term {
         Term(self.term.load(Ordering::Relaxed))
@@ -188,7 +188,7 @@ impl Gauges {
         load_time(&self.idle_since)
     }
 
-    /// The work that runs under this node's leadership.
+    /// The progress of the application code that runs while this node leads.
     #[must_use]
     pub fn running_work(&self) -> &Arc<RunningWork> {
         &self.running_work
@@ -279,13 +279,13 @@ impl DriverGauges {
         Duration::from_nanos(self.busy_ns.load(Ordering::Relaxed))
     }
 
-    /// The delay with which the driver served its deadlines.
+    /// Returns how late the driver (the node's event loop) has been in handling its timers.
     #[must_use]
     pub fn lag(&self) -> &Lag {
         &self.lag
     }
 
-    /// The backlog of the observers.
+    /// The counts of items that are queued for the observers, or were dropped because they lagged.
     #[must_use]
     pub fn observers(&self) -> &ObserverBacklog {
         &self.observers
@@ -381,7 +381,6 @@ impl ObserverBacklog {
         self.late.load(Ordering::Relaxed)
     }
 
-    /// Records that a request was sent without its trace context.
     pub(crate) fn count_missed_context(&self) {
         self.contexts.fetch_add(1, Ordering::Relaxed);
         // If the queue has emptied meanwhile, later requests may wait for a context again.
@@ -396,12 +395,10 @@ impl ObserverBacklog {
         self.events.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Records that `items` more were queued for the observers.
     pub(crate) fn count_queued(&self, items: usize) {
         self.waiting.fetch_add(items, Ordering::Relaxed);
     }
 
-    /// Records that one queued item was delivered to the observers.
     pub(crate) fn count_delivered(&self) {
         let before = self
             .waiting
@@ -437,19 +434,19 @@ impl Traffic {
 }
 
 impl Lag {
-    /// The lag of the most recent deadline.
+    /// Returns how late the most recent timer was handled.
     #[must_use]
     pub fn newest(&self) -> Duration {
         Duration::from_nanos(self.newest.load(Ordering::Relaxed))
     }
 
-    /// The largest lag since the start.
+    /// Returns the longest delay in handling a timer since the driver started.
     #[must_use]
     pub fn largest(&self) -> Duration {
         Duration::from_nanos(self.largest.load(Ordering::Relaxed))
     }
 
-    /// The largest lag in the last one to two minutes.
+    /// Returns the longest delay in handling a timer in the one to two minutes before `now`.
     #[must_use]
     pub fn largest_lately(&self, now: Time) -> Duration {
         let age = now.since(Time(self.window_start.load(Ordering::Relaxed)));

@@ -1,4 +1,5 @@
-//! The journal: every event of a node as a line of JSON, and a liveness report every few seconds.
+//! The journal: a diagnostic file (not Raft's log) with every event of a node as a line of JSON,
+//! and a liveness report, or *sign of life*, every few seconds.
 //!
 //! Each line names its version and is one of four:
 //!
@@ -98,11 +99,10 @@ pub(crate) use snapshot::Snapshot;
 pub(crate) use snapshot::Source;
 pub(crate) use space::Space;
 
-/// The version of the lines that are written. Lines of version 1 are read, too.
+/// The format version of the journal lines that are written. Version 1 can still be read.
 pub const JOURNAL_VERSION: u64 = 2;
-/// The default capacity of the write queue, in events; as many again may be in the batch being
-/// written. That is hundreds of elections, or a few megabytes, and is used only while the disk
-/// stalls.
+/// The default capacity of a journal's write queue, in events: hundreds of elections, or a few
+/// megabytes, used only while the disk stalls. As many again may be in the batch being written.
 pub const QUEUE_MAX: usize = 16 * 1024;
 /// The default size limit of a journal and its rotated file together, in bytes.
 pub const BYTES_MAX: u64 = 128 * 1024 * 1024;
@@ -365,7 +365,6 @@ impl Shared {
     }
 }
 
-/// An item in the write queue.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "events come in bursts, and need no allocation")]
 enum Entry {

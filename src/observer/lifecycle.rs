@@ -1,4 +1,5 @@
-//! The states of work, its failures, and the reasons for a handover.
+//! The states and failures of *work*, the application code that runs only on the leader, and the
+//! reasons for a handover, a planned change of leader.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,7 +8,7 @@ use crate::codes::codes;
 use crate::message::STATUS_LEN_MAX;
 use crate::types::truncated;
 
-/// The state of a member's work in one group.
+/// The state of a member's work (the application code that runs only on the leader) in one group.
 ///
 /// ```text
 /// idle -> waiting -> running -> stopping -> waiting
@@ -22,10 +23,10 @@ use crate::types::truncated;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WorkState {
-    /// No call waits for leadership, or the member is drained or a witness.
+    /// The application is not waiting to lead, or the member runs no work (drained, or a witness).
     #[default]
     Idle,
-    /// A call waits for leadership.
+    /// The application is waiting to lead.
     Waiting,
     /// The work runs.
     Running,
@@ -37,7 +38,7 @@ pub enum WorkState {
     Finished,
     /// The work failed. A leader that waits out the backoff is in this state, too.
     Failed(WorkFailure),
-    /// The work did not end within the drain limit or the lease, and was ended by force.
+    /// The work was ended by force: it outlasted the lease, or the time allowed for stopping.
     Killed,
 }
 
@@ -55,13 +56,12 @@ codes! {
 }
 
 impl WorkState {
-    /// The code of each state.
     #[cfg(feature = "telemetry")]
     pub(crate) const CODES: &[&str] =
         &["idle", "waiting", "running", "stopping", "stalled", "finished", "failed", "killed"];
 }
 
-/// The way in which work failed.
+/// The way in which work, the application code that runs only on the leader, failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WorkFailure {
@@ -140,9 +140,9 @@ pub enum HandoverReason {
     Failure,
     /// Its work ended without an error, or its `Leadership` was dropped.
     Finished,
-    /// The leader is drained.
+    /// An operator drained the leader: told it to run no work.
     Drain,
-    /// The leader is a witness.
+    /// The leader is a witness: a member that votes, and never runs work.
     Witness,
     /// A member with a higher priority is back.
     Failback,
@@ -152,9 +152,9 @@ pub enum HandoverReason {
     Shutdown,
     /// An operator or the application asked for a transfer or a resignation.
     Request,
-    /// No call waits for leadership here, and one does elsewhere.
+    /// The application is not waiting to lead on this member, but is on another.
     Idle,
-    /// The application reports itself unfit.
+    /// The application reports that it is not healthy enough to lead.
     Unfit,
     /// A write to its storage hangs.
     Storage,
@@ -177,7 +177,6 @@ codes! {
 }
 
 impl HandoverReason {
-    /// The code of each reason.
     #[cfg(feature = "telemetry")]
     pub(crate) const CODES: &[&str] = &[
         "failure", "finished", "drain", "witness", "failback", "removal", "shutdown", "request",

@@ -71,7 +71,8 @@ macro_rules! lines {
 
 event_kinds!(lines);
 
-/// Logs events and conditions. An elector adds one unless its telemetry logs them with their spans.
+/// An observer that logs events and lasting problems through `tracing`. An elector adds one unless
+/// its telemetry already logs them.
 #[derive(Debug, Default)]
 pub struct Log {
     repeats: RepeatFilter<TraceContext>,

@@ -16,7 +16,7 @@ pub struct Peers {
     contact_max: AtomicU64,
 }
 
-/// The gauges of one peer.
+/// The gauges of one peer: its last contact, heartbeat gaps and clock offset.
 #[derive(Debug, Default)]
 pub struct PeerGauges {
     last_contact: AtomicU64,
@@ -49,7 +49,6 @@ impl Peers {
         self.contact_max.store(nanos(limit), Ordering::Relaxed);
     }
 
-    /// Returns the gauges of a peer, creating them on first use.
     pub(crate) fn get(&self, name: &NodeId) -> Arc<PeerGauges> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.entry(name.clone()).or_default().clone()
@@ -103,7 +102,6 @@ impl PeerGauges {
         Time(before)
     }
 
-    /// Stops tracking the peer as a follower.
     pub(crate) fn forget(&self) {
         self.last_contact.store(Time::ZERO.0, Ordering::Relaxed);
         self.clock_offset.store(0, Ordering::Relaxed);

@@ -1,5 +1,6 @@
-//! Member reports: liveness, peer contact, conditions and the work's outcomes. Journals and spans
-//! record them, so that a reader can distinguish an idle member from a dead one.
+//! Member reports: liveness, peer contact, conditions (lasting problems) and the outcomes of work
+//! (the application code that runs only on the leader). Journals and spans record them, so that a
+//! reader can distinguish an idle member from a dead one.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::types::{NodeId, Term, Time};
 /// The default interval between liveness reports.
 pub(crate) const ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A report of one member of one group, with its state at that moment.
+/// A member's report of its liveness, peers, problems or work, with its Raft state at that moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberReport {
@@ -73,7 +74,7 @@ pub enum ReportKind {
         work_term: Term,
         /// `drain_limit` if it was asked to stop and ran out of time, or else `lease_lost`.
         cause: &'static str,
-        /// The member's drain limit: whole milliseconds.
+        /// The time that work is given to finish after it is asked to stop, in whole milliseconds.
         drain_limit: Duration,
     },
     /// Work finished or failed. Work that stops because it was asked to has no such report.
@@ -184,7 +185,6 @@ pub(crate) fn causes_text(condition: &Condition) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Joins the codes of conditions with spaces.
 pub(crate) fn conditions_text(conditions: &[ConditionKind]) -> String {
     conditions.iter().map(|kind| kind.code()).collect::<Vec<_>>().join(" ")
 }

@@ -4,7 +4,7 @@
 use crate::message::RequestId;
 use crate::types::TraceContext;
 
-/// The ids of a node's next election.
+/// The trace and span ids reserved for a node's next election.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reservation {

@@ -1,4 +1,4 @@
-//! Sampled heartbeats: one round in many.
+//! The heartbeats that observers see: one round in many, a leader's first, and those after a gap.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::message::{CallError, Identity, RequestId, Verdict};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
-/// One step of a sampled heartbeat round. Sampling is decided first, so that other rounds cost
-/// nothing.
+/// One step, such as a request or a reply, of a heartbeat round that was sampled for observers.
+/// Sampling is decided first, so that other rounds cost nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeartbeatSample {
     /// The time, on the node's clock.

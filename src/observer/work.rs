@@ -1,4 +1,4 @@
-//! Tracks the work that runs under a leadership, and when each instance last reported progress.
+//! Tracks *work*, the application code that runs only on the leader, and its reports of progress.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::{WorkFailure, WorkState};
 use crate::types::{Term, Time};
 
-/// The work that runs in one group on this node. There are several instances only if several calls
-/// of `while_leader` or `campaign` run at once.
+/// The progress of the application's leader-only code (*work*) in one group on this node. It has
+/// several instances only if several calls of `while_leader` or `campaign` run at once.
 #[derive(Debug, Default)]
 pub struct RunningWork {
     running: Mutex<Vec<Arc<Liveness>>>,
@@ -29,7 +29,6 @@ pub(crate) struct WorkSummary {
     pub(crate) is_failing: bool,
 }
 
-/// A run of the work that failed.
 #[derive(Debug, Clone)]
 pub(crate) struct FailedRun {
     pub(crate) at: Time,
@@ -52,7 +51,8 @@ impl RunningWork {
         self.running().iter().map(|work| work.alive_at()).min()
     }
 
-    /// Like `silent_since`, but only for work that has exceeded its timeout.
+    /// Returns when the longest-stalled work last reported progress. `None` if no work has exceeded
+    /// its progress timeout.
     #[must_use]
     pub fn stalled_since(&self) -> Option<Time> {
         if self.stalled.load(Ordering::Relaxed) == 0 {

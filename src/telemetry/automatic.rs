@@ -20,10 +20,12 @@ type Configure = Box<dyn FnOnce(SpansBuilder) -> SpansBuilder + Send>;
 
 struct State {
     configure: Option<Configure>,
+    /// The notices that arrived before the first event, which decides which `Spans` to use.
     early_notices: Vec<Notice>,
     spans: Option<Spans>,
     /// Whether `spans` belongs to the application, whose observer feeds it.
     is_adopted: bool,
+    /// False if the application's observer already passes notices to `spans`.
     forwards_notices: bool,
 }
 

@@ -66,7 +66,7 @@ impl LinkOutcome {
     }
 }
 
-/// Links the span to the election of `term`, and sets the leader, fence and election id on it.
+/// Links the span to the election of `term`; sets the leader, fencing token and election id on it.
 pub(crate) fn link(
     span: &tracing::Span,
     election: TraceContext,
@@ -78,7 +78,7 @@ pub(crate) fn link(
     authorize(span, election, &who.cluster, &who.group, term)
 }
 
-/// Gives an open span the error status of work that is dropped.
+/// Gives an open span an error status, because the leader's work in it was cancelled.
 pub(crate) fn mark_dropped(id: &tracing::span::Id, dispatch: &tracing::Dispatch, cause: &str) {
     // The layer panics if another thread closes the span at this instant.
     let context = catch_unwind(AssertUnwindSafe(|| get_otel_context(id, dispatch)));
@@ -111,7 +111,6 @@ pub(crate) fn authorize(
     relate(span, election, relation, vec![keys::term(term), election_id])
 }
 
-/// The type of a span link.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Relation {
     /// The link attribute that holds `name`.

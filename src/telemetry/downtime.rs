@@ -1,4 +1,5 @@
-//! Finds where `raft.workless.duration` starts, for both the metric and the span attribute.
+//! Finds the start of `raft.workless.duration`, the time in which no leader ran the application's
+//! work, for both the metric and the span attribute. `recovered` is the record found on disk.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Gives spans the ids of a [`Reservation`](crate::observer::Reservation).
+//! Gives spans the ids that a [`Reservation`](crate::observer::Reservation) fixed before they
+//! began. The OpenTelemetry API accepts no ids, so a thread-local passes them to the id generator.
 
 use std::cell::Cell;
 

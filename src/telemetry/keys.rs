@@ -36,7 +36,7 @@ pub(super) mod span {
     pub(in crate::telemetry) const HANDOVER_RECEIVED: &str = "raft.handover.received";
 }
 
-/// The `error.type` of spans whose work was dropped.
+/// The `error.type` of spans whose work (the application's leader-only code) was ended by force.
 pub(super) const WORK_DROPPED: &str = "work_dropped";
 
 /// Values of `raft.link.type`.
@@ -131,7 +131,6 @@ pub(super) fn seconds(key: &'static str, value: Duration) -> KeyValue {
     KeyValue::new(key, value.as_secs_f64())
 }
 
-/// A static string attribute, such as an enum's code.
 pub(super) fn code(key: &'static str, value: &'static str) -> KeyValue {
     KeyValue::new(key, value)
 }

@@ -26,7 +26,6 @@ pub(super) fn take_recorders(event: &Event) -> (Option<WeakSpans>, bool) {
     recorders_of(event, |recorders| (recorders.spans.take(), recorders.metrics)).unwrap_or_default()
 }
 
-/// Notes that the application's `Spans` has recorded this event.
 pub(super) fn note_spans(event: &Event, spans: WeakSpans) {
     recorders_of(event, |recorders| recorders.spans = Some(spans));
 }

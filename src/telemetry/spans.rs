@@ -88,7 +88,7 @@ pub struct SpansBuilder {
 /// ago. The true durations are attributes.
 const BACK_DATED_MAX: Duration = Duration::from_secs(3600);
 
-/// The default of [`SpansBuilder::elections_per_minute`].
+/// The default rate limit on traced elections, per group: [`SpansBuilder::elections_per_minute`].
 pub const ELECTIONS_PER_MINUTE: u32 = 30;
 
 #[derive(Debug)]
@@ -328,7 +328,6 @@ impl SpansBuilder {
         self
     }
 
-    /// Sets the prefix of a node's name in its `service.name`.
     #[cfg(feature = "otlp")]
     pub(super) fn service_prefix(mut self, prefix: String) -> Self {
         self.service_prefix = prefix;

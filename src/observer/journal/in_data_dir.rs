@@ -1,6 +1,6 @@
-//! The files of the default journal of `hustings run`, which share a disk with the member's vote.
+//! Writes the default event journal of `hustings run`, on the disk that holds the Raft state.
 //!
-//! They never exceed their limit, leave a reserve free, and are never synced. No file stays open
+//! Its files never exceed their limit, leave a reserve free, and are never synced. None stays open
 //! between batches, so that [`Space`] can free it at any time. Lines that cannot be written wait in
 //! memory, because they are needed to diagnose the full disk.
 

@@ -1,4 +1,4 @@
-//! Parses journal lines.
+//! Parses a journal: a node's events as JSON lines. A *run* is one process lifetime of a node.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -47,7 +47,7 @@ pub struct Run {
     pub node: NodeId,
     /// The node's disk id.
     pub disk: DiskId,
-    /// The number of the node's start on that disk.
+    /// How many times the node has started on that disk.
     pub incarnation: Incarnation,
     /// The wall clock, in nanoseconds since 1970.
     pub wall_unix_ns: u64,

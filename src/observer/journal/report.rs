@@ -1,4 +1,5 @@
-//! Serializes a member report as a `run` line with extra fields, which earlier releases ignore.
+//! Serializes a member report (liveness, peer contact, work outcome) for the journal. It becomes a
+//! `run` line, the header that identifies a node, with extra fields that earlier releases ignore.
 //! Default values are omitted, because these lines are all that an idle member writes.
 
 use std::time::{Duration, SystemTime};
@@ -29,7 +30,8 @@ pub(super) struct ReportLine<'a> {
     vote: Option<&'a Option<NodeId>>,
 }
 
-/// Newer reports use `in_term`: release b7a8ccd complains of an unknown report that has `term`.
+/// The term's field name. Newer kinds of report use `in_term`, because the reader in the released
+/// commit b7a8ccd (0.1.0) complains of an unknown report that has `term`.
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
 enum TermField {

@@ -1,4 +1,4 @@
-//! Destinations of journal lines: a rotating file, or any writer.
+//! Destinations of journal lines: a rotating file, or any writer. A *torn* line lacks its newline.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};

@@ -1,7 +1,9 @@
-//! Point-in-time snapshots of a journal, for downloads.
+//! Point-in-time copies of the journal (a node's events as JSON lines), which `GET /journal`
+//! serves. They are unrelated to Raft snapshots.
 //!
-//! The writer thread opens the files between two batches and notes their lengths. A later rotation
-//! only renames or unlinks them, so the download loses and repeats no line.
+//! Between two write batches, the journal's writer thread opens the rotated and the current file
+//! and notes their lengths. A later rotation only renames or unlinks them, so the download loses
+//! and repeats no line.
 
 #![cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a port serves downloads"))]
 
@@ -13,11 +15,12 @@ use std::sync::{Arc, Mutex, PoisonError, Weak, mpsc};
 use super::Shared;
 use super::reader::LINE_MAX;
 
-/// A chunk ends with the first line that brings it to this many bytes.
+/// The target size of a download chunk, in bytes. A chunk is extended to the end of its last line.
 const CHUNK_LEN: usize = 64 * 1024;
+/// The prefix of every journal line, which tells it from other output in the same file.
 const LINE_START: &[u8] = b"{\"v\":";
 
-/// Takes snapshots of one journal.
+/// A handle that requests snapshots from a journal's writer thread.
 #[derive(Debug, Clone)]
 pub(crate) struct Source(pub(super) Arc<Shared>);
 
@@ -27,14 +30,14 @@ pub(crate) struct Snapshot {
     files: Vec<Part>,
     /// The newest lines, if the disk had no room for them.
     pub(super) unwritten: Vec<u8>,
-    /// The write error because of which the newest lines are missing, if any.
+    /// The error of the latest write, if it failed. The newest lines are then missing.
     pub(crate) write_error: Option<String>,
 }
 
-/// An open file that another thread can close, to free its space.
+/// An open file that the storage closes (`None`) on a full disk, so that deleting it frees space.
 pub(super) type ClosableFile = Mutex<Option<File>>;
 
-/// The unread bytes of one file.
+/// One file of a snapshot. `left` is the number of unread bytes, up to the noted length.
 #[derive(Debug)]
 struct Part {
     file: Arc<ClosableFile>,

@@ -1,4 +1,4 @@
-//! Deletes the journal in a data directory when the member's state needs the disk space.
+//! Deletes the event journal in a data directory when the member's Raft state needs the space.
 //!
 //! The journal leaves some blocks and inodes free, but another program can use them up. A storage
 //! write that fails on a full disk therefore deletes journal files, oldest first, and retries.

@@ -1,4 +1,6 @@
-//! The journal's writer thread: serializes queued entries and writes them in batches.
+//! The journal's writer thread: serializes queued events as JSON lines and writes them in batches.
+//! A `run` line is a header that identifies one process lifetime of a node, and holds an *anchor*:
+//! a simultaneous reading of the monotonic and wall clocks. A *torn* line lacks its newline.
 
 use std::collections::VecDeque;
 use std::io;

@@ -1,4 +1,4 @@
-//! The instruments, one set for each meter provider.
+//! Creates the OpenTelemetry counters and histograms, one set for each meter provider.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -28,7 +28,6 @@ const LEADERSHIP_BUCKETS: &[f64] =
     &[1.0, 10.0, 60.0, 600.0, 3600.0, 21600.0, 86400.0, 604_800.0, 2_592_000.0];
 const ROUND_BUCKETS: &[f64] = &[1.0, 2.0, 3.0, 4.0, 5.0, 6.0, 8.0, 12.0, 16.0];
 
-/// The instruments of one provider.
 #[derive(Debug)]
 pub(super) struct Instruments {
     pub(super) elections: Counter<u64>,
@@ -56,7 +55,6 @@ type WeakProvider = Weak<dyn MeterProvider + Send + Sync>;
 static SETS: Mutex<Vec<(WeakProvider, Arc<Instruments>)>> = Mutex::new(Vec::new());
 
 impl Instruments {
-    /// Returns the instruments of `provider`, and creates them on first use.
     pub(super) fn of(provider: &Provider) -> Arc<Instruments> {
         let mut sets = SETS.lock().unwrap_or_else(PoisonError::into_inner);
         sets.retain(|(known, _)| known.strong_count() > 0);

@@ -42,7 +42,6 @@ pub(super) struct WatchedNode {
     pub(super) leaderless: Arc<Stopwatch>,
 }
 
-/// The nodes of one provider.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Nodes {
     list: Arc<Mutex<Vec<Entry>>>,
@@ -92,7 +91,6 @@ impl Nodes {
         self.list.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a callback that reads every node.
     fn reader<T>(
         &self,
         read: impl Fn(&WatchedNode, &mut Report<'_, T>) + Send + Sync + 'static,
@@ -321,7 +319,6 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// Registers the time without a leader, and the dropped telemetry.
 fn observe_losses(meter: &Meter, nodes: &Nodes) {
     seconds(
         meter,
@@ -342,7 +339,6 @@ fn observe_losses(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// Registers the driver's load, its certificate and its observers' backlog.
 fn observe_driver(meter: &Meter, nodes: &Nodes) {
     gauge(
         meter,

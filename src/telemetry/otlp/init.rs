@@ -22,7 +22,7 @@ use crate::logging::{self, StderrLine};
 use crate::telemetry::TARGET;
 use crate::telemetry::spans::SpansBuilder;
 
-/// The settings of [`init`]. Only the service name is required.
+/// The settings of [`init`], which sets up OTLP export. Only the service name is required.
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct Init {
@@ -80,7 +80,7 @@ impl Init {
         self
     }
 
-    /// Trusts only the CA certificates in this PEM file, overriding
+    /// Verifies the collector with only the CA certificates in this PEM file, overriding
     /// `OTEL_EXPORTER_OTLP_CERTIFICATE`.
     pub fn trust(mut self, file: impl Into<String>) -> Init {
         self.settings.0.insert("CERTIFICATE", file.into());

@@ -1,4 +1,4 @@
-//! The exporters that `init` has started in this process.
+//! Tracks the exporters that `telemetry::init` has started, so that electors use them by default.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 

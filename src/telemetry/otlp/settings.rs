@@ -65,7 +65,8 @@ impl Resolved {
         self.traces.as_ref().map(|route| route.endpoint.as_str())
     }
 
-    /// Like [`endpoint`](Self::endpoint), for metrics.
+    /// Returns the address that metrics go to, without credentials or query; over HTTP with its
+    /// full path. `None` if metrics are not exported.
     #[must_use]
     pub fn metrics_endpoint(&self) -> Option<&str> {
         self.metrics.as_ref().map(|route| route.endpoint.as_str())

@@ -75,7 +75,7 @@ const OUTCOMES: &[&str] = &[
     "cancelled",
 ];
 
-/// Every attribute.
+/// The definition of every attribute of this crate's spans, span events, links and metrics.
 // tidy: a table
 pub const ATTRIBUTES: &[Attribute] = &[
     // The reporting node.

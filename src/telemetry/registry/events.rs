@@ -3,7 +3,7 @@
 use super::{LogLine, SpanEvent};
 use crate::event::EVENT_INFO;
 
-/// The attributes of every event.
+/// The attribute keys that every span event has.
 pub const EVENT_ATTRIBUTES: &[&str] = &["raft.event.sequence"];
 
 /// Span events that have no counterpart among the core's events.

@@ -18,7 +18,7 @@ const fn of_driver(metric: Metric) -> Metric {
     Metric { owner: DRIVER_ATTRIBUTES, ..metric }
 }
 
-/// Every metric.
+/// The definition of every election metric that this crate exports.
 ///
 /// A count has an annotation as its unit (`{vote}`), and so has a metric whose name ends in its unit.
 /// Otherwise a Prometheus exporter appends `_ratio` or a second `_bytes`, and the scraped name differs

@@ -8,7 +8,7 @@ use super::{
     SPANS, Type, log_lines,
 };
 
-/// Returns the registry as a Markdown page. `registry.md` is generated from this.
+/// Returns a Markdown reference of all spans, attributes and metrics: the text of `registry.md`.
 #[must_use]
 pub fn page() -> String {
     let mut page = String::from(

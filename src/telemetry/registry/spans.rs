@@ -17,7 +17,7 @@ pub const SPAN_ATTRIBUTES: &[&str] = &[
     "raft.term",
 ];
 
-/// The attributes that any span has if it was abandoned or lost events.
+/// The attribute keys of a span that was closed without its final event, or that dropped events.
 pub const ANY_SPAN_ATTRIBUTES: &[&str] = &["raft.span.abandoned", "raft.events.dropped"];
 
 /// The attributes of a span of the application that was given to `Leadership::link`.
@@ -78,7 +78,7 @@ const fn pre_vote<const N: usize>(mut of_vote: [&'static str; N]) -> [&'static s
     of_vote
 }
 
-/// A PreVote is sent once in its round.
+/// The attributes of a PreVote request: no `raft.rpc.retries`, as it is sent once in its round.
 const PRE_VOTE_REQUEST: &[&str] = match const { pre_vote(VOTE_REQUEST) }.split_last() {
     Some((_retries, others)) => others,
     None => &[],
@@ -179,7 +179,7 @@ const DROPPED: &[&str] = &[
     "raft.trace.context",
 ];
 
-/// Every span.
+/// The definition of every span that an elector emits.
 // tidy: a table
 pub const SPANS: &[Span] = {
     use Kind::{Client, Internal, Server};

@@ -1,4 +1,5 @@
-//! Records the application's input: the caller of a command, and the group state with its status.
+//! Traces the application's input: the span that asked for a campaign or transfer, and the state of
+//! all members with the application's status text. An *instant* is all events with one timestamp.
 
 use opentelemetry::trace::SpanKind;
 use opentelemetry::{Array, KeyValue, StringValue, Value};

@@ -1,4 +1,5 @@
-//! Records inbound requests as SERVER spans, which are renamed by their verdict.
+//! Records inbound requests (*calls*) as SERVER spans, renamed by their verdict (granted or not).
+//! An *instant* is all events with one timestamp.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,6 @@ use crate::record::RecordId;
 use crate::telemetry::keys;
 use crate::types::{NodeId, Term, Time, TraceContext};
 
-/// The calls that are not answered yet.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     open: BTreeMap<CallId, Call>,
@@ -48,7 +48,6 @@ pub(super) struct Answer<'a> {
 }
 
 impl Calls {
-    /// The span of a call that is being handled.
     pub(super) fn span(&self, call: CallId) -> Option<Key> {
         self.open.get(&call).map(|call| call.key)
     }
@@ -157,7 +156,6 @@ impl Calls {
         }
     }
 
-    /// Forgets the calls whose spans have ended.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.open.retain(|_, call| trace.tree.is_open(call.key));
     }

@@ -1,4 +1,5 @@
-//! Records this node's elections: `raft.election`, its rounds, and `raft.establish`.
+//! Records this node's elections: `raft.election`, its rounds, and `raft.establish` (the commit of
+//! the no-op). An *instant* is all events with one timestamp; the *budget* is a rate limit.
 
 use std::collections::BTreeSet;
 
@@ -65,7 +66,6 @@ impl Elections {
         trace.open.election.is_some_and(|root| trace.tree.is_held(root))
     }
 
-    /// Exports the current election if it is held in memory.
     fn export_held(&self, trace: &mut Trace) {
         if self.are_held(trace) {
             trace.tree.export_held();
@@ -277,7 +277,6 @@ impl Elections {
         }
     }
 
-    /// Forgets an election whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &mut Trace) {
         if trace.open.election.is_some_and(|root| !trace.tree.is_open(root)) {
             self.supersede(trace, Time::ZERO);

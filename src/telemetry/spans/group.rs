@@ -1,4 +1,6 @@
-//! Dispatches one group's events to the trackers, each of which owns one kind of span.
+//! Dispatches the events of one group (an independent election) to trackers, each of which owns one
+//! kind of span. An *instant* is all events with one timestamp. To *settle* is to end the spans of
+//! past instants; to *sweep* is to end stale spans and forget them.
 
 use std::sync::Arc;
 use std::time::Duration;

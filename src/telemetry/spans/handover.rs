@@ -1,4 +1,5 @@
-//! Records the end of a leadership: `raft.transfer`, a resignation, and `raft.leadership`.
+//! Records the end of a leadership: `raft.transfer`, a resignation, and `raft.leadership`. An
+//! *instant* is all events with one timestamp; a *transition* span holds events of no operation.
 
 use std::time::Duration;
 
@@ -79,7 +80,6 @@ impl Transfer {
         log_context
     }
 
-    /// Forgets a transfer whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &mut Trace) {
         let tree = &trace.tree;
         trace.open.transfer.take_if(|key| !tree.is_open(*key));
@@ -151,7 +151,6 @@ impl Resignation {
         }
     }
 
-    /// Forgets a resignation whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.current.take_if(|resigning| !trace.tree.is_open(resigning.key));
     }

@@ -76,7 +76,6 @@ impl Heartbeats {
         self.round = Some(trace.tree.root(plan));
     }
 
-    /// Ends the round if none of its requests is open.
     fn end_answered_round(&mut self, trace: &mut Trace, at: Time) {
         if self.round.is_some_and(|round| !trace.tree.has_children(round)) {
             self.end_round(trace, at);
@@ -90,7 +89,6 @@ impl Heartbeats {
         }
     }
 
-    /// Forgets a round whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.round.take_if(|round| !trace.tree.is_open(*round));
     }

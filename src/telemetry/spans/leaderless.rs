@@ -127,7 +127,6 @@ impl Leaderless {
         context
     }
 
-    /// Discards the detection, once this node's leadership is established.
     pub(super) fn forget_detection(&mut self) {
         self.detection = None;
     }

@@ -1,4 +1,5 @@
-//! Records the replication of a record. Each but the no-op gets a transition span until it commits.
+//! Traces the replication of a *record*, the single log entry, which holds the membership. A new
+//! leader's no-op joins `raft.establish`; any other gets a `raft.transition` span until it commits.
 
 use super::trace::Trace;
 use crate::event::{Event, RecordCause};
@@ -67,7 +68,6 @@ impl Replication {
         }
     }
 
-    /// Forgets a replication whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &mut Trace) {
         if trace.open.record.is_some_and(|key| !trace.tree.is_open(key)) {
             self.end(trace, Time::ZERO);

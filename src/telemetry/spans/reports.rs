@@ -1,5 +1,5 @@
-//! Records liveness, peer, condition, work and handover reports. Each is a zero-length span, so
-//! that it is exported at once.
+//! Records a member's reports (liveness, peers, lasting problems, the leader's work, handovers) as
+//! zero-length spans, so that each is exported at once.
 
 use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;

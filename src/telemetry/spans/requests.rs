@@ -16,7 +16,6 @@ use crate::types::{NodeId, Term, Time, TraceContext};
 /// More unanswered requests than this trigger a sweep.
 const REQUESTS_MAX: usize = 1024;
 
-/// The requests that are not answered yet.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     sent: BTreeMap<RequestId, Sent>,
@@ -97,7 +96,6 @@ impl Requests {
         trace.tree.log_context(key)
     }
 
-    /// Remembers the span of a request until its answer.
     pub(super) fn remember(
         &mut self,
         trace: &Trace,
@@ -160,7 +158,6 @@ impl Requests {
         self.sent.len() > REQUESTS_MAX
     }
 
-    /// Forgets the requests whose spans have ended.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.sent.retain(|_, sent| trace.tree.is_open(sent.key));
         self.failed.retain(|_, failed| trace.tree.is_open(failed.key));

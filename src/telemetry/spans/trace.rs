@@ -1,5 +1,6 @@
-//! The state that a group's trackers share: the open spans, the node's identity, and the operations
-//! that new spans and events are attached to.
+//! The state that the span trackers of one group share: the open spans, the node's identity, and
+//! the *operations* (election, transfer, inbound request) that new spans and events attach to.
+//! Other events go into a *transition* span, one per *instant*: all events with one timestamp.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,6 @@ use crate::observer::Reservation;
 use crate::telemetry::keys::{self, link, span};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
-/// The tracing state of one group on one node.
 #[derive(Debug)]
 pub(super) struct Trace {
     pub(super) tree: Tree,
@@ -188,7 +188,6 @@ impl Trace {
         keys.into_iter().flatten().find(|key| self.tree.is_open(*key))
     }
 
-    /// The transition of this instant, opened if there is none.
     fn transition(&mut self, event: &Event) -> Key {
         if let Some((_, key)) = self.transition.filter(|(at, _)| *at == event.at) {
             return key;
@@ -276,7 +275,6 @@ impl Trace {
         keys::count(keys::SEQUENCE, self.sequence)
     }
 
-    /// Adds the attributes of a request to another node.
     pub(super) fn add_peer(&self, plan: &mut Plan, to: &NodeId, kind: RequestKind) {
         plan.early_end = [unanswered(kind)].into();
         let service = self.setup.service(to);

@@ -1,4 +1,5 @@
-//! Tracks a group's open spans with their parents, and starts and ends them.
+//! Tracks a group's open spans with their parents, and starts and ends them. A *held* trace stays
+//! in memory until it proves worth exporting. An *anchor* maps protocol time to wall-clock time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -19,7 +20,7 @@ use crate::telemetry::keys;
 use crate::telemetry::metrics::Drops;
 use crate::types::{Time, TraceContext};
 
-/// Further events on a span are only counted. The SDK would silently drop those beyond 128.
+/// The most events per span; further ones are counted. The SDK would silently drop those past 128.
 const EVENTS_MAX: usize = 60;
 /// The most open spans. Beyond it the oldest is abandoned, which bounds memory.
 const OPEN_MAX: usize = 1024;
@@ -142,7 +143,6 @@ impl Tree {
         }
     }
 
-    /// Returns an empty tree with the same settings.
     pub(super) fn renewed(&self) -> Tree {
         Tree::new(self.configured.clone(), Arc::clone(&self.clocks), Arc::clone(&self.drops))
     }
@@ -165,9 +165,8 @@ impl Tree {
         }
     }
 
-    ///
-    /// The root mirrors its links as attributes, and its first child carries them: Jaeger treats a
-    /// root whose only reference is a link as an orphan.
+    /// Opens the root span of a new trace. It repeats its links as attributes, and its first child
+    /// carries them: Jaeger treats a root whose only reference is a link as an orphan.
     pub(super) fn root(&mut self, mut plan: Plan) -> Key {
         mirror_links(&mut plan);
         let links = std::mem::take(&mut plan.links);
@@ -459,7 +458,6 @@ impl Tree {
         }
     }
 
-    /// Ends the span as its [`EarlyEnd`] describes.
     pub(super) fn end_early(&mut self, key: Key, at: Time) {
         let Some(open) = self.open.get_mut(&key) else { return };
         let EarlyEnd { attributes, failure, at: ended, .. } = std::mem::take(&mut open.early_end);
@@ -502,7 +500,6 @@ impl Tree {
         }
     }
 
-    /// Returns a span without an open parent.
     fn topmost(&self) -> Option<Key> {
         let is_topmost =
             |open: &OpenSpan| open.parent.is_none_or(|parent_span| !self.is_open(parent_span));
@@ -526,7 +523,6 @@ impl fmt::Debug for Tree {
     }
 }
 
-/// Repeats each link's trace id as an attribute of the span.
 fn mirror_links(plan: &mut Plan) {
     plan.attributes.extend(plan.links.iter().map(|(relation, to)| mirror(relation, *to)));
 }
@@ -542,7 +538,6 @@ fn builder(plan: Plan, anchor: Anchor) -> SpanBuilder {
         .with_links(plan.links.into_iter().map(link).collect())
 }
 
-/// Returns the attribute that repeats a link's trace id.
 fn mirror(relation: &'static str, to: TraceContext) -> KeyValue {
     KeyValue::new(keys::mirror(relation), format!("{:032x}", to.trace_id))
 }

@@ -11,7 +11,6 @@ use crate::event::{Event, PersistCause, WriteId};
 use crate::telemetry::keys::{self, span};
 use crate::types::TraceContext;
 
-/// The writes that have not ended yet.
 #[derive(Debug, Default)]
 pub(super) struct Writes {
     open: BTreeMap<WriteId, Vec<Key>>,
@@ -93,7 +92,6 @@ impl Writes {
         std::mem::replace(&mut self.open, later).into_values().flatten().collect()
     }
 
-    /// Forgets the writes whose spans have ended.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.open.retain(|_, keys| keys.iter().any(|key| trace.tree.is_open(*key)));
     }

@@ -29,7 +29,6 @@ use crate::telemetry::otlp::settings::{InvalidSetting, Protocol, Route, Secret};
 
 const USER_AGENT: &str = concat!("hustings/", env!("CARGO_PKG_VERSION"));
 
-/// The connection settings for a collector.
 #[derive(Debug)]
 pub(super) enum Transport {
     Grpc(Secret<Box<Endpoint>>),

@@ -1,4 +1,5 @@
-//! The spans that no collector has acknowledged yet, within a bound on their memory.
+//! A memory-bounded queue of the spans that no collector has acknowledged yet. A *sender* is the
+//! index of the tracer provider that a span came from; a batch holds the spans of one sender.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use opentelemetry_sdk::trace::SpanData;
 use crate::telemetry::keys::span;
 
 pub(super) const QUEUE_BYTES_MAX: usize = 8 << 20;
-/// Well below the 4 MiB that gRPC servers accept by default.
+/// The size limit of one export request: well below the 4 MiB that gRPC servers accept by default.
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Spans are sent in this order, and evicted in the opposite one; the oldest first in both.
@@ -54,7 +55,7 @@ pub(super) struct Queue {
     arrived: u64,
     bytes: usize,
     routine: usize,
-    /// `OTEL_BSP_MAX_QUEUE_SIZE`.
+    /// The limit on `routine`, the number of queued `Routine` spans: `OTEL_BSP_MAX_QUEUE_SIZE`.
     routine_max: Option<usize>,
 }
 

@@ -1,4 +1,5 @@
-//! Classifies a collector's response according to the OTLP specification.
+//! Classifies an OpenTelemetry collector's HTTP or gRPC response to an export, as OTLP specifies:
+//! accepted (perhaps in part), worth a retry, or failed for good. Also computes the retry backoff.
 
 use std::error::Error;
 use std::time::{Duration, SystemTime};
@@ -11,13 +12,15 @@ use serde_json::Value;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-/// The longest `Retry-After` or `RetryInfo` that is honoured in full.
+/// The cap on the retry delay that a collector requests (HTTP `Retry-After`, gRPC `RetryInfo`).
 const THROTTLE_MAX: Duration = Duration::from_secs(600);
 
 /// A request that the collector accepted, perhaps in part.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Accepted {
+    /// The number of spans or data points that the collector discarded.
     pub(super) rejected: u64,
+    /// The collector's explanation or warning; may be empty.
     pub(super) message: String,
 }
 
@@ -29,14 +32,15 @@ pub(super) struct Failure {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FailureKind {
-    /// May be sent again, at the earliest after this time.
+    /// The request may be sent again after this delay, which is zero if the collector named none.
     Retryable(Duration),
-    /// No response in time. May be sent again.
+    /// No response arrived in time. The request may be sent again.
     Timeout,
-    /// Smaller requests may pass.
+    /// The request exceeds the collector's size limit. A smaller batch may be accepted.
     TooLarge,
     /// The collector has no such service or path.
     NotFound,
+    /// Any other failure. The request is not sent again.
     Permanent,
 }
 
@@ -47,13 +51,14 @@ impl Accepted {
         Accepted { rejected: u64::try_from(rejected).unwrap_or(0), message }
     }
 
-    /// The responses for spans and for metrics have the same field numbers.
+    /// Decodes a partial success. Also serves metrics, whose response has the same field numbers.
     fn from_protobuf(body: &[u8]) -> Option<Accepted> {
         let partial = ExportTraceServiceResponse::decode(body).ok()?.partial_success?;
         Some(Accepted::partly(partial.rejected_spans, partial.error_message))
     }
 
-    /// In protobuf's JSON a 64-bit integer is a string or a number, and a field has two spellings.
+    /// Decodes a partial success from protobuf's JSON mapping, in which a 64-bit integer is a
+    /// string or a number, and a field name is in camel case or snake case.
     fn from_json(body: &[u8]) -> Option<Accepted> {
         fn field<'a>(object: &'a Value, names: &[&str]) -> Option<&'a Value> {
             names.iter().find_map(|name| object.get(name))
@@ -94,7 +99,7 @@ pub(super) fn of_http(response: &http::Response<Bytes>) -> ExportResult {
             FailureKind::Retryable(header(RETRY_AFTER).and_then(retry_after).unwrap_or_default())
         }
         413 => FailureKind::TooLarge,
-        // As the OpenTelemetry Collector reports its `max_request_body_size`.
+        // The OpenTelemetry Collector answers 400 to a body over its `max_request_body_size`.
         400 if says_too_large(&String::from_utf8_lossy(body)) => FailureKind::TooLarge,
         404 => FailureKind::NotFound,
         _ => FailureKind::Permanent,
@@ -125,7 +130,7 @@ fn retry_after(value: &str) -> Option<Duration> {
 }
 
 pub(super) fn of_grpc(status: &Status) -> Failure {
-    // Only a status that tonic made of a broken connection has a source.
+    // A status has a source only if tonic created it locally, from a connection error.
     if let Some(source) = status.source() {
         return Failure::of_transport(source);
     }

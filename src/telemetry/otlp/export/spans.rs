@@ -276,7 +276,7 @@ impl SpanProcessor for SpanSender {
         if let Some(chars) = settings.value_length_max {
             truncate(&mut span, chars);
         }
-        // These show what a leader or a worker was doing when it was killed.
+        // Export these sooner: they show what a leader or a worker was doing if it is killed.
         let is_urgent =
             ["raft.", "task.", "agent.state"].iter().any(|it| span.name.starts_with(it));
         let (now, delay) = (Instant::now(), settings.delay(is_urgent));

@@ -67,6 +67,7 @@ fn configs(route: &Route) -> Result<(ClientTlsConfig, ClientConfig), InvalidSett
     ))
 }
 
+/// The name of an environment variable, and the file path that it holds.
 type Setting = (String, String);
 
 fn read(setting: &Setting) -> Result<PemFile, InvalidSetting> {

@@ -288,7 +288,6 @@ fn gzip(signal: Signal, env: &mut Environment<'_>) -> bool {
     }
 }
 
-/// Displays the settings other than the address.
 impl fmt::Display for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.protocol {

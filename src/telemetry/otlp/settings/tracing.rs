@@ -17,6 +17,7 @@ pub(in super::super) struct Tracing {
     /// Milliseconds between two exports, where it is set.
     pub(super) delay: Option<u64>,
     pub(in super::super) batch_max: usize,
+    /// The most queued heartbeat and application spans: `OTEL_BSP_MAX_QUEUE_SIZE`.
     pub(in super::super) routine_max: Option<usize>,
     /// In characters.
     pub(in super::super) value_length_max: Option<usize>,

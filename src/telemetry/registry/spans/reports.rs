@@ -1,4 +1,5 @@
-//! The spans of member reports.
+//! Defines the zero-length spans that report a member's liveness, peers, conditions (lasting
+//! problems), handovers and work (the application code that runs only on the leader).
 
 use super::span;
 use crate::telemetry::registry::Kind::Internal;
