@@ -6,8 +6,8 @@
 //!
 //! A hypervisor can stop every clock of a guest: QEMU/KVM does while a virtual machine is paused,
 //! including the pause of a migration. A leader whose clock was stopped considers its lease valid
-//! until the remainder has run out, or a message tells it otherwise. Only the fencing token
-//! protects its writes then.
+//! until the remainder has run out, or a message tells it otherwise. Only the fencing token (a
+//! number that rises with each leader, which the resource checks) protects its writes then.
 
 mod alarm;
 #[cfg(feature = "testing")]
@@ -50,7 +50,7 @@ pub(crate) trait Simulated: std::fmt::Debug + Send + Sync {
     fn now(&self) -> Time;
     /// Returns at `at` of this node's clock, or soon after.
     fn until(&self, at: Time) -> BoxedTask;
-    /// A random number derived from the seed.
+    /// A random number derived from the simulation's seed.
     fn random(&self) -> u64;
     /// Spawns a task on the current simulated thread.
     fn spawn(&self, task: BoxedTask);
@@ -81,8 +81,8 @@ impl Clock {
         Clock { simulated: Some(by) }
     }
 
-    /// The clock for objects that belong to no node, such as a gate: that of a test cluster on this
-    /// thread, or else the machine's.
+    /// The clock for objects that belong to no node: that of a test cluster on this thread, or else
+    /// the machine's.
     pub(crate) fn ambient() -> Clock {
         Clock {
             #[cfg(feature = "testing")]
@@ -178,7 +178,7 @@ impl Anchor {
         Anchor { wall: SystemTime::now(), at: now() }
     }
 
-    /// The wall-clock time of `at`.
+    /// Converts `at`, a time on the protocol's clock, to wall-clock time.
     #[must_use]
     pub fn wall(&self, at: Time) -> SystemTime {
         if at >= self.at {

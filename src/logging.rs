@@ -55,7 +55,7 @@ pub fn flush() {
     }
 }
 
-/// One line for the standard error stream. It is queued when it is dropped.
+/// A buffer for one line of standard error. Dropping it queues the line for a writer thread.
 #[derive(Debug)]
 pub struct StderrLine {
     bytes: Vec<u8>,
@@ -63,7 +63,7 @@ pub struct StderrLine {
 }
 
 impl StderrLine {
-    /// A line whose drop never waits.
+    /// Returns an empty line whose drop queues it without waiting for the write.
     #[must_use]
     pub fn deferred() -> StderrLine {
         StderrLine { bytes: Vec::new(), wait: Duration::ZERO }

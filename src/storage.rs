@@ -1,8 +1,8 @@
-//! Storage for the hard state: the `Storage` trait, and [`recover`], which starts a new
-//! incarnation.
+//! The [`Storage`] trait for the hard state (term, vote and membership record), and [`recover`],
+//! which loads it at a start and raises its incarnation, the number of starts on this disk.
 //!
-//! A storage serves every group of a process. It is called from one writer thread, off the driver's
-//! loop, and may block.
+//! A storage serves every group (independent election) of a process. It is called from one writer
+//! thread, off the election loop, and may block.
 
 use std::path::PathBuf;
 
@@ -20,7 +20,7 @@ pub mod memory;
 /// therefore its syncs and failures.
 pub(crate) const SEPARATE_GROUPS_MAX: usize = 8;
 
-/// A store for the hard state of each group.
+/// A store for the hard state (term, vote and membership record) of each election group.
 ///
 /// **Contract** (checked by [`contract`]): when `save` returns `Ok`, a later `load`, by this value
 /// or by another one after a crash, returns exactly the saved states. When it fails, the state on
@@ -33,14 +33,14 @@ pub trait Storage: Send + 'static {
     /// [`StorageError`]; nothing was changed.
     fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError>;
 
-    /// Makes the states durable, all of them before it returns.
+    /// Saves each group's state, and returns only once all of them are durable.
     ///
     /// # Errors
     /// [`StorageError`]; the content of the disk is unknown, and the node must not rely on it.
     fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError>;
 
-    /// Performs deferred work. Called once the caller knows that its state is durable and no other
-    /// write is pending, and after every 16th `save` at the latest.
+    /// Performs work that `save` deferred, such as writing a second copy. Called once a save is
+    /// acknowledged and no other write is pending, and after every 16th `save` at the latest.
     ///
     /// # Errors
     /// [`StorageError`]; the saved state is durable all the same.
@@ -94,7 +94,7 @@ pub trait Storage: Send + 'static {
         Err(StorageError::Other("this storage does not implement save_addresses".to_owned()))
     }
 
-    /// Whether the member is drained, as [`Storage::save_drained`] saved it last.
+    /// Whether an operator has told this member to run no work: the last [`Storage::save_drained`].
     ///
     /// # Errors
     /// [`StorageError`]; the member does not start.
@@ -102,8 +102,9 @@ pub trait Storage: Send + 'static {
         Ok(false)
     }
 
-    /// Durably records whether the member is drained, and returns `true`. The default stores
-    /// nothing and returns `false`: a drain then ends at the next restart, and its reply says so.
+    /// Durably records whether an operator has drained the member (told it to run no work). Returns
+    /// whether that was stored. The default returns `false`: a drain then ends at the next restart,
+    /// and the reply to the operator says so.
     ///
     /// # Errors
     /// [`StorageError`]; the drain or undrain is refused. The member goes on voting.
@@ -118,8 +119,8 @@ pub trait Storage: Send + 'static {
     }
 }
 
-/// Loads a group's state or creates one with a new disk id, raises the incarnation durably, and
-/// returns the state to start with.
+/// Returns the state with which a node starts: loads that of `config.group`, or creates one with a
+/// new disk id, and durably raises its incarnation (the number of starts on this disk).
 ///
 /// # Errors
 /// [`StorageError`]; the incarnation may have been raised.
@@ -226,15 +227,15 @@ pub enum StorageError {
         /// The newest version that is understood.
         known: u16,
     },
-    /// Both slots are unreadable. Nothing was changed, and no vote may be given: the node must not
-    /// start.
+    /// Both slots (copies of the state) in the file are unreadable. Nothing was changed, and no
+    /// vote may be given: the node must not start.
     #[error("both slots of {} are unreadable ({first}; {second}): the vote it held is lost. Move the file away to rejoin as a member that lost its disk", path.display())]
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// The fault of the first slot.
+        /// Why the first slot is unreadable.
         first: String,
-        /// The fault of the second.
+        /// Why the second slot is unreadable.
         second: String,
     },
     /// The directory, its lock or the file was deleted, renamed or replaced while the node was
@@ -251,7 +252,7 @@ pub enum StorageError {
         /// The file.
         path: PathBuf,
     },
-    /// The state is larger than a slot. Nothing was changed.
+    /// The state is larger than a slot, its fixed space in the file. Nothing was changed.
     #[error("a state of {size} bytes is larger than the {max} that {} holds", path.display())]
     TooLarge {
         /// The file.

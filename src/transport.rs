@@ -29,7 +29,7 @@ pub use inbox::Inbox;
 pub(crate) use inbox::{Arrivals, Extras, InboundRequest, Responder};
 pub use readiness::Unready;
 
-/// Carries requests between members. One transport serves every group of a process.
+/// Carries requests between members. One transport serves every election group of a process.
 ///
 /// **Contract** (checked by [`contract`]):
 /// - A call ends by its deadline, whatever the peer does.
@@ -43,7 +43,8 @@ pub use readiness::Unready;
 /// renews the lease. With `RUST_BACKTRACE=1` the default hook first loads the program's symbols,
 /// for about 300 ms, which can cost a leader its lease.
 pub trait Transport: Send + Sync + 'static {
-    /// Starts listening and connecting. Returns once it listens, without waiting for any peer.
+    /// Starts connecting, and delivering requests to `inbox`. Returns once it listens, without
+    /// waiting for any peer.
     fn start(&self, inbox: Inbox) -> impl Future<Output = Result<(), TransportError>> + Send;
 
     /// Sends a request to the member `request.to`, and waits at most `deadline` for the reply.
@@ -153,11 +154,11 @@ impl<T: Transport> AnyTransport for T {
     }
 }
 
-/// Handles probes, status requests and admin commands for the member behind an [`Inbox`]. Methods
-/// return `None` once the elector is gone. A `group` of `None` means the first group.
+/// Handles health probes, status requests and admin commands for the member behind an [`Inbox`].
+/// Methods return `None` once the elector is gone. A `group` of `None` means the first group.
 #[cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a port has outsiders"))]
 pub(crate) trait AdminService: Send + Sync + 'static {
-    /// Whether this member's work may act as leader of `group`; `None` for an unknown group.
+    /// Whether the application may act as leader of `group` here; `None` for an unknown group.
     fn leads(&self, group: Option<&str>) -> Option<bool>;
     /// Like `leads`, with a JSON object that describes the leader. Never cached.
     fn leader(&self, group: Option<&str>) -> Option<(bool, serde_json::Value)>;
@@ -188,7 +189,7 @@ pub enum HandleError {
     /// The node has stopped. The request was not processed.
     #[error("the node has stopped")]
     Stopped,
-    /// The request was accepted but gets no reply: its round ended, or the node stopped.
+    /// The request was accepted but gets no reply: its election round ended, or the node stopped.
     #[error("the request was dropped unanswered")]
     Unanswered,
 }

@@ -18,7 +18,7 @@ mod limits;
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 pub(crate) mod proto;
 
-/// The maximum encoded length of a membership record, in bytes.
+/// The maximum encoded length of a membership record (the replicated log entry), in bytes.
 pub const RECORD_LEN_MAX: usize = PROCLAIMED_LEN_MAX + MEMBERS_MAX * (NAME_LEN_MAX + 64) + 1024;
 /// The maximum encoded length of a message, in bytes: a record, plus 64 KiB for the other fields.
 pub const FRAME_LEN_MAX: usize = 64 * 1024 + RECORD_LEN_MAX;
@@ -34,7 +34,7 @@ pub fn encode_reply(reply: &Reply, buffer: &mut Vec<u8>) {
 }
 
 /// Decodes a request. A version newer than [`PROTOCOL_VERSION`](crate::message::PROTOCOL_VERSION)
-/// is decoded as far as it is understood, and the core decides whether to accept it.
+/// is decoded as far as it is understood, and the receiving node decides whether to accept it.
 ///
 /// # Errors
 /// [`WireError`] names the field at fault. [`WireError::UnknownKind`] carries enough of the request
@@ -178,7 +178,7 @@ impl WireError {
     }
 }
 
-// By value, as `map_err` gives it.
+// Takes the error by value, so that it can be passed to `map_err`.
 #[allow(clippy::needless_pass_by_value)]
 pub(crate) fn malformed(error: prost::DecodeError) -> WireError {
     WireError::Malformed { reason: error.to_string() }

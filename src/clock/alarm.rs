@@ -15,7 +15,6 @@ const SLEEP_MAX: Duration = Duration::from_secs(3600);
 /// Fires at one deadline on the protocol's clock. One thread waits; any thread may set it.
 #[derive(Debug)]
 pub(crate) enum Alarm {
-    /// A timerfd.
     #[cfg(target_os = "linux")]
     Descriptor(std::os::fd::OwnedFd),
     /// The fallback, precise to about a millisecond.

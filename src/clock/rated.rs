@@ -58,7 +58,7 @@ impl Simulated for ScaledClock {
     }
 
     fn thread(&self, name: &'static str, body: BoxedTask) {
-        // With a runtime, since a thread that waits by this clock needs its timer.
+        // Give the thread a runtime: waiting on this clock needs tokio's timer.
         if let Err(error) = Clock::default().runtime(name, body) {
             tracing::error!(target: "hustings::driver", %error, "failed to start the thread {name}");
         }

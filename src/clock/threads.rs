@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 use super::Clock;
 
 impl Clock {
-    /// Spawns a task on the current runtime.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {

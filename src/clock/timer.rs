@@ -14,7 +14,6 @@ const SLEEP_MAX: Duration = Duration::from_secs(3600);
 /// Waits for one deadline at a time.
 #[derive(Debug)]
 pub(crate) enum Timer {
-    /// A timerfd.
     #[cfg(target_os = "linux")]
     Descriptor(descriptor::Descriptor),
     /// The fallback, precise to a millisecond.

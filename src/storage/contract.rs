@@ -257,7 +257,6 @@ fn verify(
     Err(format!("broken: {rule} (group {group}): found {found}, expected {expected}"))
 }
 
-/// Formats a state in at most 400 characters; a whole one may take 80 KiB.
 fn summary(state: Option<&HardState>) -> String {
     let Some(state) = state else { return "nothing".to_owned() };
     let mut text = format!("{state:?}");
@@ -319,7 +318,7 @@ fn record(term: u64) -> Record {
     }
 }
 
-/// 64 members with the longest names, and 64 KiB proclaimed.
+/// The largest state: 64 members with the longest names, and a replicated value of 64 KiB.
 fn largest(term: u64) -> HardState {
     let name = |at: usize| node(&format!("{at:0width$}", width = NAME_LEN_MAX));
     let members = (0..MEMBERS_MAX)

@@ -1,5 +1,5 @@
-//! File storage for hard states: one file per group or [one for many](#many-groups), with two
-//! checksummed slots in each.
+//! File storage for hard states (term, vote and membership): one file per election group or [one
+//! for many](#many-groups). Each file has two slots, checksummed regions for a copy of the state.
 //!
 //! A state is written to the slot that does not hold the newest one, synced once, and then counts
 //! as durable. [`Storage::settle`] copies it to the other slot, so that both hold it.
@@ -40,8 +40,8 @@
 //!
 //! # Drained members
 //!
-//! A member is drained while its directory has a file named `drained`. The file is empty, and its
-//! content is ignored. It is read at a start, and written anew if the directory is lost.
+//! A member is drained (told by an operator to run no work) while its directory has a file named
+//! `drained`. Its content is ignored. It is read at a start, and restored with a lost directory.
 //!
 //! # Many groups
 //!
@@ -90,7 +90,7 @@ mod samples;
 #[cfg(test)]
 mod tests;
 
-/// Keeps hard states in a directory; see the [module](self).
+/// A [`Storage`] that keeps each group's term, vote and membership in a [directory](self).
 ///
 /// Each of up to eight groups has a file of 256 KiB; more share one, which has about 2 KiB for each
 /// while their states are small. The files are kept open. The directory is unlocked when this value

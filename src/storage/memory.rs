@@ -9,14 +9,13 @@ use crate::types::GroupId;
 /// Keeps hard states in memory: **at a restart it forgets whom the node voted for**.
 ///
 /// A node that restarts within a term may therefore vote twice in it, and the term may have two
-/// leaders if a majority depends on that vote. The only protection is the restart quarantine: a
-/// node that has just started does not vote until its longest promise has expired. That is enough
-/// if an election always ends sooner than a restart, but it is no guarantee. Use this storage for
-/// tests, and for services whose work tolerates two leaders. Either all members of a cluster use
-/// it, or none.
+/// leaders if a majority depends on that vote. The only protection is that a node that has just
+/// started does not vote until any lease that it may have granted has expired. That is enough if an
+/// election always ends sooner than a restart, but it is no guarantee. Use this storage for tests,
+/// and for services that tolerate two leaders. Either all members of a cluster use it, or none.
 ///
-/// Its incarnation comes from the wall clock: setting the clock back across a restart makes the
-/// cluster refuse the node as a duplicate until the clock has caught up.
+/// Its incarnation (start counter) comes from the wall clock: setting the clock back across a
+/// restart makes the cluster refuse the node as a duplicate until the clock has caught up.
 ///
 /// A clone is independent: it starts with the same states and shares nothing.
 #[derive(Debug, Clone, Default)]

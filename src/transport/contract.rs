@@ -40,7 +40,7 @@ pub trait Cluster: Send {
     fn transport(&mut self, node: &NodeId) -> impl Future<Output = Self::Transport> + Send;
 }
 
-/// Runs every check.
+/// Runs every conformance check of this module on the transports that `cluster` creates.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -267,7 +267,6 @@ impl<T: Transport> Peer<T> {
         Peer { node, transport, requests, connections, holding }
     }
 
-    /// Sets whether new requests are left unanswered.
     fn hold(&self, hold: bool) {
         self.holding.store(hold, Ordering::SeqCst);
     }

@@ -13,7 +13,7 @@ pub(crate) const NO_PROVIDER: &str = "no rustls crypto provider is installed: ca
 
 /// The provider that the application has installed, or else ring if a feature brings it.
 ///
-/// Never installs one, and never lets rustls choose: rustls panics unless exactly one is compiled in.
+/// Never installs one, nor lets rustls choose: rustls panics unless exactly one is compiled in.
 pub(crate) fn provider() -> Option<Arc<CryptoProvider>> {
     #[cfg(any(feature = "tls", feature = "otlp-tls"))]
     let ring = || Some(Arc::new(tokio_rustls::rustls::crypto::ring::default_provider()));

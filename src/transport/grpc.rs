@@ -10,7 +10,7 @@
 //! |---|---|
 //! | `readiness`, `hustings.v1.Election`, empty | the member is ready, in any role |
 //! | `liveness` | the member is [alive](super::Health::is_alive) |
-//! | `leader`, `leader/GROUP` | work may act as leader here; for proxies that route by health |
+//! | `leader`, `leader/GROUP` | the application may act as leader here; for routing by health |
 //!
 //! [`Unready`](super::Unready) defines readiness. `readinessProbe: {grpc: {port: 7300}}` keeps a
 //! rollout from proceeding past a member without a vote.
@@ -74,7 +74,7 @@ pub use tls::Tls;
 const TRACEPARENT: &str = "traceparent";
 /// The metadata key of the addresses of members that were added or moved.
 const ADDED_PEERS: &str = "hustings-peers";
-/// The metadata key of the reason for a handover.
+/// The metadata key of the reason for a handover, a planned change of leader.
 const HANDOVER: &str = "hustings-handover";
 
 /// The configuration of a [`GrpcTransport`].

@@ -1,4 +1,6 @@
-//! The health and the readiness of a member: for probes, load balancers and supervisors.
+//! The health (for liveness probes) and readiness of a member, as its driver (the election loop)
+//! reports them. A member runs one or more *groups*, independent elections, here known by index. A
+//! group's *work* is the application code that runs only on the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,20 +18,20 @@ use crate::types::{Time, nanos};
 /// The health of a member, for liveness probes.
 ///
 /// A follower is healthy, and so is a member that waits for its peers at the first start, for an
-/// election, or for an unreachable quorum. A restart would fix none of that, and would add the
-/// restart quarantine.
+/// election, or for an unreachable quorum. A restart would fix none of that, and would keep the
+/// member from voting for a while.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Health {
     /// The member takes part in elections, in any role.
     Serving,
-    /// The driver's loop is late by more than the maximum election timeout: the process was
+    /// The election loop is late by more than the maximum election timeout: the process was
     /// suspended or starved, or a custom transport blocks the loop. The member may recover.
     Stalled,
     /// A write failed, so the disk's content is unknown. The member does not vote until its storage
     /// has been rewritten, which it keeps retrying.
     StorageFailed,
-    /// The member is shutting down: its work ends, and it hands leadership over.
+    /// The member is shutting down: it stops its leader-only work, and hands leadership over.
     Stopping,
     /// The member has shut down.
     Stopped,
@@ -81,12 +83,11 @@ pub(crate) struct HealthCell {
 #[derive(Debug)]
 struct State {
     health: Health,
-    /// The reason of each unready group.
     unready: BTreeMap<usize, Unready>,
     /// Groups whose work panicked, and was not started again.
     panicked: BTreeSet<usize>,
     ready: BTreeSet<usize>,
-    /// Groups that wait for a rollout. They do not count once another group is ready.
+    /// Groups being added by a rollout that must go on. They do not count once another is ready.
     waived: BTreeSet<usize>,
     /// Whether any group has reported its readiness yet.
     known: bool,
@@ -165,7 +166,6 @@ impl HealthCell {
         });
     }
 
-    /// Sets the time by which the driver's loop must run again.
     pub(crate) fn set_deadline(&self, due: Time) {
         self.due.store(due.0, Ordering::Relaxed);
     }
@@ -230,8 +230,8 @@ impl HealthWatch {
         self.condition.unready(self.condition.clock.now())
     }
 
-    /// Waits until the health or the readiness changes, and returns the health. A driver that
-    /// stalls cannot report it: check [`HealthWatch::current`] for [`Health::Stalled`].
+    /// Waits until the health or the readiness changes, and returns the health. A stalled election
+    /// loop cannot report itself: check [`HealthWatch::current`] for [`Health::Stalled`].
     pub async fn changed(&mut self) -> Health {
         // The sender lives as long as `self.condition`.
         let _ = self.state.changed().await;

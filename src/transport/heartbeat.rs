@@ -20,7 +20,7 @@ pub struct PendingHeartbeat {
     sender: Option<Arc<dyn HeartbeatSender>>,
 }
 
-/// The driver's callbacks for the outcome of a heartbeat.
+/// The election loop's callbacks for the outcome of a heartbeat.
 pub(crate) trait HeartbeatSender: Send + Sync {
     fn complete(&self, request: &Request, outcome: Result<Reply, CallError>);
 
@@ -43,7 +43,7 @@ impl PendingHeartbeat {
         &self.request
     }
 
-    /// Reports the peer's reply, or the error, to the driver.
+    /// Completes the heartbeat: reports the peer's reply, or the error, to the sending member.
     pub fn end(mut self, outcome: Result<Reply, CallError>) {
         if let Some(sender) = self.sender.take() {
             sender.complete(&self.request, outcome);

@@ -1,5 +1,6 @@
-//! The queues from a transport to the driver. Members' requests, non-members' requests and
-//! connection events each have their own lane, so that a flood in one does not block the others.
+//! The queues from a transport to the driver, the loop that runs the Raft state machine (the core).
+//! Members' requests, non-members' requests and connection events each have their own queue, or
+//! *lane*, so that a flood in one does not block the others.
 //!
 //! Without authentication, a client can claim a member's name and share that member's quota: at
 //! most [`PER_MEMBER_MAX`] requests may be queued under one name.
@@ -49,7 +50,7 @@ pub struct Inbox {
     handler: Arc<HandlerSlot>,
     /// The addresses of added or moved members, which this member's requests carry.
     addresses: Arc<Mutex<Bytes>>,
-    /// Each group's newest handover by this member, with the term that it ends.
+    /// Each group's newest planned change of leader by this member: the term it ends, and why.
     handovers: Arc<Mutex<BTreeMap<GroupId, (Term, HandoverNote)>>>,
 }
 
@@ -75,7 +76,7 @@ pub(crate) struct InboundRequest {
     pub(crate) reply: Responder,
 }
 
-/// The data that the built-in transports carry beside a request, whose type cannot grow.
+/// The data that the built-in transports carry beside a request, whose public type is frozen.
 #[derive(Debug, Default)]
 pub(crate) struct Extras {
     /// The addresses of added or moved members.
@@ -92,7 +93,6 @@ pub(crate) struct Arrivals {
 }
 
 impl Inbox {
-    /// Returns an inbox and the driver's end of it.
     pub(crate) fn of_driver(clock: Clock) -> (Inbox, Arrivals) {
         let (members, from_members) = mpsc::channel(CAPACITY);
         let (non_members, from_non_members) = mpsc::channel(NON_MEMBER_CAPACITY);
@@ -174,7 +174,7 @@ impl Inbox {
     /// transport has authenticated it.
     ///
     /// Requests for another cluster, group or node are refused at once and counted. One per second
-    /// from each such sender reaches the core, which reports it. Requests of non-members queue
+    /// from each such sender reaches the node, which reports it. Requests of non-members queue
     /// behind those of members, and beyond a few dozen per second are refused as
     /// [`Reason::Overloaded`].
     ///
@@ -204,7 +204,6 @@ impl Inbox {
         answer.await
     }
 
-    /// Sets the addresses that this member's requests carry.
     pub(crate) fn set_addresses(&self, text: String) {
         *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = text.into();
     }
@@ -271,12 +270,12 @@ impl Inbox {
         error
     }
 
-    /// Reports that an outbound connection is established.
+    /// Reports that the transport's outbound connection to `peer` is established.
     pub async fn peer_connected(&self, peer: NodeId) {
         let _ = self.connections.send(Input::PeerConnected(peer)).await;
     }
 
-    /// Reports that an established outbound connection ended.
+    /// Reports that the transport's established outbound connection to `peer` has ended.
     pub async fn peer_closed(&self, peer: NodeId) {
         let _ = self.connections.send(Input::PeerClosed(peer)).await;
     }

@@ -54,7 +54,7 @@ struct State {
     /// Links that differ from the default one.
     links: BTreeMap<(NodeId, NodeId), Link>,
     default_link: Link,
-    /// The established outbound connections, each with the `start_id` of its peer.
+    /// The established outbound connections, each with the `start_id` (run number) of its peer.
     connections: BTreeMap<(NodeId, NodeId), u64>,
     starts: u64,
 }
@@ -99,11 +99,11 @@ impl MemoryNetwork {
         MemoryTransport { network: self.clone(), node: node.clone(), start_id: Mutex::new(None) }
     }
 
-    /// Disconnects a node for good. To its peers it looks like a crash: its connections close, and new
-    /// ones are refused. Its own calls time out.
+    /// Disconnects a node for good. To its peers it looks like a crash: its connections close, and
+    /// new ones are refused. Its own calls time out.
     ///
-    /// **This does not stop the node's elector or its work.** A leader works on until its lease ends.
-    /// `testing::TestCluster::kill` (feature `testing`) stops them too.
+    /// **This does not stop the node or its leader-only work.** A leader works on until its lease
+    /// ends. `testing::TestCluster::kill` (feature `testing`) stops them too.
     pub fn kill(&self, node: &NodeId) {
         self.change(|state| {
             if let Some(listener) = state.listeners.remove(node) {
@@ -113,12 +113,12 @@ impl MemoryNetwork {
         });
     }
 
-    /// Cuts one direction silently: neither side notices.
+    /// Drops all messages from `from` to `to`. Neither side gets an error, so calls time out.
     pub fn cut(&self, from: &NodeId, to: &NodeId) {
         self.shape(from, to, |link| link.cut = true);
     }
 
-    /// Undoes [`MemoryNetwork::cut`].
+    /// Restores the link from `from` to `to` after [`MemoryNetwork::cut`].
     pub fn heal(&self, from: &NodeId, to: &NodeId) {
         self.shape(from, to, |link| link.cut = false);
     }
@@ -131,7 +131,7 @@ impl MemoryNetwork {
         }
     }
 
-    /// Resets every link to the default link.
+    /// Undoes all cuts and faults of single links. Those from [`MemoryNetwork::shape_all`] remain.
     pub fn heal_all(&self) {
         self.change(|state| state.links.clear());
     }
@@ -207,7 +207,6 @@ impl State {
         }
     }
 
-    /// The node's traffic counters, or throwaway ones if it is dead.
     fn traffic(&self, node: &NodeId) -> Arc<Traffic> {
         self.listeners
             .get(node)

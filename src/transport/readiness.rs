@@ -8,9 +8,10 @@ macro_rules! unready {
     ($($(#[$doc:meta])* $name:ident $code:literal $sentence:literal,)*) => {
         /// Why a member is not ready. The first variant that applies is reported.
         ///
-        /// A member is ready when a record that it knows to be committed admits its disk as a
-        /// voter, and since its start it has both reached a quorum itself and heard from a leader
-        /// with the same timing (or become an established leader).
+        /// A member is ready when a membership record (the single replicated log entry) that it
+        /// knows to be committed lists it as a voter with its disk's id, and since its start it has
+        /// both reached a quorum itself and heard from a leader with the same timing settings (or
+        /// committed an entry as leader).
         ///
         /// A voter counts as reached when it replies to a request of this node, with any verdict,
         /// and the reply names the right cluster, cluster hash and node. A connection does not
@@ -23,9 +24,9 @@ macro_rules! unready {
         /// A member that loses its leader stays ready: taking it out of service, or blocking a
         /// rollout, would fix nothing.
         ///
-        /// A member with several groups is ready when all of them are. A group that a rollout is
-        /// adding does not count until it has been ready once, since it needs the rest of the
-        /// rollout.
+        /// A member with several groups (independent elections) is ready when all of them are. A
+        /// group that a rollout is adding does not count until it has been ready once, since it
+        /// needs the rest of the rollout.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
         #[serde(rename_all = "snake_case")]
         #[non_exhaustive]
@@ -41,7 +42,7 @@ macro_rules! unready {
                 match self { $(Unready::$name => $code,)* }
             }
 
-            /// The reason as a sentence.
+            /// Returns the reason as a sentence for operators, such as "it is shutting down".
             #[must_use]
             pub fn sentence(self) -> &'static str {
                 match self { $(Unready::$name => $sentence,)* }
@@ -57,7 +58,7 @@ unready! {
     Stopping "stopping" "it is shutting down",
     /// A write to storage failed.
     StorageFailed "storage_failed" "a write to its storage failed, so it does not vote",
-    /// The driver's loop is late.
+    /// The election loop is late by more than the maximum election timeout.
     Stalled "stalled" "its election loop is stalled",
     /// The membership record does not list this node.
     NotAMember "not_a_member" "it is not a member of the cluster: the leader must add it",
@@ -65,17 +66,18 @@ unready! {
     WaitsForMembers "waits_for_members" "it has not joined a cluster yet: it is waiting for all listed members, or for an existing cluster",
     /// Another member has different timing settings, and no leader has been heard from.
     OtherTiming "other_timing" "another member has different timing, so the two reject each other",
-    /// The record lists another disk for this node, or the node has not learned of its admission.
+    /// The membership record lists another disk id for this node, or the node has not yet learned
+    /// that its disk is listed. It cannot vote until then.
     DiskNotAdmitted "disk_not_admitted" "its disk has no vote until a leader has admitted it",
     /// The member is a non-voter.
     NotAVoter "not_a_voter" "it is a non-voting member",
     /// The member has not heard from a leader since it started.
     NoLeaderHeard "no_leader_heard" "it has not heard from a leader since it started",
-    /// The member does not yet know the newest committed record.
+    /// The member does not yet know the newest committed membership record.
     RecordUnknown "record_unknown" "it does not know yet which membership record is committed",
     /// The member has not reached a quorum itself since it started.
     QuorumUnreached "quorum_unreached" "it has not reached a quorum of the members since it started: check its peer list",
-    /// The member's work panicked, and no call has waited for leadership since.
+    /// The application's leader-only work panicked, and no call has waited for leadership since.
     WorkPanicked "work_panicked" "its work panicked and was not started again: restart it",
     /// The member does not vote until any lease that it granted before its restart has expired.
     RestartQuarantine "restart_quarantine" "it has just started, and does not vote until any lease it granted before has expired",

@@ -1,4 +1,7 @@
-//! Converts between the core's messages and the generated protobuf types.
+//! Converts between the crate's messages and the protobuf types generated from `hustings.proto`.
+//!
+//! The `read_*` functions validate, and their errors name the path of the field. In those paths,
+//! `newer_start` is called "outlived" and `leader_hint` "hearsay".
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -385,7 +388,7 @@ fn context_to_wire(context: &TraceContext) -> Option<proto::TraceContext> {
     })
 }
 
-/// A trace context has no effect on the protocol: a malformed one refuses no message.
+/// Never fails: a trace context has no effect on the protocol, so it must not fail a message.
 fn context_from_wire(context: Option<proto::TraceContext>) -> TraceContext {
     context.map_or(TraceContext::NONE, |context| TraceContext {
         trace_id: joined(context.trace_id_high, context.trace_id_low),

@@ -11,7 +11,6 @@ use crate::types::NAME_LEN_MAX;
 /// A message's name and its length-delimited fields.
 pub(super) type Message = (&'static str, &'static [Field]);
 
-/// The limits of a length-delimited field.
 pub(super) struct Field {
     number: u64,
     name: &'static str,

@@ -18,7 +18,6 @@ pub(super) trait BlockFile {
     /// Writes some of the bytes, and returns how many.
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<usize>;
 
-    /// Makes earlier writes durable.
     fn sync(&mut self) -> io::Result<()>;
 
     /// Evicts the file from the page cache, where the OS supports it.
@@ -151,14 +150,13 @@ impl BlockFile for LockedFile {
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// A directory of the operating system, locked as long as this value lives.
 #[derive(Debug)]
 pub(super) struct OsDirectory {
     path: PathBuf,
     #[cfg(unix)]
     handle: LockedFile,
     lock: LockedFile,
-    /// Declared after `lock`, so that the claim ends only once the lock is released.
+    /// Declared after `lock`, so that the entry in [`CLAIMS`] outlasts the lock.
     _claim: Claim,
 }
 
@@ -200,7 +198,6 @@ impl Drop for Claim {
 const LOCK: &str = "lock";
 
 impl OsDirectory {
-    /// Creates the directory if it is missing, and locks it.
     pub(super) fn open(path: PathBuf) -> Result<OsDirectory, StorageError> {
         if path.as_os_str().is_empty() {
             let source = io::Error::new(ErrorKind::InvalidInput, "the path is empty");

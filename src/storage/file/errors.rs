@@ -5,7 +5,6 @@ use std::path::Path;
 
 use crate::storage::StorageError;
 
-/// Returns [`StorageError::Lost`] unless `path` still resolves to the open file.
 pub(super) fn lost_unless(path: &Path, resolves: io::Result<bool>) -> Result<(), StorageError> {
     match resolves {
         Ok(true) => Ok(()),

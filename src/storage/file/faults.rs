@@ -111,7 +111,6 @@ impl FaultyDisk {
         self.state.borrow_mut().fail_sync = true;
     }
 
-    /// Fails every sync of a file.
     pub(super) fn fail_syncs(&self) {
         self.state.borrow_mut().fail_syncs = true;
     }
@@ -125,12 +124,10 @@ impl FaultyDisk {
         self.state.borrow_mut().short_writes = short;
     }
 
-    /// The number of operations attempted.
     pub(super) fn ops(&self) -> usize {
         self.state.borrow().costs.len()
     }
 
-    /// The number of syncs, of a file or of the directory.
     pub(super) fn syncs(&self) -> usize {
         self.state.borrow().syncs
     }

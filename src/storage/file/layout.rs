@@ -1,4 +1,5 @@
-//! Locates states on disk: names each group's file, and reads a slot at its offset.
+//! Locates states on disk. Each election group's file has two slots of fixed size, which each hold
+//! a frame: a checksummed copy of the group's state.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! Encodes and reads the shared state file, and selects the newer of its two slots.
+//! The format of the state file that many groups share. It has two slots, which are written in
+//! turn, and each consists of a head and a log. Reading selects the newer readable one.
 //!
 //! ```text
 //! 0             head of slot 0      2 * SLOT_LEN              log of slot 0
@@ -19,10 +20,9 @@ use super::slot::{self, SLOT_LEN, Slot, SlotError, unknown_version, unreadable};
 use crate::storage::StorageError;
 use crate::types::GroupId;
 
-/// Larger than any real log, and small enough that offsets cannot overflow.
+/// The largest valid log capacity: above any real log, and too small to overflow an offset.
 const CAPACITY_MAX: u64 = 1 << 48;
 
-/// The header of a slot, which locates and checksums its log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) sequence: u64,

@@ -1,4 +1,4 @@
-//! Checks that an idle disk still accepts writes.
+//! Checks that an idle disk still accepts writes, with a temporary file or in a state file.
 
 use std::path::Path;
 
@@ -8,13 +8,12 @@ use super::layout::slot_offset;
 use super::slot::SLOT_LEN;
 use crate::storage::StorageError;
 
-/// No release reads a file of this name. A leftover from a crash is replaced.
+/// The temporary file. No release reads it, and a leftover from a crash is replaced.
 pub(super) const NAME: &str = "probe";
 
-/// Too large for a file system to keep it in the inode, so that it needs free space.
+/// The temporary file's size: too large to be kept in the inode, so that it needs free space.
 const LEN: usize = 4096;
 
-/// Creates, writes, syncs and deletes a file.
 pub(super) fn write_new_file(directory: &mut impl Directory) -> Result<(), StorageError> {
     let path = directory.path().join(NAME);
     let mut file = directory.create(NAME).map_err(|source| io_error("create", &path, source))?;
@@ -24,7 +23,7 @@ pub(super) fn write_new_file(directory: &mut impl Directory) -> Result<(), Stora
     written.and(removed)
 }
 
-/// Rewrites the last byte of the slot that the next save would overwrite anyway.
+/// Rewrites the last byte of the spare slot: the copy that the next save would overwrite anyway.
 pub(super) fn touch_spare(
     file: &mut impl BlockFile,
     path: &Path,
@@ -54,7 +53,7 @@ mod tests {
     use crate::record::HardState;
     use crate::types::GroupId;
 
-    /// With a file for each group, and with a shared one.
+    /// Group counts that give a file for each group, and a shared file.
     const GROUPS: [usize; 2] = [2, 10];
 
     fn states(groups: usize, term: u64) -> Vec<(GroupId, HardState)> {

@@ -1,6 +1,7 @@
 //! Inspects a data directory, and recovers a cluster that has lost most of its disks.
 //!
-//! The procedures are on the [recovery page](crate::guide::recovery).
+//! Recovery rewrites one survivor's *record* (the single replicated log entry, which holds the
+//! membership) to list only itself. See the [recovery page](crate::guide::recovery).
 
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ use crate::types::{ClusterHash, GroupId};
 
 mod terms;
 
-/// The contents of a data directory.
+/// The states stored in a member's data directory, as [`read`] returns them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Contents {
     /// Whether a process is using the directory.
@@ -81,8 +82,9 @@ fn read_file(path: &Path) -> Result<Slot, StorageError> {
     }
 }
 
-/// Returns the state that recovery would write for `slot`: this member is the only one, at a term
-/// above every fencing token used, in a range of terms that no other member's recovery uses.
+/// Returns the state that recovery would write in place of `slot`, a stored state from [`read`]. It
+/// lists this member alone, at a term above `fence_floor` (the highest fencing token known to be
+/// used) and all earlier terms, in a range that no other member's recovery uses.
 ///
 /// # Errors
 /// [`StorageError::Other`] if the state has no record, if its record does not list this member, or
@@ -110,7 +112,6 @@ pub fn recovered(slot: &Slot, fence_floor: u64) -> Result<HardState, StorageErro
     })
 }
 
-/// Returns the slot's record, or the reason why it has none that lists this member.
 fn own_record(slot: &Slot) -> Result<&Record, &'static str> {
     match slot.state.record.as_deref() {
         None => Err("holds no record: the group was never bootstrapped on this disk"),
@@ -121,7 +122,7 @@ fn own_record(slot: &Slot) -> Result<&Record, &'static str> {
     }
 }
 
-/// A recovery that was checked, and not yet written.
+/// A checked but unwritten recovery, which makes a disk's owner the only member of its groups.
 #[derive(Debug, Clone)]
 pub struct Plan {
     directory: PathBuf,
@@ -131,7 +132,7 @@ pub struct Plan {
 
 impl Plan {
     /// Plans the recovery of `groups`, or of every group that can be recovered if none is named.
-    /// Changes nothing.
+    /// The new terms will be above `fence_floor`, the highest fencing token used. Changes nothing.
     ///
     /// # Errors
     /// Those of [`read`] and [`recovered`]; [`StorageError::Other`] if a named group is not in the
@@ -183,7 +184,7 @@ impl Plan {
         &self.skipped
     }
 
-    /// Writes the changes. **Do this on one member only**: see the [module](self).
+    /// Writes the recovered states. **Do this on one member only**: see the [module](self).
     ///
     /// # Errors
     /// [`StorageError::Locked`] if the directory is in use, or another error if it has changed

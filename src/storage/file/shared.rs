@@ -1,7 +1,7 @@
 //! Saves many groups in one shared file, so that one sync serves them all.
 //!
-//! The two slots alternate, as in a per-group file, and each holds every state. A slot is a
-//! [log](super::log), so a save appends only the states that changed.
+//! The file has two slots, which are written in turn: the *newest*, and the *spare* that is written
+//! next. Each holds every state as a [log](super::log), so a save appends only what changed.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,14 +20,13 @@ use crate::types::{ClusterId, GroupId, NodeId};
 #[cfg(test)]
 mod tests;
 
-/// Cannot collide with a per-group file, whose name starts with `group-`.
+/// The file's name. It cannot collide with a per-group file, whose name starts with `group-`.
 pub(super) const NAME: &str = "groups.state";
 const STAGED_NAME: &str = "groups.state.new";
 
 /// The minimum log capacity per group. A state with three members takes a quarter of it.
 const GROUP_LEN_MIN: usize = 1024;
 
-/// States to save, one for each group.
 pub(super) type Batch<'a> = BTreeMap<&'a GroupId, &'a HardState>;
 
 /// **Invariant:** unless the file is to be replaced, slot `newest` holds `states` durably and is
@@ -218,7 +217,6 @@ impl<F: BlockFile> SharedFile<F> {
         Ok(())
     }
 
-    /// Durably copies the newest slot to the spare one.
     pub(super) fn copy(&mut self) -> Result<(), StorageError> {
         if !self.uncopied.is_empty() && self.next != NextSave::Replace {
             let next = std::mem::replace(&mut self.next, NextSave::Replace);

@@ -1,4 +1,5 @@
-//! One slot of a state file: a checksummed frame around one hard state. Pure functions, no I/O.
+//! One of the two slots of a state file: a checksummed frame around a copy of one hard state (term,
+//! vote and membership record). Pure functions, no I/O.
 //!
 //! The frame is the same in every version, so that a release can distinguish a newer file from a
 //! damaged one:
@@ -25,11 +26,11 @@ use crate::record::{HardState, Member, Record, RecordId};
 use crate::storage::StorageError;
 use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Term};
 
-/// The size of a slot, in bytes. The largest state (64 KiB proclaimed, 64 members with the longest
-/// names) needs about 84,000; a multiple of every sector and page size, so that a write to one slot
-/// never touches the other.
+/// The size of a slot, in bytes: a multiple of every sector and page size, so that a write to one
+/// slot never touches the other. The largest state (a replicated value of 64 KiB, and 64 members
+/// with the longest names) needs about 84,000.
 pub const SLOT_LEN: usize = 128 * 1024;
-/// The version that this release writes, and the newest that it reads.
+/// The version of the state file format that this release writes, and the newest that it reads.
 pub const VERSION: u16 = 1;
 
 pub(super) const HEADER_LEN: usize = 28;
@@ -54,7 +55,7 @@ impl fmt::Display for Owner {
     }
 }
 
-/// The decoded content of a slot.
+/// A stored hard state with its owner: the decoded content of one of a state file's two slots.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Slot {
     /// The save counter. The slot with the larger value is newer; equal values mean copies.
@@ -214,7 +215,6 @@ pub(super) fn unreadable(what: &str) -> SlotError {
     SlotError::Unreadable(what.to_owned())
 }
 
-/// Fills in the header's body length and checksum.
 fn seal(frame: &mut [u8]) {
     let body_len = length(frame.len() - HEADER_LEN);
     frame[CHECKED_FROM..CHECKED_FROM + 4].copy_from_slice(&body_len.to_le_bytes());

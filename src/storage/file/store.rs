@@ -1,4 +1,7 @@
-//! Saves each group's state in two alternating slots, and recovers from failed writes.
+//! Saves each group's state in a file with two slots, and recovers from failed writes.
+//!
+//! A save writes the *spare* slot, which then becomes the *newest*; `settle` copies it to the
+//! other. After a failed write a group is *poisoned*: unusable until `start_over` succeeds.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -334,7 +337,6 @@ impl<D: Directory> Store<D> {
         result
     }
 
-    /// Opens the group's file if there is one and it is not open yet.
     fn open_group(&mut self, group: &GroupId) -> Result<(), StorageError> {
         if self.groups.contains_key(group) {
             return Ok(());

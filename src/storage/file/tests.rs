@@ -576,7 +576,6 @@ impl CrashLoop {
         }
     }
 
-    /// Marks both groups as poisoned.
     fn fail(&mut self) {
         self.failed = [true; 2];
     }

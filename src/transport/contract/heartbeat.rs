@@ -10,8 +10,8 @@ use crate::message::{CallError, Reply, Request, RequestBody};
 use crate::transport::{HeartbeatSender, PendingHeartbeat, Transport};
 use crate::types::{NodeId, Time};
 
-/// Returns a heartbeat for [`Transport::send_heartbeat`], and a future of its outcome. The outcome
-/// is `None` if the transport dropped it, to have it resent through [`Transport::call`].
+/// Wraps `request` for a test of [`Transport::send_heartbeat`], with a future of its outcome. That
+/// is `None` if the transport dropped the heartbeat, to have it resent through [`Transport::call`].
 pub fn heartbeat(
     request: Request,
 ) -> (PendingHeartbeat, impl Future<Output = Option<Result<Reply, CallError>>> + Send) {

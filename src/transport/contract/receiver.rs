@@ -1,4 +1,4 @@
-//! The receiving end of an [`Inbox`], in place of a driver.
+//! The receiving end of an [`Inbox`], for tests in which no election loop (driver) reads it.
 
 use tokio::sync::mpsc;
 
@@ -7,14 +7,14 @@ use crate::node::Input;
 use crate::transport::inbox::{InboundRequest, Inbox, Responder};
 use crate::types::{NodeId, TraceContext};
 
-/// Returns an inbox and its receiving end, for testing a transport without a driver.
+/// Returns an inbox and its receiving end, for testing a transport without a running member.
 #[must_use]
 pub fn inbox() -> (Inbox, Receiver) {
     let (inbox, requests, connections) = Inbox::without_driver();
     (inbox, Receiver { requests, connections })
 }
 
-/// The receiving end of an inbox without a driver.
+/// The receiving end of a test [`Inbox`]: yields what the transport under test has delivered.
 #[derive(Debug)]
 pub struct Receiver {
     requests: mpsc::Receiver<InboundRequest>,
@@ -51,7 +51,7 @@ impl PendingRequest {
 }
 
 impl Receiver {
-    /// Waits for the next arrival. Returns `None` once the transport has dropped the inbox.
+    /// Waits for a request or connection event. `None` once the transport has dropped the inbox.
     pub async fn next(&mut self) -> Option<Arrival> {
         tokio::select! {
             biased;
@@ -61,7 +61,7 @@ impl Receiver {
         }
     }
 
-    /// Returns the next arrival if one is queued, without waiting.
+    /// Returns the next request or connection event if one is queued, without waiting.
     pub fn try_next(&mut self) -> Option<Arrival> {
         let connection = self.connections.try_recv().ok().map(Arrival::Connection);
         connection.or_else(|| self.requests.try_recv().ok().map(Arrival::from))

@@ -84,7 +84,6 @@ impl Activity {
         }
     }
 
-    /// Records that several groups use the connection.
     pub(super) fn mark_shared(&self) {
         self.is_shared.store(true, Ordering::Relaxed);
     }
@@ -112,7 +111,6 @@ impl Activity {
         }
     }
 
-    /// Whether replies have shown that the other end is the expected peer.
     pub(super) fn is_verified(&self) -> bool {
         self.is_verified.load(Ordering::Relaxed) && !self.is_wrong_peer()
     }

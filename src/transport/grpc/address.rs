@@ -57,7 +57,6 @@ impl Address {
         literal || self.host.eq_ignore_ascii_case("localhost")
     }
 
-    /// `host:port`, an IPv6 address in brackets.
     pub(super) fn authority(&self) -> String {
         if self.host.contains(':') {
             format!("[{}]:{}", self.host, self.port)

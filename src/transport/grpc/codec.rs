@@ -11,7 +11,6 @@ use super::error::status_of_wire;
 use crate::message::{Reply, Request};
 use crate::wire::{self, WireError, proto};
 
-/// A message that can be encoded as protobuf and decoded from it.
 pub(crate) trait WireMessage: Sized + Send + 'static {
     fn encode(&self, buffer: &mut impl BufMut);
     fn decode(bytes: &[u8]) -> Result<Self, WireError>;
@@ -59,7 +58,6 @@ impl<E: WireMessage, D: WireMessage> Codec for ElectionCodec<E, D> {
     }
 }
 
-/// The encoder or decoder of `T`.
 #[derive(Debug)]
 pub(in crate::transport::grpc) struct CodecHalf<T>(PhantomData<T>);
 

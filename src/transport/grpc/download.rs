@@ -1,4 +1,4 @@
-//! The client of `GET /journal`, for the `hustings` command.
+//! The client of `GET /journal`, which serves a member's log of election events, for the CLI.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -14,10 +14,10 @@ use super::security::Security;
 use super::status::{check_sender, send};
 use crate::message::CallError;
 
-/// Twice the default limit of a configured journal.
+/// The largest download, in bytes: twice the default limit of a configured journal.
 const LEN_MAX: usize = 256 * 1024 * 1024;
 
-/// A member's response to `GET /journal`.
+/// A member's journal (its log of election events), as downloaded from `GET /journal`.
 #[derive(Debug)]
 pub struct Download {
     /// The cluster of the member that answered.
@@ -32,7 +32,7 @@ pub struct Download {
     pub write_error: Option<String>,
 }
 
-/// Why a member gave no journal.
+/// Why a member's journal (its log of election events) could not be downloaded.
 #[derive(Debug)]
 pub enum DownloadError {
     /// The member did not respond.
@@ -45,7 +45,8 @@ pub enum DownloadError {
     Failed(String),
 }
 
-/// Fetches a whole journal. `limit` is the timeout for the response head and for each chunk.
+/// Fetches the journal (log of election events) of the member at `address`. `limit` is the timeout
+/// for the response head and for each chunk.
 ///
 /// # Errors
 /// [`DownloadError`]. A partial journal is never returned: it would look like a crashed member's.

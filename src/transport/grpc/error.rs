@@ -11,7 +11,6 @@ use crate::message::CallError;
 use crate::transport::HandleError;
 use crate::wire::WireError;
 
-/// The status for a request that cannot be decoded.
 pub(super) fn status_of_wire(error: &WireError) -> Status {
     match error {
         WireError::UnknownKind(_) => Status::unimplemented(error.to_string()),
@@ -20,7 +19,6 @@ pub(super) fn status_of_wire(error: &WireError) -> Status {
     }
 }
 
-/// The status for a request that the node does not answer.
 pub(super) fn status_of_handle(error: HandleError) -> Status {
     match error {
         HandleError::Overloaded => Status::resource_exhausted(error.to_string()),

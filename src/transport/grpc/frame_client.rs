@@ -1,7 +1,7 @@
 //! The client end of a connection that carries [frames](super::frames).
 //!
-//! Requests are buffered until the connection's task runs, so the heartbeats of all groups, which
-//! the driver sends together, leave in one write. No task waits for a heartbeat's reply: the
+//! Requests are buffered until the connection's task runs, so the heartbeats of all election
+//! groups, which are sent together, leave in one write. No task waits for a heartbeat's reply: the
 //! connection's task completes it, and each new heartbeat expires the overdue ones.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -89,7 +89,6 @@ impl FrameClient {
         outcome.await.unwrap_or(Err(CallError::Closed))
     }
 
-    /// Queues a heartbeat for the next write.
     pub(super) fn send_heartbeat(
         &self,
         heartbeat: PendingHeartbeat,
@@ -173,7 +172,6 @@ impl Calls {
         }
     }
 
-    /// Removes a pending heartbeat, usually the first.
     fn take_heartbeat(&mut self, call: u64) -> Option<PendingHeartbeat> {
         let mut earlier = self.heartbeats.iter().take_while(|(sent, ..)| *sent <= call);
         let at = earlier.position(|(sent, ..)| *sent == call)?;

@@ -28,8 +28,8 @@ const LIVENESS: &str = "liveness";
 const LEADER: &str = "leader";
 /// The maximum request length, in bytes. A request holds only a service name.
 const REQUEST_LEN_MAX: usize = 1024;
-/// The interval at which `Watch` polls for changes that send no notification: a stalled driver, and
-/// work that starts or ends.
+/// The interval at which `Watch` polls for changes that send no notification: a stalled election
+/// loop, and the application starting or ceasing to act as leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, PartialEq, Message)]

@@ -1,4 +1,4 @@
-//! `GET /journal`: streams the member's journal.
+//! `GET /journal`: streams the member's journal, its log of election events as JSON lines.
 //!
 //! Each download reads the files on its own thread. The server's thread, which may also send the
 //! heartbeats, copies one chunk at a time and then yields.
@@ -48,7 +48,7 @@ pub(super) struct Downloads {
     permits: Arc<Semaphore>,
     /// Notified whenever a chunk leaves.
     pub(super) progress: Notify,
-    /// Notified when the connection must be closed: only that frees what a stalled client has not read.
+    /// Notified when the connection must be closed: only that frees a stalled client's buffers.
     pub(super) overdue: Notify,
 }
 

@@ -38,7 +38,6 @@ use crate::wire::FRAME_LEN_MAX;
 /// The time allowed for the handshake, in multiples of the time that the TCP connect took.
 const HANDSHAKE_ROUND_TRIPS: u32 = 6;
 
-/// The peer to connect to, and the network and security to use.
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     pub(super) node: NodeId,

@@ -1,4 +1,6 @@
 //! One peer: the task that keeps exactly one connection to it, and the calls that use it.
+//!
+//! A *wrong peer* is another node, cluster or program that answers at the peer's address.
 
 use std::io;
 use std::net::IpAddr;
@@ -87,7 +89,6 @@ impl Peer {
         }
     }
 
-    /// Whether the peer was last reached at `address`.
     pub(super) fn is_at(&self, address: IpAddr) -> bool {
         *self.address.lock().unwrap_or_else(PoisonError::into_inner) == Some(address)
     }
@@ -382,7 +383,6 @@ fn suggests_crash(error: &io::Error, was_closed: bool) -> bool {
 mod tests {
     use super::*;
 
-    /// N3.
     #[test]
     fn local_errors_do_not_suggest_a_crash() {
         const OUT_OF_DESCRIPTORS: i32 = 24;

@@ -51,7 +51,6 @@ mod tests {
         SocketAddr::from(([10, 0, 0, 1], port))
     }
 
-    /// N7.
     #[tokio::test]
     async fn a_hanging_address_does_not_block_the_others() {
         let connect = |to: SocketAddr| async move {

@@ -34,7 +34,7 @@ struct State {
     unanswered: u32,
     /// The address at which the peer was last reached.
     known: Option<SocketAddr>,
-    /// The address at which a wrong peer was last found.
+    /// The address at which a wrong peer (another node, cluster or program) last answered.
     avoided: Option<SocketAddr>,
 }
 
@@ -139,7 +139,6 @@ mod tests {
         assert_eq!(resolver.addresses(LIMIT).await.expect("an answer"), [a, b, c]);
     }
 
-    /// N4.
     #[tokio::test]
     async fn attempts_share_one_pending_lookup() {
         let resolver = resolver("planner-0");

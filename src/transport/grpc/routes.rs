@@ -1,4 +1,4 @@
-//! Routes plain HTTP on the members' port, and handles probes, `/status` and admin commands.
+//! Routes plain HTTP on the members' port: health probes, `/status` and admin commands (*orders*).
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -31,8 +31,8 @@ pub enum Security {
     /// Mutual TLS. A client without a certificate can only query health.
     #[cfg(feature = "tls-no-provider")]
     Tls(Tls),
-    /// As [`Security::Insecure`], and callers at `127.0.0.1` or `::1` may send admin commands. A proxy
-    /// or sidecar that connects from there extends this to all of its clients.
+    /// As [`Security::Insecure`], and callers at `127.0.0.1` or `::1` may send admin commands. A
+    /// proxy or sidecar that connects from there extends this to all of its clients.
     InsecureLocalAdmin,
 }
 
@@ -51,7 +51,7 @@ pub(super) enum Caller {
 /// A caller's access level.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Rights {
-    /// May get a yes or no from the probes. Holds the message for refusing more.
+    /// May get a yes or no from the health probes. Holds the message for refusing more.
     Probe(&'static str),
     /// May also read the status and the journal. Holds the message for refusing more.
     Read(&'static str),
@@ -89,7 +89,6 @@ impl Security {
         self.parse_address(text).map(drop)
     }
 
-    /// Checks that this mode allows the address.
     pub(super) fn check(&self, address: &str, is_loopback: bool) -> Result<(), TransportError> {
         match self {
             Security::Loopback if !is_loopback => {

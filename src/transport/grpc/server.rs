@@ -54,7 +54,7 @@ const CONNECTION_WINDOW: u32 = 256 * 1024;
 /// catches requests that never end.
 const REQUEST_MAX: Duration = Duration::from_secs(60);
 /// The refusals per second and connection that are sent at once. Further ones are delayed, so that
-/// a client that keeps retrying does not monopolize the driver's thread.
+/// a client that keeps retrying does not monopolize the election loop's thread.
 const REFUSALS_PER_SECOND: u32 = 8;
 const REFUSAL_DELAY: Duration = Duration::from_secs(1);
 /// The largest list of headers, in bytes.
@@ -264,7 +264,6 @@ impl Router {
     }
 }
 
-/// The gRPC election service of one connection.
 struct ElectionService(Session);
 
 /// The state that the election requests of one connection share.

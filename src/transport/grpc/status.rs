@@ -28,7 +28,7 @@ use crate::types::GroupId;
 pub(super) const STATUS: &str = "/status";
 pub(super) const ORDER: &str = "/order";
 pub(super) const GROUP: &str = "group=";
-/// The maximum response length, in bytes: enough for a hundred members and as many elections.
+/// The maximum response length, in bytes: enough for a hundred members and a hundred elections.
 const ANSWER_LEN_MAX: usize = 16 * 1024 * 1024;
 
 pub(super) async fn read_body(mut body: Incoming, len_max: usize) -> io::Result<Vec<u8>> {

@@ -176,7 +176,6 @@ impl Tls {
         self
     }
 
-    /// The operator that a certificate names, if it names one.
     pub(super) fn operator(&self, names: &CertificateNames) -> Option<&str> {
         self.operators.iter().map(String::as_str).find(|name| names.has_name(name))
     }
@@ -235,7 +234,6 @@ impl Tls {
         Ok(Stream::Tls(Box::new(self.store.context().connect(host, stream).await?)))
     }
 
-    /// Runs the server handshake.
     pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, CertificateNames)> {
         let stream = self.store.context().accept(stream).await?;
         let names = self.certified(&stream)?;

@@ -1,5 +1,6 @@
-//! Decides which requests reach the core. The checks are cheap, so a flood of foreign requests
-//! (those for another cluster, group or node) costs little.
+//! Decides which requests reach the core (the Raft state machine), and in which lane (queue). The
+//! checks are cheap, so a flood of *foreign* requests, those for another cluster, group or node,
+//! costs little. A group is one independent election, and its *record* lists its members.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -128,7 +129,6 @@ impl Admission {
         self.clock.now()
     }
 
-    /// This node's identity in its first group.
     #[cfg(feature = "grpc")]
     pub(in crate::transport) fn default_identity(&self) -> Option<Arc<Identity>> {
         self.state().first.clone()

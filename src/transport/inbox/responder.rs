@@ -1,4 +1,4 @@
-//! Routes the driver's reply back to the transport that received the request.
+//! Routes the election loop's reply back to the transport that received the request.
 
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot};
@@ -20,7 +20,6 @@ enum Destination {
 }
 
 impl Responder {
-    /// Returns a responder and the future of its reply.
     pub(crate) fn oneshot() -> (Responder, impl Future<Output = Result<Reply, HandleError>>) {
         let (sender, mut answer) = oneshot::channel();
         let answer = async move {

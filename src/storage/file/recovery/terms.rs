@@ -1,8 +1,9 @@
-//! Chooses the term at which a recovered member continues.
+//! Chooses the term at which a member continues alone after most disks were lost. Terms serve as
+//! fencing tokens, so it must exceed every used term and the operator's lower bound, the *floor*.
 //!
 //! Terms are divided into ranges, and range `n` belongs to lane `n % LANES`. Each member has a lane
 //! and recovers to the start of one of its ranges. Members of different lanes therefore never share
-//! a range, whatever their terms and fence floors are.
+//! a range, whatever their terms and floors are. The *record* is the stored list of members.
 
 use super::super::slot::Slot;
 use crate::config::FENCE_FLOOR_MAX;
@@ -16,7 +17,8 @@ const UNSEEN_TERMS: u64 = 1_000_000;
 /// The terms per range: a recovered cluster can hold this many elections before the next range.
 const RANGE: u64 = 1_000_000;
 
-/// A prime above any difference between two bytes of a name. More lanes would use up terms faster.
+/// The number of lanes: a prime above any difference between two bytes of a name. More lanes would
+/// use up terms faster.
 const LANES: u64 = 251;
 const _: () = assert!(LANES > MEMBERS_MAX as u64);
 

@@ -47,7 +47,7 @@ fn load_error_code(disk: &FaultyDisk) -> &'static str {
     store(disk).load(&id(0)).expect_err("the start is refused").code()
 }
 
-/// Terms 1 and 2 were saved, and both slots hold them.
+/// Returns a store whose two slots both hold terms 1 and 2.
 fn settled(groups: usize) -> (FaultyDisk, Store<FaultyDisk>) {
     let disk = FaultyDisk::new(1);
     let mut store = store(&disk);

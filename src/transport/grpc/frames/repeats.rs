@@ -10,9 +10,9 @@ use crate::message::{Reply, ReplyBody, Request, RequestId};
 use crate::types::GroupId;
 use crate::wire::{FRAME_LEN_MAX, WireError};
 
-/// The slots that any client may use. Each costs the other end up to 3 kB.
+/// The number of cache slots that any client may use. Each costs the other end up to 3 kB.
 const SLOTS_MIN: u16 = 4;
-/// The slots that a member may use. The heartbeats of further groups are sent in full.
+/// The number of slots that a member may use. The heartbeats of further groups are sent in full.
 pub(crate) const SLOTS_MAX: u16 = 16_384;
 
 /// A message that may differ from the previous one only in its `id`.

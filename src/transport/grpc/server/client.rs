@@ -1,8 +1,9 @@
 //! Classifies each inbound connection as a member's or not, and limits what non-members may use.
 //!
 //! A member is identified by its certificate, or else by an IP address at which this node has
-//! reached a member. Any other client is a non-member, including a member behind NAT: it is still
-//! served, within the limits that all non-members share.
+//! reached a member: a connection from there takes a *claim*, and an address has one claim per
+//! member. Any other client is a non-member, including a member behind NAT: it is still served,
+//! within the limits that all non-members share.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -35,7 +36,6 @@ pub(super) struct ServerState {
     /// The number of connections from each address that claim to be a member at that address.
     claims: Mutex<BTreeMap<IpAddr, usize>>,
     pub(super) handshake_log: HandshakeLog,
-    /// A permit for each download of the journal.
     pub(super) downloads: Arc<Semaphore>,
 }
 
@@ -98,7 +98,7 @@ impl Client {
         self.is_member.load(Ordering::Relaxed)
     }
 
-    /// Marks the client as a member if its address has more members than member connections.
+    /// Marks the client as a member if its address has a free claim, and takes that claim.
     pub(super) fn identify_by_address(&self) {
         let Some(address) = self.address.filter(|_| !self.is_member()) else { return };
         let members = self.server.peers.count_at(address);

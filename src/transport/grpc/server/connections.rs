@@ -112,7 +112,6 @@ impl NonMember {
     }
 }
 
-/// The process's limit on open files.
 fn files_max() -> usize {
     #[cfg(unix)]
     {

@@ -65,7 +65,7 @@ struct FrameServer {
     /// The trace context of the next request.
     context: TraceContext,
     added_peers: Option<Arc<str>>,
-    /// The reason that comes with the next request.
+    /// The reason for the change of leader that the next request announces.
     handover: Option<HandoverNote>,
     responder: mpsc::UnboundedSender<NumberedReply>,
     answers: mpsc::UnboundedReceiver<NumberedReply>,

@@ -19,7 +19,6 @@ const WARNING_LEAD_MAX: u64 = 14 * DAY;
 /// The first second of the year 10,000: no certificate lasts so long.
 const FAR_FUTURE: u64 = 253_402_300_800;
 
-/// The CAs that a node trusts.
 #[derive(Debug)]
 pub(super) struct Authorities {
     pub(super) roots: RootCertStore,
@@ -127,8 +126,8 @@ impl Authorities {
     }
 }
 
-/// The first and the last second of a certificate; `None` unless it is X.509 v3. The verifier has no
-/// getters for them, but names them when it is asked about a time outside.
+/// The first and last valid second of a certificate; `None` unless it is X.509 v3. The verifier has
+/// no getters for them, but its errors for a time outside that range include them.
 fn validity(certificate: &CertificateDer<'_>) -> Option<(u64, u64)> {
     let certificate = EndEntityCert::try_from(certificate).ok()?;
     let error_at = |seconds| {

@@ -64,7 +64,6 @@ impl Pem {
     }
 }
 
-/// Returns the index of the certificate that has the public key.
 fn position_of(public: &[u8], chain: &[CertificateDer<'_>]) -> Result<usize, TlsError> {
     let mut unreadable = None;
     for (at, certificate) in chain.iter().enumerate() {

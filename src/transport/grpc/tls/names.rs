@@ -71,7 +71,6 @@ impl CertificateNames {
         self.by_dns.iter().any(is_same) || self.by_uri.contains(node)
     }
 
-    /// Whether the certificate has that DNS name or URI.
     pub(super) fn has_name(&self, name: &str) -> bool {
         self.dns_names.iter().any(|own| own.eq_ignore_ascii_case(name))
             || self.uris.iter().any(|own| own == name)

@@ -31,7 +31,7 @@ struct State {
     /// The members that started with these certificates. New certificates must be valid for each.
     members: Vec<Member>,
     read_at: Instant,
-    /// Why the files are not in use.
+    /// Why the current files were rejected, if they were.
     rejected: Option<String>,
     /// Valid files of an unrelated CA. They are used once a peer turns out to have that CA.
     pending: Option<Arc<TlsContext>>,
@@ -60,7 +60,7 @@ impl Store {
         self.state().context.clone()
     }
 
-    /// Validates the certificates for a member that starts, and later ones for it too.
+    /// Validates the certificates for a starting member, and remembers it for later reloads.
     pub(super) fn start(&self, member: Member) -> Result<(), TlsError> {
         self.reload_if_due();
         let mut state = self.state();
@@ -167,7 +167,7 @@ impl Store {
     }
 }
 
-/// The files, validated; `None` if they are those in use.
+/// Reads and validates the files; `None` if they are those in use.
 fn load(
     directory: &Path,
     current: &TlsContext,
