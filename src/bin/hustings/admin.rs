@@ -18,10 +18,9 @@ use super::Verdict;
 use super::output::stderr;
 use super::survey::{ConnectionArgs, check_identity};
 
-/// Added to the call timeout, because the leader's work must stop first.
+/// Extra time for a reply, since the leader first stops its work (its leader-only code).
 const WORK_STOP_MAX: Duration = Duration::from_secs(55);
 
-/// The admin commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Hand leadership over to another member, after the leader's work has ended.

@@ -1,4 +1,5 @@
-//! `hustings request`, `costs` and `graph`: reports on the spans of agents.
+//! `hustings request`, `costs` and `graph`: reports on the traces of LLM agents. An `Act` is one
+//! span of an agent, task, model call or tool call.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -16,7 +17,6 @@ use super::{Verdict, reject_input};
 
 mod json;
 
-/// The commands that report on agents.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Follow one request through a group of agents: steps, waits and leader changes.
@@ -37,7 +37,6 @@ pub(crate) struct RequestArgs {
     input: Input,
 }
 
-/// The arguments of `hustings costs`.
 #[derive(Debug, Args)]
 pub(crate) struct CostsArgs {
     /// What to group the rows by.
@@ -60,7 +59,6 @@ enum GroupBy {
     Leader,
 }
 
-/// The arguments of `hustings graph`.
 #[derive(Debug, Args)]
 pub(crate) struct GraphArgs {
     /// Output format.

@@ -10,7 +10,6 @@ use super::input::Input;
 use super::output::stderr;
 use super::{Verdict, reject_input};
 
-/// The arguments of `hustings check`.
 #[derive(Debug, Args)]
 pub(crate) struct Check {
     #[command(flatten)]
@@ -23,7 +22,6 @@ pub(crate) struct Check {
     json: bool,
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum OutputFormat {
     /// Plain text.
@@ -36,7 +34,6 @@ enum OutputFormat {
     Github,
 }
 
-/// The arguments of `hustings who`.
 #[derive(Debug, Args)]
 pub(crate) struct Who {
     #[command(flatten)]

@@ -1,4 +1,5 @@
-//! `hustings disk`: shows a data directory, or recovers a cluster from one surviving disk.
+//! `hustings disk`: shows a data directory, or recovers a cluster from one surviving disk. A `Slot`
+//! is one group's stored state. Its *record* is the only log entry, and holds the membership.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -27,7 +28,6 @@ const NEXT_STEPS_WITH_SKIPPED_GROUPS: &str = "\
 Done. Start this member, and add the others to the recovered groups. Keep their
 data directories: the skipped groups may need them. See docs/recovery.md.";
 
-/// The subcommands of `hustings disk`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show the term, vote and members stored in a data directory.
@@ -36,7 +36,6 @@ pub(crate) enum Command {
     Recover(Recover),
 }
 
-/// The arguments of `hustings disk show`.
 #[derive(Debug, Args)]
 pub(crate) struct Show {
     /// The member's data directory.
@@ -47,7 +46,6 @@ pub(crate) struct Show {
     json: bool,
 }
 
-/// The arguments of `hustings disk recover`.
 #[derive(Debug, Args)]
 pub(crate) struct Recover {
     /// The data directory of the surviving member.

@@ -1,4 +1,4 @@
-//! `hustings drain` and `undrain`: keep work off a member, or allow it again.
+//! `hustings drain` and `undrain`. A drained member votes, but runs no work (leader-only code).
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::Verdict;
 use crate::output::stderr;
 use crate::survey::ConnectionArgs;
 
-/// Added to the call timeout. The member itself replies within its drain limit.
+/// Extra time for a reply. The member replies within `drain_limit`, its work's time to stop.
 const DRAIN_MAX: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Subcommand)]
@@ -35,7 +35,6 @@ pub(crate) enum Command {
     },
 }
 
-/// The arguments of `hustings drain` and `undrain`.
 #[derive(Debug, Args)]
 pub(crate) struct Target {
     /// The member's HOST:PORT, or that of any member if MEMBER is given.

@@ -1,5 +1,6 @@
-//! Incident reports from journals and traces: `hustings explain`, `why`, `terms`, `merge`, `state`
-//! and `stats`.
+//! Reports from journals and traces: `hustings explain`, `why`, `terms`, `merge`, `state` and
+//! `stats`. A `Record` is one event read from them, a `History` the events of one election group,
+//! and an *era* the time in which one member led one term.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -17,7 +18,6 @@ use super::table::table;
 mod state;
 mod stats;
 
-/// The commands that report on journals and traces.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Explain an incident in full: timeline, votes, cause, time per phase, and what to do.
@@ -57,7 +57,6 @@ pub(crate) struct Explain {
     asked: ReportArgs,
 }
 
-/// The arguments of `hustings state`.
 #[derive(Debug, Args)]
 pub(crate) struct State {
     /// The time, in UTC: 2026-12-20T08:18:37Z, or 08:18:37. Default: the end of the evidence.
@@ -70,7 +69,6 @@ pub(crate) struct State {
     asked: ReportArgs,
 }
 
-/// The arguments of `hustings stats`.
 #[derive(Debug, Args)]
 pub(crate) struct StatsArgs {
     /// Check the service level objectives in this TOML file.
@@ -93,8 +91,7 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
 
 fn read_lean_histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String> {
     let mut histories = Histories::lean();
-    // Jaeger returns gaps only along with all heartbeats, and a report must not depend on its
-    // source.
+    // Skip gaps: Jaeger returns them only with all heartbeats, and all sources must report alike.
     input.records(around, &mut |record| match record.fact {
         hustings::trace::Fact::HeartbeatGap { .. } => {}
         _ => histories.add(record),

@@ -31,7 +31,7 @@ struct Entry {
     exits: &'static [(u8, &'static str)],
 }
 
-/// Adds the table to the command `hustings` and to each command below it.
+/// Adds the help texts in `help/table.rs` to the command `hustings` and to each command below it.
 pub(crate) fn apply(root: Command) -> Command {
     let mut template = "{about}\n\n{usage-heading} {usage}\n".to_owned();
     for (heading, entries) in GROUPS {

@@ -1,4 +1,5 @@
-//! The input of the report commands: files, running members, Jaeger and Tempo.
+//! The input of the report commands: files, running members, Jaeger and Tempo. A *journal* is a
+//! member's event log, a `Record` one event from a journal or a span, and an `Act` an agent's span.
 
 mod agents;
 mod files;

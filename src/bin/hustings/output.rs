@@ -4,9 +4,8 @@ use std::io::{self, Write};
 
 use hustings::trace::printable;
 
-/// A writer that escapes control characters as `\u001b`. In JSON they occur only within strings,
-/// where the escape has the same value. Newlines pass, and so do tabs, which scenario files may
-/// contain.
+/// A writer that escapes control characters as `\u001b`, which keeps the value of a JSON string.
+/// Newlines pass, and so do tabs, which scenario files may contain.
 #[derive(Debug)]
 pub(crate) struct Escaped<W> {
     to: W,

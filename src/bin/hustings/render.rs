@@ -10,7 +10,6 @@ use hustings::trace::render::{Chart, Part, Timeline, When};
 use super::input::Input;
 use super::{Verdict, reject_input};
 
-/// The arguments of `hustings render`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The file to write, ending in .html, .svg or .mmd.

@@ -12,7 +12,7 @@ use toml::de::{DeTable, DeValue};
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const DEFAULT_CLUSTER: &str = "demo";
-/// As in the example `node`, a bare number after the flags of these keys is milliseconds.
+/// The keys whose flags take a bare number as milliseconds, as in the example program `node`.
 const MILLISECOND_KEYS: [&str; 3] = ["heartbeat", "fastest_heartbeat", "tolerate_pauses"];
 
 /// `--config FILE`, and a flag for each key of [`Settings`].

@@ -11,7 +11,6 @@ mod hunt;
 mod progress;
 mod scenario;
 
-/// The subcommands of `hustings sim`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run scripted scenarios, and compare what happens with the expected output.

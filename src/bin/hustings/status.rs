@@ -16,7 +16,6 @@ use super::Verdict;
 use super::survey::{ConnectionArgs, Group, PartialView, Survey, Surveyor, format_age};
 use super::table::table;
 
-/// The arguments of `hustings status`.
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
     /// The HOST:PORT of one or more members, as in the peer list.

@@ -30,8 +30,7 @@ pub(crate) struct Range {
 }
 
 impl Range {
-    /// Whether `wall` (Unix nanoseconds) is in the range, which includes both ends as `--until`
-    /// does.
+    /// Whether `wall` (Unix nanoseconds) is in the range. As with `--until`, both ends count.
     pub(crate) fn contains(self, wall: u64) -> bool {
         (self.from.0..=self.until.0).contains(&wall)
     }

@@ -123,8 +123,7 @@ impl<'a> Surveyor<'a> {
             };
             let Group { statuses, unreachable, .. } = group;
             let is_listed = |node: &NodeId| statuses.values().any(|it| it.member(node).is_some());
-            // Drop the members that replied at another address: the listed one may not work from
-            // here.
+            // Drop members that replied at another address: the listed one may not work from here.
             unreachable.retain(|node, _| !statuses.contains_key(node) && is_listed(node));
             group.partial = group.partial.filter(|_| !group.absent().is_empty());
         }
@@ -198,7 +197,6 @@ impl<'a> Surveyor<'a> {
     }
 }
 
-/// Returns a query for each member that `status` lists with an address.
 fn member_queries(status: &Status) -> impl Iterator<Item = (Query, ExpectedMember)> {
     status.members.iter().filter_map(|member| {
         let query = (member.address.clone()?, Some(status.group.clone()));

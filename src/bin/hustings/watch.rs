@@ -13,7 +13,6 @@ use super::Verdict;
 use super::status::{partial, several_leaders};
 use super::survey::{ConnectionArgs, Group, Survey, Surveyor};
 
-/// The arguments of `hustings watch`.
 #[derive(Debug, Args)]
 pub(crate) struct Watch {
     /// The HOST:PORT of one or more members, as in the peer list.
@@ -110,7 +109,6 @@ fn differences<'f>(
     changed.chain(removed.map(|subject| (subject.as_str(), None)))
 }
 
-/// Extracts the states whose changes are printed.
 pub(crate) fn facts(survey: &Survey) -> Facts {
     let mut facts = Facts::new();
     for (name, group) in &survey.groups {

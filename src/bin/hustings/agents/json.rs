@@ -1,4 +1,4 @@
-//! The `--json` output of the agent commands. A value that the trace lacks is `null`.
+//! `--json` of the agent commands. An `Act` is one span. A value that the trace lacks is `null`.
 
 use std::collections::BTreeMap;
 

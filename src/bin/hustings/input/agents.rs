@@ -1,4 +1,4 @@
-//! Reads the spans of agents and tasks.
+//! Reads the spans of LLM agents and their tasks, each as an `Act`, from files and trace backends.
 
 use hustings::trace::agents::{Act, Notes};
 use hustings::trace::explain::Moment;

@@ -1,4 +1,4 @@
-//! The journals of running members, fetched through the address of any one of them.
+//! Downloads the journals (event logs) of running members, given the address of any one of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -115,8 +115,7 @@ impl Container {
     }
 }
 
-/// Consumes fields up to the next one with the key `wanted`, and returns that one. All fields of a
-/// [`Container`] are length-delimited.
+/// Consumes length-delimited fields, the only kind here, and returns the next with key `wanted`.
 fn next_field(fields: &mut Bytes, wanted: u8) -> io::Result<Option<Bytes>> {
     while fields.has_remaining() {
         let mut number =

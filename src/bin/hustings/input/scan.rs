@@ -1,4 +1,4 @@
-//! One pass over all inputs: filters the records, and reports unusable lines and files.
+//! One pass over all inputs: filters the events (`Record`), and reports unusable input (`Flaw`).
 
 use hustings::trace::{Each, Flaw, Reader, Record, printable};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -13,7 +13,6 @@ const FLAWS_MAX: usize = 5;
 const PROGRESS_EVERY: u64 = 50_000;
 const NO_ELECTIONS: &str = "it has no election events; for agent spans use `hustings costs`";
 
-/// One pass over the input.
 pub(super) struct Scan<'r> {
     input: &'r Input,
     pub(super) reader: Reader,

@@ -144,8 +144,8 @@ impl<'s> Selection<'s> {
     }
 }
 
-/// Whether `filter` equals `name`, raw or escaped. `main` also matches `main (founding HASH)` of
-/// every bootstrap, and a prefix of the hash is enough.
+/// Whether `filter` equals `name`, raw or escaped. `main (founding HASH)` names one bootstrap of
+/// the group `main`: `main` matches each of them, and a prefix of the hash is enough.
 fn name_matches(filter: &str, name: &str) -> bool {
     if filter == name || filter == printable(name) {
         return true;

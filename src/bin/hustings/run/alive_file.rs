@@ -1,4 +1,4 @@
-//! The file that the command touches to show progress.
+//! The file that the command of `hustings run` touches to show progress, for `work_timeout`.
 
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io;
@@ -38,8 +38,7 @@ impl AliveFile {
         Ok(())
     }
 
-    /// Whether the file has changed since the last call. Recreates it if it was removed, for
-    /// example by a cleaner of temporary files.
+    /// Whether the file changed since the last call. Recreates it if, say, a cleaner removed it.
     pub(super) fn was_touched(&mut self) -> bool {
         let mut stamps = self.read_stamps();
         let was_touched = stamps[0].is_some() && stamps != self.stamps;

@@ -1,5 +1,6 @@
-//! One run of the command, as the supervisor sees it: starts it, renews its deadline, passes on
-//! signals and progress, and takes over from a guard that fails.
+//! One run of the user's command, as the supervisor (the main process of `hustings run`) sees it:
+//! starts it, renews its deadline, and passes on signals and progress. The *guard* is a child
+//! process that kills the command before the lease ends. If it fails, the supervisor takes over.
 
 use std::io;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use super::guard_handle::GuardHandle;
 use super::reaper::{Reaper, SWEEP_LIMIT};
 use super::signals::{STOP_SIGNALS, Signals};
 
-/// The time after the drain limit within which the guard must report.
+/// The guard's time to report after the drain limit (the command's time to stop) has passed.
 pub(super) const REPORT_LIMIT: Duration = Duration::from_secs(1);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(40);
 

@@ -1,4 +1,5 @@
-//! The connection between supervisor and guard: lines of JSON on a Unix socket.
+//! JSON lines on a Unix socket between the two processes of `hustings run`: the *supervisor*, which
+//! runs the elector, and the *guard*, which kills the user's command before the lease ends.
 //!
 //! The three standard streams belong to the command, and safe Rust cannot adopt another inherited
 //! descriptor. So the guard connects to a named socket. Each side checks the other's user, and the

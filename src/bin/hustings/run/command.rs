@@ -1,4 +1,5 @@
-//! The user's command: checked once, and started through a launcher that ties it to the guard.
+//! Checks and starts the user's command. The *guard* process, which enforces the lease, starts it
+//! through a *launcher*: this executable, which on Linux asks to die with the guard, then execs.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Read};

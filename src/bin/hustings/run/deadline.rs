@@ -1,5 +1,5 @@
-//! The deadlines for stopping the command, on a clock that all processes share and that counts
-//! suspend.
+//! Deadlines for stopping the command of `hustings run`, on a clock that counts suspend. Its parent
+//! (the *guard*) and the process that runs the elector (the *supervisor*) share that clock.
 
 use std::time::Duration;
 

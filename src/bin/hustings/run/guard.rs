@@ -1,4 +1,5 @@
-//! The guard process: the command's parent, which ends it when the lease is not renewed.
+//! The guard process of `hustings run`: the command's parent, which ends it unless the *supervisor*
+//! (the process that runs the elector) renews the lease. To *drain* is to exit after a stop signal.
 //!
 //! It logs nothing, since a full pipe must not delay a kill.
 
@@ -63,6 +64,7 @@ struct Child {
     deadline: Deadline,
     /// The end of the drain limit. Set when a stop is requested.
     drain_until: Option<Timestamp>,
+    /// The stop was caused by a lease that was not renewed in time.
     has_lapsed: bool,
     status: Option<ExitStatus>,
 }

@@ -1,4 +1,4 @@
-//! The supervisor's side of the guard process.
+//! Starts and owns the *guard*: the child process that kills the command before the lease ends.
 
 use std::ffi::OsString;
 use std::io;
@@ -69,7 +69,6 @@ async fn accept(listener: &UnixListener, secret: &str) -> io::Result<Channel> {
 }
 
 impl Process {
-    /// Waits until the process has exited, and reaps it.
     async fn exit(&self, exits: &mut unix::Signal) -> io::Error {
         loop {
             match process::waitpid(Some(self.0), WaitOptions::NOHANG) {

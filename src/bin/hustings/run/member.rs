@@ -1,4 +1,4 @@
-//! Starts and ends the member: checks, log, telemetry, elector and exit code.
+//! Starts and ends the member of `hustings run`: checks, log, telemetry, elector and exit code.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

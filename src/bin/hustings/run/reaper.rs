@@ -1,4 +1,4 @@
-//! Reaps child processes, and kills what a command leaves behind.
+//! Reaps child processes, and *sweeps*: kills what the command of `hustings run` leaves behind.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -60,8 +60,7 @@ impl Reaper {
         }
     }
 
-    /// Kills the group and all children, those that are inherited meanwhile too, and reaps them.
-    /// Returns whether all are gone.
+    /// Kills and reaps the group and all children, even newly inherited ones. True if all are gone.
     pub(super) async fn sweep(&mut self, mut group: Option<Pid>) -> bool {
         let began = Instant::now();
         loop {

@@ -1,8 +1,9 @@
 //! The member's temporary directory, and the locks by which a new process waits for the command of
 //! an earlier one.
 //!
-//! A guard outlives a killed supervisor until the command has ended. The restart quarantine covers
-//! that time, except for a single member or an emptied data directory. So there are locks:
+//! The *supervisor* runs the elector. If it is killed, its child, the *guard*, lives until the
+//! command has ended. A restarted member does not vote for that long, but this does not help a
+//! single member or an emptied data directory. So there are locks:
 //!
 //! | locked with `flock` | by | so that |
 //! |---|---|---|

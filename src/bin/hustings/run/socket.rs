@@ -1,4 +1,5 @@
-//! Serves the lease protocol on a Unix socket. Clients queue, and each leadership goes to one.
+//! Serves leadership to local programs on a Unix socket (`docs/socket.md`). Clients queue, and each
+//! leadership goes to one, the *holder*, which renews its lease until it releases it.
 
 mod connection;
 mod endpoint;

@@ -1,4 +1,5 @@
-//! `--standby`: runs the command on every member, leader or not, and restarts it if it fails.
+//! `hustings run --standby`: runs the command on every member, leader or not, and restarts it if it
+//! fails. The command asks for leadership on a socket. Its parent process is called the *guard*.
 
 use std::io;
 use std::pin::pin;

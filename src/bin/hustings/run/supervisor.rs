@@ -1,5 +1,6 @@
-//! Runs the command under each leadership, and reports to the elector how it ended. The elector's
-//! work lifecycle decides what follows: a handover, a backoff or another start.
+//! Runs the command under each leadership, and reports to the elector how it ended. The elector
+//! decides what follows: a handover, a backoff or another start. The command's parent is the
+//! *guard*, a child process that kills it before the lease ends, even if this process hangs.
 
 use std::ffi::OsString;
 use std::future::pending;

@@ -1,4 +1,5 @@
-//! Lays out a [`Scene`] as lines, and omits the least important parts when space is short.
+//! Lays out a [`Scene`] as lines, and omits the least important parts when space is short. A *lane*
+//! is the timeline of one member's roles.
 
 use std::borrow::Cow;
 
@@ -156,7 +157,6 @@ fn panel_lines(panel: &Panel, width: usize, room: usize) -> Vec<Line<'static>> {
     lines
 }
 
-/// Returns the message line and the key hints.
 fn footer(scene: &Scene, width: usize) -> Vec<Line<'static>> {
     let style = if scene.is_prompt { BOLD.add_modifier(Modifier::REVERSED) } else { BOLD };
     let message =

@@ -1,4 +1,6 @@
-//! The panel that shows an election as a table of candidates, votes and reasons.
+//! The panel of `hustings sim watch` that shows an election as a table of votes and reasons. A
+//! *campaign* is one member's attempt to be elected, and a *round* one set of its (pre-)vote
+//! requests. A campaign has won once `establishing` (the commit of its no-op) is set.
 
 use hustings::event::{Ballot, Outcome};
 use hustings::message::Verdict;
@@ -10,8 +12,8 @@ use super::Panel;
 use super::snapshot::cause;
 use super::text::{aligned, join_names};
 
-/// The campaigns for one term, side by side. With a single candidate there is a column for the
-/// pre-vote, too.
+/// Shows one term's campaigns side by side, with a row for each member in `names`. A column is a
+/// candidate's last vote round, or else its pre-vote. A single candidate gets a column for each.
 pub(super) fn election_table(
     campaigns: &[ElectionSummary],
     names: &[String],
@@ -53,7 +55,7 @@ pub(super) fn election_table(
     Panel { title, min_lines: lines.len(), lines, is_log: false }
 }
 
-/// Returns a header row, a row for each voter, and a row of totals.
+/// Returns a header, a row per voter and the totals. A column is a candidate and its round.
 fn rows(columns: &[(&str, &Round)], names: &[String]) -> Vec<Vec<String>> {
     let row = |title: &str, cell: &dyn Fn(&str, &Round) -> String| {
         let cells = columns.iter().map(|(candidate, round)| cell(candidate, round));
@@ -77,6 +79,7 @@ fn abbreviate(cell: &str) -> &str {
     cell.strip_prefix("votes ").or(cell.strip_prefix("would vote ")).unwrap_or(cell)
 }
 
+/// One voter's cell: `-` if not asked, `...` if pending. `remainder`: how long a refusal lasts.
 fn answer(round: &Round, candidate: &str, voter: &str) -> String {
     if voter == candidate {
         return "yes, itself".to_owned();

@@ -145,7 +145,6 @@ impl Lanes {
     }
 }
 
-/// Returns one styled span per run of equal marks.
 fn glyphs(marks: impl Iterator<Item = Mark>) -> Vec<Span<'static>> {
     let marks: Vec<Mark> = marks.collect();
     let run = |run: &[Mark]| {

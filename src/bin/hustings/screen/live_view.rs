@@ -71,7 +71,6 @@ pub(crate) fn watch(arguments: &Watch, out: &mut dyn Write) -> io::Result<Verdic
     Ok(Verdict::Success)
 }
 
-/// A message from the polling thread.
 #[derive(Debug)]
 enum Update {
     Survey(Survey),

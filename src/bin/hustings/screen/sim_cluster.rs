@@ -17,12 +17,12 @@ use super::snapshot::{Member, Snapshot};
 
 /// The virtual time between two snapshots.
 pub(super) const STEP: Duration = Duration::from_millis(2);
-/// Half a minute of virtual time.
+/// The number of snapshots kept: half a minute of virtual time.
 const SNAPSHOTS_MAX: usize = 15_000;
-/// Some hours of a cluster that has a leader, and minutes of one that has none.
+/// The number of events kept: some hours with a leader, or minutes without one.
 const EVENTS_MAX: usize = 50_000;
-/// Long enough that a round of votes is visible, and short enough that the first candidate wins
-/// before the next one campaigns.
+/// The network delay: long enough that a round of votes is visible, and short enough that the first
+/// candidate wins before the next one campaigns.
 const LINK_DELAY: Duration = Duration::from_millis(3);
 const WRITE_DELAY: Duration = Duration::from_millis(2);
 
@@ -107,7 +107,6 @@ impl SimCluster {
         self.cluster.contend(at, Willingness::Willing);
     }
 
-    /// Collects new events, and appends a snapshot.
     fn take_snapshot(&mut self) {
         let events = self.cluster.take_events();
         let has_events = !events.is_empty();

@@ -64,7 +64,6 @@ const REWIND_STEP: usize = 5;
 const COLUMN_TIME: Duration = Duration::from_millis(25);
 const LOG_MAX: usize = 100;
 
-/// The arguments of `hustings sim watch`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The number of members, 1 to 7.

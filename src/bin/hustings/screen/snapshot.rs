@@ -43,9 +43,9 @@ pub(super) struct Member {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum LeaseState {
     None,
-    /// An elected leader whose first record is not committed yet.
+    /// An elected leader whose no-op is not committed yet.
     Unconfirmed,
-    /// An established leader that waits for the lease grants to a former leader to expire.
+    /// A leader with a committed no-op that waits for the grants to a former leader to expire.
     Waiting(Duration),
     /// An exclusive leader: no other member can act as leader.
     Exclusive(Duration),
@@ -207,7 +207,6 @@ impl Snapshot {
         if runs(at) { (0..self.members.len()).filter(|other| open(*other)).count() } else { 0 }
     }
 
-    /// Describes the cut links.
     pub(super) fn network(&self, names: &[String]) -> String {
         if self.cuts.is_empty() {
             return "No link is cut.".to_owned();

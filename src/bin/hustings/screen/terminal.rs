@@ -16,7 +16,6 @@ const ELAPSED_MAX: Duration = Duration::from_millis(500);
 /// The time from a signal to a forced exit: crossterm reads forever from a terminal that is gone.
 const EXIT_GRACE: Duration = Duration::from_secs(1);
 
-/// Whether standard input and output are both terminals.
 pub(super) fn is_available() -> bool {
     io::stdin().is_terminal() && io::stdout().is_terminal()
 }

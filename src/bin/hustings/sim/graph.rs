@@ -11,7 +11,6 @@ use super::progress::{Progress, format_count, rate};
 use super::{Verdict, jobs_default, parse_jobs};
 use crate::output::stderr;
 
-/// The arguments of `hustings sim graph`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The number of nodes, 2 to 7.

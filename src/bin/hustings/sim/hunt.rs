@@ -1,4 +1,5 @@
-//! `hustings sim hunt`: runs random simulations by seed, and shrinks the failing ones to scripts.
+//! `hustings sim hunt`: searches for property violations. Each seed determines one simulated
+//! cluster and its faults. A failing run is shrunk to a short script that still fails.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
@@ -14,7 +15,6 @@ use serde_json::{Value, json};
 use super::progress::{Progress, format_count, rate};
 use super::{Verdict, jobs_default, parse_jobs};
 
-/// The arguments of `hustings sim hunt`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// One seed, or a range of seeds that excludes END.
@@ -109,6 +109,7 @@ fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
     }
 }
 
+/// Only this many failing seeds get a script.
 const SCRIPTS_MAX: usize = 10;
 
 /// The number of runs spent on shrinking the script of a failing seed.
@@ -123,6 +124,7 @@ struct Totals {
     commits: u64,
     wipes: u64,
     counts: Counts,
+    /// Per run, the election timeouts from the end of the faults to an exclusive leader.
     settled: Vec<f64>,
     /// In the order of the seeds.
     failures: Vec<(u64, Violation)>,
@@ -275,7 +277,6 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     Ok(verdict)
 }
 
-/// Writes the script of a failing seed, and returns the name of its file.
 fn save(seed: u64, violation: &Violation, script: &str) -> Result<String, String> {
     let file = format!("seed_{seed}_{}.txt", violation.property);
     match std::fs::write(&file, script) {

@@ -1,4 +1,6 @@
-//! `hustings sim run`: runs scenario files, and compares or rewrites their expected output.
+//! `hustings sim run`: runs scenario files, which the library calls *stories*. A scenario is a
+//! script for a simulated cluster, and `Story::tell` runs it. Lines that begin with `|` are its
+//! expected output: a run must reproduce them if there are any, and `--rewrite` updates them.
 
 use std::fs;
 use std::io::{self, Write};
@@ -11,7 +13,6 @@ use serde_json::{Value, json};
 use super::Verdict;
 use crate::output::stderr;
 
-/// The arguments of `hustings sim run`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The scenario files.

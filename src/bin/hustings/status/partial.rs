@@ -1,4 +1,5 @@
-//! Describes members that could not be queried, from the statuses of those that replied.
+//! Describes members that could not be queried, as the *reporter* sees them: the leader if it
+//! replied, or else another member that did.
 
 use hustings::NodeId;
 use hustings::status::{MemberStatus, Status};

@@ -1,4 +1,4 @@
-//! The lines of `hustings status` about the leader's work.
+//! The lines of `hustings status` about the *work*: the application code that only the leader runs.
 
 use hustings::status::Status;
 use hustings::trace::printable;
@@ -27,7 +27,7 @@ pub(super) fn headline(group: &Group, leader: &Status) -> String {
     }
 }
 
-/// Past failures, kills, dropped log lines and missing standbys. They do not make the cluster unhealthy.
+/// Lists past failures, kills, dropped log lines and missing standbys. None counts as unhealthy.
 pub(super) fn notes(group: &Group) -> Vec<String> {
     let failures = |status: &Status| {
         let work = status.work.as_ref()?;

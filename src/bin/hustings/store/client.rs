@@ -177,7 +177,6 @@ impl Reply {
         serde_json::from_slice(&self.body).map_err(|error| self.parse_error(&error))
     }
 
-    /// Whether this is an error response whose body contains `words`.
     pub(super) fn error_contains(&self, words: &str) -> bool {
         !self.status.is_success() && String::from_utf8_lossy(&self.body).contains(words)
     }
@@ -227,7 +226,6 @@ fn parse_retry_after(retry_after: &str) -> Option<Duration> {
     date.duration_since(jiff::Timestamp::now()).try_into().ok()
 }
 
-/// Returns a TLS configuration that uses the system's root certificates.
 #[cfg(feature = "tls")]
 fn tls() -> ureq::tls::TlsConfig {
     let ring = std::sync::Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());

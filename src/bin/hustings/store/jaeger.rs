@@ -15,11 +15,11 @@ use super::{ALIVE_SPAN, HEARTBEAT, Range, StartFilter, TraceKind, WORKER_STATE};
 
 /// The shortest range to search. Jaeger could go finer, but elections never fill a page in this.
 const RANGE_MIN: Duration = Duration::from_millis(1);
-/// Cassandra reads this many index entries for each trace that is asked for, the newest first. Each
+/// Jaeger's Cassandra storage reads this many index entries per requested trace, newest first. Each
 /// span has an entry, so a page can be cut off although it has fewer traces than its limit.
 const ENTRIES_PER_TRACE: usize = 3;
 
-/// Spans from which no record is read.
+/// The names of spans that hold no election event, and are not searched for.
 const WITHOUT_RECORDS: [&str; 2] = ["raft.heartbeat.request", "raft.detect"];
 /// The name prefixes of spans with zero duration.
 const INSTANTS: [&str; 5] =
@@ -141,7 +141,6 @@ pub(super) fn search(
     Ok(())
 }
 
-/// Detects the API version, and lists the services.
 fn services(backend: Backend<'_>) -> Result<(Api, BTreeSet<String>), String> {
     let reply = backend.fetch("/api/v3/services")?;
     // Some releases answer an unknown path with the page of the UI.

@@ -1,5 +1,5 @@
-//! Paging by time range. Neither backend has a cursor or reports what a full page omits, so the
-//! search of a full page is repeated in shorter ranges.
+//! Pages a trace search by time range. Neither Jaeger nor Tempo has a cursor or reports what a full
+//! page omits, so the search of a full page is repeated in shorter ranges.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::Range;
 
 /// The number of traces per request, unless the backend allows fewer.
 const PAGE_SIZE: usize = 1000;
-/// Limits a split, since a burst of traces makes a range look denser than it is.
+/// The most parts per split, since a burst of traces makes a range look denser than it is.
 const PARTS_MAX: u32 = 64;
 
 pub(super) enum Page {

@@ -1,5 +1,5 @@
-//! Searches Tempo for trace IDs, and fetches each trace by its ID. `raft.alive` spans are too many
-//! for that, so the search itself returns their attributes.
+//! Searches Tempo for trace IDs, and fetches each trace by its ID. The `raft.alive` spans, which
+//! members export every few seconds, are too many for that: the search returns their attributes.
 
 use std::collections::HashSet;
 use std::io::Write;
@@ -17,12 +17,12 @@ use super::{ALIVE_SPAN, HEARTBEAT, Range, StartFilter, TraceKind, WORKER_STATE};
 
 /// The shortest range to search: Tempo counts in seconds.
 const RANGE_MIN: Duration = Duration::from_secs(1);
-/// The default of `max_duration`, less what rounding to seconds adds to a range.
+/// The longest range to search: Tempo's default `max_duration`, less 2 s for rounding.
 const RANGE_MAX: Duration = Duration::from_secs(168 * 3600 - 2);
-/// The default of `query_end_cutoff` from Tempo 3 on.
+/// How much recent time Tempo 3 and later hide from searches by default (`query_end_cutoff`).
 const CUTOFF: Duration = Duration::from_secs(30);
 
-/// The attributes read from `raft.alive` spans. A test compares them with the registry.
+/// The attributes read from `raft.alive` spans. A test compares them with the span definitions.
 pub(super) const SELECTED: [&str; 18] = [
     "raft.cluster.id",
     "raft.cluster.hash",
@@ -48,7 +48,6 @@ const AGENTS: &str = "(span.gen_ai.operation.name != nil || span.agent.task.id !
     || span.gen_ai.system != nil || span.traceloop.span.kind != nil \
     || span.openinference.span.kind != nil)";
 
-/// The response to a search.
 #[derive(Deserialize)]
 struct Found {
     #[serde(default)]

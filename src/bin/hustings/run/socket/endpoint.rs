@@ -1,7 +1,7 @@
-//! The socket's file, and its lock file.
+//! The Unix socket on which `hustings run` grants leases to local clients, and its lock file.
 //!
-//! No guard can end a sidecar's clients. So the lock file holds the longest lease that was granted,
-//! in milliseconds, and is emptied at a clean exit. A member that finds a number waits that long.
+//! Those clients can outlive a killed member. So the lock file holds the longest lease granted, in
+//! milliseconds, and is emptied at a clean exit. A member that finds a number waits that long.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read};
@@ -15,7 +15,7 @@ use tokio::net::UnixListener;
 use crate::run::deadline::Timestamp;
 
 pub(super) const PRIVATE_MODE: u32 = 0o600;
-/// Longer than any lease: the tolerance is at most five minutes.
+/// The largest valid value in a lock file. `tolerate_pauses` is at most five minutes.
 const LEASE_MAX: Duration = Duration::from_secs(3600);
 
 /// The listening socket, whose file is removed on drop.

@@ -1,5 +1,5 @@
-//! Serves the client that holds leadership: renews its lease, and determines when its work has
-//! ended.
+//! Serves the *holder*, the socket client of `hustings run` that has leadership: renews its lease,
+//! and determines when its *work* (what it does as leader) has ended.
 
 use std::time::Duration;
 
@@ -103,8 +103,7 @@ impl Holder<'_> {
         }
     }
 
-    /// Responds to a pending request if the lease has grown or ended, a stop is due, or
-    /// `is_forced`.
+    /// Answers a pending request if the lease has grown or ended, a stop is due, or `is_forced`.
     fn respond(&mut self, is_forced: bool) -> std::io::Result<()> {
         let Some(requested_at) = self.requested_at else { return Ok(()) };
         let end = self.lead.lease_end().map(|end| match end {

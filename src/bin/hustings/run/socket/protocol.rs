@@ -1,4 +1,4 @@
-//! The messages of the lease protocol, which `docs/socket.md` specifies.
+//! The JSON lines by which a local program gets, renews and releases leadership (`docs/socket.md`).
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Tests of the live view with fabricated statuses.
+//! Tests of `hustings watch --tui` with fabricated member statuses.
 
 use hustings::message::CallError;
 use hustings::status::Status;
