@@ -250,7 +250,8 @@ impl Leader {
                 self.record_amnesiac(common, reply, durable);
             }
             // A follower that could not store the record gets it again after the next heartbeat.
-            if is_member && (reply.verdict.is_granted() || !answers_record) {
+            let failed = answers_record && reply.verdict == Verdict::Refused(Reason::StorageError);
+            if is_member && !failed {
                 self.send_missing_record(common, node, durable);
             }
         }
