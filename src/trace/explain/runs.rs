@@ -162,6 +162,10 @@ impl Runs {
             run.from = run.from.min(last_progress);
             self.unrecorded.iter_mut().for_each(|(_, end)| *end = last_progress.min(*end));
         }
+        // A sign of life that came just before the report has ended the run too late.
+        if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Stalled) {
+            run.until = run.until.min(last_progress.max(run.from));
+        }
         self.close(last_progress, End::Stalled);
         self.is_masked = true;
     }
