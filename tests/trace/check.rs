@@ -1,7 +1,8 @@
 //! The checker against the run that the samples are of, and against what was made of it on purpose.
 
 use hustings::trace::{
-    Checker, Fact, Format, Judgement, Outcome, Overall, Reader, Record, Report, Verdict, Who,
+    Checker, Evidence, Fact, Format, Judgement, Outcome, Overall, Reader, Record, Report, Verdict,
+    Who,
 };
 use serde_json::{Value, json};
 
@@ -252,6 +253,20 @@ fn the_votes_name_the_leader_of_a_term() {
     let told = ballots.to_string();
     assert!(told.starts_with("demo/main T3: b leads by 3 of 3 votes\n  a voted for b"), "{told}");
     assert!(checker.ballots(9).is_empty());
+}
+
+#[test]
+fn a_strict_junit_report_fails_for_an_unreadable_file() {
+    let mut outcome = Outcome::default();
+    let mut keep = |read: Result<_, _>| outcome.flaws.extend(read.err());
+    std::path::Path::new("no <such> file").read(&mut Reader::new(), &mut keep);
+    let mut junit = Vec::new();
+    outcome.write(Format::Junit, true, &mut junit).expect("memory");
+    let junit = String::from_utf8(junit).expect("text");
+    assert!(
+        junit.contains("<failure message=\"unreadable\">") && !junit.contains("<such>"),
+        "{junit}"
+    );
 }
 
 #[test]

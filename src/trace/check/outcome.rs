@@ -165,6 +165,16 @@ impl Outcome {
             }
             writeln!(out, "  </testsuite>")?;
         }
+        for flaw in &self.flaws {
+            let (file, reason) = (escaped(&flaw.file, XML), escaped(&flaw.reason, XML));
+            let kind = if strict { "failure" } else { "skipped" };
+            write!(out, "  <testsuite name=\"input\" tests=\"1\">")?;
+            write!(out, "<testcase classname=\"input\" name=\"{file}:{}\">", flaw.line)?;
+            writeln!(
+                out,
+                "<{kind} message=\"unreadable\">{reason}</{kind}></testcase></testsuite>"
+            )?;
+        }
         writeln!(out, "</testsuites>")
     }
 
