@@ -32,13 +32,12 @@ fn shrink_plan(seed: u64, plan: Plan, runs: usize) -> Option<String> {
     let before = plan.faults.len();
     let mut search = Search { seed, plan, violation, left: runs };
     loop {
-        let left = search.left;
         let best = search.plan.clone();
         search.drop_faults();
         search.drop_actions();
         search.simplify_options();
         if search.plan == best || search.left == 0 {
-            let Search { plan, violation, .. } = search;
+            let Search { plan, violation, left, .. } = search;
             return Some(describe(seed, &plan, &violation, before, runs - left));
         }
     }

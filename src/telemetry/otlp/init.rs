@@ -300,7 +300,7 @@ impl Drop for Exporter {
 
 impl fmt::Debug for Exporter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Guard").field("resolved", &self.resolved).finish_non_exhaustive()
+        f.debug_struct("Exporter").field("resolved", &self.resolved).finish_non_exhaustive()
     }
 }
 

@@ -6,7 +6,7 @@ use opentelemetry::trace::SpanKind;
 
 use super::trace::Trace;
 use crate::observer::report::{causes_text, conditions_text, peers_text};
-use crate::observer::{MemberReport, ReportKind};
+use crate::observer::{MemberReport, ReportKind, SignOfLife};
 use crate::telemetry::keys::{self, span};
 
 pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
@@ -31,21 +31,7 @@ pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
 
 fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
     match kind {
-        ReportKind::Alive(sign) => (
-            span::ALIVE,
-            [
-                keys::seconds("raft.alive.interval", sign.interval),
-                keys::flag("raft.alive.exclusive", sign.is_exclusive),
-                keys::flag("raft.work.running", sign.is_working),
-                KeyValue::new("raft.peers", peers_text(&sign.peers)),
-                keys::seconds("raft.timeout.min", sign.election_timeout),
-                keys::seconds("raft.driver.lag", sign.stall),
-                KeyValue::new("raft.conditions", conditions_text(&sign.conditions)),
-            ]
-            .into_iter()
-            .chain(sign.idle.map(|why| keys::code("raft.work.idle", why)))
-            .collect(),
-        ),
+        ReportKind::Alive(sign) => (span::ALIVE, alive_attributes(sign)),
         ReportKind::PeerLost { peer, cause, silent_for } => {
             let silence = silent_for.map(|silence| keys::seconds("raft.peer.silence", silence));
             let lost =
@@ -104,4 +90,19 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
             (span::HANDOVER_RECEIVED, sent.into_iter().chain(stall).collect())
         }
     }
+}
+
+fn alive_attributes(sign: &SignOfLife) -> Vec<KeyValue> {
+    [
+        keys::seconds("raft.alive.interval", sign.interval),
+        keys::flag("raft.alive.exclusive", sign.is_exclusive),
+        keys::flag("raft.work.running", sign.is_working),
+        KeyValue::new("raft.peers", peers_text(&sign.peers)),
+        keys::seconds("raft.timeout.min", sign.election_timeout),
+        keys::seconds("raft.driver.lag", sign.stall),
+        KeyValue::new("raft.conditions", conditions_text(&sign.conditions)),
+    ]
+    .into_iter()
+    .chain(sign.idle.map(|why| keys::code("raft.work.idle", why)))
+    .collect()
 }
