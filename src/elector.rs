@@ -207,9 +207,9 @@ impl Elector {
         Some(Leader { node: view.leader?, term: view.term, advertised })
     }
 
-    /// Returns the leadership of the running work, for code outside the work, such as HTTP
-    /// handlers. `None` if no work runs here, and once the work is asked to stop: a handler in
-    /// progress keeps its value, and checks [`Leadership::holds_lease`] before it commits.
+    /// Returns the leadership under which this node's leader-only code (the work) runs, for use
+    /// outside that code, as in HTTP handlers. Returns `None` if no work runs here, or it was asked
+    /// to stop. A handler that already has the handle checks [`Leadership::holds_lease`] to commit.
     ///
     /// The returned handle does not keep the leadership alive.
     #[must_use]
@@ -225,8 +225,8 @@ impl Elector {
         self.shared.handle.gauges.running_work().summary().state
     }
 
-    /// Watches this node's view, beginning with the latest. A slow reader skips views, and never
-    /// delays the node.
+    /// Returns a watch on this node's view of its leader, term and role, beginning with the latest.
+    /// A slow reader skips views, and never delays the node.
     #[must_use]
     pub fn watch(&self) -> ViewWatch {
         ViewWatch::new(self.shared.handle.view.clone())
@@ -239,8 +239,8 @@ impl Elector {
         Events::from_weak(&self.shared.handle.events)
     }
 
-    /// Stops this member: asks the work to end, waits for it while heartbeats go on, hands
-    /// leadership over, stops listening, and releases the storage. Returns when all that is done.
+    /// Stops this member: asks its leader-only code (the work) to end, waits for that while still
+    /// sending heartbeats, hands over, closes the port, releases the storage, and then returns.
     ///
     /// The work must still be polled meanwhile; otherwise this waits until the drain limit, and a
     /// log line says why. A `select!` between `while_leader` and a signal that calls this in its

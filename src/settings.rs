@@ -133,7 +133,8 @@ pub struct StatefulSetSettings {
     pub remove_after: Option<Duration>,
 }
 
-/// Overrides for fields of [`Timing`](crate::Timing), in the table `timing`. `None` is derived.
+/// Overrides for fields of [`Timing`](crate::Timing), from the configuration table `timing`. A
+/// field that is `None` gets a value derived from the other settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TimingSettings {
@@ -168,9 +169,9 @@ struct Origin {
 }
 
 impl Settings {
-    /// Sets a key from text, parsed like its environment variable:
-    /// `set("heartbeat", "500ms", source)`. Errors name `source`. A comma-separated list replaces
-    /// the former one.
+    /// Sets the setting `key` by parsing `text` as its environment variable would be, as in
+    /// `set("heartbeat", "500ms", source)`. `source` says where the text came from, for error
+    /// messages. For a list, `text` is comma-separated, and replaces all former items.
     ///
     /// # Errors
     /// The key is unknown, or the text is not a value of it. Nothing was changed.

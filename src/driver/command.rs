@@ -30,7 +30,7 @@ pub enum StartWhen {
     Elected,
 }
 
-/// The response to work that reports no progress within `ElectorBuilder::work_timeout`.
+/// The action taken when leader-only code reports no progress within its `work_timeout`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum OnStall {

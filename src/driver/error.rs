@@ -23,7 +23,7 @@ macro_rules! debug_as_display {
 
 debug_as_display!(StartError LeadError ResignError StatusError TransferError ProclaimError MembershipError);
 
-/// An error of the user's own work.
+/// Any error that the application's leader-only code (the work) returns.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Returns the end of a "does not lead" message, which names the leader.
@@ -158,7 +158,7 @@ impl GiveUp {
     }
 }
 
-/// An error from waiting for leadership, or from the work.
+/// An error from waiting for leadership, or from the application's leader-only code (the work).
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum LeadError {
@@ -283,7 +283,7 @@ codes! {
     }
 }
 
-/// The error of setting the status text that a member reports. The former text remains.
+/// The error of setting a member's status text or fitness to lead. Nothing was changed.
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StatusError {

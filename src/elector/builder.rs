@@ -31,7 +31,7 @@ use crate::transport::grpc::net::Net;
 use crate::transport::{AddressRule, AnyTransport};
 pub use storage::FORMER_LIFE_MAX;
 
-/// The default time that work may take to end once asked to stop: [`ElectorBuilder::drain_limit`].
+/// The default [`ElectorBuilder::drain_limit`]: how long leader-only code may take to stop.
 pub const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 /// The default of [`ElectorBuilder::heartbeats_per_trace`]: one heartbeat round in this many is
 /// traced, which is one every five seconds at the default timing.
@@ -189,8 +189,8 @@ impl ElectorBuilder {
         self
     }
 
-    /// Limits how long work may take to end once it is asked to stop; then `while_leader` drops it.
-    /// Default 10 s: set it above your longest job, and the platform's grace period above that.
+    /// Limits how long leader-only code may take to stop when asked, before it is dropped. Default
+    /// 10 s: set it above your longest job, and the platform's grace period above that.
     pub fn drain_limit(mut self, limit: Duration) -> Self {
         self.drain_limit = limit;
         self
@@ -216,8 +216,8 @@ impl ElectorBuilder {
         self
     }
 
-    /// Runs the driver as a task of the caller's tokio runtime, whose I/O and time drivers must be
-    /// enabled.
+    /// Runs this member's event loop as a task of the caller's tokio runtime, whose I/O and time
+    /// drivers must be enabled.
     ///
     /// By default it has a thread of its own, since a task that blocks the shared runtime for
     /// longer than the lease ends the leadership.

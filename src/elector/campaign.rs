@@ -32,7 +32,8 @@ impl Elector {
         self.campaign_when(self.shared.start_when).await
     }
 
-    /// Like [`campaign`](Self::campaign), with the start condition given for this call.
+    /// Waits until this node leads and `when` holds, and returns its leadership. This is
+    /// [`campaign`](Self::campaign) with `when` in place of the builder's `start_when`.
     #[deprecated(note = "use `ElectorBuilder::start_when` and `campaign`")]
     pub async fn campaign_when(&self, when: StartWhen) -> Result<Leadership, LeadError> {
         let guard = self.await_valid_guard(when).await?;

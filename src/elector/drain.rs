@@ -26,7 +26,7 @@ pub struct DrainDone {
     pub is_durable: bool,
 }
 
-/// Why a drain or an undrain has not completed.
+/// The error of taking a member out of service ([`Elector::drain`]) or of putting it back.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DrainError {
@@ -69,8 +69,9 @@ codes! {
 }
 
 impl Elector {
-    /// Keeps work off this member, in all of its groups, until [`Elector::undrain`]. It votes and
-    /// stays ready. Where it leads, it asks the work to end and hands over before this returns.
+    /// Stops this member from running leader-only code (work) in any of its groups, until
+    /// [`Elector::undrain`]. The member still votes and stays ready. In each group that it leads,
+    /// it asks the work to end and hands leadership over before this returns.
     ///
     /// With a data directory the drain survives restarts. A repeated drain changes nothing. Once
     /// the drain is being stored, it takes effect even if this future is dropped.
@@ -82,7 +83,8 @@ impl Elector {
         self.drain_with(false).await
     }
 
-    /// Like [`Elector::drain`], also if no other member can run the work, which then stops.
+    /// Stops this member from running leader-only code, like [`Elector::drain`], but proceeds even
+    /// if no other member can take over. That code then runs nowhere.
     ///
     /// # Errors
     /// [`DrainError`]; each variant documents whether the member is drained.
@@ -90,8 +92,9 @@ impl Elector {
         self.drain_with(true).await
     }
 
-    /// Lets a drained member run work again, in all groups. This moves no leadership unless the
-    /// leader runs no work, or [`failback_after`](super::ElectorBuilder::failback_after) is set.
+    /// Reverses [`Elector::drain`]: this member may run leader-only code again, in all groups.
+    /// Leadership moves as a result only if the current leader runs no such code, or if
+    /// [`failback_after`](super::ElectorBuilder::failback_after) is set.
     ///
     /// # Errors
     /// [`DrainError::Storage`], [`DrainError::Stopped`].

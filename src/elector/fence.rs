@@ -12,7 +12,8 @@ use crate::types::Term;
 /// The default limit on a new leader's wait for an unfinished write of an older leader.
 pub const FENCE_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The largest accepted gap between a fence and the newest that a resource has seen (at first 0).
+/// The most by which a fencing token (fence) may exceed the highest that a resource has seen, which
+/// is 0 at first. A token further ahead is refused.
 ///
 /// A fence floor or a disk recovery raises the term by at most 2^31, so this allows for more than a
 /// hundred of them between two writes. A larger fence is a mistake, such as a timestamp in

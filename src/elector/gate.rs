@@ -81,8 +81,8 @@ impl<T> FenceGate<T> {
         FenceGate { group_key: Some(fence::group_key(cluster, group)), ..self }
     }
 
-    /// Limits a leader's wait for the guards of an older one. Default [`FENCE_WAIT_MAX`], 2 s. A
-    /// leader waits for its own guards without a limit.
+    /// Limits how long a new leader waits for an older one to release the resource, before it gets
+    /// a retryable error. Default [`FENCE_WAIT_MAX`], 2 s. A wait for its own guards has no limit.
     #[must_use]
     pub fn wait_max(self, wait_max: Duration) -> FenceGate<T> {
         FenceGate { wait_max, ..self }
@@ -113,9 +113,10 @@ impl<T> FenceGate<T> {
         self.admission.newest()
     }
 
-    /// Replaces the newest token, after a wrong one has locked the real leader out. Stop whatever
-    /// sent it first, and pass the current leader's fence: a lower number lets former leaders in
-    /// again. A gate without [`for_group`](FenceGate::for_group) also forgets its group.
+    /// Sets the highest fencing token that the gate has seen to `newest`, to recover after a wrong,
+    /// too high token has locked the real leader out. First stop its sender, then pass the current
+    /// leader's token: a lower one lets former leaders in again. A gate without
+    /// [`for_group`](FenceGate::for_group) also forgets its group.
     pub fn reset(&self, newest: u64) {
         self.admission.reset(newest);
     }

@@ -65,9 +65,9 @@ pub(super) fn spread_priorities(configs: &mut [Config]) {
     }
 }
 
-/// Balances leadership: hands over the groups that this member leads beyond its share, one at a
-/// time, and returns their number. `electors` are those of one member, from
-/// [`start_groups`](super::ElectorBuilder::start_groups).
+/// Spreads the leadership of groups evenly: hands over, one at a time, the groups that this member
+/// leads beyond its share, and returns how many it handed over. `electors` are this member's, one
+/// per group, from [`start_groups`](super::ElectorBuilder::start_groups).
 ///
 /// Each hand-over interrupts the work of its group like [`Elector::transfer_to`]. Call it on every
 /// member, for example after a rolling restart, which leaves most groups with the member that

@@ -13,9 +13,9 @@ use crate::types::{NodeId, Term};
 pub const FAREWELL_MAX: Duration = Duration::from_millis(300);
 
 impl Elector {
-    /// Gives up leadership: asks the work to end, waits until it has, and resigns. Returns once the
-    /// other members are notified: at the latest after the drain limit, two election timeouts and
-    /// [`FAREWELL_MAX`].
+    /// Gives up leadership: asks the leader-only code (the work) to end, waits until it has, and
+    /// resigns. Returns once the other members are notified: at the latest after the work's time to
+    /// stop (`drain_limit`), two election timeouts and [`FAREWELL_MAX`].
     ///
     /// Inside the work of [`Elector::while_leader`] it does not wait for that work, but returns at
     /// once. A spawned task counts as outside: do not let the work wait for a task that awaits
@@ -38,14 +38,15 @@ impl Elector {
         }
     }
 
-    /// Hands leadership to `to`, or with `None` to the best successor, once the work has ended.
-    /// Returns when the successor leads. In the trace, `raft.transfer` links to the caller's
-    /// current span. A drained member or a witness is no successor.
+    /// Transfers leadership to `to`, or with `None` to the most suitable voter in contact. Asks
+    /// this node's leader-only code (the work) to stop, waits until it has, and returns when the
+    /// successor leads. The span `raft.transfer` links to the caller's current span.
     ///
     /// # Errors
     /// [`TransferError::NotLeader`] at once if this node does not lead;
-    /// [`TransferError::AfterThisWork`] at once inside the work of [`Elector::while_leader`]. The
-    /// other variants document whether this node still leads.
+    /// [`TransferError::RunsNoWork`] if `to` is a witness or is out of service
+    /// ([`Elector::drain`]); [`TransferError::AfterThisWork`] at once inside the work of
+    /// [`Elector::while_leader`]. The other variants document whether this node still leads.
     pub async fn transfer_to(&self, to: Option<NodeId>) -> Result<TransferDone, TransferError> {
         self.transfer_for(to, HandoverReason::Request).await
     }

@@ -14,18 +14,18 @@ use crate::driver::{
 use crate::observer::{HandoverReason, ReportKind, WorkFailure};
 use crate::types::{NodeId, Time, TraceContext, whole_millis};
 
-/// A cancellation token that asks work to end. Clones are the same token.
+/// A cancellation token that asks the application's leader-only code to end. Clones share it.
 #[derive(Debug, Clone)]
 pub struct CancelToken(CancellationToken);
 
 impl CancelToken {
-    /// Whether the work should end.
+    /// Whether the token is cancelled, which means that the leader-only code should end.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
         self.0.is_cancelled()
     }
 
-    /// Waits until the work should end.
+    /// Waits until the token is cancelled, which means that the leader-only code should end.
     pub async fn cancelled(&self) {
         self.0.cancelled().await;
     }
@@ -162,8 +162,8 @@ impl Leadership {
         self.session.record_progress();
     }
 
-    /// Sets the member's [status](super::Elector::set_status) until this leadership's work ends.
-    /// After that, a call has no effect.
+    /// Sets the member's [status text](super::Elector::set_status), which lasts until the code that
+    /// runs under this leadership ends. A call after that has no effect.
     ///
     /// # Errors
     /// [`StatusError`] if the text is too long or the elector has stopped; the status is unchanged.
@@ -216,7 +216,7 @@ impl Leadership {
         self.session.lease_lost().await
     }
 
-    /// Sleeps on the elector's clock, and returns at once when the work is asked to stop.
+    /// Sleeps for `duration`, or returns an error as soon as leadership is lost or being given up.
     ///
     /// Sleeping does not count as progress: keep it shorter than a
     /// [`work_timeout`](super::ElectorBuilder::work_timeout).
@@ -308,8 +308,9 @@ impl Leadership {
         self.session.cause().unwrap_or(LossCause::LeaseLapsed)
     }
 
-    /// Gives up leadership. When this returns, every clone is invalid and the token is cancelled.
-    /// The node resigns once the work has ended, or the last owner is dropped.
+    /// Gives up leadership without waiting: every clone becomes invalid, and the cancellation token
+    /// fires. The node steps down once its leader-only code (the work) has ended, or the last clone
+    /// of the handle from `Elector::campaign` is dropped.
     ///
     /// Work that returns `Ok` afterwards has not finished: it runs again when this node next leads.
     pub fn resign(&self) {
@@ -346,14 +347,13 @@ impl Leadership {
         self.holds_lease().then_some(end)
     }
 
-    /// Hands leadership to `to`, or with `None` to the best successor. Begins at once, even if the
-    /// outcome is not awaited. In the trace, `raft.transfer` links to the caller's current span.
+    /// Transfers leadership to `to`, or with `None` to the most suitable voter in contact. Begins
+    /// at once, even if not awaited. The span `raft.transfer` links to the caller's current span.
     ///
-    /// The transfer waits for the work to end. Awaited inside that work, this returns
-    /// [`TransferError::AfterThisWork`] at once. Elsewhere, do not keep the work from ending while
-    /// you await this: a task that the work waits for, or the owner of what
-    /// [`Elector::campaign`](super::Elector::campaign) returned, would wait for itself until the
-    /// drain limit.
+    /// The transfer asks the leader-only code (the work) to stop, and waits until it has. Awaited
+    /// inside that work, this returns [`TransferError::AfterThisWork`] at once. If a task that the
+    /// work waits for awaits this, it blocks until the drain limit. So does a caller that still
+    /// holds the handle from [`Elector::campaign`](super::Elector::campaign).
     ///
     /// Work that returns `Ok` afterwards has not finished, unless it awaited this and the transfer
     /// was refused.

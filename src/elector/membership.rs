@@ -73,8 +73,8 @@ impl Elector {
         outcome.await.unwrap_or(Err(ProclaimError::Stopped))
     }
 
-    /// The newest value of [`Elector::proclaim`] that is known to be committed. `None` while none
-    /// is known, as after a restart, and after an empty value.
+    /// Returns the replicated value last set by [`Elector::proclaim`] and known to be committed.
+    /// Returns `None` if that value is empty, or if none is known, as after a restart.
     #[must_use]
     pub fn proclaimed(&self) -> Option<Bytes> {
         self.shared.handle.proclaimed.borrow().clone().filter(|value| !value.is_empty())

@@ -107,7 +107,7 @@ impl Elector {
 }
 
 impl Readiness {
-    /// Whether the member is ready.
+    /// Whether a readiness probe should pass: the other members can rely on this one.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.ready
@@ -125,7 +125,7 @@ impl Readiness {
         if self.is_ready() { 200 } else { 503 }
     }
 
-    /// One line of JSON:
+    /// Returns the body of the readiness probe's response, as one line of JSON:
     /// `{"status":"serving","ready":true,"reason":null,"message":null,"node":"b","group":"main","role":"follower","term":3,"leader":"a","leads":false,"working":"no","work_age_ms":null}`.
     #[must_use]
     pub fn to_json(&self) -> String {

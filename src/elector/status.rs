@@ -60,8 +60,8 @@ impl Elector {
         }
     }
 
-    /// Returns the role, term, record, disk and voter status of each member, as last seen here.
-    /// `None` once the node has stopped.
+    /// Returns this node's latest knowledge of every member: its role, term, membership record,
+    /// disk state and whether it votes. Returns `None` once this node has stopped.
     ///
     /// This sends no messages. On a leader the state is at most a heartbeat old; on a follower most
     /// of it is old or unknown, and marked as such ([`CollectiveState`]).
@@ -89,7 +89,7 @@ impl Elector {
         self.shared.handle.send(command).then_some(()).ok_or(StatusError::Stopped)
     }
 
-    /// Returns the active conditions (lasting problems), as logged. Empty on a healthy member.
+    /// Returns this member's ongoing problems, such as a lost quorum. Empty on a healthy member.
     #[must_use]
     pub fn conditions(&self) -> Vec<Condition> {
         self.shared.handle.conditions.borrow().clone()

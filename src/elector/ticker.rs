@@ -9,7 +9,7 @@ use crate::types::Time;
 /// The shortest period. A loop with a period of zero would never let virtual time advance.
 const PERIOD_MIN: Duration = Duration::from_millis(1);
 
-/// Ticks once in each period, until the work is asked to stop. Made by [`Leadership::ticker`].
+/// A periodic timer from [`Leadership::ticker`]. It ends when leadership is lost or given up.
 ///
 /// Missed ticks are not made up. After a long job or a pause of the process, one tick comes at
 /// once, and the next a whole period later. A ticker does not keep the leadership alive.
@@ -21,7 +21,7 @@ pub struct Ticker {
 }
 
 impl Leadership {
-    /// Returns a ticker whose first tick is immediate. A period below 1 ms counts as 1 ms.
+    /// Returns a timer that ticks at once, and then every `period` (at least 1 ms) while leading.
     #[must_use]
     pub fn ticker(&self, period: Duration) -> Ticker {
         let lead = Leadership::non_owning(self.session.clone(), self.started_when());

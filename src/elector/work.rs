@@ -24,7 +24,8 @@ enum Outcome {
 }
 
 impl Elector {
-    /// Runs `work` whenever this node leads, until it returns while leading.
+    /// Runs `work` each time this node becomes leader. Returns when a run of `work` ends by itself
+    /// while this node still leads.
     ///
     /// The work runs in the caller's task, and needs to be neither `Send` nor `'static`. It begins
     /// once this node may lead. When leadership is lost or given up, its [`Leadership::token`] is

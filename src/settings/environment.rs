@@ -50,7 +50,7 @@ impl Settings {
         self.with_variables(std::env::vars_os())
     }
 
-    /// [`Settings::with_env`] for these variables instead of the process's.
+    /// Like [`Settings::with_env`], but reads these name-value pairs instead of the environment.
     ///
     /// # Errors
     /// A variable is unknown, or has a wrong value.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::Key;
 
-/// The source of a setting's value.
+/// The origin of a setting's value, such as a file, variable or flag, for error messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Source {
@@ -45,7 +45,7 @@ impl SettingsError {
         &self.key
     }
 
-    /// The source of the key's value.
+    /// Returns where the wrong value came from, such as a file, an environment variable or a flag.
     #[must_use]
     pub fn origin(&self) -> &Source {
         &self.origin

@@ -3,7 +3,7 @@
 use super::Settings;
 use super::value::{BytesOrOff, Field, OrOff, StopSignal, StopTarget, Value};
 
-/// One key of [`Settings`].
+/// The description of one configuration key of [`Settings`]: name, example, default and meaning.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Key {

@@ -168,7 +168,7 @@ impl ViewWatch {
         ViewWatch { receiver }
     }
 
-    /// The latest view. Never waits.
+    /// Returns the node's latest view of its leader, term and role, without waiting.
     #[must_use]
     pub fn current(&self) -> View {
         self.receiver.borrow().clone()

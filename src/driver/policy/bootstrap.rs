@@ -20,16 +20,19 @@ const LISTEN_TIME_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Bootstrap {
     listen_until: Time,
-    /// Nodes may join by themselves.
+    /// An `AddressRule` (from `admit` or a `StatefulSet`) maps unlisted nodes to addresses, so they
+    /// may have joined an earlier cluster. Finding them needs DNS lookups, so listening takes
+    /// longer. One may still lead on lease grants from disks that are now lost, so a bootstrap
+    /// keeps the restart quarantine (the time after a start in which a member does not vote).
     has_rule: bool,
     /// The voters of a local group that has a record.
     sibling: Option<Sibling>,
     /// No local group has a record, and one has seen a node that has. Shared because requests from
     /// such nodes are rate limited, so that not every group sees one.
     has_holder: bool,
-    /// Some group has no record.
+    /// Some local group had no record at the last `review`. Once false, reviews stop for good.
     pub(crate) is_open: bool,
-    /// Something has happened since the last review.
+    /// A `review` is due: since the last, a group has emitted an event or stepped without a record.
     pub(crate) is_stale: bool,
 }
 
@@ -62,7 +65,12 @@ impl Bootstrap {
         if listens { self.listen_until } else { Time::NEVER }
     }
 
-    /// Returns whether a node without a record may bootstrap. `holders` have shown it a record.
+    /// Decides whether `node`, which has no record, may bootstrap. `holders` have shown it one.
+    /// - `Withheld`: no, only probe, including any unlisted `holders` whose address is known. The
+    ///   member still listens, has seen a record, or waits for the sibling's record to commit.
+    /// - `With`: yes, with the voters of the sibling (a local group that has a record), because
+    ///   they differ from the listed members or `join_existing` is set.
+    /// - `Given`: otherwise yes, with the listed members, unless `join_existing` is set.
     pub(crate) fn consent(
         &self,
         now: Time,

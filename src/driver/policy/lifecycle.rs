@@ -13,7 +13,7 @@ use crate::types::{Term, Time};
 /// The delay before a leader's work is retried after its first failure. It doubles with each
 /// further failure in the group, and the time that the failed run took counts towards it.
 pub const RETRY_MIN: Duration = Duration::from_millis(100);
-/// The longest delay before failed work is retried: at most 12 tries a minute if it always fails.
+/// The longest delay before failed leader-only code is retried: the cap of the exponential backoff.
 pub const RETRY_MAX: Duration = Duration::from_secs(5);
 /// For this long, a failure ranks a member behind the others, and makes the next one a repeat.
 const RECENT: Duration = Duration::from_secs(600);

@@ -20,9 +20,9 @@ impl Options {
 }
 
 impl ElectorBuilder {
-    /// Makes this member a witness, which votes and never runs work: a small third machine beside
-    /// two replicas. Its [`while_leader`](crate::Elector::while_leader) calls wait, so that all
-    /// three can run one program.
+    /// Makes this member a witness, which votes but never runs leader-only code: for example, a
+    /// small third machine beside two replicas. Its [`while_leader`](crate::Elector::while_leader)
+    /// calls wait without running their closure, so that all three can run one program.
     ///
     /// A witness needs a data directory like any voter. If it wins an election, as it must when it
     /// alone holds the newest membership record, it hands over as soon as another member has that.
@@ -38,8 +38,8 @@ impl ElectorBuilder {
     /// The wait is at least the longest election timeout. If leadership comes straight back, it
     /// doubles each time, up to 32 times `stable`.
     ///
-    /// [`start_groups`](ElectorBuilder::start_groups) varies the priorities to spread the groups.
-    /// There, give the preferred member a lead of at least twice the number of members.
+    /// With [`start_groups`](ElectorBuilder::start_groups), which varies priorities per group, set
+    /// the preferred member's priority higher than the others' by at least twice the member count.
     pub fn failback_after(mut self, stable: Duration) -> Self {
         self.maintenance.failback_after = Some(stable);
         self

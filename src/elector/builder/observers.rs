@@ -29,7 +29,7 @@ impl ElectorBuilder {
         self
     }
 
-    /// Appends every event to this file, as a line of JSON. Repeated failures are counted.
+    /// Appends election events to `file` as JSON lines. Repeated failed elections are only counted.
     ///
     /// The member [serves it](crate::guide::http) to clients that may read its status, for
     /// `hustings why HOST:PORT`. The same holds for a [`Journal`] that is added as an observer.
@@ -51,7 +51,8 @@ impl ElectorBuilder {
         self.journal_bytes_max(bytes_max)
     }
 
-    /// Sets how many elections [`Elector::explain`](crate::Elector::explain) keeps. Default 16.
+    /// Sets how many recent elections this member remembers for
+    /// [`Elector::explain`](crate::Elector::explain) to return. Default 16.
     pub fn explained(mut self, elections: usize) -> Self {
         self.explain_capacity = elections;
         self

@@ -45,8 +45,8 @@ impl ElectorBuilder {
         self
     }
 
-    /// If this start bootstraps the cluster, its fencing tokens (fences) begin above `fence`, at
-    /// most [`FENCE_FLOOR_MAX`](crate::config::FENCE_FLOOR_MAX). Default 0: they begin at 1.
+    /// Makes the fencing tokens (fences) of a newly bootstrapped cluster begin above `fence`, which
+    /// is at most [`FENCE_FLOOR_MAX`](crate::config::FENCE_FLOOR_MAX). Default 0: they begin at 1.
     ///
     /// For a cluster that has lost all of its disks and is bootstrapped again: the resource
     /// remembers the former fences and would refuse smaller ones. On every member, set the highest

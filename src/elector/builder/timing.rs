@@ -11,8 +11,9 @@ use crate::elector::groups;
 const WRITE_AFTER_PAUSE: Duration = Duration::from_millis(500);
 
 impl ElectorBuilder {
-    /// Sets the timeouts, the same on every member. Default [`Timing::default`]; with more than 200
-    /// [groups](ElectorBuilder::start_groups), [`Timing::of`] 50 ms per 200 groups, rounded up.
+    /// Sets the heartbeat interval and the timeouts. Give every member the same. The default is
+    /// [`Timing::default`]. With more than 200 [groups](ElectorBuilder::start_groups), it is
+    /// [`Timing::of`] a heartbeat interval of 50 ms for every 200 groups, rounded up.
     ///
     /// A timing that you give is kept: heartbeats speed up only if you also set
     /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat). To survive pauses, use

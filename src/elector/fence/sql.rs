@@ -26,8 +26,8 @@ impl Fence {
     /// SQL that creates the table for [`BIND_SQL`](Fence::BIND_SQL).
     pub const GROUP_TABLE_SQL: &str = group_table!();
 
-    /// SQL that creates both tables in PostgreSQL, if they are missing. All members may run it at
-    /// once. If both exist, it needs no privilege to create tables.
+    /// SQL that creates the fencing tables `raft_fence` and `raft_fence_group` in PostgreSQL, if
+    /// missing. All members may run it at once. If both exist, it needs no privilege to create any.
     pub const POSTGRES_TABLES_SQL: &str = concat!(
         "DO $$ BEGIN IF (SELECT count(*) FROM pg_tables WHERE schemaname = current_schema() \
          AND tablename IN ('raft_fence', 'raft_fence_group')) < 2 THEN ",

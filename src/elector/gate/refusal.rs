@@ -5,7 +5,7 @@ use std::fmt;
 
 use crate::elector::FENCE_JUMP_MAX;
 
-/// A [`FenceGate`](super::FenceGate) refused a fence, and the caller has not touched the resource.
+/// The error of a [`FenceGate`](super::FenceGate) that refused a fencing token, and gave no access.
 ///
 /// Usually a newer leader has used the resource: stop the work. [`kind`](OutdatedFence::kind) tells
 /// the other reasons apart.
@@ -17,7 +17,7 @@ pub struct OutdatedFence {
     pub newest: u64,
 }
 
-/// The reason for an [`OutdatedFence`].
+/// The reason why a resource refused a fencing token: see [`OutdatedFence::kind`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum FenceRefusal {
@@ -44,7 +44,7 @@ impl OutdatedFence {
         }
     }
 
-    /// Whether the same fence may be admitted later: [`FenceRefusal::Busy`].
+    /// Whether a retry with the same token may succeed. That holds only for [`FenceRefusal::Busy`].
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         self.kind() == FenceRefusal::Busy
