@@ -79,7 +79,7 @@ pub struct Act {
     pub links: Box<[Link]>,
 }
 
-/// A link from an act to a span of another trace.
+/// A span link from an agent's operation ([`Act`]) to a span of another trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
     /// `triggered_by`, `resumed_from`, `delegated_by` or `authorized_by`.
@@ -114,7 +114,7 @@ pub enum Kind {
 }
 
 impl Act {
-    /// Whether it is a successful model call whose tokens are unknown.
+    /// Whether this operation is a successful model call whose spans state no input tokens.
     #[must_use]
     pub fn lacks_usage(&self) -> bool {
         self.kind == Kind::Model && self.error.is_none() && self.tokens[0] == 0

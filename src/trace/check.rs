@@ -56,7 +56,7 @@ pub struct Checker {
     groups: BTreeMap<(Name, Name), Group>,
 }
 
-/// The result of checking one group.
+/// The result of checking the election protocol's rules against the records of one group.
 #[derive(Debug, Clone)]
 pub struct Report {
     /// The cluster.
@@ -95,7 +95,7 @@ impl Checker {
         Checker::default()
     }
 
-    /// Adds a record.
+    /// Adds one recorded event of a node to those that [`Checker::finish`] checks.
     pub fn add(&mut self, record: &Record) {
         // Health reports are not evidence for any rule.
         if let Fact::Alive(_)

@@ -127,7 +127,7 @@ impl Clocks {
         exchanges.entry(request).or_default()
     }
 
-    /// Returns the offsets at `wall`, in nanoseconds since 1970.
+    /// Estimates each node's clock offset at the time `wall`, given in nanoseconds since 1970.
     #[must_use]
     pub fn at(&self, wall: u64) -> Offsets {
         let bounds = self.bounds.get_or_init(|| self.sorted()).iter();
@@ -253,7 +253,8 @@ impl Offsets {
         self.0.get(node).copied()
     }
 
-    /// Converts a node's wall time to the median clock, if its offset is known and certain.
+    /// Converts `wall`, in nanoseconds since 1970 on the clock of `node`, to the cluster's median
+    /// clock. Returns `wall` unchanged if the node's offset is unknown or within its error bound.
     #[must_use]
     pub fn correct(&self, node: &str, wall: u64) -> u64 {
         match self.of(node) {
@@ -262,7 +263,7 @@ impl Offsets {
         }
     }
 
-    /// Returns the largest offset that exceeds its error, with its node.
+    /// Returns the node whose clock is furthest off; `None` if no offset exceeds its error bound.
     #[must_use]
     pub fn largest(&self) -> Option<(&Name, Offset)> {
         let certain = self.0.iter().filter(|(_, offset)| offset.is_certain());
@@ -272,7 +273,7 @@ impl Offsets {
 }
 
 impl Offset {
-    /// Whether the offset exceeds its error.
+    /// Whether the clock is certainly off: the size of the offset exceeds the estimate's error.
     #[must_use]
     pub fn is_certain(&self) -> bool {
         u128::from(self.ahead.unsigned_abs()) > self.error.as_nanos()

@@ -20,7 +20,7 @@ impl fmt::Display for LogId {
     }
 }
 
-/// The kind of a vote request.
+/// The kind of a vote request: a pre-vote or a real vote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Ballot {
     /// A pre-vote, which changes no state (dissertation §9.6).

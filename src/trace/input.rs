@@ -76,14 +76,15 @@ impl Reader {
         Reader::default()
     }
 
-    /// Also collects acts, the operations of [`agents`](super::agents), for `take_acts`.
+    /// Makes the reader also collect the operations of [`agents`](super::agents), for `take_acts`.
     #[must_use]
     pub fn with_acts(mut self) -> Reader {
         self.span_reader.acts = Some(Collector::default());
         self
     }
 
-    /// Removes and returns the agent operations read so far, without duplicates. Needs `with_acts`.
+    /// Removes and returns the agent operations read so far, without duplicates. The result is
+    /// empty unless [`Reader::with_acts`] or [`Reader::with_notes`] was called before reading.
     pub fn take_acts(&mut self) -> Vec<Act> {
         self.take_acts_and_notes().0
     }
@@ -95,7 +96,7 @@ impl Reader {
         self
     }
 
-    /// Like [`take_acts`](Reader::take_acts), with the notes that belong to the acts.
+    /// Removes and returns the agent operations read so far, and the [`Notes`] of `with_notes`.
     pub fn take_acts_and_notes(&mut self) -> (Vec<Act>, Notes) {
         self.span_reader.acts.as_mut().map(Collector::take).unwrap_or_default()
     }
@@ -106,7 +107,7 @@ impl Reader {
         self.recognised
     }
 
-    /// Reads a file, or standard input for `-`, and calls `each` with its records and flaws.
+    /// Reads a file, or standard input for `-`, and calls `each` with every record or read error.
     pub fn read_file(&mut self, path: impl AsRef<Path>, each: Each<'_>) {
         let path = path.as_ref();
         if path.as_os_str() == "-" {
@@ -122,7 +123,7 @@ impl Reader {
         }
     }
 
-    /// Reads a stream. `name` is used as the file name in records and flaws.
+    /// Passes each record or read error in `from` to `each`, with `name` as its file name.
     pub fn read(&mut self, name: &str, from: impl Read, each: Each<'_>) {
         const GZIP: &[u8] = &[0x1f, 0x8b];
         let mut place = Place { file: self.names.get(name), line: 0 };
@@ -347,7 +348,7 @@ fn parse_cri(line: &[u8]) -> Option<(usize, bool, &[u8])> {
 }
 
 impl Flaw {
-    /// Whether this flaw summarizes unrecognised lines, such as a banner or another program's log.
+    /// Whether this read error reports skipped lines that are neither journal lines nor spans.
     #[must_use]
     pub fn is_foreign(&self) -> bool {
         self.reason.starts_with(FOREIGN)

@@ -113,7 +113,7 @@ struct GroupChart {
 }
 
 impl Timeline {
-    /// Returns an empty timeline.
+    /// Returns an empty collector of records, whose chart will show the given `part` of the trace.
     #[must_use]
     pub fn new(part: Part) -> Timeline {
         // The same records as `why` keeps, so that every figure is the same.

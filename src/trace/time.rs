@@ -14,9 +14,9 @@ const DAY: u64 = 86_400 * SECOND;
 /// The largest clock offset between nodes that is allowed for, in nanoseconds.
 const NEAR: u64 = 600 * SECOND;
 
-/// A time as given by a user; the message of [`NoTime`] lists the forms. It covers a range: `08:18`
-/// is a whole minute, and `08:18:37` a second. Without a date it is the last such time. A duration
-/// counts back from the end of the trace.
+/// A time that a user typed, such as `2026-11-20T08:18`, `08:18:37` or `30m`. It covers a range:
+/// `08:18` is a whole minute. Without a date it is the last such time. A duration counts back from
+/// the end of the trace. The message of [`NoTime`] lists all forms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct When {
     /// In nanoseconds from the origin.

@@ -54,7 +54,8 @@ impl Cascades {
         Cascades { errors: error_origins(acts, &above), slowdowns: slowdowns(acts, &above) }
     }
 
-    /// Returns the agent whose own time grew first, its usual own time, and its slow one.
+    /// Returns the agent that slowed down first, with its median time per call before and after,
+    /// excluding waits and calls to other agents. Returns `None` if no agent slowed down.
     #[must_use]
     pub fn first_slowdown(&self) -> Option<(&Name, Duration, Duration)> {
         self.slowdowns.first().map(|first| (&first.agent, first.usual, first.slow))

@@ -48,7 +48,7 @@ impl Costs {
         Costs::of_matching(acts, |_| true)
     }
 
-    /// Sums the acts that match, such as those that [lack usage](Act::lacks_usage).
+    /// Sums the usage and cost of those agent operations in `acts` for which `matches` is true.
     #[must_use]
     pub fn of_matching(acts: &[Act], matches: impl Fn(&Act) -> bool) -> Costs {
         let above = Ancestors::of(acts);

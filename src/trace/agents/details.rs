@@ -55,7 +55,8 @@ impl Owners {
 }
 
 impl<'a> RequestDetails<'a> {
-    /// Describes `requests[at]`. `acts` are those that the requests were made of.
+    /// Collects the events and related requests of `requests[at]`. `acts` are the agent operations
+    /// that `requests` was built from, and `notes` holds the events that were read with them.
     ///
     /// # Panics
     /// If there is no request at that position.
@@ -110,7 +111,7 @@ impl<'a> RequestDetails<'a> {
         self.remarks.extend((more > 0).then(|| format!("And {more} more like these")));
     }
 
-    /// Returns the requests that it triggered, directly or through others.
+    /// Returns the other requests that this request triggered, directly or indirectly.
     #[must_use]
     pub fn triggered(&self) -> &[&'a Request] {
         &self.triggered

@@ -45,7 +45,7 @@ pub struct Edge {
 }
 
 impl Graph {
-    /// Builds the graph of `acts`.
+    /// Builds the call graph from `acts`, the recorded operations of AI agents.
     #[must_use]
     pub fn of(acts: &[Act]) -> Graph {
         let above = Ancestors::of(acts);
@@ -110,7 +110,8 @@ impl Graph {
         self.nodes.iter().filter(move |(_, node)| is_single(node)).map(|(name, _)| name)
     }
 
-    /// Returns the edge to a leaf that took the most time, and its share of all such edges.
+    /// Among the edges to nodes that call nothing, returns the (caller, callee) with the most total
+    /// time and its fraction of their time. `None` if that time is zero or that caller is unknown.
     #[must_use]
     pub fn bottleneck(&self) -> Option<(&(Name, Name), f64)> {
         // Only leaves count, since a caller's time includes that of its calls.
@@ -186,7 +187,7 @@ fn causes(acts: &[Act]) -> HashMap<(u128, u64), &Name> {
 }
 
 impl Node {
-    /// Returns a label such as `planner-0 (led 2 terms)`.
+    /// Returns `name`, the name of this node, as a label such as `planner-0 (led 2 terms)`.
     #[must_use]
     pub fn label(&self, name: &str) -> String {
         let terms = self.terms().map(|terms| format!(" ({terms})")).unwrap_or_default();

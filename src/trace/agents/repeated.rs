@@ -26,7 +26,8 @@ pub struct RepeatedStep {
 }
 
 impl Request {
-    /// The attempts that were repeated, in the order of their repetitions.
+    /// Returns the attempts at this request's steps that failed or lost their leader and were then
+    /// retried, in the order of the retries.
     #[must_use]
     pub fn repeated_steps(&self) -> Vec<RepeatedStep> {
         let mut attempts: HashMap<&Name, (&Act, Option<&Act>)> = HashMap::new();

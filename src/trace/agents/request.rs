@@ -34,7 +34,9 @@ pub struct Request {
     pub acts: Vec<Act>,
 }
 
-/// Groups `acts` into requests, by start time. A task submitted several times counts once.
+/// Groups `acts`, the recorded operations of AI agents, into one [`Request`] per task (a job with
+/// an id) and one for the remaining acts of each trace. The requests are sorted by start time.
+/// Submitting a task again adds a request only if it runs after its outcome or in another group.
 #[must_use]
 pub fn requests(acts: &[Act]) -> Vec<Request> {
     let copy = |positions: Vec<usize>| positions.into_iter().map(|at| acts[at].clone()).collect();
@@ -72,26 +74,27 @@ impl Request {
         self.acts.iter().any(|act| act.kind == Kind::Announced)
     }
 
-    /// Returns the reported outcome, such as `done`, if there is one.
+    /// Returns the outcome last reported for this request, such as `done`; `None` if there is none.
     #[must_use]
     pub fn outcome(&self) -> Option<&Name> {
         self.acts.iter().rev().find(|act| act.kind == Kind::Reported)?.about.as_ref()
     }
 
-    /// Returns the error of the act that ended last. Always `None` for a task.
+    /// Returns the error type of the request's operation that ended last. Returns `None` if that
+    /// operation succeeded, or if the request has a task id: use [`Request::outcome`] then.
     #[must_use]
     pub fn error(&self) -> Option<&Name> {
         let last = self.acts.iter().rev().max_by_key(|act| act.end)?;
         last.error.as_ref().filter(|_| self.task.is_none())
     }
 
-    /// Returns the number of failed acts.
+    /// Returns the number of this request's operations, such as model or tool calls, that failed.
     #[must_use]
     pub fn failures(&self) -> usize {
         self.acts.iter().filter(|act| act.error.is_some()).count()
     }
 
-    /// Returns the election group of its last leader: `planner/main`.
+    /// Returns the `cluster/group` of the request's last leader; `None` if no span names one.
     #[must_use]
     pub fn group(&self) -> Option<&str> {
         self.acts.iter().rev().find_map(Act::group)
@@ -104,7 +107,8 @@ impl Request {
         format!("Time: {}{spent}", self.shares())
     }
 
-    /// Returns the number of leader changes with no recorded wait, which `waited` omits.
+    /// Counts the times that a new leader resumed this request and no span records how long it had
+    /// stalled. That time is missing from the field `waited`.
     #[must_use]
     pub fn unknown_gaps(&self) -> usize {
         takeovers(&self.acts).filter(|(before, _)| !before.iter().any(Act::is_stall)).count()

@@ -119,7 +119,7 @@ fn queueing(acts: &[Act]) -> Vec<Interval> {
 }
 
 impl Shares {
-    /// Adds the shares of another request.
+    /// Adds each duration in `more`, the time breakdown of another request, to this breakdown.
     pub fn merge(&mut self, more: &Shares) {
         self.queued = self.queued.saturating_add(more.queued);
         self.no_leader = self.no_leader.saturating_add(more.no_leader);
@@ -128,7 +128,7 @@ impl Shares {
         self.unknown_gaps += more.unknown_gaps;
     }
 
-    /// Returns the four parts in seconds.
+    /// Returns a JSON object of seconds: `queued_s`, `no_leader_s`, `working_s` and `other_s`.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let [queued, no_leader, working, other] = self.parts().map(|part| part.as_secs_f64());

@@ -41,8 +41,9 @@ impl TaskStats {
         TaskStats::measure(requests, None)
     }
 
-    /// Computes the statistics of `requests`, and uses the election `history` to count a task as
-    /// stuck if its leader outlived a hanging step.
+    /// Computes the statistics of `requests`. The election `history` shows how long each leader
+    /// led: an unfinished task is stuck if its leader went on for longer than the longest task
+    /// took.
     #[must_use]
     pub fn during(requests: &[&Request], history: &History) -> TaskStats {
         TaskStats::measure(requests, Some(history))

@@ -83,7 +83,8 @@ impl Outcome {
         Outcome { reports: checker.finish(), ..outcome }
     }
 
-    /// Returns the verdict. `strict` also requires evidence for every rule, and no torn line.
+    /// Returns the verdict over all groups and protocol rules. With `strict`, a rule that no record
+    /// exercises, or a truncated input line, also makes the verdict `Unprovable`.
     #[must_use]
     pub fn overall(&self, strict: bool) -> Overall {
         let worst = |judgement: &Judgement| match judgement.verdict {

@@ -184,7 +184,7 @@ pub struct Diagnosis {
     pub against: Vec<String>,
 }
 
-/// A fault that the evidence shows, or a symptom whose cause it does not show.
+/// A fault diagnosed from the records, or a symptom of unknown cause, with the recommended action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Finding {

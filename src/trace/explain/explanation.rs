@@ -260,13 +260,13 @@ impl Explanation {
         }
     }
 
-    /// Returns the duration, an upper bound for an outage; `None` if it is ongoing.
+    /// Returns the incident's duration (for an outage, an upper bound); `None` if it is ongoing.
     #[must_use]
     pub fn lasted(&self) -> Option<Duration> {
         self.until.map(|until| until.since(self.from))
     }
 
-    /// Returns a short text: the gap in the work, the cause, the advice and the timeline.
+    /// Returns a short report: how long no leader ran the application, cause, advice and timeline.
     #[must_use]
     pub fn brief(&self) -> String {
         self.text(false)

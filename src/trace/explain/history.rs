@@ -72,7 +72,8 @@ pub struct History {
 }
 
 impl Histories {
-    /// Saves memory by omitting the records that only [`states`](super::states) needs.
+    /// Returns an empty collector that saves memory by dropping records such as role and term
+    /// changes. Do not use it if you will call [`states`](super::states), which needs them.
     #[must_use]
     pub fn lean() -> Histories {
         Histories::without(|fact| match fact {
@@ -246,13 +247,13 @@ impl History {
         (at(self.events.first()), at(self.events.last()))
     }
 
-    /// Returns the clock offsets at a time.
+    /// Estimates how far each member's clock was from the median clock at the time `at`.
     #[must_use]
     pub fn offsets(&self, at: Moment) -> Offsets {
         self.clocks.at(at.0)
     }
 
-    /// Returns the start time of the trace with this id.
+    /// Returns the time of the first record read from the trace `id`; `None` if that id is unknown.
     #[must_use]
     pub fn trace(&self, id: u128) -> Option<Moment> {
         let (node, wall) = self.traces.get(&id)?;
@@ -272,7 +273,7 @@ impl History {
         self.members.nodes().cloned().collect()
     }
 
-    /// The events from one moment to another, both included.
+    /// Returns the group's events from `from` to `until`, both included, in time order.
     #[must_use]
     pub fn during(&self, from: Moment, until: Moment) -> &[Event] {
         let start = self.events.partition_point(|event| event.at < from);

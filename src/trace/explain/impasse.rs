@@ -40,7 +40,7 @@ pub struct Impasse {
 
 pub(super) type StateHistory = Vec<(Moment, AgentState)>;
 
-/// Returns the deadlocks and livelocks among a group's agents at `at`, from their statuses.
+/// Finds deadlocks and livelocks at the time `at` in the states that a group's agents reported.
 #[must_use]
 pub fn impasses(history: &History, at: Moment) -> Vec<Impasse> {
     detect(&state_histories(history, at), at)

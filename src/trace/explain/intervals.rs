@@ -53,7 +53,7 @@ pub struct Outage {
 }
 
 impl Interval {
-    /// Its length.
+    /// Returns the length of this interval.
     #[must_use]
     pub fn lasted(&self) -> Duration {
         self.until.since(self.from)
@@ -72,7 +72,7 @@ impl Interval {
 }
 
 impl History {
-    /// The time without a leader in an incident; `None` if the leader stayed.
+    /// Returns bounds on the time without a leader in `incident`; `None` if it is no leader change.
     #[must_use]
     pub fn outage(&self, incident: &Incident) -> Option<Outage> {
         let IncidentKind::Change { before, .. } = incident.kind else { return None };

@@ -265,7 +265,8 @@ impl Review {
         self.also = known;
     }
 
-    /// Sets the end of the observation, usually now, to report members that have stopped recording.
+    /// Declares that the records should reach up to `until`, usually now. If a running group's last
+    /// record is over two status intervals older than that, the review reports the group as silent.
     pub fn observed_until(&mut self, until: Moment) {
         let (silent, state) = (until.since(self.state.at), &mut self.state);
         let is_overdue = state.interval.is_some_and(|interval| silent > 2 * interval);
@@ -344,7 +345,7 @@ impl Review {
         actions
     }
 
-    /// Describes the incident's duration, as a range if part of it is unobserved.
+    /// Describes the incident's length, as a range if partly unobserved; `None` without incident.
     #[must_use]
     pub fn duration(&self) -> Option<String> {
         let explanation = self.explanation.as_ref()?;
@@ -357,7 +358,7 @@ impl Review {
         self.gap.as_ref().filter(|_| !is_start).map(|gap| format!("Gap: {}.", gap.length()))
     }
 
-    /// Returns a short text: state, gap in the work, cause, advice and election.
+    /// Returns a short report: the group's health, and the incident's cause, advice and timeline.
     #[must_use]
     pub fn brief(&self) -> String {
         self.text(false)

@@ -38,7 +38,7 @@ enum Available {
     Work,
 }
 
-/// The result of evaluating an [`Objective`].
+/// The result of evaluating a service level [`Objective`]: whether it was met, and by what figures.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Judged {
     /// The name of the objective.
@@ -144,7 +144,7 @@ impl Objective {
         }
     }
 
-    /// Evaluates the objective. Without data it is neither met nor missed.
+    /// Evaluates this objective against a group's `stats`. With no data, it is not met or missed.
     #[must_use]
     pub fn judge(&self, stats: &Stats) -> Judged {
         let (name, asked) =

@@ -212,7 +212,8 @@ impl Stats {
         bounds.workless = open.map(|gap| gap.at_most);
     }
 
-    /// Returns the time in which it is unknown whether work ran, as under a leader without records.
+    /// Returns the total time for which the records do not show whether a leader ran application
+    /// code, for example because the leader's own records are missing.
     #[must_use]
     pub fn work_unobserved(&self) -> Duration {
         self.leaderless.1.as_ref().map_or(Duration::ZERO, |bounds| bounds.work_unobserved)
@@ -242,14 +243,15 @@ impl Stats {
         self.leaderless.1.as_ref()?.ongoing
     }
 
-    /// Returns `of` as a fraction of the whole time, at most 1.
+    /// Returns `of` as a fraction, at most 1, of the time from the group's first to its last event.
     #[must_use]
     pub fn share(&self, of: Duration) -> f64 {
         let total = self.until.since(self.from).as_secs_f64();
         if total > 0.0 { (of.as_secs_f64() / total).min(1.0) } else { 0.0 }
     }
 
-    /// Returns the member with the largest sum of median round trip and median write, and that sum.
+    /// Returns the member whose median round trip plus median disk write time is the largest, and
+    /// that sum. Returns `None` if no round trip was measured.
     #[must_use]
     pub fn slowest(&self) -> Option<(&Name, Duration)> {
         let mut nodes: BTreeMap<&Name, Vec<Duration>> = BTreeMap::new();

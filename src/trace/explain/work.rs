@@ -242,7 +242,8 @@ impl fmt::Display for WorkStatus {
 }
 
 impl History {
-    /// Returns the timeline of the work as JSON: running, none or unobserved.
+    /// Returns a JSON array of the periods in which the leader-only application code was running,
+    /// was not running, or was unobserved.
     #[must_use]
     pub fn work_to_json(&self) -> Value {
         self.work.iter().map(|stretch| stretch.to_json()).collect()

@@ -49,13 +49,14 @@ impl WorkerStates {
         self.len += 1;
     }
 
-    /// Returns the time of the newest record.
+    /// Returns the time at which any worker last published its state; `None` if none has.
     #[must_use]
     pub fn end(&self) -> Option<Moment> {
         self.records.values().filter_map(|records| records.keys().next_back()).copied().max()
     }
 
-    /// Returns the workers' states at `at`. `end`, the end of the input, shows which fell silent.
+    /// Returns the state that each worker had published at the time `at`. `end` is the time at
+    /// which the input ends: a worker that had stopped repeating its state by then has no state.
     #[must_use]
     pub fn at(&self, at: Moment, end: Moment) -> Vec<WorkerState> {
         let mut by_agent: BTreeMap<&Name, Vec<(&Name, WorkerState)>> = BTreeMap::new();

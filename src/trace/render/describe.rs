@@ -114,7 +114,7 @@ pub(super) fn summary(election: &Election) -> String {
 }
 
 impl Fact {
-    /// Describes the fact from the recording node's view. `term` is its term after the event.
+    /// Describes this event as text. `term` is the recording node's term after the event, if known.
     #[must_use]
     pub fn told(&self, term: Option<u64>) -> String {
         event(self, &clause(" T", term))
