@@ -160,8 +160,8 @@ impl Agent {
         Agent { conversation: Some(id.into()), ..self }
     }
 
-    /// Turns on the recording of model and tool content. `rule` returns the text with secrets
-    /// redacted, or `None` to record nothing. Without a rule no content is recorded.
+    /// Turns on the recording of prompts, answers and tool data on spans. `rule` gets each text and
+    /// its kind, and returns it redacted, or `None` to omit it. By default no content is recorded.
     #[must_use]
     pub fn recording(
         self,
@@ -285,8 +285,9 @@ impl Agent {
         self.record(span, content, text, content::UNKNOWN);
     }
 
-    /// Records a model's answer like [`said`](Agent::said), and why it ended: `stop`, `length`,
-    /// `tool_call`, `content_filter` or `error`. The reason is recorded without a rule, too.
+    /// Records a model's answer on `span` like [`said`](Agent::said), and why it ended: `stop`,
+    /// `length`, `tool_call`, `content_filter` or `error`. The reason is recorded even if content
+    /// recording is off.
     pub fn answered(&self, span: &Span, text: &str, finish_reason: &str) {
         let reasons = Array::String(vec![finish_reason.to_owned().into()]);
         span.set_attribute("gen_ai.response.finish_reasons", Value::Array(reasons));

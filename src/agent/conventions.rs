@@ -15,10 +15,10 @@ pub use metrics::METRICS;
 /// The release of OpenTelemetry's GenAI conventions whose names are used here. They are not stable:
 /// a later release of this crate may follow their renames.
 pub const GENAI_VERSION: &str = "0.1.0";
-/// The release of OpenTelemetry's general conventions.
+/// The release of OpenTelemetry's general (not GenAI) semantic conventions that agents follow.
 pub const GENERAL_VERSION: &str = "1.45.0";
 
-/// The convention that defines a name.
+/// The source of a span, metric or attribute name: an OpenTelemetry convention, or this library.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
     /// OpenTelemetry's conventions for generative AI.

@@ -129,7 +129,8 @@ impl Prices {
         self.cost_with_cache_write(model, usage, 0)
     }
 
-    /// Like `cost`, where `written` of the input tokens were written to a cache.
+    /// Returns the cost of `usage` if `written` of its input tokens were written to the provider's
+    /// prompt cache. Returns `None` if `model` is not in the price list.
     #[must_use]
     #[expect(clippy::cast_precision_loss, reason = "no question has 2^53 tokens")]
     pub fn cost_with_cache_write(&self, model: &str, usage: Usage, written: u64) -> Option<Cost> {

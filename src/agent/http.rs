@@ -101,12 +101,13 @@ pub struct Fenced<S> {
 pub struct Superseded(CancellationToken);
 
 impl FenceLayer {
-    /// Creates a layer for the leaders of this cluster and group.
+    /// Creates a layer that admits only requests from the newest leader of `group` in `cluster`.
     pub fn new(cluster: impl Into<String>, group: impl Into<String>) -> FenceLayer {
         FenceLayer::after(0, cluster, group)
     }
 
-    /// Creates a layer that has already seen the fence `newest`, as stored before a restart.
+    /// Like `new`, but starts from the fencing token `newest`, such as one stored before a restart.
+    /// Requests with a lower token are refused.
     pub fn after(newest: u64, cluster: impl Into<String>, group: impl Into<String>) -> FenceLayer {
         FenceLayer {
             cluster: cluster.into().into(),

@@ -83,8 +83,8 @@ impl Sender {
         Context::new().with_remote_span_context(span).with_baggage(self.members())
     }
 
-    /// Returns the context of the sender's span, for
-    /// [`AgentSpan::relate`](super::AgentSpan::relate) or to store with the work.
+    /// Returns the trace context of the sender's span. Store it, or link another span to it with
+    /// [`AgentSpan::relate`](super::AgentSpan::relate).
     #[must_use]
     pub fn context(&self) -> TraceContext {
         self.context
@@ -110,9 +110,9 @@ impl Sender {
         false
     }
 
-    /// Links `span` to the election of the leader of `cluster` and `group` that sent the message,
-    /// as added by [`Leadership::inject`](crate::elector::Leadership::inject). A resource that must
-    /// obey the newest leader reads the fencing token by [`Fence::from_carrier`].
+    /// Links `span` to the trace of the election that made the message's sender leader of `group`
+    /// in `cluster`, as written by [`Leadership::inject`](crate::elector::Leadership::inject). This
+    /// checks no permission. To refuse former leaders, check [`Fence::from_carrier`]'s token.
     pub fn authorizes(&self, span: &Span, cluster: &str, group: &str) -> LinkOutcome {
         let fence = Fence::from_carrier(cluster, group, [("baggage", &self.baggage)]);
         let names = (ClusterId::new(cluster), GroupId::new(group));

@@ -27,9 +27,9 @@ struct Source {
 }
 
 impl Agent {
-    /// Publishes the state of a worker that is no member, for `hustings state`. Each change is a
-    /// span `agent.state`, which is repeated every 10 s. A member uses
-    /// [`Elector::set_status`](crate::Elector::set_status) instead.
+    /// Publishes `state` as an `agent.state` span on each change and every 10 s, until the result
+    /// is dropped. `hustings state` reads these spans. This is for agents outside the Raft cluster;
+    /// a member uses [`Elector::set_status`](crate::Elector::set_status) instead.
     ///
     /// ```no_run
     /// use hustings::agent::{Activity, Agent, AgentState};

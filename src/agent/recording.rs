@@ -44,7 +44,7 @@ impl Relation {
     }
 }
 
-/// A span event in an agent's work.
+/// An event in an agent's run, such as a plan or a tool call, to be recorded on a span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Happening<'a> {

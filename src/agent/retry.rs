@@ -49,7 +49,8 @@ pub enum Attempt<T> {
 }
 
 impl Retry {
-    /// Allows `retries` retries after the first attempt. The backoff doubles from 1 s to 60 s.
+    /// Allows `retries` retries after the first attempt. The backoff starts at 1 s, and doubles
+    /// after each further failure, up to 60 s.
     #[must_use]
     pub const fn times(retries: u32) -> Retry {
         Retry { retries, first: Duration::from_secs(1), longest: Duration::from_secs(60) }

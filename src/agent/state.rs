@@ -90,15 +90,15 @@ impl AgentState {
         AgentState { queue: tasks, ..self }
     }
 
-    /// Sets the number of tasks completed since the agent started. Goals that recur while no
-    /// agent's count rises are a livelock.
+    /// Sets the number of tasks completed since the agent started. `hustings state` reports a
+    /// livelock if agents return to earlier goals while this number rises for none of them.
     #[must_use]
     pub fn done(self, tasks: u32) -> AgentState {
         AgentState { done: tasks, ..self }
     }
 
-    /// Sets a digest of the agent's beliefs: any hash that is equal for equal beliefs. It shows
-    /// which agents disagree, and that an agent whose goals recur has learned something meanwhile.
+    /// Sets a hash of what the agent currently holds to be true, as the application defines that.
+    /// Different hashes show that two agents disagree, or that one has learned something new.
     #[must_use]
     pub fn beliefs(self, digest: u64) -> AgentState {
         AgentState { beliefs: Some(digest), ..self }

@@ -64,9 +64,9 @@ impl Step {
 }
 
 impl Task {
-    /// Runs a step in this process. The name must be unique in the task, since it makes the
-    /// idempotency key. Store the result inside `work`, under [`Step::fence`], and skip steps whose
-    /// result is stored.
+    /// Runs `work` in this process as the task's step named `step`. The name must be unique in the
+    /// task, since it makes the idempotency key. Store the result inside `work`, under the fencing
+    /// token [`Step::fence`], and skip steps whose result is stored.
     ///
     /// No step starts once [`Leadership::is_valid`] is false. One that has started goes on while
     /// [`Leadership::holds_lease`] is true, so it can finish after SIGTERM, within the

@@ -5,10 +5,11 @@ use crate::driver::takeover::Predecessor;
 use crate::elector::Leadership;
 
 impl Task {
-    /// Continues a stored task under this leadership. Call it before the task's steps, each time
-    /// you load the task. Once per task and term, it records `task.resume`, and the leaderless time
-    /// as `task.wait`: from this member's last contact with the former leader, or that leader's
-    /// resignation, until this leadership's work began. A later call does not lengthen that.
+    /// Records in the trace that the leader `lead` continues this stored task; it runs no step.
+    /// Call it before the steps, each time you load the task. Once per task and term, it records
+    /// the span `task.resume`, and the leaderless time as `task.wait`: from this member's last
+    /// contact with the former leader, or its resignation, until this node's leader-only code
+    /// began.
     ///
     /// | the task was announced | `task.resume` | `task.wait` |
     /// |---|---|---|

@@ -94,22 +94,21 @@ impl Task {
         Task::recall_from(id, &BTreeMap::from([("traceparent".to_owned(), traceparent.to_owned())]))
     }
 
-    /// Restores an announced task from the headers that [`inject`](Task::inject) wrote:
-    /// `traceparent`, `tracestate` and baggage. A task keeps no fence, since it outlives its
-    /// leader.
+    /// Restores an announced task from the headers that [`inject`](Task::inject) wrote to `stored`:
+    /// `traceparent`, `tracestate` and baggage. Fencing tokens in the baggage are dropped.
     pub fn recall_from(id: impl Into<String>, stored: &impl Carrier) -> Task {
         Task::new(id.into(), Sender::of(stored).without_fences())
     }
 
-    /// Sets the stored time of the task's creation, from which its wait and duration are measured.
-    /// Without it they are not measured.
+    /// Sets when the task was created, for a task restored by `recall` or `recall_from`. Without
+    /// this time, neither the task's duration nor its wait for a leader is measured.
     #[must_use]
     pub fn announced_at(self, at: SystemTime) -> Task {
         Task { announced_at: Some(at), progress: Progress::since(at), ..self }
     }
 
-    /// Returns this task for running a saga's compensation of `step`. Steps that run on the
-    /// result are marked in the trace and in `hustings request`. It shares the retry counts.
+    /// Returns a clone of this task whose steps are marked as undoing the step named `step` (a
+    /// saga's compensation), in the trace and in `hustings request`. Both share the retry counts.
     ///
     /// ```no_run
     /// # async fn example(lead: hustings::Leadership, task: hustings::agent::Task) {
@@ -128,8 +127,8 @@ impl Task {
         &self.id
     }
 
-    /// Returns the `traceparent` of the announcement, to store with the task; empty if it is not
-    /// traced.
+    /// Returns the W3C `traceparent` of the task's first span, `task.announce`, to store with the
+    /// task. The string is empty if the task is not traced.
     #[must_use]
     pub fn traceparent(&self) -> String {
         self.announced.context().into()
@@ -146,9 +145,9 @@ impl Task {
         key
     }
 
-    /// Adds the task's `traceparent`, `tracestate` and baggage to a message, or to a map for the store.
-    /// The receiver's spans join the task's trace as siblings of the award, not as its children,
-    /// since a leader that is killed may lose its last spans. A leader adds its fence by
+    /// Adds the task's `traceparent`, `tracestate` and baggage to a message, or to a map to store.
+    /// The receiver's spans become children of the task's first span, `task.announce`, since a
+    /// leader that is killed may lose its later spans. A leader adds its fencing token by
     /// [`Leadership::inject`](crate::elector::Leadership::inject).
     pub fn inject(&self, into: &mut impl Carrier) {
         self.announced.inject(into);
@@ -165,15 +164,15 @@ impl Task {
         span
     }
 
-    /// Records that the worker of an [`award`](Task::award) has replied, or never will. In the
-    /// metric `agent.task.time`, the time until the next award counts as coordination.
+    /// Records that the worker assigned a step by [`award`](Task::award) has replied or never will.
+    /// The metric `agent.task.time` counts the time until the next assignment as coordination.
     pub fn answered(&self) {
         self.progress.answered();
     }
 
-    /// Returns a `task.resume` span for continuing another leader's task. `from` names that leader
-    /// and its progress: `planner-0/fence 4/book`. [`take_over`](Task::take_over) finds the leader
-    /// itself.
+    /// Returns a `task.resume` span for continuing another leader's task. `from` is free text that
+    /// names that leader and its progress, such as `planner-0/fence 4/book`.
+    /// [`take_over`](Task::take_over) records this span for you, and fills in the former leader.
     pub fn resume(&self, from: &str) -> Span {
         self.resumption(Some(from))
     }

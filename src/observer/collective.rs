@@ -94,7 +94,7 @@ pub enum DiskState {
 }
 
 impl DiskState {
-    /// A stable name for programs.
+    /// Returns a stable name for the disk state, such as `good`.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -107,7 +107,7 @@ impl DiskState {
 }
 
 impl CollectiveState {
-    /// Returns the state of a member.
+    /// Returns the last known state of the member `node`; `None` if this view does not list it.
     #[must_use]
     pub fn member(&self, node: &NodeId) -> Option<&MemberState> {
         self.members.iter().find(|member| member.node == *node)

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use crate::message::Identity;
 use crate::types::TraceContext;
 
-/// A campaign or transfer that the application requested. Any events that it causes come next.
+/// A notice that the application asked this node to campaign or to transfer leadership. Observers
+/// receive it before any events that the command causes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserCommand {
     /// The node that executes it.

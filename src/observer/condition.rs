@@ -26,13 +26,13 @@ macro_rules! kinds {
             /// Every kind of condition.
             pub const ALL: &[ConditionKind] = &[$(ConditionKind::$name,)*];
 
-            /// A stable name for programs.
+            /// Returns a stable name for the kind of condition, such as `no_quorum`.
             #[must_use]
             pub fn code(self) -> &'static str {
                 match self { $(ConditionKind::$name => $code,)* }
             }
 
-            /// A human-readable description.
+            /// Returns a short description of the problem, for log lines.
             #[must_use]
             pub fn words(self) -> &'static str {
                 match self { $(ConditionKind::$name => $words,)* }
@@ -211,7 +211,8 @@ pub enum PeerCause {
     HoldsRecord,
 }
 
-/// Another member's differing timing settings, as far as their fingerprint (a hash) reveals them.
+/// The timing settings of a member that is configured differently from this node. Members send only
+/// a hash of their timing, from which the heartbeat interval can sometimes be recovered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimingSeen {
     /// The fingerprint of the other member's timing.
@@ -303,7 +304,7 @@ impl PeerCause {
         (who.group == me.group && !same_bootstrap(me, who)).then_some(PeerCause::OtherBootstrap)
     }
 
-    /// A stable name for programs.
+    /// Returns a stable name for this outcome of contacting a peer, such as `untried`.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {

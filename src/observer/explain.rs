@@ -38,7 +38,7 @@ impl Recent {
         Recent { capacity: capacity.max(1), groups: Arc::default() }
     }
 
-    /// The last elections of a group as this node saw them, the oldest first.
+    /// Returns copies of the group's last elections as this node saw them, the oldest first.
     ///
     /// The observers wait while they are copied, which takes some microseconds.
     #[must_use]
@@ -230,7 +230,7 @@ pub enum Answered {
     },
 }
 
-/// An election of another node, as a voter saw it.
+/// Another node's campaign, as seen by this node when it was asked for its vote.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Asked {
     /// The voter's replies, in order: the last ones, if there were too many.
@@ -284,7 +284,7 @@ pub enum PhaseName {
 }
 
 impl ElectionSummary {
-    /// The campaign, if the node itself campaigned.
+    /// Returns this node's campaign; `None` if it took part in this election only as a voter.
     #[must_use]
     pub fn campaign(&self) -> Option<&Campaign> {
         match &self.perspective {

@@ -115,13 +115,13 @@ impl Gauges {
         }
     }
 
-    /// The node that these gauges describe.
+    /// Returns the identity (cluster, group and node) that these gauges describe.
     #[must_use]
     pub fn who(&self) -> &Arc<Identity> {
         &self.who
     }
 
-    /// The gauges of the driver, shared by its groups.
+    /// Returns the gauges of the node's event loop (the driver), which all of its groups share.
     #[must_use]
     pub fn driver_gauges(&self) -> &Arc<DriverGauges> {
         &self.driver_gauges
@@ -169,20 +169,21 @@ impl Gauges {
         load_time(&self.leader_contact).map(|contact| now.since(contact))
     }
 
-    /// As leader: the newest moment at which a quorum was in contact.
+    /// Returns when this leader was last in contact with a quorum; `None` if it is not the leader.
     #[must_use]
     pub fn quorum_contact(&self) -> Option<Time> {
         load_time(&self.quorum_contact)
     }
 
-    /// As leader: when the lease ends unless it is renewed.
+    /// Returns when this node's leader lease ends unless renewed; `None` if it has no lease.
     #[must_use]
     pub fn lease_end(&self) -> Option<Time> {
         load_time(&self.lease_end)
     }
 
-    /// As leader: the time since which it has run no work while no node in contact is willing to
-    /// lead (the event `LeaderIdled`).
+    /// Returns when this leader became idle; `None` if it is not the leader, or has not reported
+    /// `LeaderIdled`. A leader is idle if it is not running the application's leader-only code, and
+    /// has no reachable member to hand over to that would run it.
     #[must_use]
     pub fn idle_since(&self) -> Option<Time> {
         load_time(&self.idle_since)
@@ -194,8 +195,8 @@ impl Gauges {
         &self.running_work
     }
 
-    /// As leader: how many members vote, this node included, and how many of them are in contact.
-    /// Both are zero while it does not lead.
+    /// Returns `(voters, voters in contact)`, both including this leader; `(0, 0)` on a non-leader.
+    /// A voter is in contact if it was heard from within the minimum election timeout before `now`.
     #[must_use]
     pub fn voters(&self, now: Time) -> (u32, u32) {
         if self.role() != Role::Leader {
@@ -273,7 +274,7 @@ impl DriverGauges {
         &self.traffic
     }
 
-    /// The driver's total busy time since it started.
+    /// Returns the total time that the node's event loop has spent working rather than waiting.
     #[must_use]
     pub fn busy(&self) -> Duration {
         Duration::from_nanos(self.busy_ns.load(Ordering::Relaxed))
@@ -291,13 +292,13 @@ impl DriverGauges {
         &self.observers
     }
 
-    /// The remaining validity of this node's whole certificate chain; `None` without TLS.
+    /// Returns the time from `now` until this node's certificate chain expires; `None` without TLS.
     #[must_use]
     pub fn certificate_remaining(&self, now: Time) -> Option<Duration> {
         load_time(&self.certificate_end).map(|end| end.since(now))
     }
 
-    /// Sets the expiry time of the certificate chain, for a transport that uses one.
+    /// Sets when the transport's certificate chain expires, on the clock of `clock::now`.
     pub fn set_certificate_end(&self, end: Time) {
         self.certificate_end.store(end.0, Ordering::Relaxed);
     }
@@ -352,19 +353,19 @@ impl DriverGauges {
 }
 
 impl ObserverBacklog {
-    /// The number of items queued for the observers.
+    /// Returns the number of events and other notifications that are queued for the observers.
     #[must_use]
     pub fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
     }
 
-    /// The number of heartbeat samples and group states dropped because of the backlog.
+    /// Returns how many heartbeat samples and group snapshots were dropped as observers lagged.
     #[must_use]
     pub fn samples_left_out(&self) -> u64 {
         self.samples.load(Ordering::Relaxed)
     }
 
-    /// The number of events dropped because of the backlog.
+    /// Returns how many events were dropped because the observers' queue was too long.
     #[must_use]
     pub fn events_left_out(&self) -> u64 {
         self.events.load(Ordering::Relaxed)

@@ -179,7 +179,7 @@ pub enum JournalError {
 }
 
 impl JournalError {
-    /// A stable name for programs.
+    /// Returns a stable name for the kind of error, such as `journal_open`.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {
@@ -238,7 +238,7 @@ impl Journal {
         Source(Arc::clone(&self.handle.shared))
     }
 
-    /// Writes to any sink, with room for `queue_max` waiting events.
+    /// Creates a journal that writes to `sink` on its own thread, queuing up to `queue_max` events.
     ///
     /// # Errors
     /// [`JournalError::Open`] if no thread could be started.
@@ -273,8 +273,8 @@ impl Journal {
         }
     }
 
-    /// Waits until everything that was observed before is written and synced. Blocks: not for the
-    /// driver's thread.
+    /// Blocks until all events observed so far are written and synced. Do not call it on the thread
+    /// that runs the node's event loop.
     ///
     /// # Errors
     /// [`JournalError::Write`] if anything since the last flush could not be written.

@@ -79,8 +79,8 @@ pub struct Log {
 }
 
 impl Log {
-    /// Logs an event, with the ids of its span. An event that may be a repeat is held back until
-    /// its election ends.
+    /// Logs `event` with the trace and span ids in `context`. The events of an election that may
+    /// repeat an earlier failed one are held back until that election ends.
     pub fn write(&mut self, event: &Event, context: TraceContext) {
         self.repeats.observe(event, context, &mut |output| match output {
             Output::Event(event, context) => write(event, context, false),

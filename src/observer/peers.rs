@@ -63,7 +63,7 @@ impl PeerGauges {
         Some(Time(self.last_contact.load(Ordering::Relaxed))).filter(|at| *at != Time::ZERO)
     }
 
-    /// As leader: whether the follower votes.
+    /// Returns whether this peer is a voter. The value is current only while this node leads.
     #[must_use]
     pub fn votes(&self) -> bool {
         self.votes.load(Ordering::Relaxed)
@@ -75,8 +75,8 @@ impl PeerGauges {
         self.gaps.load(Ordering::Relaxed)
     }
 
-    /// As leader: how far the follower's wall clock is ahead, in seconds; 0 until that is measured,
-    /// and while this node does not lead.
+    /// Returns how many seconds this follower's wall clock is ahead of this node's (negative if
+    /// behind). Returns 0 until that is measured, and while this node is not the leader.
     #[must_use]
     pub fn clock_offset(&self) -> f64 {
         f64::from_bits(self.clock_offset.load(Ordering::Relaxed))

@@ -20,8 +20,8 @@ const PENDING_MAX: usize = 128;
 /// The number of distinct events remembered per node.
 const SEEN_MAX: usize = 256;
 
-/// A count of events that were omitted as repeats: failed elections and their related events, while
-/// no leader is known.
+/// A count of events that were omitted because they only repeated an earlier failed election while
+/// no leader was known.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repeated {
     /// The node whose events they are.

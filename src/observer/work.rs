@@ -44,15 +44,15 @@ pub(crate) struct Liveness {
 }
 
 impl RunningWork {
-    /// Returns the time at which the longest-silent work last reported progress, or began if it
-    /// never has. `None` while no work runs.
+    /// Returns when the application's leader-only code last reported progress, or else when it
+    /// began. If several instances run, the earliest time is returned; if none runs, `None`.
     #[must_use]
     pub fn silent_since(&self) -> Option<Time> {
         self.running().iter().map(|work| work.alive_at()).min()
     }
 
-    /// Returns when the longest-stalled work last reported progress. `None` if no work has exceeded
-    /// its progress timeout.
+    /// Returns when leader-only code that has exceeded its progress timeout last reported progress:
+    /// the earliest time, if several instances have stalled. Returns `None` if none has stalled.
     #[must_use]
     pub fn stalled_since(&self) -> Option<Time> {
         if self.stalled.load(Ordering::Relaxed) == 0 {

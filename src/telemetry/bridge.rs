@@ -45,7 +45,7 @@ pub enum LinkOutcome {
 }
 
 impl LinkOutcome {
-    /// Whether the span has the link.
+    /// Returns `true` if the link was added to the span, which is the outcome `Linked`.
     #[must_use]
     pub fn is_linked(self) -> bool {
         self == LinkOutcome::Linked

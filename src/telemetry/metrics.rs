@@ -70,7 +70,7 @@ impl Metrics {
         }
     }
 
-    /// Records an event: [`Observer::observe`] for a shared handle.
+    /// Updates the metrics from `event`, like [`Observer::observe`] but through `&self`.
     pub fn record(&self, event: &Event) {
         super::last_event::note_metrics(event);
         let provider = self.provider();

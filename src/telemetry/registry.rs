@@ -29,7 +29,8 @@ pub enum Kind {
     Server,
 }
 
-/// The exported type of an attribute. None is unsigned, which would be exported as a string.
+/// The value type of an exported attribute. There is no unsigned type, because unsigned integers
+/// would be exported as strings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Type {
     /// A signed integer of 64 bits.
@@ -67,7 +68,8 @@ pub struct Span {
 }
 
 impl Span {
-    /// Whether an exported span name matches this definition, with or without a suffix.
+    /// Returns whether `name` is this span's name, or, if `named_by` is set, that name followed by
+    /// a dot and a suffix, as in `raft.election.won`.
     #[must_use]
     pub fn is_called(&self, name: &str) -> bool {
         let rest = name.strip_prefix(self.name);

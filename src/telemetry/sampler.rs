@@ -37,8 +37,8 @@ impl<S: ShouldSample + Clone + 'static> ElectionSampler<S> {
         ElectionSampler { others, heartbeats: Sampler::AlwaysOn }
     }
 
-    /// Keeps this share of the sampled heartbeats, 0 to 1. Default 1. A heartbeat that ends a gap
-    /// is always kept.
+    /// Sets the fraction of heartbeat traces to keep, from 0 to 1 (the default). The first
+    /// heartbeat after a silence of more than two heartbeat intervals is always kept.
     #[must_use]
     pub fn heartbeats(mut self, share: f64) -> Self {
         self.heartbeats = Sampler::TraceIdRatioBased(share);

@@ -168,7 +168,7 @@ impl Spans {
         }
     }
 
-    /// Records an event: [`Observer::observe`] for a shared handle.
+    /// Turns `event` into spans, logs and metrics, like [`Observer::observe`] but through `&self`.
     pub fn record(&self, event: &Event) {
         if let Some(metrics) = &self.shared.metrics {
             metrics.record(event);
@@ -194,7 +194,8 @@ impl Spans {
         }
     }
 
-    /// The context of this node's newest election in the group, or [`TraceContext::NONE`].
+    /// Returns the trace context of this node's latest election in `group`; [`TraceContext::NONE`]
+    /// if there is none.
     #[must_use]
     pub fn election(&self, group: &GroupId) -> TraceContext {
         self.groups().get(group).map_or(TraceContext::NONE, Group::newest_election)
@@ -334,8 +335,8 @@ impl SpansBuilder {
         self
     }
 
-    /// Sets the mapping from protocol time to wall-clock time, for tests and simulations with
-    /// virtual time. It is called once per trace. The default reads both system clocks.
+    /// Sets the function that reads the node's clock and the wall clock as a pair, once per trace,
+    /// to date spans. Use it in tests with virtual time. The default reads both system clocks.
     pub fn anchor(mut self, anchor: impl Fn() -> Anchor + Send + Sync + 'static) -> Self {
         self.clocks = Arc::new(anchor);
         self

@@ -72,7 +72,7 @@ impl Run {
         }
     }
 
-    /// Returns the anchor that converts this run's times to wall-clock time.
+    /// Returns this header's paired clock readings, which convert event times to wall-clock time.
     #[must_use]
     pub fn anchor(&self) -> Anchor {
         let wall = SystemTime::UNIX_EPOCH.checked_add(Duration::from_nanos(self.wall_unix_ns));
@@ -80,8 +80,8 @@ impl Run {
     }
 }
 
-/// Reads the journal at `path`. A broken line is an `Err` of its own; the lines after it are still
-/// given.
+/// Opens the journal at `path`, and returns an iterator over its lines. A malformed line yields an
+/// `Err`, and the iterator continues with the next line.
 ///
 /// # Errors
 /// [`JournalError::Open`].
