@@ -8,7 +8,7 @@
 macro_rules! codes {
     (impl $name:ident { $($variant:ident $(($inner:ident))? => $code:expr,)* }) => {
         impl $name {
-            /// A stable name for programs.
+            /// Returns a stable, machine-readable name for this variant.
             #[must_use]
             pub fn code(&self) -> &'static str {
                 match self { $($name::$variant { $(0: $inner,)? .. } => $code,)* }

@@ -16,14 +16,14 @@ pub(crate) use timing::margin_of;
 pub(crate) use tolerance::RECONNECT_BACKOFF;
 pub(crate) use tolerance::tolerance_for;
 
-/// The longest expected timer delay on a healthy machine, with scheduling. A lease allows for it.
+/// The longest time by which a timer is expected to fire late. A leader's lease must allow for it.
 pub const LATENESS_MAX: Duration = Duration::from_millis(5);
-/// The shortest pause for [`Timing::tolerating`]. Healthy timers can be late by half of it.
+/// The shortest process or network pause that [`Timing::tolerating`] accepts as its argument.
 pub const TOLERANCE_MIN: Duration = Duration::from_millis(10);
-/// The longest pause for [`Timing::tolerating`]. After a crash, new work waits at least the pause.
+/// The longest process or network pause that [`Timing::tolerating`] accepts as its argument.
 pub const TOLERANCE_MAX: Duration = Duration::from_secs(300);
-/// The largest [`Config::fence_floor`]. A member at term 0 refuses a message that is 2^32 terms
-/// ahead as damaged.
+/// The largest valid [`Config::fence_floor`], the number above which a new cluster's terms begin.
+/// It is limited because a member at term 0 refuses a message that is 2^32 terms ahead as damaged.
 pub const FENCE_FLOOR_MAX: u64 = 1 << 31;
 
 /// The configuration of one member of one group. Every entry point of the library validates it.
@@ -75,7 +75,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// Returns the default configuration for the member `node` of `cluster`.
+    /// Returns the defaults for `node` in `cluster`. `members` lists all members, including `node`.
     #[must_use]
     pub fn new(cluster: ClusterId, node: NodeId, members: Vec<NodeId>) -> Config {
         Config {

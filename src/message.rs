@@ -48,7 +48,7 @@ macro_rules! described_codes {
 pub const PROTOCOL_VERSION: u16 = 1;
 /// The oldest protocol version that this release understands.
 pub const PROTOCOL_VERSION_MIN: u16 = 1;
-/// The maximum length of the text that a leader advertises, in bytes.
+/// The maximum length in bytes of the text that a leader advertises to followers, such as a URL.
 pub const ADVERTISED_LEN_MAX: usize = 1024;
 /// The maximum length of an application's status text, in bytes.
 pub const STATUS_LEN_MAX: usize = 256;
@@ -112,7 +112,7 @@ impl Identity {
     }
 }
 
-/// One run of one node on one disk. A promise (lease grant) is given to an instance in a term.
+/// Identifies one run of a node's process, from its start to its exit, on one disk.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Instance {
     /// The node.
@@ -127,8 +127,8 @@ pub struct Instance {
 }
 
 impl Instance {
-    /// Whether both are the same run of the same node on the same disk. A start id of 0 matches any
-    /// other, because earlier releases neither send nor echo start ids.
+    /// Whether `self` and `other` identify the same process run of the same node on the same disk.
+    /// A `start_id` of 0 matches any other, because earlier releases do not send that field.
     #[must_use]
     #[inline]
     pub fn is(&self, other: &Instance) -> bool {
@@ -141,10 +141,10 @@ impl Instance {
             && same_start
     }
 
-    /// Whether this instance supersedes `other`, a different run of the same node and disk.
+    /// Whether this process run supersedes `other`, a different run of the same node and disk.
     ///
-    /// It does if its incarnation is higher or equal. Two runs share an incarnation only if one
-    /// uses a copy of the disk. Each then supersedes the other, and the one heard first wins.
+    /// It does if its incarnation (count of starts) is higher or equal. Equal counts mean that one
+    /// run uses a copy of the disk. Each then supersedes the other, and the one heard first wins.
     #[must_use]
     pub fn outlives(&self, other: &Instance) -> bool {
         let later = self.incarnation > other.incarnation;
@@ -190,7 +190,8 @@ pub struct Request {
     pub newer_start: Option<Box<NewerStart>>,
 }
 
-/// A notice that a later process has run on the recipient's disk, which it cannot detect itself.
+/// A notice that the recipient runs on an outdated copy of its disk: the sender has heard from a
+/// later process with the same node name and disk id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewerStart {
     /// The newest start of that disk.
@@ -418,7 +419,7 @@ impl Willingness {
         matches!(self, Willingness::Willing | Willingness::WorkFailed)
     }
 
-    /// Whether the member may campaign at all, if only after all others.
+    /// Whether a member may campaign in this state: any but `WorkRunning` and `StorageStalled`.
     #[must_use]
     pub fn can_campaign(self) -> bool {
         !matches!(self, Willingness::WorkRunning | Willingness::StorageStalled)

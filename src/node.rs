@@ -139,7 +139,7 @@ impl Node {
         self.enter(Next::Wait(wait));
     }
 
-    /// Processes one input at `now`, and appends to `out`. No input makes it fail or panic.
+    /// Processes `input` at `now`, and appends its effects to `out`. It never fails or panics.
     #[expect(clippy::needless_pass_by_value, reason = "an input happens once")]
     pub fn step(&mut self, now: Time, input: Input, out: &mut Output) {
         std::mem::swap(&mut self.common.out, out);

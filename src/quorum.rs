@@ -34,7 +34,8 @@ impl Tally {
 
 /// Returns the largest value that a quorum of `values` reaches or exceeds. Sorts `values` in place.
 ///
-/// Given each voter's last contact, this is the time for a sliding-window check-quorum.
+/// Given each voter's last contact time, this is the time since which a majority has been heard
+/// from. Returns `None` if `values` is empty.
 #[must_use]
 pub fn reached<T: Ord + Copy>(values: &mut [T]) -> Option<T> {
     let needed = quorum(values.len());
@@ -42,7 +43,8 @@ pub fn reached<T: Ord + Copy>(values: &mut [T]) -> Option<T> {
     values.get(needed - 1).copied()
 }
 
-/// Returns the `needed`-th smallest of `values`, counted from 1. Sorts `values` in place.
+/// Returns the `needed`-th smallest of `values`, counted from 1, or `None` if `needed` is 0 or
+/// exceeds their number. Sorts `values` in place.
 #[must_use]
 pub fn within<T: Ord + Copy>(values: &mut [T], needed: usize) -> Option<T> {
     values.sort_unstable();

@@ -74,7 +74,7 @@ impl Record {
         }
     }
 
-    /// The member with that name.
+    /// Returns the member named `node`, or `None` if this membership record does not list it.
     #[must_use]
     pub fn member(&self, node: &NodeId) -> Option<&Member> {
         self.members.iter().find(|m| m.node == *node)
@@ -116,7 +116,7 @@ impl Record {
         ordered && small && self.id.index <= INDEX_MAX && self.id.term <= term
     }
 
-    /// Returns the next record in `term`, with the next index and the same content.
+    /// Returns the log entry that follows this one: a copy with the next index and the term `term`.
     #[must_use]
     pub fn successor(&self, term: Term) -> Record {
         let id = RecordId { term, index: self.id.index.saturating_add(1) };
@@ -128,8 +128,8 @@ impl Record {
         }
     }
 
-    /// The hash of a first record's members and disks, never 0 nor [`ClusterHash::WITHHELD`]
-    /// (FNV-1a, 64 bit).
+    /// Returns a 64-bit FNV-1a hash of the members and their disk ids. The hash of a cluster's
+    /// first record identifies that cluster. It is never 0 or [`ClusterHash::WITHHELD`].
     #[must_use]
     pub fn cluster_hash(&self) -> ClusterHash {
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
@@ -175,8 +175,8 @@ pub struct HardState {
 impl HardState {
     /// Returns the initial state for a new disk.
     ///
-    /// `promise_max` must be the longest promise that the configuration permits: the disk that this
-    /// one replaces may have given it.
+    /// `promise_max` must be the longest lease that the configuration lets a node grant to a
+    /// leader. The node waits that long to vote, in case it granted one from an earlier disk.
     #[must_use]
     pub fn new(disk: DiskId, promise_max: Duration) -> HardState {
         HardState {
@@ -191,7 +191,7 @@ impl HardState {
         }
     }
 
-    /// Term and index of the newest record; `None` before the first.
+    /// Returns the term and index of the newest log entry (membership record), or `None` if none.
     #[must_use]
     pub fn last(&self) -> Option<RecordId> {
         self.record.as_ref().map(|record| record.id)

@@ -164,7 +164,7 @@ pub struct TelemetryStatus {
     pub message: String,
 }
 
-/// An active condition: an ongoing problem, with advice.
+/// An ongoing problem that a member reports, such as a lost quorum, with advice for the operator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ConditionStatus {

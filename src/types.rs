@@ -62,7 +62,7 @@ macro_rules! name {
         pub struct $name(Text);
 
         impl $name {
-            /// Checks the name: 1 to 253 bytes, no white space, none of `/ \ = ,`.
+            /// Creates a name from text of 1 to 253 bytes, without white space or any of `/ \ = ,`.
             ///
             /// # Errors
             /// [`NameError`] says what is wrong with it.
@@ -179,8 +179,8 @@ number!(
 );
 
 impl ClusterHash {
-    /// The placeholder sent to non-members, who could use the real hash to pose as members. No
-    /// cluster has this hash.
+    /// The placeholder that is sent to non-members instead of the hash that identifies the cluster,
+    /// with which they could pose as members. No cluster has this hash.
     pub const WITHHELD: ClusterHash = ClusterHash(u64::MAX);
 }
 
@@ -323,7 +323,7 @@ pub struct TraceContext {
 }
 
 impl TraceContext {
-    /// No context.
+    /// The absent trace context: the trace id, the span id and the flags are all zero.
     pub const NONE: TraceContext = TraceContext { trace_id: 0, span_id: 0, flags: 0 };
 
     /// Whether both the trace id and the span id are nonzero.

@@ -52,7 +52,8 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// Returns the defaults, scaled to a heartbeat interval: timeouts 3 to 6 intervals, promise 3.
+    /// Returns the default timing, scaled to the interval `heartbeat`. Election timeouts last 3 to
+    /// 6 intervals, and a follower's lease grant to its leader (`promise`) lasts 3.
     #[must_use]
     pub fn of(heartbeat: Duration) -> Timing {
         Timing {
@@ -109,8 +110,8 @@ impl Timing {
         scaled(lease, MILLION + drift, MILLION.saturating_sub(drift), true)
     }
 
-    /// Returns the safety margin by which leader-only work must end before the lease does: 1/32 of
-    /// the lease, between 1 ms and 50 ms. The work is asked to stop one margin earlier.
+    /// Returns how long before its lease expires a leader's application code must have ended: 1/32
+    /// of the lease, between 1 ms and 50 ms. The code is asked to stop two margins before expiry.
     #[must_use]
     pub fn margin(&self) -> Duration {
         margin_of(self.lease_of(self.promise))

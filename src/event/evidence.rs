@@ -6,7 +6,7 @@ use super::LossOfLeader;
 use crate::message::{CallError, Reason};
 use crate::types::{NodeId, Term, Time};
 
-/// A leader that this node has lost.
+/// A leader that this node no longer recognizes, with its term, the last contact and the cause.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LostLeader {
     /// The former leader.
@@ -19,7 +19,7 @@ pub struct LostLeader {
     pub cause: LossOfLeader,
 }
 
-/// The facts that explain the outcome of an election.
+/// The context of an election for one candidate: the previous leader, the votes, and who beat it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct ElectionEvidence {
     /// The previous leader.

@@ -32,7 +32,7 @@ use crate::types::{Millis, Time};
 /// The width of the time column: `153.204ms` and an hour's worth of milliseconds line up.
 const AT_WIDTH: usize = 12;
 
-/// An event as a line, with the time counted from `origin` and the node padded to `width`.
+/// Displays an event as one line of text, in three columns: time, node name and description.
 #[derive(Debug, Clone, Copy)]
 pub struct Line<'a> {
     /// The event.
@@ -248,8 +248,8 @@ impl fmt::Display for TimeoutWait {
     }
 }
 
-/// Displays a verdict with its remaining time: how long the reason for a refusal lasts, or how long
-/// a granting voter's promise to another leader lasts.
+/// Displays whether a request was granted or refused, and a remaining time: how long the reason for
+/// a refusal lasts or, for a granted vote, how long a former leader's lease may still last.
 #[derive(Debug, Clone, Copy)]
 pub struct Answer<'a> {
     /// The verdict.

@@ -25,7 +25,7 @@ codes! {
 }
 
 codes! {
-    /// The reason why a leader's guard, its work's permission to act, was revoked while it led.
+    /// Why a node that was still leader revoked its application's permission to act as leader.
     Revocation {
         /// The user asked to resign.
         Resigning "resigning",
@@ -56,7 +56,7 @@ codes! {
 }
 
 impl Ballot {
-    /// Returns the kind of request that this ballot uses.
+    /// Returns the request kind a candidate sends in this round: `PreVote` or `RequestVote`.
     #[must_use]
     pub fn kind(self) -> RequestKind {
         match self {

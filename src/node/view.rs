@@ -23,7 +23,7 @@ impl Node {
         &self.common.config
     }
 
-    /// The timing in force: that of the leader of the term, or else the configured one.
+    /// Returns the intervals and timeouts in use: the current term's leader's, or else this node's.
     #[must_use]
     pub fn timing(&self) -> &Timing {
         &self.common.timing
@@ -53,7 +53,8 @@ impl Node {
         self.common.leader.as_ref()
     }
 
-    /// Returns a leader that only a peer is in contact with, and the age of that contact.
+    /// Returns the leader that a peer named in a vote or pre-vote reply, and the age of the last
+    /// contact with it. Returns `None` if no such report is newer than `election_timeout_max`.
     #[must_use]
     pub fn leader_hint(&self) -> Option<LeaderHint> {
         self.common.leader_hint()
@@ -89,7 +90,8 @@ impl Node {
         &self.common.promises
     }
 
-    /// Returns the term in which the running leader-only work began, which may be a past one.
+    /// Returns the term in which this node started its leader-only application code, or `None` if
+    /// that code is not running. The code may still be running after that term has ended.
     #[must_use]
     pub fn working(&self) -> Option<Term> {
         self.common.working
@@ -138,27 +140,28 @@ impl Node {
         self.leading().map(|leader| &leader.lease)
     }
 
-    /// Returns when the leader sent its latest round of heartbeats. Resends are not new rounds.
+    /// Returns when this node last began a round of heartbeats, or `None` if it is not the leader.
     #[must_use]
     pub fn heartbeats_sent_at(&self) -> Option<Time> {
         self.leading().map(Leader::heartbeats_sent_at)
     }
 
-    /// Returns the leader's last contact with a quorum: the send time of the newest heartbeats that
-    /// a quorum acknowledged.
+    /// Returns the send time of the newest heartbeats that a quorum has acknowledged, or `None` if
+    /// this node is not the leader.
     #[must_use]
     pub fn quorum_contact(&self) -> Option<Time> {
         self.leading().map(|leader| leader.quorum_contact(self.common.now))
     }
 
-    /// Returns since when this leader has been idle: running no work, with no willing member in
-    /// contact. `None` if it is not idle.
+    /// Returns when this leader became idle: it runs no leader-only application code, and has found
+    /// no successor that wants to lead. Returns `None` unless this node is an idle leader.
     #[must_use]
     pub fn idle_since(&self) -> Option<Time> {
         self.leading().and_then(Leader::idle_since)
     }
 
-    /// Returns this node's own willingness or, on the leader, the one that `node` last reported.
+    /// Returns whether the member `node` is available to lead, and if not, why. For a peer this is
+    /// its last report, or `None` unless this node leads and has had a reply from that peer.
     #[must_use]
     pub fn willingness_of(&self, node: &NodeId) -> Option<Willingness> {
         if *node == self.common.config.node {
@@ -167,14 +170,15 @@ impl Node {
         self.leading()?.willingness_of(node)
     }
 
-    /// Whether this node leads and is in contact with a member whose new disk may not vote yet.
+    /// Whether this node leads and is in contact with a member that has a new disk. Such a member
+    /// may not vote until the leader has committed a membership record that lists the disk.
     #[must_use]
     pub fn is_admitting_disk(&self) -> bool {
         self.leading().is_some_and(|leader| leader.is_admitting_disk(&self.common))
     }
 
-    /// Checks that a leadership transfer to `to` can begin now, and returns the successor. `None`
-    /// picks the best one.
+    /// Checks, without starting it, that this node can transfer leadership to `to` now, and returns
+    /// the successor. If `to` is `None`, the leader chooses among the reachable voters.
     ///
     /// # Errors
     /// [`TransferRefused`]; nothing was changed.
