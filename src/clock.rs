@@ -144,7 +144,7 @@ impl Clock {
     }
 }
 
-/// Returns the current time on the protocol's clock.
+/// Returns the time on the monotonic clock that measures leases and timeouts: `CLOCK_BOOTTIME`.
 #[must_use]
 #[cfg(target_os = "linux")]
 pub fn now() -> Time {
@@ -154,7 +154,7 @@ pub fn now() -> Time {
     Time::ZERO + Duration::new(seconds, nanos)
 }
 
-/// Returns the current time on the protocol's clock.
+/// Returns the time on the monotonic clock that measures leases and timeouts, based on `Instant`.
 #[must_use]
 #[cfg(not(target_os = "linux"))]
 pub fn now() -> Time {
@@ -162,7 +162,7 @@ pub fn now() -> Time {
     Time(1) + ORIGIN.get_or_init(Instant::now).elapsed()
 }
 
-/// A paired reading of the wall clock and the protocol's clock, to convert to wall-clock time.
+/// A paired reading of the wall clock and the monotonic clock, to convert a [`Time`] to a date.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Anchor {
     /// The wall clock.
@@ -172,13 +172,13 @@ pub struct Anchor {
 }
 
 impl Anchor {
-    /// Reads both clocks.
+    /// Reads the wall clock and the library's monotonic clock, and returns the pair of readings.
     #[must_use]
     pub fn now() -> Anchor {
         Anchor { wall: SystemTime::now(), at: now() }
     }
 
-    /// Converts `at`, a time on the protocol's clock, to wall-clock time.
+    /// Converts `at`, a reading of the library's monotonic clock, to wall-clock time.
     #[must_use]
     pub fn wall(&self, at: Time) -> SystemTime {
         if at >= self.at {

@@ -37,7 +37,8 @@ pub fn run(seed: u64, detail: Detail) -> Report {
     run_counting(seed, detail).0
 }
 
-/// Like [`run`], and also counts the rare event sequences that endanger a lease.
+/// Simulates the targeted faults of `seed`, like [`run`]. Returns the report, and counts of the
+/// rare event sequences that endanger a lease, such as three elections in quick succession.
 #[must_use]
 pub fn run_counting(seed: u64, detail: Detail) -> (Report, Chains) {
     let mut adversary = Adversary::draw(seed, detail);

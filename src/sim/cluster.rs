@@ -164,7 +164,7 @@ impl Cluster {
         })
     }
 
-    /// The current true time: the simulator's clock, which no node can read.
+    /// Returns the simulator's virtual time. Nodes read only their own clocks, which may drift.
     #[must_use]
     pub fn now(&self) -> Time {
         self.now
@@ -193,7 +193,7 @@ impl Cluster {
         self.hosts.iter().position(|host| host.name.as_str() == name)
     }
 
-    /// The name of the host at `at`.
+    /// Returns the node name of the host with index `at`. Panics if there is no such host.
     #[must_use]
     pub fn name(&self, at: usize) -> &NodeId {
         &self.hosts[at].name
@@ -205,7 +205,7 @@ impl Cluster {
         self.hosts[at].process.as_ref().map(|process| &process.node)
     }
 
-    /// Whether the process at `at` is paused.
+    /// Whether the process on the host with index `at` is paused, so that its inputs queue up.
     #[must_use]
     pub fn is_paused(&self, at: usize) -> bool {
         self.hosts[at].process.as_ref().is_some_and(|process| process.paused.is_some())
@@ -224,13 +224,13 @@ impl Cluster {
         self.hosts[at].user.work.is_some()
     }
 
-    /// Makes every write to the disk at `at` fail from now on.
+    /// Makes every write to the disk of the host with index `at` fail from now on.
     pub fn fail_disk(&mut self, at: usize) {
         self.disk(at).fail = 1.0;
     }
 
-    /// Sets whether the application at `at` wants to lead. If it does, it runs work whenever its
-    /// node is the exclusive leader.
+    /// Sets whether the simulated application on the host with index `at` wants to lead. If it
+    /// does, it runs its leader-only work whenever its node is the only one entitled to act.
     pub fn contend(&mut self, at: usize, willingness: Willingness) {
         let wants = willingness.is_willing();
         *self.user(at) = if wants { UserOptions::eager() } else { UserOptions::idle() };
@@ -332,7 +332,8 @@ impl Cluster {
         self.telemetry = Some(Telemetry::new(make));
     }
 
-    /// Ends the process at `at`, if one runs. A write in progress may be lost or torn.
+    /// Crashes the process on the host with index `at`, if one runs. `death` decides whether its
+    /// peers see their connections close. A write in progress may be lost or torn.
     pub fn crash(&mut self, at: usize, death: Death) {
         let host = &mut self.hosts[at];
         if host.process.take().is_none() {
@@ -348,7 +349,7 @@ impl Cluster {
         }
     }
 
-    /// Kills the process at `at`, if one runs, and replaces its disk with an empty one.
+    /// Kills any process on the host with index `at`, and replaces its disk with an empty one.
     pub fn wipe(&mut self, at: usize) {
         self.crash(at, Death::Killed);
         self.hosts[at].disk.wipe();
@@ -371,7 +372,8 @@ impl Cluster {
         })
     }
 
-    /// Pauses the process at `at` for `duration`. Its inputs queue up until it resumes.
+    /// Pauses the process on the host with index `at` for `duration` of virtual time. Its inputs
+    /// queue up until it resumes. Does nothing if the process is down or already paused.
     pub fn pause(&mut self, at: usize, duration: Duration) {
         let Some(process) = &mut self.hosts[at].process else { return };
         if process.paused.is_none() {
@@ -408,7 +410,8 @@ impl Cluster {
         self.hosts[at].failed
     }
 
-    /// Delivers an input to the node at `at`: queued if it is paused, dropped if it is down.
+    /// Delivers `input` to the node on the host with index `at`. The input is queued if the process
+    /// is paused, and dropped if it is down.
     pub fn input(&mut self, at: usize, input: Input) {
         let Some(process) = &mut self.hosts[at].process else { return };
         match &mut process.paused {
@@ -417,7 +420,7 @@ impl Cluster {
         }
     }
 
-    /// Runs for `duration` of virtual time. Stops early at a violation.
+    /// Simulates `duration` of virtual time. Stops early if a protocol rule is violated.
     pub fn run_for(&mut self, duration: Duration) {
         let end = self.now + duration;
         self.run_while(end, |_| true);
@@ -426,8 +429,8 @@ impl Cluster {
         }
     }
 
-    /// Runs until `reached` returns true, for at most `limit` of virtual time, and returns whether
-    /// it did. Stops early at a violation.
+    /// Simulates until `reached` returns true, for at most `limit` of virtual time, and returns
+    /// whether it did. Stops early if a protocol rule is violated.
     pub fn run_until(
         &mut self,
         limit: Duration,

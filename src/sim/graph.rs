@@ -59,7 +59,7 @@ impl fmt::Display for Case {
     }
 }
 
-/// The condition that a node must meet to count as the leader of a case.
+/// The condition that a node must meet to count as the leader after a simulated partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
     /// A leader that holds a lease, after the leases of all former leaders have ended.
@@ -68,7 +68,7 @@ pub enum Wanted {
     Established,
 }
 
-/// The success criteria of a case.
+/// The success criteria of a partition scenario: how soon a leader must emerge, and for how long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
     /// The condition that a leader must meet.
@@ -87,7 +87,7 @@ impl Default for Rules {
     }
 }
 
-/// The result of running a [`Case`].
+/// The result of one simulated partition ([`Case`]): whether and when a lasting leader emerged.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Outcome {
     /// The time from the cut to a lasting leader, in election timeouts. About 0 if the old leader
@@ -104,19 +104,20 @@ pub struct Outcome {
 }
 
 impl Case {
-    /// Runs the case with the default [`Rules`].
+    /// Simulates this partition scenario, and judges its outcome by the default [`Rules`].
     #[must_use]
     pub fn run(&self) -> Outcome {
         self.run_by(&Rules::default())
     }
 
-    /// Runs the case with the given rules.
+    /// Simulates this partition scenario, and judges its outcome by the criteria in `rules`.
     #[must_use]
     pub fn run_by(&self, rules: &Rules) -> Outcome {
         Run::new(self, rules, Detail::Hash).outcome()
     }
 
-    /// Runs the case, and also returns its log from the cut on.
+    /// Simulates this partition scenario, and judges it by `rules`. Returns the outcome, and the
+    /// lines that were logged from the start of the partition on.
     #[must_use]
     pub fn tell(&self, rules: &Rules) -> (Outcome, Vec<String>) {
         let mut run = Run::new(self, rules, Detail::All);

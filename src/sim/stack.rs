@@ -109,7 +109,8 @@ pub fn operate(seed: u64, detail: Detail) -> (Report, Actions) {
     (report, actions)
 }
 
-/// Checks in a run without faults that a leader keeps its lease under load (rule V5).
+/// Simulates real electors without faults, and reports a violation if the leader loses its lease
+/// under load. `seed` decides all random choices, and `detail` sets how much is logged.
 ///
 /// An observer blocks for two lease grants at every event, messages take as long as `timing`
 /// permits, and the leader's loop is sometimes late.

@@ -40,7 +40,7 @@ use crate::types::NodeId;
 /// The prefix of output lines.
 const OUTPUT: char = '|';
 
-/// A parsed scenario script.
+/// A parsed scenario script: commands that drive a simulated cluster, and expectations to check.
 #[derive(Debug)]
 pub struct Story {
     setting: Setting,
@@ -138,20 +138,20 @@ impl Story {
         parse::story(file, text)
     }
 
-    /// Runs the story without producing output. Unmet expectations are not reported.
+    /// Simulates the script without output. Reports a violated rule, but no unmet expectation.
     #[must_use]
     pub fn run(&self) -> Outcome {
         runner::run(self)
     }
 
-    /// Runs the story, and returns the script with its output, and any failures.
+    /// Simulates the script. Returns its text with the output below each command, and any failures.
     #[must_use]
     pub fn tell(&self) -> Told {
         runner::run_with_output(self, |_| {})
     }
 
-    /// Like [`tell`](Self::tell), and gives each process its own observer, as
-    /// [`Cluster::observe`](super::Cluster::observe) does.
+    /// Simulates the script and returns its output and failures, like [`tell`](Self::tell). Each
+    /// process that starts gets its own observer, which `observers` creates from the node's name.
     #[must_use]
     pub fn tell_to<T: Observer + Propagator>(
         &self,

@@ -83,7 +83,7 @@ pub enum Bias {
 }
 
 impl Bias {
-    /// Every bias.
+    /// Every family of faults on which a simulated run can concentrate, including `Bias::None`.
     pub const ALL: [Bias; 6] =
         [Bias::None, Bias::Promises, Bias::Disks, Bias::Volatile, Bias::Losses, Bias::Pace];
 
@@ -91,7 +91,7 @@ impl Bias {
         matches!(self, Bias::Promises | Bias::Pace)
     }
 
-    /// The name of the bias on the command line, such as `promises`.
+    /// Returns the command-line name of this family of faults, such as `promises`.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -133,8 +133,8 @@ impl Report {
     }
 }
 
-/// Runs the chaos and healing phases of a seed with an observer for each process, as in
-/// [`Cluster::observe`]. No rule is checked: this is for testing exported telemetry.
+/// Simulates the faults that `seed` picks from the family `bias`, and the recovery from them, to
+/// test telemetry. `observers` creates an observer for each process. No rule is checked.
 pub fn observe<T: Observer + Propagator>(
     seed: u64,
     bias: Bias,
@@ -146,7 +146,8 @@ pub fn observe<T: Observer + Propagator>(
     let _ = swarm.chaos_and_heal(setup);
 }
 
-/// Returns a seed's run as a story script, which reproduces its events and any violation.
+/// Simulates the faults that `seed` picks from the family `bias`, and returns the run as the text
+/// of a scenario script, which reproduces its events and any violation of a rule.
 #[must_use]
 pub fn story(seed: u64, bias: Bias) -> String {
     let swarm = Swarm::run(seed, bias, Detail::Hash);

@@ -25,9 +25,9 @@ use crate::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
 
-/// The timeout for each event that a check expects.
+/// How long a transport conformance check waits for an expected event before it fails.
 pub const PATIENCE: Duration = Duration::from_secs(20);
-/// The names of the nodes that the checks use.
+/// The names of the three nodes in the test cluster of the transport conformance checks.
 pub const NODES: [&str; 3] = ["a", "b", "c"];
 
 /// A factory for the transports of a three-node test cluster.

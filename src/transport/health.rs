@@ -44,8 +44,8 @@ impl Health {
         self == Health::Serving
     }
 
-    /// The result for a liveness probe: `false` if a restart could help. Failed storage recovers
-    /// without a restart.
+    /// Whether a liveness probe should pass. It does while the member is serving, and also after a
+    /// storage failure, from which the member recovers without a restart.
     #[must_use]
     pub fn is_alive(self) -> bool {
         matches!(self, Health::Serving | Health::StorageFailed)

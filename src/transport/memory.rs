@@ -93,7 +93,7 @@ impl MemoryNetwork {
         MemoryNetwork { state: Arc::new(Mutex::new(state)), clock }
     }
 
-    /// Returns a transport for one run of a node. To restart the node, create another transport.
+    /// Returns a transport that connects `node` to this network. A restarted node needs a new one.
     #[must_use]
     pub fn transport(&self, node: &NodeId) -> MemoryTransport {
         MemoryTransport { network: self.clone(), node: node.clone(), start_id: Mutex::new(None) }
@@ -136,7 +136,7 @@ impl MemoryNetwork {
         self.change(|state| state.links.clear());
     }
 
-    /// Changes the faults of the link from `from` to `to`.
+    /// Calls `change` to edit the faults, such as delay and loss, of the link from `from` to `to`.
     pub fn shape(&self, from: &NodeId, to: &NodeId, change: impl FnOnce(&mut Link)) {
         self.change(|state| {
             let default = state.default_link.clone();
@@ -144,7 +144,8 @@ impl MemoryNetwork {
         });
     }
 
-    /// Changes the default link, which applies to every link that was not changed individually.
+    /// Calls `change` to edit the default faults, such as delay and loss. They apply to every link
+    /// that was not changed individually.
     pub fn shape_all(&self, change: impl FnOnce(&mut Link)) {
         self.change(|state| change(&mut state.default_link));
     }

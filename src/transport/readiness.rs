@@ -33,7 +33,7 @@ macro_rules! unready {
         pub enum Unready { $($(#[$doc])* $name,)* }
 
         impl Unready {
-            /// Every reason, in the order of precedence.
+            /// Every reason why a member is not ready. The first that applies is reported.
             pub const ALL: &[Unready] = &[$(Unready::$name,)*];
 
             /// Returns a stable, machine-readable name, such as `not_a_voter`.

@@ -152,7 +152,7 @@ impl Chains {
         ]
     }
 
-    /// Adds the counts of another run.
+    /// Adds each event sequence count of `other`, from another simulated run, to this one's.
     pub fn add(&mut self, other: &Chains) {
         self.three_leaders += other.three_leaders;
         self.rivals += other.rivals;

@@ -172,7 +172,7 @@ impl Cluster {
 
 // ---- connections ----
 impl Cluster {
-    /// Closes the outbound connection from `from` to `to`, as a TCP reset does. Both keep running.
+    /// Closes the connection from host index `from` to `to`, like a TCP reset. No process stops.
     pub fn reset(&mut self, from: usize, to: usize) {
         if let Some(process) = &self.hosts[from].process {
             let start_id = process.start_id;

@@ -12,7 +12,7 @@ impl Cluster {
         self.cut(b, a);
     }
 
-    /// Cuts one direction of a link: what `from` sends does not reach `to`.
+    /// Cuts one direction of a link: messages from host index `from` to host index `to` are lost.
     pub fn cut(&mut self, from: usize, to: usize) {
         self.link(from, to).cut = true;
     }
@@ -32,8 +32,8 @@ impl Cluster {
         }
     }
 
-    /// Makes each message take exactly `link` and each write exactly `write`, and ends all other
-    /// faults of links and disks. Cut links stay cut.
+    /// Makes each message take exactly `link` and each disk write exactly `write`, in the whole
+    /// cluster. Ends all other faults of links and disks, except that cut links stay cut.
     pub fn pace(&mut self, link: Duration, write: Duration) {
         for from in 0..self.len() {
             for to in 0..self.len() {

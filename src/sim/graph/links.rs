@@ -23,19 +23,20 @@ impl Graph {
         Graph { nodes: nodes.min(NODES_MAX), links: 0 }
     }
 
-    /// All `2^(n(n-1)/2)` graphs of `n` nodes whose links are two-way.
+    /// Returns every graph of `nodes` nodes whose links are all two-way: `2^(n(n-1)/2)` graphs.
     pub fn undirected(nodes: usize) -> impl Iterator<Item = Graph> {
         let pairs = pairs(nodes, false);
         (0..1_u64 << pairs.len()).map(move |code| Graph::of(nodes, &pairs, code))
     }
 
-    /// All `2^(n(n-1))` graphs of `n` nodes, including those with one-way links.
+    /// Returns every graph of `nodes` nodes, one-way links included: `2^(n(n-1))` graphs.
     pub fn directed(nodes: usize) -> impl Iterator<Item = Graph> {
         let pairs = pairs(nodes, true);
         (0..1_u64 << pairs.len()).map(move |code| Graph::of(nodes, &pairs, code))
     }
 
-    /// One graph of each isomorphism class, with the size of the class.
+    /// Groups the graphs of `nodes` nodes that differ only in node numbering, and returns one graph
+    /// of each group with the group's size. One-way links occur only if `directed` is true.
     #[must_use]
     pub fn classes(nodes: usize, directed: bool) -> Vec<(Graph, usize)> {
         let pairs = pairs(nodes, directed);
@@ -77,7 +78,7 @@ impl Graph {
         self.nodes
     }
 
-    /// Whether `from` can send to `to`.
+    /// Whether the graph has a link that delivers messages from node index `from` to `to`.
     #[must_use]
     pub fn has(&self, from: usize, to: usize) -> bool {
         self.links & bit(from, to) != 0

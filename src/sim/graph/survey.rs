@@ -6,7 +6,8 @@ use std::fmt;
 use super::{Case, Graph, HORIZON, Outcome};
 use crate::sim::run_parallel;
 
-/// Returns all scenarios for `graphs`: each old leader, with each set of stale followers.
+/// Returns every partition scenario for `graphs`, each of which gives the links that remain: one
+/// for each choice of the old leader and of the set of followers that lack its newest record.
 #[must_use]
 pub fn cases(graphs: &[Graph]) -> Vec<Case> {
     let mut cases = Vec::new();
@@ -78,7 +79,7 @@ impl fmt::Display for Failure {
 
 const FAILURES_MAX: usize = 20;
 
-/// Runs the cases on `jobs` threads, and summarizes them.
+/// Simulates the partition scenarios in `cases` on `jobs` threads, and summarizes the outcomes.
 ///
 /// `progress` receives the number of finished cases, and returns whether to continue. After a stop,
 /// only the cases before the first skipped one count.
@@ -87,7 +88,8 @@ pub fn survey(cases: &[Case], jobs: usize, progress: &dyn Fn(usize) -> bool) -> 
     Survey::of(cases, &outcomes)
 }
 
-/// Like [`survey()`], but runs each case with `run`, and returns the outcomes in case order.
+/// Calls `run` for each partition scenario on `jobs` threads, and returns the outcomes in order.
+/// `progress` receives the number finished, and returns `false` to skip those not yet started.
 pub fn outcomes(
     cases: &[Case],
     jobs: usize,
@@ -111,7 +113,7 @@ pub fn outcomes(
 }
 
 impl Survey {
-    /// Summarizes the outcomes. `outcomes[i]` belongs to `cases[i]`.
+    /// Summarizes simulated partition scenarios. `outcomes[i]` must be the result of `cases[i]`.
     #[must_use]
     pub fn of(cases: &[Case], outcomes: &[Outcome]) -> Survey {
         let mut survey = Survey {
@@ -176,7 +178,7 @@ impl Survey {
 }
 
 impl Spread {
-    /// Computes the percentiles of unsorted times. All are 0 if there are none.
+    /// Returns the median, 99th percentile and maximum of `times` (in any order), or 0s if empty.
     #[must_use]
     pub fn of(mut times: Vec<f64>) -> Spread {
         times.sort_unstable_by(f64::total_cmp);

@@ -116,12 +116,12 @@ impl fmt::Display for Schedule {
 pub struct Actions([u64; Action::ALL.len()]);
 
 impl Actions {
-    /// Returns the name and the count of each kind of action.
+    /// Returns each kind of simulated operator action by name, with how often it occurred.
     pub fn all(&self) -> impl Iterator<Item = (&'static str, u64)> {
         Action::ALL.into_iter().map(Action::name).zip(self.0)
     }
 
-    /// Adds the counts of another run.
+    /// Adds each operator action count of `other`, from another simulated run, to this one's.
     pub fn add(&mut self, other: &Actions) {
         self.0.iter_mut().zip(other.0).for_each(|(sum, count)| *sum += count);
     }

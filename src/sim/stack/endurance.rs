@@ -46,7 +46,7 @@ impl Surroundings {
     }
 }
 
-/// The result of an [`endure`] run.
+/// The needless elections and other measurements of a simulation without crashes ([`endure`]).
 #[derive(Debug, Clone)]
 pub struct Endurance {
     /// The number of elections after the first. All were needless, since no member crashed.

@@ -21,7 +21,8 @@ pub fn shrink(seed: u64, runs: usize) -> Option<String> {
     shrink_plan(seed, Plan::draw(seed), runs)
 }
 
-/// Like [`shrink`], for a failing seed of [`operate`](super::operate). Also drops its actions.
+/// Minimizes a failing seed of [`operate`](super::operate) by dropping faults, options and operator
+/// actions, in at most `runs` runs. Returns a report, or `None` if the seed violates no rule.
 #[must_use]
 pub fn shrink_operated(seed: u64, runs: usize) -> Option<String> {
     shrink_plan(seed, Plan::operated(seed), runs)

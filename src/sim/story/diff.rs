@@ -7,8 +7,8 @@ const LINES_MAX: usize = 40;
 const PAIRS_MAX: usize = 4_000_000;
 
 impl Told {
-    /// Returns a line diff from `text` to this output, of at most 40 lines; empty if they are
-    /// equal.
+    /// Compares `text`, the expected output of the script, with the actual output. Returns at most
+    /// 40 differing lines, or none if the two are equal.
     ///
     /// Each entry starts with a line number of `text`. `-` marks a line of `text`, and `+` a line
     /// of the output.

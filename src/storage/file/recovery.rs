@@ -82,9 +82,10 @@ fn read_file(path: &Path) -> Result<Slot, StorageError> {
     }
 }
 
-/// Returns the state that recovery would write in place of `slot`, a stored state from [`read`]. It
-/// lists this member alone, at a term above `fence_floor` (the highest fencing token known to be
-/// used) and all earlier terms, in a range that no other member's recovery uses.
+/// Returns the state that disaster recovery would write in place of `slot`, a state from [`read`].
+/// The new state lists the disk's owner as the only member. Its term is above all earlier terms and
+/// `fence_floor` (the highest fencing token known to be used), in a range of terms that no other
+/// member's recovery uses.
 ///
 /// # Errors
 /// [`StorageError::Other`] if the state has no record, if its record does not list this member, or
@@ -122,7 +123,8 @@ fn own_record(slot: &Slot) -> Result<&Record, &'static str> {
     }
 }
 
-/// A checked but unwritten recovery, which makes a disk's owner the only member of its groups.
+/// A planned recovery from the permanent loss of a majority of disks. Applying it makes the owner
+/// of a data directory the only member of the chosen election groups. Until then nothing changes.
 #[derive(Debug, Clone)]
 pub struct Plan {
     directory: PathBuf,
@@ -178,7 +180,8 @@ impl Plan {
         &self.changes
     }
 
-    /// Returns each skipped group, with a reason phrased to follow "this member".
+    /// Returns each election group that this recovery leaves unchanged, with the reason as a phrase
+    /// such as "is not a member of the group: it was removed".
     #[must_use]
     pub fn skipped(&self) -> &[(GroupId, &'static str)] {
         &self.skipped

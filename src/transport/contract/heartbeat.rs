@@ -10,8 +10,9 @@ use crate::message::{CallError, Reply, Request, RequestBody};
 use crate::transport::{HeartbeatSender, PendingHeartbeat, Transport};
 use crate::types::{NodeId, Time};
 
-/// Wraps `request` for a test of [`Transport::send_heartbeat`], with a future of its outcome. That
-/// is `None` if the transport dropped the heartbeat, to have it resent through [`Transport::call`].
+/// Returns `request` as a heartbeat to pass to [`Transport::send_heartbeat`] in a test, and a
+/// future of the reply or error that the transport reports. The future yields `None` if the
+/// transport drops the heartbeat, which asks for a resend through [`Transport::call`].
 pub fn heartbeat(
     request: Request,
 ) -> (PendingHeartbeat, impl Future<Output = Option<Result<Reply, CallError>>> + Send) {

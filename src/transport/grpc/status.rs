@@ -44,8 +44,8 @@ pub(super) async fn read_body(mut body: Incoming, len_max: usize) -> io::Result<
     Ok(read)
 }
 
-/// Fetches a member's status for `group`, or for its first group. `address` is that of the members'
-/// port, and `limit` is the timeout.
+/// Fetches the status of the member that listens for its peers at `address`, within the timeout
+/// `limit`. `group` selects the election group, and `None` means the member's first group.
 ///
 /// # Errors
 /// [`CallError`] if the request fails or is refused, or the server does not serve `/status`.
@@ -64,8 +64,8 @@ pub async fn ask(
     serde_json::from_slice(&answer).map_err(|error| CallError::Malformed(error.to_string()))
 }
 
-/// Sends an admin command for `group`, or for the member's first group, and returns the member's
-/// success message. `limit` is the timeout.
+/// Sends the admin command `order` to the member at `address`, within the timeout `limit`, and
+/// returns its success message. A `group` of `None` means the member's first election group.
 ///
 /// # Errors
 /// [`OrderError`] if the call fails or the member refuses the command.
