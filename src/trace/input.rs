@@ -50,7 +50,7 @@ impl<E: Evidence + ?Sized> Evidence for &E {
     }
 }
 
-/// Reads journals and exported spans into [`Record`]s.
+/// Reads journals and exported spans into [`Record`](super::Record)s.
 ///
 /// One reader for all files of a cluster: it remembers names, and how the clock of each node relates
 /// to the wall clock, so that the older part of a journal helps to read the newer one.

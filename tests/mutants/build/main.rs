@@ -49,8 +49,10 @@ fn main() -> io::Result<()> {
     for (path, text) in sources {
         let path = copy.join(path);
         fs::create_dir_all(path.parent().unwrap_or(&copy))?;
-        // `include!` takes no inner documentation.
-        let text = if path.ends_with("src/lib.rs") { text.replace("//!", "//") } else { text };
+        // `include!` takes no inner documentation or attributes.
+        let is_root = path.ends_with("src/lib.rs");
+        let text =
+            if is_root { text.replace("//!", "//").replace("\n#![", "\n// #![") } else { text };
         fs::write(path, text)?;
     }
     Ok(())
