@@ -243,6 +243,17 @@ pub enum RequestBody {
 }
 
 impl Request {
+    /// Returns the leader and term that this request declares to have handed over, if any.
+    pub(crate) fn ended_leadership(&self) -> Option<(&NodeId, Term)> {
+        match &self.body {
+            RequestBody::Resign | RequestBody::TimeoutNow => Some((&self.from.node, self.term)),
+            RequestBody::RequestVote { transfer: Some((leader, term)), .. } => {
+                Some((&leader.node, *term))
+            }
+            _ => None,
+        }
+    }
+
     /// Whether this is a heartbeat: an `AppendEntries` without a log entry (record).
     #[must_use]
     pub fn is_heartbeat(&self) -> bool {

@@ -104,7 +104,7 @@ pub enum ReportKind {
         reason: HandoverReason,
     },
     /// This member's leader has given up leadership, and has sent the reason. Only the built-in
-    /// transports carry it, and in a transfer only to the successor.
+    /// transports carry it.
     #[non_exhaustive]
     HandoverReceived {
         /// The former leader.

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 use super::{AdminService, HandleError, HealthCell, HealthWatch};
 use crate::clock::Clock;
-use crate::message::{Reply, Request, RequestBody};
+use crate::message::{Reply, Request};
 use crate::node::Input;
 use crate::observer::{DriverGauges, HandoverNote, Traffic};
 use crate::types::{GroupId, NodeId, Term, TraceContext};
@@ -50,7 +50,7 @@ pub struct Inbox {
     handler: Arc<HandlerSlot>,
     /// The addresses of added or moved members, which this member's requests carry.
     addresses: Arc<Mutex<Bytes>>,
-    /// Each group's newest planned change of leader by this member: the term it ends, and why.
+    /// Each group's newest planned change of leader: the term it ends, and why.
     handovers: Arc<Mutex<BTreeMap<GroupId, (Term, HandoverNote)>>>,
 }
 
@@ -214,19 +214,17 @@ impl Inbox {
         (!text.is_empty()).then(|| text.clone())
     }
 
-    /// Sets the reason that this member's `Resign` and `TimeoutNow` requests of `term` carry.
+    /// Sets the reason that this member's requests carry if they end the leadership of `term`.
     pub(crate) fn set_handover(&self, group: GroupId, term: Term, note: HandoverNote) {
         self.handovers.lock().unwrap_or_else(PoisonError::into_inner).insert(group, (term, note));
     }
 
     /// Returns the reason to send with `request`, if it ends a leadership.
     pub(super) fn handover_of(&self, request: &Request) -> Option<HandoverNote> {
-        if !matches!(request.body, RequestBody::Resign | RequestBody::TimeoutNow) {
-            return None;
-        }
+        let (_, ended) = request.ended_leadership()?;
         let handovers = self.handovers.lock().unwrap_or_else(PoisonError::into_inner);
         let (term, note) = handovers.get(&request.from.group)?;
-        (*term == request.term).then_some(*note)
+        (*term == ended).then_some(*note)
     }
 
     /// Queues or refuses a request without waiting. The outcome goes to `reply`.

@@ -91,7 +91,11 @@ pub(crate) async fn a_stall_counts_from_the_last_progress_until_the_next() {
 
 #[tokio::test]
 pub(crate) async fn the_survivors_know_why_their_leader_handed_over() {
-    for cause in ["work_failed", "work_stalled", "planned"] {
+    for (cause, ending) in [
+        ("work_failed", "work failed"),
+        ("work_stalled", "work stalled"),
+        ("planned", "handed over (shutdown)"),
+    ] {
         let directory = tempfile::tempdir().expect("a directory");
         let (exported, file) = (Exported::default(), |at| directory.path().join(format!("{at}")));
         let build = |at, builder: ElectorBuilder| {
@@ -120,20 +124,25 @@ pub(crate) async fn the_survivors_know_why_their_leader_handed_over() {
         drop(next);
         stop(&electors).await;
 
-        let (mut journals, mut spans) = (Histories::lean(), Histories::lean());
-        for &at in &others {
-            file(at).read(&mut Reader::new(), &mut |read| journals.add(read.expect("a line")));
+        // Each survivor's journal alone, and the spans of both.
+        let mut readings = [(); 3].map(|()| Histories::lean());
+        for (histories, &at) in readings.iter_mut().zip(&others) {
+            file(at).read(&mut Reader::new(), &mut |read| histories.add(read.expect("a line")));
         }
         exported.all().read(&mut Reader::new(), &mut |read| {
             let record = read.expect("a span");
             if *record.who.node != *format!("n{leader}") {
-                spans.add(record);
+                readings[2].add(record);
             }
         });
-        for histories in [journals, spans] {
-            let review = review(&histories.finish()[0], Wanted::Term(term)).expect("a term");
+        for history in readings.map(|histories| histories.finish().remove(0)) {
+            let review = review(&history, Wanted::Term(term)).expect("a term");
             assert_eq!(review.to_json()["cause"]["cause"], cause, "{review}");
             assert!(review.brief().contains(&format!("n{leader} gave up leadership")), "{review}");
+            assert_eq!(
+                history.eras().iter().rfind(|era| era.term < term).unwrap().ending(),
+                ending
+            );
         }
     }
 }

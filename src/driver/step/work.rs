@@ -136,20 +136,24 @@ impl GroupMut<'_> {
         self.io.inbox.set_handover(self.group.id.clone(), term, note);
     }
 
-    /// Reports the reason that came with a request, if the current leader sent it. Call before the
-    /// step, in which this node forgets that leader.
+    /// Reports the reason that came with a request, if it is about the current leader. Call before
+    /// the step, in which this node forgets that leader.
     pub(in crate::driver) fn report_received_handover(
         &mut self,
         request: &Request,
         peer: Option<&NodeId>,
-        HandoverNote { reason, has_stalled }: HandoverNote,
+        note: HandoverNote,
     ) {
-        let (node, from) = (&self.group.node, &request.from.node);
-        if (node.leader(), node.term()) == (Some(from), request.term)
-            && request.from.cluster_hash == node.identity().cluster_hash
-            && peer.is_none_or(|peer| peer == from)
+        let (node, sender) = (&self.group.node, &request.from);
+        if let Some((leader, term)) = request.ended_leadership()
+            && (node.leader(), node.term()) == (Some(leader), term)
+            && sender.cluster_hash == node.identity().cluster_hash
+            && peer.is_none_or(|peer| *peer == sender.node)
         {
-            self.report(ReportKind::HandoverReceived { from: from.clone(), reason, has_stalled });
+            // A successor passes the reason on with its vote requests.
+            self.io.inbox.set_handover(self.group.id.clone(), term, note);
+            let HandoverNote { reason, has_stalled } = note;
+            self.report(ReportKind::HandoverReceived { from: leader.clone(), reason, has_stalled });
         }
     }
 

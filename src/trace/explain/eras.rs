@@ -41,6 +41,8 @@ pub struct Era {
     pub is_told: bool,
     /// The reason for its handover: `drain`. The last release (b7a8ccd) records none.
     pub(super) handover: Option<Name>,
+    /// That reason as a follower received it, and whether the work had stalled.
+    pub(super) received_handover: Option<(Name, bool)>,
     pub(super) runs: Runs,
     /// The latest time at which its work may still have run.
     pub(super) may_work_until: Moment,
@@ -75,6 +77,7 @@ impl Era {
             last_contact: None,
             is_told: false,
             handover: None,
+            received_handover: None,
             runs: Runs::default(),
             may_work_until: since,
             lasted: None,
@@ -178,8 +181,13 @@ impl Era {
                 (_, Some(reason)) if reason != end => format!("{} ({})", plain(end), plain(reason)),
                 _ => plain(end),
             },
-            (None, Some(_)) if self.is_gone => "process exited".to_owned(),
-            (None, Some(_)) => "stopped responding".to_owned(),
+            (None, Some(_)) => match &self.received_handover {
+                Some((_, true)) => "work stalled".to_owned(),
+                Some((reason, _)) if *reason == "failure" => "work failed".to_owned(),
+                Some((reason, _)) => format!("handed over ({})", plain(reason)),
+                None if self.is_gone => "process exited".to_owned(),
+                None => "stopped responding".to_owned(),
+            },
             (None, None) => "still leader at the end of the evidence".to_owned(),
         }
     }
@@ -334,6 +342,11 @@ impl<'h> EraBuilders<'h> {
         match &event.record.fact {
             Fact::VoteCast { ballot: Ballot::Vote, granted: true, term, .. } => {
                 self.voted.insert(*term);
+            }
+            Fact::HandoverReceived { from, reason, has_stalled } => {
+                let Some(term) = event.record.term else { return };
+                let era = &mut self.builder(term, from, event.at).era;
+                era.received_handover = Some((reason.clone(), *has_stalled));
             }
             Fact::CollectiveState { status: Some(status), .. } => {
                 let Some((term, failure)) = Runs::failure_in_status(status) else { return };

@@ -84,21 +84,17 @@ impl<'h> IncidentContext<'h> {
     /// Uses the reason that the leader sent to a follower, if its own records lack the handover.
     fn received_handover_finding(&self, node: &Name) -> Option<Finding> {
         let era = self.before.filter(|era| era.leader == *node && era.end.is_none())?;
-        let mut of_term = self.events.iter().filter(|event| event.record.term == Some(era.term));
-        let (by, reason, has_stalled) = of_term.find_map(|event| match &event.record.fact {
-            Fact::HandoverReceived { from, reason, has_stalled } if from == node => {
-                Some((event.node(), reason, *has_stalled))
-            }
-            _ => None,
-        })?;
+        let (reason, has_stalled) = era.received_handover.as_ref()?;
         let (cause, why) = match &**reason {
-            "failure" if has_stalled => (Cause::WorkStalled, "its work stalled".to_owned()),
+            "failure" if *has_stalled => {
+                (Cause::WorkStalled, "its work stalled, for a time that the gap omits".to_owned())
+            }
             "failure" => (Cause::WorkFailed, "its work failed".to_owned()),
             // The disk may be slow or failed.
             "storage" => return None,
             other => (Cause::Planned, describe_handover(other)),
         };
-        let text = format!("{node} gave up leadership ({why}), as it told {by}");
+        let text = format!("{node} gave up leadership ({why}), and its own records are missing");
         Some(self.finding(cause, &[node], text))
     }
 
