@@ -94,8 +94,9 @@ impl Task {
         Task::recall_from(id, &BTreeMap::from([("traceparent".to_owned(), traceparent.to_owned())]))
     }
 
-    /// Restores an announced task from the headers that [`inject`](Task::inject) wrote to `stored`:
-    /// `traceparent`, `tracestate` and baggage. Fencing tokens in the baggage are dropped.
+    /// Rebuilds the task with this `id` from the headers that [`inject`](Task::inject) wrote to
+    /// `stored`, so that its next steps join its trace. Without those headers it has no trace
+    /// context. Fencing tokens in the baggage are dropped.
     pub fn recall_from(id: impl Into<String>, stored: &impl Carrier) -> Task {
         Task::new(id.into(), Sender::of(stored).without_fences())
     }

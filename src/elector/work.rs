@@ -27,12 +27,13 @@ impl Elector {
     /// Runs `work` each time this node becomes leader. Returns when a run of `work` ends by itself
     /// while this node still leads.
     ///
-    /// The work runs in the caller's task, and needs to be neither `Send` nor `'static`. It begins
-    /// once this node may lead. When leadership is lost or given up, its [`Leadership::token`] is
-    /// cancelled. If it has not returned shortly before the lease ends, or at the drain limit, it
-    /// is dropped. Then the node steps down, and the call waits again. The work of one term always
-    /// ends before that of the next begins. Dropping this future, or a panic in the work, drops the
-    /// work first and then resigns. After a panic the member is not ready
+    /// The work runs in the caller's task, and needs to be neither `Send` nor `'static`. By default
+    /// it begins once the leases of all former leaders have ended (the builder's `start_when`).
+    /// When leadership is lost or given up, its [`Leadership::token`] is cancelled. It is dropped
+    /// if it has not returned shortly before the lease ends, or within the builder's `drain_limit`.
+    /// Then the node steps down, and the call waits again. The work of one term always ends before
+    /// that of the next begins. Dropping this future, or a panic in the work, drops the work first
+    /// and then resigns. After a panic the member is not ready
     /// ([`Unready::WorkPanicked`](super::Unready::WorkPanicked)) until a call waits for leadership
     /// again.
     ///
@@ -44,22 +45,22 @@ impl Elector {
     /// `false`, the fence protects what the work writes, and the overrun is logged.
     ///
     /// If the work returns `Ok` while this node leads, it has finished: the node resigns, and this
-    /// returns once the others are notified, or after [`FAREWELL_MAX`](super::FAREWELL_MAX). Work
-    /// that has resigned or requested a transfer has not finished. An error after leadership was
-    /// lost is only logged, and the call waits again, unless it is [`GiveUp`]. An error while this
-    /// node leads is a [failure](crate::guide::work#failures): the next willing member takes over.
+    /// returns once the others are notified, or after [`FAREWELL_MAX`](super::FAREWELL_MAX). If the
+    /// work returns after it has resigned or transferred leadership, the call waits to lead again.
+    /// So it does after an error that follows the loss of leadership, except [`GiveUp`]. An error
+    /// while it leads is a [failure](crate::guide::work#failures): the next willing member takes over.
     ///
     /// **After this has returned, the member is not willing to lead:** it votes, campaigns last,
     /// and hands leadership to any member that is willing. Call this again, or shut down.
     ///
     /// Every call that ends leadership waits for the work, and this future alone polls the work. So
-    /// await [`Elector::shutdown`] beside this future (`join!`, or another task), never in its
-    /// place. [`Elector::while_leader_until`] does that for you, and also restarts work that has
-    /// failed.
+    /// await [`Elector::shutdown`] beside this future (`join!`, or another task): while this future
+    /// is not polled, the work cannot finish. [`Elector::while_leader_until`] does that for you,
+    /// and also restarts work that has failed.
     ///
     /// # Errors
     /// [`LeadError::Work`] with the error that the work returned while this node led, or with
-    /// [`GiveUp`]; it has resigned. [`LeadError::Stopped`].
+    /// [`GiveUp`]: the node has resigned. [`LeadError::Stopped`] if the elector has shut down.
     pub async fn while_leader<F, Fut>(&self, mut work: F) -> Result<(), LeadError>
     where
         F: FnMut(Leadership) -> Fut,

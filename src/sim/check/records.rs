@@ -1,6 +1,8 @@
 //! Checks the *record*, the single replicated log entry, which holds the membership: rules L1 to
 //! L6, A1, D2 and S13 of `src/properties.md`. A node may vote only from an *admitted* disk, which a
-//! committed record lists. A leader is *exclusive* once no other node can act as leader.
+//! committed record lists; the node then stores `votes_above`, the term (*floor*) above which it
+//! may vote. A node *adopts* a record if it takes it from a refused vote, not from a leader. A
+//! leader is *exclusive* once no other can act as leader. A `usize` is the index of a host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,6 +31,7 @@ pub(crate) struct Records {
     committed: BTreeSet<RecordId>,
     /// The record with which each leader was elected.
     elected_with: BTreeMap<Term, RecordId>,
+    /// The record that each host has adopted most recently.
     adopted: BTreeMap<usize, RecordId>,
     /// The non-voters that have acknowledged a heartbeat: leader, term, non-voter and its disk.
     non_voters: BTreeSet<(usize, Term, NodeId, DiskId)>,
@@ -39,6 +42,7 @@ impl Records {
         self.committed.len()
     }
 
+    /// Call after a backup of the disk was restored: its record may then be older than before.
     pub(crate) fn forget(&mut self, name: &NodeId, disk: DiskId) {
         self.newest_held.remove(&(name.clone(), disk));
     }

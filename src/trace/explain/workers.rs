@@ -55,8 +55,9 @@ impl WorkerStates {
         self.records.values().filter_map(|records| records.keys().next_back()).copied().max()
     }
 
-    /// Returns the state that each worker had published at the time `at`. `end` is the time at
-    /// which the input ends: a worker that had stopped repeating its state by then has no state.
+    /// Returns the state that each worker had published at the time `at`. A running worker
+    /// republishes at a fixed interval. If none of its records follows within two intervals, up to
+    /// `at` or after its last record up to `end` (the end of the input), its `state` is `None`.
     #[must_use]
     pub fn at(&self, at: Moment, end: Moment) -> Vec<WorkerState> {
         let mut by_agent: BTreeMap<&Name, Vec<(&Name, WorkerState)>> = BTreeMap::new();
