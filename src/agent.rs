@@ -268,8 +268,8 @@ impl Agent {
         span
     }
 
-    /// Records `text` on `span`, redacted by the rule given to `recording`, as the JSON that the
-    /// GenAI conventions require. Text that has that shape already is not wrapped again.
+    /// Records `text` on `span` as the JSON that the GenAI conventions require, after the rule of
+    /// `recording` has redacted it. Without a rule it does nothing. JSON of this shape is kept:
     ///
     /// | content | shape | other text becomes |
     /// |---|---|---|
@@ -278,9 +278,9 @@ impl Agent {
     /// | `Instructions` | parts: `[{"type": "text", "content": ..}]` | one part |
     /// | `Arguments`, `Result` | an object | `{"value": ..}` |
     ///
-    /// The finish reason is `unknown`; [`answered`](Agent::answered) states one. Under
-    /// `OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT` or `OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT` the texts are
-    /// shortened, so that the JSON stays valid. A limit below about 100 leaves no room for a message.
+    /// An answer's finish reason is `unknown` unless you use [`answered`](Agent::answered). Texts
+    /// are cut inside the JSON to fit `OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT` or
+    /// `OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT`. A limit below about 100 leaves no room for a message.
     pub fn said(&self, span: &Span, content: Content, text: &str) {
         self.record(span, content, text, content::UNKNOWN);
     }

@@ -242,16 +242,16 @@ impl Elector {
     /// Stops this member: asks its leader-only code (the work) to end, waits for that while still
     /// sending heartbeats, hands over, closes the port, releases the storage, and then returns.
     ///
-    /// The work must still be polled meanwhile; otherwise this waits until the drain limit, and a
-    /// log line says why. A `select!` between `while_leader` and a signal that calls this in its
-    /// other branch does not poll it: use [`Elector::while_leader_until`].
+    /// Keep polling the work meanwhile, or this call waits until the drain limit and logs why. A
+    /// `select!` that calls `shutdown` in one branch no longer polls `while_leader` in the other:
+    /// use [`Elector::while_leader_until`] instead.
     ///
-    /// Work that does not end, and a pending write, delay this until the drain limit and two
-    /// election timeouts at most. After that, connections and a write that hang have two seconds
-    /// each, and are then abandoned: the storage stays locked for as long as its write hangs.
+    /// This call waits for the work and for a pending storage write for at most the drain limit
+    /// plus two election timeouts. Open connections and a hung write then get two seconds each
+    /// before they are abandoned. The storage stays locked for as long as its write hangs.
     ///
-    /// Inside the work of [`Elector::while_leader`] this does not wait for that work, but returns
-    /// at once. The work should return then; outside of it, [`Elector::stopped`] waits for the end.
+    /// If the work of [`Elector::while_leader`] itself calls this, the call returns at once, and
+    /// the work should then return. Other code can wait for the end with [`Elector::stopped`].
     pub async fn shutdown(&self) {
         self.shared.is_leaving.store(true, Ordering::Relaxed);
         self.shared.handle.send(Command::Shutdown);

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::instruments::{Instruments, instruments};
 
-/// The number of open tasks, exported as `agent.tasks.open`. The leader keeps one while it leads:
-/// dropping it subtracts its count from the metric.
+/// The number of open tasks, exported as the metric `agent.tasks.open`. Keep a `Backlog` for as
+/// long as this member leads: dropping it subtracts its count from the metric.
 ///
 /// ```
 /// use hustings::agent::Backlog;

@@ -51,19 +51,19 @@ const NEWEST: &str = "raft-fence";
 /// # When the leader changes
 /// A newer leader's requests wait until the handlers for the former one have returned.
 ///
-/// - Request bodies that those handlers have not finished reading fail, so a frozen sender delays
-///   nobody. This needs axum's `Body`; with another body type the newer leader gets 503.
-/// - A handler runs to its end even if its client disconnects or an outer layer times out, because a
-///   write that it awaits may go on when it is dropped. A handler that can wait for long should watch
-///   [`Superseded`]: one that never returns blocks all later leaders.
-/// - Put timeout layers outside this one. A timeout inside it drops the handler, and the write is no
-///   longer ordered.
+/// - Those handlers get an error if they are still reading a request body, so a frozen sender
+///   delays nobody. This needs axum's `Body`; with another body type the newer leader gets 503.
+/// - A handler runs to its end even if its client disconnects or an outer layer times out, because
+///   dropping it might not stop its write. A slow handler should watch [`Superseded`]: one that
+///   never returns blocks all later leaders.
+/// - Put timeout layers outside this one. A timeout inside it drops the handler, whose write may
+///   then take effect after those of the newer leader.
 ///
 /// The layer does not cover writes after the handler has returned, or fences that another replica
 /// has seen: for that, keep the fence with the data ([`Fence::ENTER_SQL`]). To keep the fence
 /// across restarts, see [`store_with`](FenceLayer::store_with).
 ///
-/// The header proves nothing about its sender. Authenticate that first.
+/// Any client can forge a fence, so authenticate requests before they reach this layer.
 #[derive(Debug, Clone)]
 pub struct FenceLayer {
     cluster: Arc<str>,
@@ -144,9 +144,9 @@ impl FenceLayer {
         FenceLayer { store: Some(Arc::new(Store::new(store))), ..self }
     }
 
-    /// Replaces the newest fence in this layer and all its clones, after a wrong one has locked the
-    /// real leader out. Stop whatever sent it first, and pass the current leader's fence: a lower
-    /// number lets former leaders in again. The fence of the next request that is admitted is stored.
+    /// Replaces the newest fence in this layer and its clones, after too high a fence has locked
+    /// the real leader out. First stop its sender, then pass the current leader's fence: a lower
+    /// one admits former leaders. `store_with` saves the fence of the next admitted request.
     pub fn reset(&self, newest: u64) {
         self.admission.reset(newest);
     }

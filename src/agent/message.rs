@@ -12,10 +12,10 @@ use crate::elector::{Carrier, Fence, LinkOutcome};
 use crate::telemetry;
 use crate::types::{ClusterId, GroupId, TraceContext};
 
-/// Injects a span's context into a message, so that the receiver's span can be its child:
-/// `traceparent`, `tracestate` and the span's baggage. Other headers stay. A leader adds its fence
-/// by [`Leadership::inject`](crate::elector::Leadership::inject), before or after: a fence that is
-/// already in the message is never replaced by one that the span inherited from its [`Sender`].
+/// Writes a span's `traceparent`, `tracestate` and baggage into a message, so that the receiver's
+/// span can be its child. Other headers stay. A leader can add its fencing token before or after
+/// this call, with [`Leadership::inject`](crate::elector::Leadership::inject): a token in the
+/// message is never replaced by one that the span inherited from its [`Sender`].
 ///
 /// ```
 /// use hustings::agent::{Agent, Sender, inject};
@@ -39,10 +39,10 @@ pub struct Sender {
 }
 
 impl Sender {
-    /// Reads HTTP headers, the attributes of a queue's message, or `_meta` of the Model Context
-    /// Protocol. Several pairs of one name are one list. Members of `tracestate` and `baggage`
-    /// that are invalid or beyond W3C's limits are left out, and so is a `tracestate` without a valid
-    /// `traceparent`.
+    /// Reads the trace context and baggage from HTTP headers, a queue message's attributes, or
+    /// `_meta` of the Model Context Protocol. The values of a repeated header are joined by commas.
+    /// Entries of `tracestate` and `baggage` that are invalid or beyond W3C's limits are left out,
+    /// and so is a `tracestate` without a valid `traceparent`.
     pub fn of(message: &impl Carrier) -> Sender {
         let text = |name| message.get(name).unwrap_or_default();
         let context = TraceContext::from_traceparent(&text("traceparent")).unwrap_or_default();

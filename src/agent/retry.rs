@@ -73,17 +73,17 @@ impl Task {
     /// Runs a step like [`run`](Task::run), unless it is waiting out a backoff, and counts its
     /// failures. It never sleeps, so other tasks can run meanwhile.
     ///
-    /// An error or a panic of the step is logged, and is the task's problem: the leader goes on.
-    /// The count is part of the serialized task, so it survives a failover if you store the task
-    /// after [`Attempt::Failed`]. An attempt that loses its leader is not counted.
-    /// [The guide](crate::guide::agents) has a whole loop.
+    /// If the step fails or panics, that is logged and returned as `Ok`, so the leader can go on.
+    /// The failure count survives a failover if you store the task after [`Attempt::Failed`]. An
+    /// attempt that is interrupted by the end of the leadership is not counted. [The
+    /// guide](crate::guide::agents) has a whole loop.
     ///
     /// # Errors
-    /// The leadership is over, so return the error from the work. It is a [`StepError`](super::StepError), an
-    /// [`OutdatedFence`](crate::elector::OutdatedFence) or a
-    /// [`LossCause`](crate::elector::LossCause), or an error of the step that has one as its source.
-    /// Have the step return [`StepError::FenceRefused`](super::StepError::FenceRefused) if your
-    /// store refuses its fence.
+    /// Fails only if the leadership is over; return the error from your leader-only code. It is, or
+    /// has as a source, a [`StepError`](super::StepError), a
+    /// [`LossCause`](crate::elector::LossCause) or an
+    /// [`OutdatedFence`](crate::elector::OutdatedFence). If your store refuses the step's fence,
+    /// have the step return [`StepError::FenceRefused`](super::StepError::FenceRefused).
     pub async fn attempt<T, F>(
         &self,
         lead: &Leadership,

@@ -77,8 +77,8 @@ impl Task {
     /// an error status unless that returns `Ok`: `error.type` is `error`, `lease_lost`,
     /// `fence_refused`, `stopped`, `dropped` or `panic`. The error's text is not recorded.
     ///
-    /// If the work returns a step's error, the next leader runs the step again, without a limit.
-    /// For a step that can fail, use [`attempt`](Task::attempt).
+    /// If your leader-only code returns the step's error, the next leader runs the step again, with
+    /// no limit on retries. For a step that can fail, use [`attempt`](Task::attempt).
     ///
     /// ```no_run
     /// # use hustings::{BoxError, Leadership, agent::Task, elector::Fence};

@@ -7,8 +7,8 @@ use crate::elector::Leadership;
 impl Task {
     /// Records in the trace that the leader `lead` continues this stored task; it runs no step.
     /// Call it before the steps, each time you load the task. Once per task and term, it records
-    /// the span `task.resume`, and the leaderless time as `task.wait`: from this member's last
-    /// contact with the former leader, or its resignation, until this node's leader-only code
+    /// the spans in the table. `task.wait` covers the time without a leader: from the former
+    /// leader's resignation or last contact with this member until this member's leader-only code
     /// began.
     ///
     /// | the task was announced | `task.resume` | `task.wait` |
@@ -19,8 +19,8 @@ impl Task {
     /// | before all members restarted | yes | no: the time is unknown |
     /// | at an unknown time | if there was a former leader | no, and a warning says so once |
     ///
-    /// A deserialized task knows when it was announced. After [`recall`](Task::recall), say it with
-    /// [`announced_at`](Task::announced_at).
+    /// A task is announced when `Task::announce` creates it, and serde preserves that time. After
+    /// [`recall`](Task::recall), set it with [`announced_at`](Task::announced_at).
     pub fn take_over(&self, lead: &Leadership) {
         let takeover = lead.takeover();
         let Some(&(began, began_at)) = takeover.work_began.get() else { return };

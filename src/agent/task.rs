@@ -46,8 +46,9 @@ use crate::{clock, telemetry};
 /// # }
 /// ```
 ///
-/// [`award`](Task::award), [`answered`](Task::answered), [`resume`](Task::resume) and
-/// [`waited`](Task::waited) are the parts of those calls, for steps that are not one future.
+/// If a step is not one future, record it with [`award`](Task::award) and
+/// [`answered`](Task::answered) instead of `run`. [`resume`](Task::resume) and
+/// [`waited`](Task::waited) record the spans of `take_over` by hand.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(try_from = "Stored", into = "Stored")]
 pub struct Task {

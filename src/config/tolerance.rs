@@ -18,12 +18,12 @@ const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
 impl Timing {
     /// Returns a timing with which a leader keeps its lease through a `pause` of its own process,
-    /// its followers or the network. Elections are as quick as by default.
-    /// [`ElectorBuilder::tolerate_pauses`](crate::ElectorBuilder::tolerate_pauses) uses it.
+    /// its followers or the network. Votes take no longer than by default, but election timeouts
+    /// do. [`ElectorBuilder::tolerate_pauses`](crate::ElectorBuilder::tolerate_pauses) uses it.
     ///
-    /// The heartbeat interval is an eighth of the pause, between 50 and 250 ms. The promise and the
-    /// shortest election timeout cover the pause, a heartbeat interval before it, a new connection
-    /// and a repeated heartbeat after it, clock drift and the margins.
+    /// The heartbeat interval is an eighth of the pause, between 50 and 250 ms. A follower's lease
+    /// grant (`promise`) and the shortest election timeout cover the pause, one heartbeat interval,
+    /// a reconnection, a resent heartbeat, clock drift and twice `Timing::margin`.
     ///
     /// ```
     /// use std::time::Duration;

@@ -10,8 +10,8 @@ use crate::driver::command::{EndedRun, WorkEnd};
 use crate::observer::{FailedRun, RunningWork, WorkFailure, WorkState, WorkSummary};
 use crate::types::{Term, Time};
 
-/// The delay before a leader's work is retried after its first failure. It doubles with each
-/// further failure in the group, and the time that the failed run took counts towards it.
+/// The delay before leader-only code is retried after its first failure. The delay doubles with
+/// each further failure in the group, and the duration of the failed run is subtracted from it.
 pub const RETRY_MIN: Duration = Duration::from_millis(100);
 /// The longest delay before failed leader-only code is retried: the cap of the exponential backoff.
 pub const RETRY_MAX: Duration = Duration::from_secs(5);

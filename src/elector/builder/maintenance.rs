@@ -24,8 +24,8 @@ impl ElectorBuilder {
     /// small third machine beside two replicas. Its [`while_leader`](crate::Elector::while_leader)
     /// calls wait without running their closure, so that all three can run one program.
     ///
-    /// A witness needs a data directory like any voter. If it wins an election, as it must when it
-    /// alone holds the newest membership record, it hands over as soon as another member has that.
+    /// A witness needs a data directory like any voter. It can win an election, and must if it
+    /// alone has the newest membership record. It hands over once another member has the record.
     pub fn witness(mut self) -> Self {
         self.maintenance.is_witness = true;
         self
@@ -35,8 +35,8 @@ impl ElectorBuilder {
     /// [`priority`](ElectorBuilder::priority) above its own, once that one has been in contact and
     /// willing to lead for `stable` without a break. Set it on every member. Off by default.
     ///
-    /// The wait is at least the longest election timeout. If leadership comes straight back, it
-    /// doubles each time, up to 32 times `stable`.
+    /// `stable` is raised to the longest election timeout if it is shorter. The wait doubles, up to
+    /// 32 times `stable`, each time a failback fails or this member soon becomes leader again.
     ///
     /// With [`start_groups`](ElectorBuilder::start_groups), which varies priorities per group, set
     /// the preferred member's priority higher than the others' by at least twice the member count.

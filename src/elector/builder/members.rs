@@ -48,16 +48,15 @@ impl ElectorBuilder {
     /// Takes the members from the pods of a Kubernetes `StatefulSet` behind the headless service
     /// `service`: `planner-0` at `planner-0.planner:7300`, and so on.
     ///
-    /// This member is the pod, whose name is in the variable `HOSTNAME`, and listens on that port,
-    /// unless [`node`](ElectorBuilder::node) or [`listen`](ElectorBuilder::listen) say otherwise.
+    /// This member takes its name from the variable `HOSTNAME` and listens on `port`, unless
+    /// [`node`](ElectorBuilder::node) or [`listen`](ElectorBuilder::listen) say otherwise.
     ///
-    /// `founders` is the number of bootstrap members: the replicas at the first start. **Leave that
-    /// number as it is** when you change `replicas`: pods with higher ordinals never bootstrap a
-    /// cluster, but join the existing one. The leader adds each that asks, up to twice `founders`
-    /// members in all, and removes it once the set was scaled down and the pod has been silent for
-    /// [`remove_after`](ElectorBuilder::remove_after). With [`ElectorBuilder::tls`] its certificate
-    /// must name it. `.admit(|_| None)` leaves all that to [`Elector::add_member`] and
-    /// [`Elector::remove_member`].
+    /// `founders` is the number of replicas at the first start, which bootstrap the cluster. **Do
+    /// not change it** when you change `replicas`. Pods with higher ordinals ask to join, and the
+    /// leader adds them, up to twice `founders` members in all. After a scale-down, it removes such
+    /// a pod once the pod has been silent for [`remove_after`](ElectorBuilder::remove_after). With
+    /// [`ElectorBuilder::tls`], a joining pod's certificate must name that pod. To change members
+    /// only by [`Elector::add_member`] and [`Elector::remove_member`], set `.admit(|_| None)`.
     pub fn peers_of_statefulset(mut self, service: &str, founders: u32, port: u16) -> Self {
         self.peers = Vec::new();
         self.statefulset = Some(StatefulSet::new(service, founders, port));
