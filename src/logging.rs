@@ -48,7 +48,7 @@ pub(crate) fn lines_dropped() -> u64 {
     DROPPED.load(Ordering::Relaxed)
 }
 
-/// Waits up to a second per queue for pending lines to be written. Call it before exiting.
+/// Waits up to two seconds for queued log lines to be written. Call it before the process exits.
 pub fn flush() {
     for queue in [&CALLS, &STDERR] {
         queue.wait_until_empty(queue.state(), FLUSH_WAIT);

@@ -464,7 +464,7 @@ impl Verdict {
         matches!(self, Verdict::Granted)
     }
 
-    /// Returns the value of `raft.vote.reason`: the reason's code, or `ok` if granted.
+    /// Returns `ok` or the refusal's code, as in the trace attribute `raft.vote.reason`.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {

@@ -87,9 +87,9 @@ impl Node {
     /// Creates a node from a state read from disk, whose incarnation (its count of process starts)
     /// must already be raised and durable. The node's first effects are appended to `out`.
     ///
-    /// The node honours any promises (lease grants) from before the restart, and reports this
-    /// quarantine in its first event. `seed` must be random and new for each start, because it also
-    /// yields the id that tells this process from one on a copy of its disk.
+    /// A lease granted before the restart may still run, so the node refuses votes for a time (its
+    /// quarantine), which its first event reports. `seed` must be random and new for each start: it
+    /// also yields the id that distinguishes this process from one on a copy of its disk.
     pub fn new(config: Config, state: HardState, seed: u64, now: Time, out: &mut Output) -> Node {
         Node::with_bootstrap(Bootstrap::new(), config, state, seed, now, out)
     }

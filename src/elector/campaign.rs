@@ -14,9 +14,9 @@ impl Elector {
     /// Waits until this node leads, and returns its leadership: by default once no other node can
     /// lead ([`StartWhen::Exclusive`]).
     ///
-    /// A member is willing to lead while a call waits for leadership or works under it. One that is
-    /// not still votes, campaigns last, and hands leadership to a member that is willing. Dropping
-    /// this future cancels the call.
+    /// A member is *willing* to lead while such a call waits, or its leadership is in use. An
+    /// unwilling member still votes, but campaigns last and hands leadership to a willing one.
+    /// Dropping this future cancels the call.
     ///
     /// Dropping the returned leadership resigns in the background. If the work has failed, call
     /// [`Leadership::fail`] instead. A program that is about to end should await
@@ -58,14 +58,13 @@ impl Elector {
         self.shared.handle.send(command).then_some(()).ok_or(LeadError::Stopped)
     }
 
-    /// Sets whether the application is healthy enough to lead. An unfit member votes, campaigns
-    /// last, and hands leadership to a fit member that is willing, even while work runs, once both
-    /// have been stable for the shortest election timeout. If there is no such member, it still
-    /// leads and runs work. `why` is a short reason (`warming up`), at most [`STATUS_LEN_MAX`]
-    /// bytes, for the log and the trace.
+    /// Sets whether the application is healthy enough to lead. An unfit member votes, but campaigns
+    /// last. If it leads, it hands over to a fit member that is waiting to lead, even while its
+    /// leader-only code (work) runs, once both states have lasted for the shortest election
+    /// timeout. Without such a member, it keeps leading and working. `why` is a short reason
+    /// (`warming up`) of at most [`STATUS_LEN_MAX`] bytes, for the log and the trace.
     ///
-    /// A member is fit until you set otherwise. To keep work off a member even then, use
-    /// [`Elector::drain`].
+    /// A member is fit by default. To keep all work off a member, use [`Elector::drain`].
     ///
     /// # Errors
     /// [`StatusError`] if `why` is too long or the elector has stopped. Nothing has changed then.

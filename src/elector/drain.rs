@@ -77,8 +77,8 @@ impl Elector {
     /// the drain is being stored, it takes effect even if this future is dropped.
     ///
     /// # Errors
-    /// [`DrainError::LastMember`] if the work would stop; see [`Elector::force_drain`]. The other
-    /// variants document whether the member is drained.
+    /// [`DrainError::LastMember`] if no other member can take over; [`Elector::force_drain`] skips
+    /// that check. The other variants document whether the member is drained.
     pub async fn drain(&self) -> Result<DrainDone, DrainError> {
         self.drain_with(false).await
     }

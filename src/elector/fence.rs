@@ -15,9 +15,9 @@ pub const FENCE_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The most by which a fencing token (fence) may exceed the highest that a resource has seen, which
 /// is 0 at first. A token further ahead is refused.
 ///
-/// A fence floor or a disk recovery raises the term by at most 2^31, so this allows for more than a
-/// hundred of them between two writes. A larger fence is a mistake, such as a timestamp in
-/// milliseconds, and accepting it would lock every leader out.
+/// Setting `fence_floor` or recovering a disk raises the token by at most 2^31, so the limit allows
+/// over a hundred such jumps between two writes. A larger token is a mistake, such as a timestamp
+/// in milliseconds, and accepting it would lock every leader out.
 pub const FENCE_JUMP_MAX: u64 = 1 << 38;
 
 /// A fencing token: strictly increasing from one leader of a group to the next.

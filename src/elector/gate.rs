@@ -27,11 +27,11 @@ pub use refusal::{FenceRefusal, OutdatedFence};
 /// # Ok(()) }
 /// ```
 ///
-/// As soon as a newer leader arrives, older ones are refused, including those that are waiting. The
-/// gate cannot take back a guard that it has handed out. The newer leader waits for such guards for
-/// [`wait_max`](FenceGate::wait_max), and then gets a [retryable](OutdatedFence::is_retryable)
-/// error. So receive all input from the leader before you enter. In a tokio runtime, this wait
-/// needs the runtime's timers enabled.
+/// Once a newer token arrives, older ones are refused, even in calls that are already waiting. The
+/// gate cannot revoke a guard: the newer leader waits up to [`wait_max`](FenceGate::wait_max) for
+/// it to be dropped, and then gets a [retryable](OutdatedFence::is_retryable) error. So read a
+/// remote leader's whole request before you enter, or a stalled sender blocks its successor. In a
+/// tokio runtime, the wait needs the runtime's timers enabled.
 ///
 /// For a resource that outlives the process, keep the token beside it, in the transaction of the
 /// write: see [`Fence::ENTER_SQL`].
@@ -92,7 +92,7 @@ impl<T> FenceGate<T> {
     /// even if a newer leader waits.
     ///
     /// # Errors
-    /// [`OutdatedFence`], for each [`FenceRefusal`].
+    /// [`OutdatedFence`] if the gate refuses the token; [`FenceRefusal`] lists the reasons.
     pub async fn enter(&self, fence: Fence) -> Result<Entered<'_, T>, OutdatedFence> {
         let (resource, _pass) = self.lock(fence, || self.resource.write()).await?;
         Ok(Entered { resource, _pass })

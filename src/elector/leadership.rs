@@ -40,9 +40,9 @@ impl CancelToken {
 /// Clone it freely: clones do not keep the leadership alive, and are permanently invalid once the
 /// work has ended.
 ///
-/// [`Elector::campaign`](super::Elector::campaign) returns an owner: dropping the last clone ends
-/// the leadership. Clones that are still held at the drain limit, after leadership was given up,
-/// become invalid, and a log line counts them.
+/// [`Elector::campaign`](super::Elector::campaign) returns an owning handle: dropping the last
+/// clone ends the leadership. Once leadership is being given up, the node waits up to the builder's
+/// `drain_limit` for that drop. Remaining clones then lose the lease, and their count is logged.
 ///
 /// # Asked to stop, or lease lost
 /// A shutdown, a resignation, a transfer and `OnStall::HandOver` *ask the work to stop*. The leader
@@ -77,12 +77,12 @@ impl CancelToken {
 /// ```
 ///
 /// # When it ends
-/// The token is cancelled, and [`Leadership::lost`] returns, two margins before the lease ends. A
-/// margin is 1/32 of the lease, at least 1 ms and at most 50. A watchdog thread of this library
-/// does that, even if the driver is blocked. It can set a flag and wake a task, but it cannot stop
-/// a thread: a child task, thread or process has to check the token, and on a runtime whose threads
-/// are all blocked no task runs. `while_leader` also drops the work itself, one margin before the
-/// lease ends, as soon as its task is polled.
+/// If the lease is not renewed, a watchdog thread cancels [`token`](Self::token) and makes
+/// [`lost`](Self::lost) return two margins before the lease ends, even if the elector's event loop
+/// is blocked. A margin is 1/32 of the lease, between 1 and 50 ms. The watchdog cannot stop code: a
+/// child task, thread or process must check the token, and no task runs on a runtime whose threads
+/// are all blocked. `while_leader` also drops the work one margin before the lease ends, or as soon
+/// after that as its task is polled.
 #[derive(Debug, Clone)]
 pub struct Leadership {
     pub(super) session: Arc<Session>,
@@ -176,8 +176,8 @@ impl Leadership {
     /// [`clock::now`](crate::clock::now); [`Time::ZERO`] once leadership is lost or the work is
     /// asked to stop.
     ///
-    /// It may move backwards from one call to the next, since other lease grants count when the
-    /// members change. So call this just before each operation, and do not store the result.
+    /// The time may move backwards between calls, because a membership change alters which voters
+    /// form the quorum. So call this just before each operation, and do not store the result.
     #[must_use]
     pub fn valid_until(&self) -> Time {
         self.session.valid_until()
@@ -312,7 +312,7 @@ impl Leadership {
     /// fires. The node steps down once its leader-only code (the work) has ended, or the last clone
     /// of the handle from `Elector::campaign` is dropped.
     ///
-    /// Work that returns `Ok` afterwards has not finished: it runs again when this node next leads.
+    /// If the work then returns `Ok`, `while_leader` runs it again when this node next leads.
     pub fn resign(&self) {
         self.session.lease.resign();
         self.session.send(Command::Resign { term: Some(self.session.lease.term), caller: None });
@@ -351,12 +351,12 @@ impl Leadership {
     /// at once, even if not awaited. The span `raft.transfer` links to the caller's current span.
     ///
     /// The transfer asks the leader-only code (the work) to stop, and waits until it has. Awaited
-    /// inside that work, this returns [`TransferError::AfterThisWork`] at once. If a task that the
-    /// work waits for awaits this, it blocks until the drain limit. So does a caller that still
-    /// holds the handle from [`Elector::campaign`](super::Elector::campaign).
+    /// inside that work, this returns [`TransferError::AfterThisWork`] at once. Do not await it in
+    /// a task that the work waits for, or while you hold the handle from
+    /// [`Elector::campaign`](super::Elector::campaign): it would block until `drain_limit` passes.
     ///
-    /// Work that returns `Ok` afterwards has not finished, unless it awaited this and the transfer
-    /// was refused.
+    /// If the work then returns `Ok`, `while_leader` runs it again when this node next leads. The
+    /// exception is work that awaited this and saw the transfer refused: its `Ok` ends that call.
     ///
     /// # Errors
     /// [`TransferError`]; each variant documents whether this node still leads.

@@ -44,19 +44,18 @@ impl Elector {
     /// A future that blocks its thread cannot be dropped. In that case [`Leadership::is_valid`] is
     /// `false`, the fence protects what the work writes, and the overrun is logged.
     ///
-    /// If the work returns `Ok` while this node leads, it has finished: the node resigns, and this
-    /// returns once the others are notified, or after [`FAREWELL_MAX`](super::FAREWELL_MAX). If the
-    /// work returns after it has resigned or transferred leadership, the call waits to lead again.
-    /// So it does after an error that follows the loss of leadership, except [`GiveUp`]. An error
-    /// while it leads is a [failure](crate::guide::work#failures): the next willing member takes over.
+    /// If the work returns `Ok` while this node leads, the node resigns, and this call returns once
+    /// the others are notified, or after [`FAREWELL_MAX`](super::FAREWELL_MAX). An error while it
+    /// leads is a [failure](crate::guide::work#failures): another member that is waiting to lead
+    /// takes over. If the work returns after leadership was lost or given up, this call waits to
+    /// lead again, unless the result is the error [`GiveUp`].
     ///
     /// **After this has returned, the member is not willing to lead:** it votes, campaigns last,
     /// and hands leadership to any member that is willing. Call this again, or shut down.
     ///
-    /// Every call that ends leadership waits for the work, and this future alone polls the work. So
-    /// await [`Elector::shutdown`] beside this future (`join!`, or another task): while this future
-    /// is not polled, the work cannot finish. [`Elector::while_leader_until`] does that for you,
-    /// and also restarts work that has failed.
+    /// Shutting down, resigning and transferring all wait for the work, which runs only while this
+    /// future is polled. So await [`Elector::shutdown`] concurrently (`join!`, or another task).
+    /// [`Elector::while_leader_until`] does that for you, and also restarts work that has failed.
     ///
     /// # Errors
     /// [`LeadError::Work`] with the error that the work returned while this node led, or with

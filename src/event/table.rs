@@ -330,8 +330,9 @@ macro_rules! define_from_table {
                 match self { $(EventKind::$kind { .. } => $name,)* }
             }
 
-            /// Whether brief timelines omit this event: writes, single requests, and events that
-            /// another one summarizes. Verdicts on candidates, and failures, are kept.
+            /// Whether this event is a detail that brief timelines omit: a disk write, a single
+            /// request, or an event that another one summarizes. A voter's decision on a candidate
+            /// is not routine, and neither is a failure.
             #[must_use]
             pub fn is_routine(&self) -> bool {
                 match self {

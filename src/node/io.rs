@@ -95,9 +95,9 @@ pub enum Input {
 
 /// The effects of a step, for the driver to carry out.
 ///
-/// The driver must act **in this order**: publish [`Node::lease`](super::Node::lease) (so that a
-/// revoked guard is seen before anything else), start the write, pass the events to the observers,
-/// send the requests and replies.
+/// The driver must act **in this order**: publish [`Node::lease`](super::Node::lease) to the
+/// application (so that it sees a lost lease first), start the write in `persist`, pass the events
+/// to the observers, and send the requests and replies.
 #[derive(Debug, Default)]
 pub struct Output {
     /// A state to write; the answer is [`Input::Persisted`]. At most one write is in flight.

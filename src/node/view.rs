@@ -23,7 +23,7 @@ impl Node {
         &self.common.config
     }
 
-    /// Returns the intervals and timeouts in use: the current term's leader's, or else this node's.
+    /// Returns the timing in use: that of the current term's leader if known, else this node's own.
     #[must_use]
     pub fn timing(&self) -> &Timing {
         &self.common.timing

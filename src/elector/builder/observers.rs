@@ -58,12 +58,12 @@ impl ElectorBuilder {
         self
     }
 
-    /// Replaces the default telemetry, which reports to the global OpenTelemetry providers, with an
-    /// observer that also supplies the trace context of outgoing requests: usually a
-    /// `telemetry::Spans` with other settings. If several are given, the last one propagates.
+    /// Replaces the default telemetry, which reports to the global OpenTelemetry providers, with
+    /// `observer`, usually a `telemetry::Spans` with other settings. Each call adds an observer,
+    /// and the last one supplies the trace context of outgoing requests.
     ///
-    /// That observer must log the events, since only it knows their spans. If yours does not, add
-    /// [`Log`] as an [`observer`](ElectorBuilder::observer).
+    /// This also turns off the built-in log lines for events. If `observer` does not log the events
+    /// itself, add [`Log`] as an [`observer`](ElectorBuilder::observer).
     pub fn telemetry(mut self, observer: impl Observer + Propagator + Clone) -> Self {
         self.writes_log = false;
         self.observers.push(Box::new(observer.clone()));
@@ -74,17 +74,17 @@ impl ElectorBuilder {
     /// Turns the default telemetry off: no spans or metrics go to the global OpenTelemetry
     /// providers. Log lines, the journal and what [`ElectorBuilder::telemetry`] adds stay.
     ///
-    /// The default turns itself off if an observer calls a `Spans` or `Metrics`. It cannot detect
-    /// one that is called on another thread: use this method then.
+    /// The default telemetry turns itself off if one of your observers forwards events to a `Spans`
+    /// or `Metrics`. Call this method if it forwards them on another thread, which goes undetected.
     pub fn without_telemetry(mut self) -> Self {
         self.has_default_telemetry = false;
         self
     }
 
-    /// Samples one heartbeat round in `rounds` for the observers, as a span and as a measurement
-    /// of round trips and intervals. The first round of a leadership and a round that ends a gap
-    /// are always sampled. Default [`HEARTBEATS_PER_TRACE`](crate::elector::HEARTBEATS_PER_TRACE);
-    /// 1 samples every round.
+    /// Samples one in every `rounds` heartbeat rounds for the observers, as a span and as timings.
+    /// The first round of a leadership, and one after a silence of over two heartbeat intervals,
+    /// are always sampled. The default is
+    /// [`HEARTBEATS_PER_TRACE`](crate::elector::HEARTBEATS_PER_TRACE).
     pub fn heartbeats_per_trace(mut self, rounds: u32) -> Self {
         self.sample_every = rounds.max(1);
         self

@@ -41,7 +41,7 @@ impl ElectorBuilder {
     /// an offset, below the number of members, to its [`ElectorBuilder::priority`] in each group.
     /// [`balance`](crate::elector::balance) redistributes leadership after failovers.
     ///
-    /// A group leaves when its elector does; the port closes with the last.
+    /// Shutting down an elector stops only its group. The port closes when all groups have stopped.
     ///
     /// ```no_run
     /// # async fn example(builder: hustings::ElectorBuilder) -> Result<(), hustings::BoxError> {

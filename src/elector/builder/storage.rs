@@ -24,8 +24,8 @@ impl ElectorBuilder {
     /// Required, unless [`ElectorBuilder::volatile`] or [`ElectorBuilder::storage`] is set.
     ///
     /// Use a local disk, and a path that no cleanup deletes; a path below `/tmp` causes a warning.
-    /// If the directory is deleted while the member runs, that is noticed before the next save
-    /// counts, or within ten seconds, and the state is written anew.
+    /// If the directory is deleted while the member runs, the member writes its state again. It
+    /// notices the deletion within ten seconds, and before it treats another write as durable.
     pub fn data_dir(mut self, directory: impl Into<PathBuf>) -> Self {
         self.storage = Some(StorageKind::Directory(directory.into()));
         self
@@ -48,12 +48,12 @@ impl ElectorBuilder {
     /// Makes the fencing tokens (fences) of a newly bootstrapped cluster begin above `fence`, which
     /// is at most [`FENCE_FLOOR_MAX`](crate::config::FENCE_FLOOR_MAX). Default 0: they begin at 1.
     ///
-    /// For a cluster that has lost all of its disks and is bootstrapped again: the resource
-    /// remembers the former fences and would refuse smaller ones. On every member, set the highest
-    /// fence that the resource has seen, such as `db.highest_fence()`. The setting may remain: it
-    /// has no effect on a member that holds a record, or on a new disk that joins a running
-    /// cluster. With [`ElectorBuilder::volatile`] every start bootstraps the cluster. See
-    /// [how to recover from lost disks](crate::storage::file::recovery).
+    /// Use it to bootstrap a cluster again after it has lost all of its disks, because the resource
+    /// that it writes to would refuse smaller fences than before. On every member, pass the highest
+    /// fence that the resource has seen. The setting may remain: it has no effect on a member with
+    /// a stored membership, or on a new disk that joins a running cluster. With
+    /// [`ElectorBuilder::volatile`] every start bootstraps the cluster. See [how to recover from
+    /// lost disks](crate::storage::file::recovery).
     pub fn fence_floor(mut self, fence: u64) -> Self {
         self.fence_floor = fence;
         self

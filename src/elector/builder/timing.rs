@@ -28,8 +28,8 @@ impl ElectorBuilder {
     /// [`timing`](ElectorBuilder::timing) shrink in proportion. Work then fails over from a killed
     /// leader sooner: see [the measurements](crate::guide::performance).
     ///
-    /// Heartbeats cost CPU in proportion, and the lease is shorter: a leader that pauses for 17 ms
-    /// may lose its leadership. After a delay, heartbeats return to the configured interval, and
+    /// Faster heartbeats cost more CPU and shorten the lease: at an interval of 10 ms, a pause of
+    /// 17 ms may end a leadership. After a delay, heartbeats return to the normal interval, and
     /// stay there for longer each time, up to an hour.
     ///
     /// Default: 10 ms. With a [`timing`](ElectorBuilder::timing), with
@@ -40,26 +40,24 @@ impl ElectorBuilder {
         self
     }
 
-    /// Keeps the leader and its work through pauses of up to this length: of the leader's process,
-    /// of followers, of all members, or of the network. Two seconds suit most services. Give all
-    /// members the same value; a rolling restart changes it.
+    /// Keeps the leader and its leader-only code (the work) running through pauses of up to
+    /// `longest`, whether of the leader, of other members or of the network. Two seconds suit most
+    /// services. Give all members the same value; you can change it in a rolling restart.
     ///
     /// The timing becomes [`Timing::tolerating`], and heartbeats never speed up. Liveness,
-    /// readiness and the limits for a stalled disk tolerate the same pause. It is added to
-    /// [`work_timeout`](ElectorBuilder::work_timeout) and
-    /// [`remove_after`](ElectorBuilder::remove_after).
+    /// readiness and the limits for a stalled disk tolerate the same pause. `longest` is added to
+    /// [`work_timeout`](Self::work_timeout) and [`remove_after`](Self::remove_after).
     ///
-    /// A hand-over, and the election after a crashed process, take milliseconds as before.
-    /// Exclusive work then waits for the crashed leader's lease, which is longer than the
-    /// tolerance: 2.6 s for 2 s. Fenced work need not wait: see
-    /// [`start_when`](ElectorBuilder::start_when). A lost host looks like a pause, and is replaced
-    /// after those 2.6 s.
+    /// A handover, and the election after a process crashes, still take milliseconds. After a
+    /// crash, however, the new leader's work waits for the old lease to end, which takes 2.6 s for
+    /// a tolerance of 2 s. Work that sends a fencing token with every write can skip that wait with
+    /// [`start_when`](Self::start_when). A leader whose host is lost looks paused, and is replaced
+    /// only after those 2.6 s.
     ///
-    /// The start fails if the tolerance is below [`TOLERANCE_MIN`](crate::config::TOLERANCE_MIN) or
-    /// above [`TOLERANCE_MAX`](crate::config::TOLERANCE_MAX), or if a
-    /// [`timing`](ElectorBuilder::timing) or
-    /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat) is set that cannot tolerate the
-    /// pause. A timing that can is kept.
+    /// The start fails if `longest` is below [`TOLERANCE_MIN`](crate::config::TOLERANCE_MIN) or
+    /// above [`TOLERANCE_MAX`](crate::config::TOLERANCE_MAX). If you also set a
+    /// [`timing`](Self::timing) or [`fastest_heartbeat`](Self::fastest_heartbeat), that setting is
+    /// used, and the start fails unless it tolerates the pause.
     pub fn tolerate_pauses(mut self, longest: Duration) -> Self {
         self.tolerance = Some(longest);
         self

@@ -37,9 +37,9 @@ impl ElectorBuilder {
         self
     }
 
-    /// With [`insecure`](ElectorBuilder::insecure), accepts admin commands from callers at
-    /// `127.0.0.1` or `::1`, as a loopback member always does. A proxy or sidecar that connects
-    /// from there extends this to all of its clients. With TLS, only operators' certificates count.
+    /// With [`insecure`](Self::insecure), accepts admin commands from `127.0.0.1` and `::1`, as a
+    /// member that listens only on loopback always does. All clients of a proxy or sidecar on this
+    /// host can then send them. With TLS, admin commands need an operator's certificate instead.
     #[cfg(feature = "grpc")]
     pub fn local_admin(mut self) -> Self {
         self.local_admin = true;
