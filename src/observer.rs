@@ -45,16 +45,14 @@ pub(crate) use work::{FailedRun, Liveness, WorkSummary};
 
 /// Receives every event of a node, in order. A closure `FnMut(&Event)` is an observer.
 ///
-/// All observers of a member are called on one thread of their own. An observer may block: it then
-/// delays the other observers, but no heartbeat. With a backlog of thousands of items, heartbeat
-/// samples are dropped; with tens of thousands, events are dropped too. [`ObserverBacklog`] counts
-/// both. The thread has no runtime: an observer that spawns tasks needs a `tokio::runtime::Handle`
-/// of its own.
+/// A member's observers share one thread, which has no Tokio runtime. An observer that blocks
+/// delays the others, but no heartbeat. If thousands of notifications are queued, heartbeat samples
+/// are dropped; at tens of thousands, events are too. [`ObserverBacklog`] counts both.
 ///
-/// An event that announces a request is observed before the request leaves, if a [`Propagator`] is
-/// set and [is tracing](Propagator::is_tracing): the request waits for it, for at most a tenth of
-/// the election timeout. With a propagator, the other events of an election come up to 5 ms late,
-/// so that observers take no CPU time from the election.
+/// If a [`Propagator`] is set and [is tracing](Propagator::is_tracing), each outgoing request waits
+/// until its `RequestSent` event has been observed, for at most a tenth of the election timeout.
+/// With a propagator, the other events of an election are delivered up to 5 ms late, so that
+/// observers take no CPU time from the election.
 pub trait Observer: Send + 'static {
     /// Receives an event.
     fn observe(&mut self, event: &Event);
@@ -118,10 +116,11 @@ impl<F: FnMut(&Event) + Send + 'static> Observer for F {
     }
 }
 
-/// Supplies the trace context of outgoing requests. Called on the observers' thread, after they
-/// have seen the event that announces the request. If the call takes more than a tenth of the
-/// election timeout, or two milliseconds for a heartbeat, the request is sent without a context, as
-/// are all others until the observers have caught up.
+/// Supplies the trace context of outgoing requests. It is called on the observers' thread, after
+/// they have seen the request's `RequestSent` event or heartbeat sample.
+///
+/// A request waits at most a tenth of the election timeout for its context (a heartbeat, 2 ms), and
+/// is then sent without one. Later requests have none either, until the observers have caught up.
 pub trait Propagator: Send + 'static {
     /// Returns the context of the request that a
     /// [`RequestSent`](crate::event::EventKind::RequestSent) event announced.

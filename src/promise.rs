@@ -79,7 +79,7 @@ impl Promises {
         true
     }
 
-    /// Records that the leader `to` resigned in `term`, which ends only that grant to that process.
+    /// Records that leader `to` resigned in `term`, and ends its current grant for that term.
     pub fn release(&mut self, to: &Instance, term: Term) {
         if self.current.as_ref().is_some_and(|promise| promise.to.is(to) && promise.term == term) {
             self.current = None;
@@ -90,7 +90,7 @@ impl Promises {
         }
     }
 
-    /// Whether that leader has resigned in that term.
+    /// Whether the newest resignation that `release` recorded is that of leader `to` in `term`.
     #[must_use]
     #[inline]
     pub fn has_resigned(&self, to: &Instance, term: Term) -> bool {
@@ -99,14 +99,14 @@ impl Promises {
             .is_some_and(|(leader, resigned_in)| leader.is(to) && *resigned_in == term)
     }
 
-    /// Drops the current grant, because the leader refused a connection and the user has declared
-    /// that this proves a crash. A dead leader relies on no grant.
+    /// Ends the grant to the current leader early. This is safe only if that leader has crashed. A
+    /// node calls it if the leader refuses a connection and `trust_connection_refused` is set.
     pub fn drop_current(&mut self) {
         self.current = None;
     }
 
-    /// Keeps this node's own lease binding until `until`, like a grant to another leader. Call it
-    /// when stepping down while work runs, which may act until the lease ends.
+    /// Treats this node's own lease like a grant to another leader that ends at `until`. Call it on
+    /// stepping down while leader-only code still runs, since that code may act until then.
     pub fn keep_own_lease(&mut self, until: Time) {
         self.own_lease_until = self.own_lease_until.max(until);
     }
@@ -171,7 +171,7 @@ impl Promises {
 }
 
 /// A leader's lease. From [`Lease::begin`] to [`Lease::end`] the leader is *exclusive*: no other
-/// node leads or runs work of a former leadership.
+/// node leads, or still runs leader-only application code from an earlier term.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
     /// The time at which a quorum of voters is free of grants to former leaders.
@@ -185,7 +185,7 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// Returns the lease of a newly elected leader, which cannot begin before `barrier`.
+    /// Returns a new leader's lease, which is not yet in force and cannot begin before `barrier`.
     #[must_use]
     pub fn new(barrier: Time) -> Lease {
         Lease { barrier, end: Time::ZERO, committed_at: Time::NEVER, revoked: false }
@@ -211,8 +211,8 @@ impl Lease {
     }
 }
 
-/// Returns when a follower's grant ends on the leader's clock. The grant began when the heartbeat
-/// arrived; the leader counts from its send time `sent`, and subtracts the drift.
+/// Returns until when, on its own clock, a leader may rely on a follower's grant of length
+/// `promised`: the heartbeat's send time `sent`, plus `promised`, less a margin for clock drift.
 #[must_use]
 pub fn lease_end(timing: &Timing, sent: Time, promised: Duration) -> Time {
     sent + timing.lease_of(promised)

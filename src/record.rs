@@ -36,7 +36,7 @@ impl fmt::Display for RecordId {
     }
 }
 
-/// A member of the cluster: a node on a disk.
+/// An entry of the membership record: a node, the id of its disk, and whether it is a voter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// The node.
@@ -47,8 +47,8 @@ pub struct Member {
     pub voter: bool,
 }
 
-/// The replicated state: the members, and a value that the leader proclaimed. Every new record
-/// replaces the one before, so that the log is one record long.
+/// A Raft log entry that holds the whole replicated state: the members, and an application value
+/// set by the leader. Each record replaces the one before, so the log is one record long.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     /// Its term and index.

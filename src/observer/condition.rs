@@ -148,8 +148,8 @@ pub struct PeerState {
     pub cause: PeerCause,
 }
 
-/// The outcome of the latest attempt to reach a peer, or the problem with a peer that sent a
-/// request.
+/// A diagnosis of one peer: whether it answers and, if something is wrong, what. It comes from this
+/// node's latest attempt to reach the peer, or from a request that the peer sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PeerCause {

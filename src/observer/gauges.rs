@@ -24,8 +24,8 @@ const FAILURE_CODES: [&str; 6] =
 /// The length of `Lag`'s `current` and `previous` windows, each of which keeps its largest lag.
 const LAG_WINDOW: Duration = Duration::from_secs(60);
 
-/// The gauges of one group on one node. The driver updates them on the heartbeat path, without
-/// locks or allocations; any thread may read them at any time.
+/// The live metrics of one group on one node, such as its role, term and heartbeat counts. The
+/// node's event loop updates them without locks or allocations; any thread may read them.
 #[derive(Debug)]
 pub struct Gauges {
     who: Arc<Identity>,
@@ -67,8 +67,8 @@ pub(crate) trait TelemetryProbe:
     fn status(&self) -> TelemetryStatus;
 }
 
-/// The observers' backlog behind the driver. Observers have a thread of their own, so a slow one
-/// delays no heartbeat, and shows here instead.
+/// Counts the notifications that are queued for the observers, and those dropped because the queue
+/// was too long. A slow observer raises these counts, but delays no heartbeat.
 #[derive(Debug, Default)]
 pub struct ObserverBacklog {
     waiting: AtomicUsize,
@@ -78,8 +78,8 @@ pub struct ObserverBacklog {
     contexts: AtomicU64,
 }
 
-/// The bytes that a transport sent and received, as far as it can see them: the built-in ones
-/// include the framing.
+/// Counters of the bytes that a transport has sent and received. Each transport decides what it
+/// counts; the built-in transports include their message framing.
 #[derive(Debug, Default)]
 pub struct Traffic {
     sent: AtomicU64,

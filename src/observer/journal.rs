@@ -101,8 +101,8 @@ pub(crate) use space::Space;
 
 /// The format version of the journal lines that are written. Version 1 can still be read.
 pub const JOURNAL_VERSION: u64 = 2;
-/// The default capacity of a journal's write queue, in events: hundreds of elections, or a few
-/// megabytes, used only while the disk stalls. As many again may be in the batch being written.
+/// The default number of events that may wait to be written to a journal, not counting the batch
+/// being written. The queue fills only while the disk stalls, and then takes a few megabytes.
 pub const QUEUE_MAX: usize = 16 * 1024;
 /// The default size limit of a journal and its rotated file together, in bytes.
 pub const BYTES_MAX: u64 = 128 * 1024 * 1024;
@@ -195,9 +195,9 @@ impl JournalError {
 
 /// An observer that writes every event and report as a line of JSON.
 ///
-/// Clones share one file: give one to the driver, keep one for [`Journal::flush`]. Dropping the
-/// last one writes the queued entries, and waits for that for at most two seconds. If the disk
-/// still hangs then, an error is logged.
+/// Clones share one file: register one as an observer, and keep one for [`Journal::flush`].
+/// Dropping the last clone blocks until the queued entries are written. After two seconds it stops
+/// waiting and logs an error.
 #[derive(Debug, Clone)]
 pub struct Journal {
     handle: Arc<Handle>,

@@ -18,8 +18,8 @@ use crate::types::truncated;
 ///                       `-----------------> finished
 /// ```
 ///
-/// An outcome (finished, failed or killed) lasts until the work starts again, or until the member
-/// has given up that leadership and a call waits for the next.
+/// `Finished`, `Failed` and `Killed` last until the work starts again, or until the member has
+/// given up leadership and the application is waiting to lead again.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WorkState {

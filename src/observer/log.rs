@@ -10,20 +10,19 @@ use crate::types::{Millis, NodeId, TraceContext};
 
 /// The `tracing` target of every log line of an election.
 ///
-/// Each line has the fields `event` (its name, such as `raft.request.answered`), `node`, `group`,
-/// `term`, `role`, `sequence`; `peer` and `reason` (`ok`, or why not) where another node asks or
-/// answers; and `trace_id` and `span_id` of the span that it belongs to, unless there is none. As
-/// JSON, for a log store that leads from a line to its trace and back:
+/// Each event's line has the fields `event` (such as `raft.request.answered`), `node`, `group`,
+/// `term`, `role` and `sequence`. Where they apply, it also has `peer`, `reason` (`ok`, or why a
+/// request was refused), `trace_id` and `span_id`. To log these fields as JSON:
 ///
 /// ```
 /// # #[cfg(feature = "otlp")]
 /// tracing_subscriber::fmt().json().flatten_event(true).with_max_level(tracing::Level::INFO).init();
 /// ```
 ///
-/// Answers to candidates are logged at `INFO`; other requests and answers, and writes, at `DEBUG`.
-/// So are elections that fail again in the same way while no leader is known: `raft.repeated` says
-/// once a minute how many there were, and `raft.condition`, at `WARN`, every ten seconds the cause
-/// for each node ([`condition`](super::condition)).
+/// Answers to candidates are logged at `INFO`; other requests, answers and disk writes at `DEBUG`.
+/// While no leader is known, an election that repeats an earlier failure is logged at `DEBUG` too.
+/// A `raft.repeated` line counts those elections once a minute, and a `raft.condition` line at
+/// `WARN` gives the cause for each node every ten seconds (see [`condition`](super::condition)).
 pub const TARGET: &str = "hustings::election";
 
 /// Logs one event. `tracing` fixes the name per call site, so each kind of event needs its own.

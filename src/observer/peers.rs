@@ -8,8 +8,7 @@ use std::time::Duration;
 use crate::observer::ClockOffset;
 use crate::types::{NodeId, Time, nanos};
 
-/// The gauges of a node's peers. The driver holds a handle to each, so that a heartbeat takes no
-/// lock.
+/// The metrics of a node's peers: one [`PeerGauges`] for each, listed by [`Peers::known`].
 #[derive(Debug, Default)]
 pub struct Peers {
     known: Mutex<BTreeMap<NodeId, Arc<PeerGauges>>>,

@@ -116,12 +116,12 @@ pub enum ReportKind {
     },
 }
 
-/// A liveness report. A member sends one at its start, about a second after its leader or a contact
-/// has changed, and otherwise every five seconds.
+/// A liveness report that a member gives its observers: at its start, about a second after its
+/// leader or its contact with a peer has changed, and otherwise every five seconds.
 ///
-/// The interval is longer where an idle journal would grow by more than 0.3 MB an hour: with long
-/// names, more than five members, or several groups. The groups of a process share that budget, so
-/// three groups report every 15 s each. The longest interval is five minutes, from 60 groups on.
+/// The interval is lengthened so that these reports add at most 0.3 MB an hour to a journal. That
+/// happens with long names, more than five members, or several groups in one process: three groups
+/// report every 15 s each. The longest interval is five minutes, reached at 60 groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SignOfLife {

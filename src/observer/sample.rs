@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::message::{CallError, Identity, RequestId, Verdict};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
-/// One step, such as a request or a reply, of a heartbeat round that was sampled for observers.
-/// Sampling is decided first, so that other rounds cost nothing.
+/// One step, such as a request or a reply, of a heartbeat round. Observers receive these steps only
+/// for a sample of the rounds; the other rounds cost nothing to observe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeartbeatSample {
     /// The time, on the node's clock.

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::{WorkFailure, WorkState};
 use crate::types::{Term, Time};
 
-/// The progress of the application's leader-only code (*work*) in one group on this node. It has
-/// several instances only if several calls of `while_leader` or `campaign` run at once.
+/// The progress of the application's leader-only code (*work*) in one group on this node. Several
+/// instances of that code run only if several calls of `while_leader` or `campaign` overlap.
 #[derive(Debug, Default)]
 pub struct RunningWork {
     running: Mutex<Vec<Arc<Liveness>>>,

@@ -40,9 +40,9 @@ impl Settings {
     /// Overrides these settings with the variables `HUSTINGS_*`: `HUSTINGS_DRAIN_LIMIT` sets
     /// `drain_limit`, and `HUSTINGS_TIMING_PROMISE` sets `timing.promise`.
     ///
-    /// An empty variable counts as unset. White space and quotes around a value are removed.
-    /// Kubernetes service links are skipped. In a child of `hustings run`, `HUSTINGS_CLUSTER` and
-    /// `HUSTINGS_NODE` describe the supervisor, and only fill in what is not set.
+    /// White space and quotes around a value are removed, and an empty value counts as unset.
+    /// Variables that Kubernetes sets for a Service, such as `HUSTINGS_PORT`, are ignored. In a
+    /// child of `hustings run`, `HUSTINGS_CLUSTER` and `HUSTINGS_NODE` only fill in unset settings.
     ///
     /// # Errors
     /// A variable is unknown, or has a wrong value.
