@@ -22,10 +22,10 @@ pub(crate) const SEPARATE_GROUPS_MAX: usize = 8;
 
 /// A store for the hard state (term, vote and membership record) of each election group.
 ///
-/// **Contract** (checked by [`contract`]): when `save` returns `Ok`, a later `load`, by this value
-/// or by another one after a crash, returns exactly the saved states. When it fails, the state on
-/// disk is unknown (the old one or the new one, never a mixture), and until `start_over` has
-/// succeeded nothing but `start_over` is called.
+/// **Contract** (checked by [`contract`]): once `save` returns `Ok`, a later `load` returns exactly
+/// the saved states, even after a crash. If `save` fails, the disk may hold the old state or the
+/// new one, but never a mixture. The library then calls only `start_over`, which rewrites the
+/// storage, until that succeeds.
 pub trait Storage: Send + 'static {
     /// Loads the state of a group; `None` if none was ever saved.
     ///
@@ -119,8 +119,8 @@ pub trait Storage: Send + 'static {
     }
 }
 
-/// Returns the state with which a node starts: loads that of `config.group`, or creates one with a
-/// new disk id, and durably raises its incarnation (the number of starts on this disk).
+/// Loads the hard state of `config.group` for a starting node, or creates one with a new disk id.
+/// Raises the state's incarnation (the number of starts on this disk), saves it and returns it.
 ///
 /// # Errors
 /// [`StorageError`]; the incarnation may have been raised.

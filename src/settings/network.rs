@@ -8,8 +8,8 @@ use crate::transport::TransportError;
 use crate::transport::grpc::Security;
 
 impl Settings {
-    /// Checks that this member's port is free, by binding it for a moment. A start notices a busy
-    /// port only after it has created the data directory.
+    /// Checks that this member's port is free, by binding it for a moment. Call this before you
+    /// start the member, which creates its data directory before it notices a busy port.
     ///
     /// # Errors
     /// Those of [`Settings::check`], or the address cannot be bound.

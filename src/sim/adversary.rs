@@ -46,9 +46,8 @@ pub fn run_counting(seed: u64, detail: Detail) -> (Report, Chains) {
     adversary.report(seed)
 }
 
-/// Like [`run`], but checks only that leaders never act at the same time or out of term order.
-///
-/// This shows whether a bug leads to two leaders; [`run`] stops at any violation.
+/// Like [`run`], but checks only that leaders never act at the same time or out of term order. Use
+/// it to learn whether a bug leads to two leaders, since [`run`] stops at any earlier violation.
 #[must_use]
 pub fn run_for_overlaps(seed: u64, detail: Detail) -> Report {
     let mut adversary = Adversary::draw(seed, detail);

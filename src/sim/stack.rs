@@ -112,8 +112,8 @@ pub fn operate(seed: u64, detail: Detail) -> (Report, Actions) {
 /// Simulates real electors without faults, and reports a violation if the leader loses its lease
 /// under load. `seed` decides all random choices, and `detail` sets how much is logged.
 ///
-/// An observer blocks for two lease grants at every event, messages take as long as `timing`
-/// permits, and the leader's loop is sometimes late.
+/// As load, an observer blocks for twice `timing.promise` at every event, messages take half of
+/// `timing.round_trip_max`, and the leader's event loop is repeatedly stalled for a random time.
 #[must_use]
 pub fn steady(seed: u64, timing: &Timing, detail: Detail) -> Report {
     let plan = Plan::steady(timing.round_trip_max / 2, timing.promise * 2);

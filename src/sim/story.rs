@@ -83,50 +83,53 @@ pub struct Failure {
 }
 
 impl Story {
-    /// Parses a script, and drops any output lines in it. `file` is used in error messages.
+    /// Parses the script `text`, which is called `file` in error messages. Each line holds one
+    /// command, and lines that begin with `|` (earlier output) are dropped. `a` to `e` are nodes.
     ///
     /// - Settings, before all other commands: `nodes a b c`, `founders a b` (the bootstrap members;
     ///   the others can be added), `seed 7`, `timing heartbeat=50ms election=150ms..300ms` (also
-    ///   `promise=150ms`, `promise_max=5s`, `slot=15ms`, `drift=10000ppm`), `priority a 200`,
-    ///   `trust refused` (a refused connection proves a crash), `volatile` (storage is empty after
-    ///   a restart), `stray c cluster=other heartbeat=100ms` (misconfigures c).
+    ///   `promise=150ms` and `promise_max=5s` for lease grants, `slot=15ms` for the delay between
+    ///   successors' campaigns, `drift=10000ppm`), `priority a 200`, `trust refused` (a refused
+    ///   connection proves a crash), `volatile` (storage is empty after a restart),
+    ///   `stray c cluster=other heartbeat=100ms` (misconfigures c).
     /// - Processes: `start a b`, `restart a`, `crash a` (its host refuses connections), `vanish a`
-    ///   (its host goes silent), `wipe a` (crash, and an empty disk), `lose a` (the same, but only
-    ///   if a quorum keeps its disks), `restore a` (crash, and the disk as it was before its
-    ///   last start), `pause a 500ms`, `shutdown a`, `retime promise_max=1s` (for later starts),
-    ///   `boot a 3s 9000ppm` (the clock reading and drift of a host that is down).
+    ///   (its host goes silent), `wipe a` (crashes a and empties its disk), `lose a` (the same, but
+    ///   only if a quorum keeps its disks), `restore a` (crashes a and reverts its disk to before
+    ///   its last start), `pause a 500ms`, `shutdown a`, `retime promise_max=1s` (for later
+    ///   starts), `boot a 3s 9000ppm` (the clock reading and drift of a host that is down).
     /// - Links: `cut a -> b` (one way), `cut a - b`, `cut a b - c d e` (between two sets), `cut a`
     ///   (from all), `cut all`, `heal` in the same forms or alone, `stall a - b` (drops messages,
-    ///   but connections stay open), `open a - b` (neither cut nor stalled), `delay a -> b 20ms`,
-    ///   `loss a -> b 0.3`, `duplicate a -> b 1`,
-    ///   `link all delay=1ms..5ms loss=0.1 duplicate=0.1 tail=0.1 tail_max=1s` (sets all options;
-    ///   `tail` is the probability of an extra delay),
+    ///   but connections stay open), `open a - b` (ends a cut or stall), `delay a -> b 20ms`,
+    ///   `loss a -> b 0.3`, `duplicate a -> b 1`, `link all delay=1ms..5ms loss=0.1 duplicate=0.1
+    ///   tail=0.1 tail_max=1s` (sets all options; `tail` is the probability of an extra delay),
     ///   `reset a -> b` (closes a's outbound connection), `refuse a -> b` (also refuses the
     ///   reconnect).
-    /// - Disks and clocks: `disk a 1s` (a write takes that long),
-    ///   `disk a b write=0ms..5ms slow=0.1 slow_max=1s fail=0.1 full=0.1 rot=0.1` (probabilities
-    ///   per write; `rot` flips bits), `fail disk a`, `heal disk a`, `clock a 9000ppm`.
-    /// - Users: `campaign a`, `resign a`, `transfer a b`, `add a d`, `remove a b` (sent to a),
-    ///   `proclaim a "x"`, `ask a 5s` (the lease grant to request), `pace a 20ms` (the heartbeat
-    ///   interval), `work a hold 500ms` (runs work from the next exclusive term on, which ends that
-    ///   long after it is cancelled), `work a elected hold 0ms..1s after 0ms..50ms for 2s` (`after`
-    ///   delays the start, and `for` ends the work by itself), `idle a` (runs no work).
-    /// - Other: `version a 2` (the protocol version in a's messages),
-    ///   `faults crash=0.01 absence=0ms..1s stray=0.1 truncate=0.1 corrupt=0.1 replay=0.1 replay_max=1s`
-    ///   (for all processes and links; `absence` is the downtime after a crash, and `stray` the
-    ///   probability of a late reply), `calm` (ends all faults but cut and stalled links, and
-    ///   starts all members), `inject a -> b heartbeat term=9` (also `prevote`, `vote`, `resign`,
-    ///   `timeout_now`; with `from=x`, `cluster=x`, `incarnation=3`, `last=1.4`).
-    /// - `require PROPERTY` checks a liveness rule of `src/properties.md`, which also gives the
-    ///   premises without which it passes: `V1 within 1s` and
-    ///   `V11 within 1s` (an exclusive leader emerges), `V2 for 1s` and `V8 for 1s` (it stays),
-    ///   `V3 since mark` (it is unchanged), `V4 for 1s` (terms do not grow), `V5` (no node leads),
-    ///   `V6` (every node that can learn of the leader has), `V7 within 1s` (a transfer ends),
-    ///   `V9 within 1s` (a leader whose disk fails resigns), `V10` (memory is bounded),
-    ///   `V12 for 1s` (message loss rarely changes the leader), `D2 within 1s` (all disks may vote).
-    /// - Time: `run 300ms`, `run until EXPECTATION [within 2s]`, `mark`.
-    /// - `show all`, `show brief` (the default: without what is routine), `show nothing`,
-    ///   `show nodes`.
+    /// - Disks and clocks: `disk a 1s` (a write takes that long), `disk a b write=0ms..5ms slow=0.1
+    ///   slow_max=1s fail=0.1 full=0.1 rot=0.1` (probabilities per write; `rot` flips bits),
+    ///   `fail disk a`, `heal disk a`, `clock a 9000ppm`.
+    /// - Application calls: `campaign a`, `resign a`, `transfer a b`, `add a d`, `remove a b` (sent
+    ///   to a), `proclaim a "x"`, `ask a 5s` (the lease grant to request), `pace a 20ms` (the
+    ///   heartbeat interval), `work a hold 500ms` (runs work from the next exclusive term on; the
+    ///   work ends 500 ms after it is cancelled),
+    ///   `work a elected hold 0ms..1s after 0ms..50ms for 2s` (`after` delays the start, and `for`
+    ///   ends the work by itself), `idle a` (runs no work).
+    /// - Other: `version a 2` (the protocol version in a's messages), `faults crash=0.01
+    ///   absence=0ms..1s stray=0.1 truncate=0.1 corrupt=0.1 replay=0.1 replay_max=1s` (for all
+    ///   processes and links; `absence` is the downtime after a crash, and `stray` the probability
+    ///   of a late reply), `calm` (ends all faults but cut and stalled links, and starts all
+    ///   members), `inject a -> b heartbeat term=9` (forges a request; also `prevote`, `vote`,
+    ///   `resign`, `timeout_now`; with `from=x`, `cluster=x`, `incarnation=3`, and `last=1.4` for a
+    ///   record's term and index).
+    /// - `require PROPERTY` checks a liveness rule of `src/properties.md`, and passes if the rule's
+    ///   premises are not met: `V1 within 1s` and `V11 within 1s` (an exclusive leader emerges),
+    ///   `V2 for 1s` and `V8 for 1s` (it stays), `V3 since mark` (it is unchanged), `V4 for 1s`
+    ///   (terms do not grow), `V5` (no node leads), `V6` (every node that can learn of the leader
+    ///   has), `V7 within 1s` (a transfer ends), `V9 within 1s` (a leader whose disk fails
+    ///   resigns), `V10` (memory is bounded), `V12 for 1s` (message loss rarely changes the
+    ///   leader), `D2 within 1s` (all disks may vote).
+    /// - Time: `run 300ms`, `run until EXPECTATION [within 2s]`, `mark` (starts `since mark`).
+    /// - Output: `show all`, `show brief` (the default; omits routine events), `show nothing`,
+    ///   `show nodes` (prints each node's role once).
     /// - `expect [not] EXPECTATION [since mark]`: `leader a`, `leader` (any), `no leader`,
     ///   `exclusive a`, `exclusive none`, `term = 1` (the highest), `term a <= 3`,
     ///   `role a follower`, `follows b a`, `hears b a` (b has a leader hint for a), `voted a b`,
@@ -141,7 +144,7 @@ impl Story {
         parse::story(file, text)
     }
 
-    /// Simulates the script without output. Reports a violated rule, but no unmet expectation.
+    /// Simulates the script without output. Reports a violated rule, but not a failed `expect`.
     #[must_use]
     pub fn run(&self) -> Outcome {
         runner::run(self)

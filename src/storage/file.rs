@@ -92,9 +92,9 @@ mod tests;
 
 /// A [`Storage`] that keeps each group's term, vote and membership in a [directory](self).
 ///
-/// Each of up to eight groups has a file of 256 KiB; more share one, which has about 2 KiB for each
-/// while their states are small. The files are kept open. The directory is unlocked when this value
-/// is dropped or the process ends, however it ends.
+/// With up to eight groups, each has its own file of 256 KiB. More groups share one file, which
+/// takes about 2 KiB per group while their states are small. The files are kept open, and the
+/// directory is locked until this value is dropped or the process ends.
 #[derive(Debug)]
 pub struct FileStorage {
     store: Store<OsDirectory>,

@@ -21,19 +21,18 @@ use instruments::{Instruments, Provider};
 pub(super) use observed::Drops;
 use observed::WatchedNode;
 
-/// An observer that records a node's metrics of elections, heartbeats, leases, disk and driver.
+/// An observer that records a node's metrics of elections, heartbeats, leases, disk and driver (the
+/// event loop that all groups of the node share).
 ///
-/// Clones share their state. [`Spans`](super::Spans) includes a `Metrics`; use this alone if you
-/// want no traces.
+/// [`Spans`](super::Spans) includes a `Metrics`, so use `Metrics` directly only if you want no
+/// traces. Clones share their state. A dropped node is exported once more, as stopped.
 ///
 /// Instruments come from the provider given to [`Metrics::with_provider`], or else from the global
-/// one. That may be installed later: it is looked up for each event and sampled heartbeat.
+/// provider, which may be installed later: it is looked up for each event and sampled heartbeat.
 ///
-/// Every measurement has the cluster and the node as attributes, and the group unless it is about
-/// the whole driver. None has a term, an election or an incarnation, whose cardinality is
-/// unbounded.
-///
-/// A dropped node is exported once more, as stopped.
+/// Every measurement has the cluster and the node as attributes, and also the group unless it
+/// measures the whole driver. Terms, elections and incarnations are never attributes, because their
+/// cardinality is unbounded.
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {
     shared: Arc<Shared>,

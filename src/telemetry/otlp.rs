@@ -13,7 +13,7 @@ pub use init::{Exporter, Init, init};
 pub(crate) use live::default_spans;
 pub use settings::Resolved;
 
-/// Fuzz target: any settings resolve to something usable, or are refused with a reason.
+/// Fuzzes OTLP settings (`variable` reads the environment). Panics on an unusable or empty result.
 #[cfg(feature = "_internals")]
 pub fn check_settings(endpoint: Option<&str>, variable: impl Fn(&str) -> Option<String>) {
     let service = settings::Service::new("fuzz");

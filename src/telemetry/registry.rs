@@ -45,7 +45,7 @@ pub enum Type {
     Texts,
 }
 
-/// The definition of a span. Two definitions with the same name differ in kind.
+/// The definition of a span that this crate exports. Its name and kind together identify it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
     /// The span name.
@@ -79,7 +79,7 @@ impl Span {
     }
 }
 
-/// The definition of a span event. It is added to its operation's span, or to a `raft.transition`.
+/// The definition of an event that is added to an operation's span, or to a `raft.transition` span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SpanEvent {
     /// The event name.

@@ -6,8 +6,8 @@ use std::fmt;
 use super::{Case, Graph, HORIZON, Outcome};
 use crate::sim::run_parallel;
 
-/// Returns every partition scenario for `graphs`, each of which gives the links that remain: one
-/// for each choice of the old leader and of the set of followers that lack its newest record.
+/// Returns a scenario for each combination of a graph (the links that survive the partition), an
+/// old leader, and a set of followers that lack that leader's newest membership record.
 #[must_use]
 pub fn cases(graphs: &[Graph]) -> Vec<Case> {
     let mut cases = Vec::new();
@@ -80,9 +80,8 @@ impl fmt::Display for Failure {
 const FAILURES_MAX: usize = 20;
 
 /// Simulates the partition scenarios in `cases` on `jobs` threads, and summarizes the outcomes.
-///
-/// `progress` receives the number of finished cases, and returns whether to continue. After a stop,
-/// only the cases before the first skipped one count.
+/// `progress` receives the number of finished cases. If it returns `false`, the remaining cases are
+/// skipped, and the summary covers only the cases before the first skipped one.
 pub fn survey(cases: &[Case], jobs: usize, progress: &dyn Fn(usize) -> bool) -> Survey {
     let outcomes = outcomes(cases, jobs, &Case::run, progress);
     Survey::of(cases, &outcomes)

@@ -88,8 +88,8 @@ fn read_file(path: &Path) -> Result<Slot, StorageError> {
 /// member's recovery uses.
 ///
 /// # Errors
-/// [`StorageError::Other`] if the state has no record, if its record does not list this member, or
-/// if `fence_floor` is too high.
+/// [`StorageError::Other`] if the group was never bootstrapped on this disk, if the disk's owner
+/// was removed from the group, or if `fence_floor` is too high.
 pub fn recovered(slot: &Slot, fence_floor: u64) -> Result<HardState, StorageError> {
     let (state, node) = (&slot.state, &slot.owner.node);
     let refused = |why: &str| StorageError::Other(format!("{} {why}", slot.owner));

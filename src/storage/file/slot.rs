@@ -26,9 +26,9 @@ use crate::record::{HardState, Member, Record, RecordId};
 use crate::storage::StorageError;
 use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Term};
 
-/// The size of a slot, in bytes: a multiple of every sector and page size, so that a write to one
-/// slot never touches the other. The largest state (a replicated value of 64 KiB, and 64 members
-/// with the longest names) needs about 84,000.
+/// The size in bytes of a slot, one of the two regions of a state file that each hold a copy of the
+/// state. It is a multiple of every sector and page size, so a write never touches the other slot.
+/// The largest state (a 64 KiB value, 64 members with the longest names) needs about 84,000 bytes.
 pub const SLOT_LEN: usize = 128 * 1024;
 /// The version of the state file format that this release writes, and the newest that it reads.
 pub const VERSION: u16 = 1;

@@ -196,9 +196,9 @@ impl Exporter {
         &self.resolved
     }
 
-    /// Returns a builder for a node's spans and metrics, with providers for that node alone. Their
-    /// `service.name` and `service.instance.id` are `<cluster>/<node>`, so that a viewer shows who
-    /// voted. Set `OTEL_SERVICE_NAME` to give all replicas one name, as the conventions ask.
+    /// Returns a builder for one node's spans and metrics. They get their own providers, whose
+    /// `service.name` and `service.instance.id` are `<cluster>/<node>`, so a trace viewer shows
+    /// each node as a service. Set `OTEL_SERVICE_NAME` to give all nodes one service name.
     pub fn spans_for(&self, cluster: &str, node: &str) -> SpansBuilder {
         Providers::spans_for(self.providers(), cluster, node)
     }

@@ -2,8 +2,8 @@
 
 use super::Link;
 
-/// Every type of link. A link joins two traces, never two spans of one: an operation that merely
-/// follows another is linked to it, and is not its child.
+/// Every type of span link that this crate exports. A link always joins two different traces, such
+/// as those of an election and of the previous leader's election.
 pub const LINKS: &[Link] = &[
     Link {
         name: "previous_election",
