@@ -21,8 +21,8 @@ use disk::Disk;
 use process::{Host, Process, lock};
 use service::{Service, Work};
 
-/// Members named `node-0`, `node-1` and so on, each of which runs the same work under
-/// [`Elector::while_leader_until`].
+/// An in-process cluster for tests. Its members, named `node-0`, `node-1` and so on, each run the
+/// same async function (the work) while they lead, under [`Elector::while_leader_until`].
 ///
 /// They run as tasks of the caller's tokio runtime and use its clock, so that
 /// `#[tokio::test(start_paused = true)]` runs them in virtual time. Leases, the drain limit and the
@@ -31,15 +31,15 @@ use service::{Service, Work};
 /// without `biased` is. Dropping the cluster kills every member.
 ///
 /// # Tasks that the work spawns
-/// [`kill`](Self::kill) and [`pause`](Self::pause) reach the work's own future, with all that it
-/// awaits, joins or selects. They do not reach a task from `tokio::spawn`, or a thread. That runs on,
-/// and after a kill its [`Leadership`] is invalid. A task in a `JoinSet` that the work owns is
-/// aborted by a kill, but not paused.
+/// [`kill`](Self::kill) and [`pause`](Self::pause) affect the work's own future, with all that it
+/// awaits, joins or selects. A thread or a task from `tokio::spawn` keeps running, although after a
+/// kill its [`Leadership`] is invalid. A task in a `JoinSet` that the work owns is aborted by a
+/// kill, but not paused.
 ///
 /// # Panics
-/// A panic in the work, such as a failed assertion, stops all members and fails the test: in the call
-/// of the cluster that is waiting, in the next one, or when the cluster is dropped. A panic in a
-/// spawned task goes to its `JoinHandle`, as always.
+/// A panic in the work, such as a failed assertion, stops all members. It is raised again by the
+/// `TestCluster` method that the test is awaiting, or else by the next call or by dropping the
+/// cluster. A panic in a spawned task goes to its `JoinHandle`, as always.
 ///
 /// Methods also panic if a name is no member's, or if they need a running member and it is down.
 pub struct TestCluster {

@@ -6,16 +6,14 @@ use opentelemetry_sdk::trace::{Sampler, SamplingDecision, SamplingResult, Should
 
 use super::keys::span;
 
-/// A sampler that keeps every election span, and delegates all other spans to another sampler.
+/// A sampler that keeps the spans named `raft.*`, and delegates all others to another sampler.
 ///
-/// Elections are rare, so keeping them all is cheap. Give every member this sampler, or traces will
-/// lack that member's spans.
+/// It keeps them even below an unsampled parent, so `hustings why` answers as without sampling.
+/// Elections are rare, so this is cheap. A member without this sampler may be missing from traces.
 ///
-/// It keeps every span whose name begins with `raft.`, even below a parent that is not sampled, so
-/// `hustings why` answers as it does without sampling. Only routine heartbeats can be thinned out
-/// further: rounds (`raft.heartbeat`) are chosen before they are made
-/// ([`heartbeats_per_trace`](crate::elector::ElectorBuilder::heartbeats_per_trace)), and
-/// [`heartbeats`](Self::heartbeats) keeps a share of those.
+/// Only routine heartbeats (`raft.heartbeat`) can be dropped. The elector first picks the rounds to
+/// trace ([`heartbeats_per_trace`](crate::elector::ElectorBuilder::heartbeats_per_trace)), and this
+/// sampler then keeps the fraction of them that [`heartbeats`](Self::heartbeats) sets.
 ///
 /// ```
 /// use hustings::telemetry::ElectionSampler;

@@ -201,7 +201,7 @@ impl Spans {
         self.groups().get(group).map_or(TraceContext::NONE, Group::newest_election)
     }
 
-    /// The context of a request in flight; [`TraceContext::NONE`] if it is unknown.
+    /// Returns the trace context of the in-flight request `id`; [`TraceContext::NONE`] if unknown.
     #[must_use]
     pub fn request(&self, group: &GroupId, id: RequestId) -> TraceContext {
         self.groups().get(group).map_or(TraceContext::NONE, |group| group.request(id))
@@ -361,15 +361,15 @@ impl SpansBuilder {
         self
     }
 
-    /// Limits the elections per minute that a group traces from their start, with bursts of twice
-    /// that. An isolated node campaigns several times a second. The default is
+    /// Limits how many of this node's elections are traced per minute and group, since an isolated
+    /// node campaigns several times a second. Bursts may reach twice the limit. The default is
     /// [`ELECTIONS_PER_MINUTE`]; 0 means no limit.
     ///
     /// An election over the limit is still exported if it is won, fails in a way not seen since the
-    /// last leader, or reaches a vote. So the election that ends an outage is never missing.
-    /// Dropped elections are logged, and counted in `raft.telemetry.dropped` and in the next
-    /// exported one's `raft.elections.suppressed`. The same rate applies separately to elections
-    /// that reach a vote, and to those of each other node.
+    /// last leader, or gets past the pre-vote. The last exception has its own limit of the same
+    /// size, as has each other candidate that asks this node for a vote. Dropped elections are
+    /// logged, and counted in the metric `raft.telemetry.dropped` and in the attribute
+    /// `raft.elections.suppressed` of the next exported election.
     pub fn elections_per_minute(mut self, elections: u32) -> Self {
         self.elections_per_minute = elections;
         self

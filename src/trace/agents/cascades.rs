@@ -16,10 +16,10 @@ const NAMED_MAX: usize = 5;
 const SLOW_FACTOR: u32 = 3;
 const NOISE: Duration = Duration::from_millis(50);
 
-/// The origins of errors and slowdowns. Its `Display` has a line for each.
+/// The AI agents in which errors and slowdowns began. `Display` prints one finding per line.
 ///
-/// An agent that calls a failing or slow agent fails or takes longer too. So an error begins in the
-/// agent none of whose calls failed, and a slowdown in the agent whose own time grew first.
+/// Both spread to callers. So an error is attributed to the deepest failing agent in a call chain,
+/// and a slowdown to the agent whose time, excluding waits and calls to other agents, grew first.
 #[derive(Debug, Clone, Default)]
 pub struct Cascades {
     errors: Vec<ErrorOrigin>,
@@ -61,7 +61,7 @@ impl Cascades {
         self.slowdowns.first().map(|first| (&first.agent, first.usual, first.slow))
     }
 
-    /// Returns `error_origins`, the most frequent first, and `slowdowns`, the earliest first.
+    /// Returns a JSON object: `error_origins` (most frequent first), `slowdowns` (earliest first).
     #[must_use]
     pub fn to_json(&self) -> Value {
         let error = |origin: &ErrorOrigin| {

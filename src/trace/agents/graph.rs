@@ -110,8 +110,8 @@ impl Graph {
         self.nodes.iter().filter(move |(_, node)| is_single(node)).map(|(name, _)| name)
     }
 
-    /// Among the edges to nodes that call nothing, returns the (caller, callee) with the most total
-    /// time and its fraction of their time. `None` if that time is zero or that caller is unknown.
+    /// Returns the (caller, callee) edge into a leaf node with the most total time, and its share
+    /// of the time of all such edges. Returns `None` if they took no time or its caller is unknown.
     #[must_use]
     pub fn bottleneck(&self) -> Option<(&(Name, Name), f64)> {
         // Only leaves count, since a caller's time includes that of its calls.

@@ -16,7 +16,7 @@ const EVENTS: [(&str, &str, &str); 6] = [
     ("agent.failed", "failed", "error.type"),
 ];
 
-/// The plans, events and worker states that a [`Reader`](crate::trace::Reader) found in spans.
+/// AI agents' plans, events and worker states, read from spans by [`Reader`](crate::trace::Reader).
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Notes {

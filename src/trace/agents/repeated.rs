@@ -8,7 +8,7 @@ use super::{Act, Kind, Request};
 use crate::trace::Name;
 use crate::trace::explain::{Moment, spoken};
 
-/// An attempt at a step that failed or lost its leader, and that another attempt followed.
+/// An attempt at one step of an agent's task. It failed or lost its leader, and was then retried.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RepeatedStep {

@@ -9,11 +9,10 @@ use super::{Act, Cost, Kind, grouping};
 use crate::trace::explain::{Moment, spoken};
 use crate::trace::{Name, printable};
 
-/// One job that agents worked on, with its operations ([`Act`]s) and timing. `Display` gives its
-/// timeline.
+/// One job that AI agents worked on, with its operations ([`Act`]s). `Display` gives its timeline.
 ///
-/// It holds all acts of one task, even across traces and leaders. The acts of a trace that have no
-/// task form one request of their own.
+/// It holds either all operations of one task (a job with an id), even across traces and leaders,
+/// or all operations of one trace that belong to no task.
 #[derive(Debug, Clone)]
 pub struct Request {
     /// The trace id.
@@ -36,7 +35,8 @@ pub struct Request {
 
 /// Groups `acts`, the recorded operations of AI agents, into one [`Request`] per task (a job with
 /// an id) and one for the remaining acts of each trace. The requests are sorted by start time.
-/// Submitting a task again adds a request only if it runs after its outcome or in another group.
+/// If a task id runs again in a new trace, after its outcome was reported or in another Raft group,
+/// that run is a separate request.
 #[must_use]
 pub fn requests(acts: &[Act]) -> Vec<Request> {
     let copy = |positions: Vec<usize>| positions.into_iter().map(|at| acts[at].clone()).collect();
@@ -107,8 +107,8 @@ impl Request {
         format!("Time: {}{spent}", self.shares())
     }
 
-    /// Counts the times that a new leader resumed this request and no span records how long it had
-    /// stalled. That time is missing from the field `waited`.
+    /// Counts the leader changes during this request for which no span records how long the request
+    /// was stalled. The field `waited` does not include those stalls.
     #[must_use]
     pub fn unknown_gaps(&self) -> usize {
         takeovers(&self.acts).filter(|(before, _)| !before.iter().any(Act::is_stall)).count()

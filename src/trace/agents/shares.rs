@@ -12,8 +12,8 @@ use crate::trace::explain::spoken;
 
 type Interval = (u64, u64);
 
-/// A breakdown of the time of requests. Each instant counts once, in the first part that applies:
-/// no leader, working, queued, other.
+/// The duration of one or more agent requests, split by what they were doing. Time that fits
+/// several fields counts only in the first of `no_leader`, `working`, `queued` and `other`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Shares {

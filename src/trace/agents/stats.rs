@@ -41,9 +41,9 @@ impl TaskStats {
         TaskStats::measure(requests, None)
     }
 
-    /// Computes the statistics of `requests`. The election `history` shows how long each leader
-    /// led: an unfinished task is stuck if its leader went on for longer than the longest task
-    /// took.
+    /// Like [`TaskStats::of`], but uses `history` to learn how long each leader led. An unfinished
+    /// task counts as `stuck` if, after the task's last activity, its leader kept leading for
+    /// longer than the longest finished task took.
     #[must_use]
     pub fn during(requests: &[&Request], history: &History) -> TaskStats {
         TaskStats::measure(requests, Some(history))

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::Name;
 
-/// The state that an agent reports.
+/// The state that an AI agent on a member reports about itself, such as its activity and goal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AgentState {
     /// `idle`, `working`, `waiting` or `degraded`.

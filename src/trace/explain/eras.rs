@@ -91,7 +91,7 @@ impl Era {
         }
     }
 
-    /// Whether the leader committed an entry. Assumed if only its followers recorded the term.
+    /// Whether the leader committed an entry. Also `true` if only followers recorded this term.
     #[must_use]
     pub fn is_established(&self) -> bool {
         self.established.is_some() || !self.is_told

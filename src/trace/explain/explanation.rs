@@ -266,7 +266,7 @@ impl Explanation {
         self.until.map(|until| until.since(self.from))
     }
 
-    /// Returns a short report: how long no leader ran the application, cause, advice and timeline.
+    /// Returns a short report of the gap in the application's work, the cause, advice and timeline.
     #[must_use]
     pub fn brief(&self) -> String {
         self.text(false)
