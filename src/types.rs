@@ -179,8 +179,8 @@ number!(
 );
 
 impl ClusterHash {
-    /// The placeholder that is sent to non-members instead of the hash that identifies the cluster,
-    /// with which they could pose as members. No cluster has this hash.
+    /// The placeholder that non-members receive instead of the real cluster hash, because knowing
+    /// the real hash would let them pose as members. No cluster has this value as its hash.
     pub const WITHHELD: ClusterHash = ClusterHash(u64::MAX);
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Name;
 
-/// The term and index of a log entry, in the order in which voters compare logs (paper §5.4.1).
+/// The term and index of a log entry. A greater value means a more up-to-date log (Raft §5.4.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogId {
     /// The term of the leader that created it.
@@ -69,7 +69,7 @@ impl Role {
     }
 }
 
-/// An election timeout.
+/// One wait for an election timeout: its range, the value drawn, and the time actually waited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timeout {
     /// The lower bound of the randomized range.

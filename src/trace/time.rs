@@ -14,9 +14,9 @@ const DAY: u64 = 86_400 * SECOND;
 /// The largest clock offset between nodes that is allowed for, in nanoseconds.
 const NEAR: u64 = 600 * SECOND;
 
-/// A time that a user typed, such as `2026-11-20T08:18`, `08:18:37` or `30m`. It covers a range:
-/// `08:18` is a whole minute. Without a date it is the last such time. A duration counts back from
-/// the end of the trace. The message of [`NoTime`] lists all forms.
+/// A time range parsed from user input: `2026-11-20T08:18` is that whole minute. A time of day,
+/// such as `08:18:37`, means its last occurrence in the trace. A duration, such as `30m`, counts
+/// back from the end of the trace. The error message of [`NoTime`] lists all accepted forms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct When {
     /// In nanoseconds from the origin.

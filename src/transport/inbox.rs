@@ -173,10 +173,10 @@ impl Inbox {
     /// Delivers a request to the member, and waits for its reply. `peer` is the sender, if the
     /// transport has authenticated it.
     ///
-    /// Requests for another cluster, group or node are refused at once and counted. One per second
-    /// from each such sender reaches the node, which reports it. Requests of non-members queue
-    /// behind those of members, and beyond a few dozen per second are refused as
-    /// [`Reason::Overloaded`].
+    /// Requests for another cluster, group or node get an immediate refusal as their reply. One per
+    /// second and sender is passed on instead, so that this member can report the mismatch.
+    /// Requests of non-members queue behind those of members, and beyond a few dozen per second are
+    /// refused as [`Reason::Overloaded`].
     ///
     /// [`Reason::Overloaded`]: crate::message::Reason::Overloaded
     ///

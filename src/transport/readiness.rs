@@ -8,25 +8,21 @@ macro_rules! unready {
     ($($(#[$doc:meta])* $name:ident $code:literal $sentence:literal,)*) => {
         /// Why a member is not ready. The first variant that applies is reported.
         ///
-        /// A member is ready when a membership record (the single replicated log entry) that it
-        /// knows to be committed lists it as a voter with its disk's id, and since its start it has
-        /// both reached a quorum itself and heard from a leader with the same timing settings (or
-        /// committed an entry as leader).
+        /// A member is ready once all of the following hold, even if it later loses its leader:
+        /// - It knows of a committed membership record (the single replicated log entry) that lists
+        ///   it as a voter with its current disk id.
+        /// - Since it started, it has heard from a leader with the same timing settings, or has
+        ///   committed an entry as leader.
+        /// - Since it started, it has reached a quorum of the voters with requests of its own.
         ///
-        /// A voter counts as reached when it replies to a request of this node, with any verdict,
-        /// and the reply names the right cluster, cluster hash and node. A connection does not
-        /// count, since anything may be at its other end. Nor does an inbound request, since a
-        /// member with a wrong peer list still receives those. A follower normally sends no
-        /// requests, so until it has reached a quorum it sends a pre-vote without a record, which
-        /// changes nothing, each election timeout. This needs only
-        /// [`Transport::call`](super::Transport::call), not connection events.
-        ///
-        /// A member that loses its leader stays ready: taking it out of service, or blocking a
-        /// rollout, would fix nothing.
+        /// A voter is reached when its reply, even a refusal, names the right cluster, cluster hash
+        /// and node. Connections and inbound requests do not count, since they do not prove that
+        /// this member's peer list is right. Until it has reached a quorum, a follower probes the
+        /// voters every election timeout with a pre-vote that changes no state.
         ///
         /// A member with several groups (independent elections) is ready when all of them are. A
-        /// group that a rollout is adding does not count until it has been ready once, since it
-        /// needs the rest of the rollout.
+        /// group that a rolling update is adding is ignored until it has been ready once, since it
+        /// cannot become ready before other members are updated too.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
         #[serde(rename_all = "snake_case")]
         #[non_exhaustive]

@@ -27,7 +27,7 @@ const NEAR_MAX: usize = 8;
 const RECOVERY: &str = "bring back the lost disks if they still exist. Otherwise run `hustings disk recover` on one \
                         member that kept its disk: see docs/recovery.md.";
 
-/// The output of `hustings why`. `Display` is the full text, [`Review::brief`] the short one.
+/// A group's health and a diagnosis of one incident. `Display` prints it as `hustings why` does.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Review {
@@ -51,8 +51,8 @@ pub struct Review {
     is_newest: bool,
 }
 
-/// Explains an incident of a group. [`review`] adds the state at the end of the evidence, further
-/// faults, and the range of a duration that is partly unobserved.
+/// Diagnoses the incident that `wanted` selects, such as an election or a member's fault. To get
+/// the group's health and nearby faults as well, call [`review`].
 ///
 /// # Errors
 /// The history has no incident, or lacks the requested term or trace.

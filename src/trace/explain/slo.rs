@@ -90,7 +90,9 @@ impl Objective {
     /// share = 0.95              # task_duration = "2s", time_to_resume = "500ms"
     /// ```
     ///
-    /// A table with several measures gives one objective for each.
+    /// Each key other than `share` is a measure and gives one objective. `share` is the fraction of
+    /// samples, time or tasks that must meet it: `[failover]` requires 99% of outages to last at
+    /// most 2.5 s, and `[work]` requires leader-only code to run 99.9% of the time.
     ///
     /// # Errors
     /// A message with the invalid line and what was expected there.
@@ -144,7 +146,7 @@ impl Objective {
         }
     }
 
-    /// Evaluates this objective against a group's `stats`. With no data, it is not met or missed.
+    /// Evaluates this objective against `stats`. With nothing to measure, the verdict is `NoData`.
     #[must_use]
     pub fn judge(&self, stats: &Stats) -> Judged {
         let (name, asked) =

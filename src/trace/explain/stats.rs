@@ -243,7 +243,7 @@ impl Stats {
         self.leaderless.1.as_ref()?.ongoing
     }
 
-    /// Returns `of` as a fraction, at most 1, of the time from the group's first to its last event.
+    /// Divides the duration `of` by the time from the group's first to its last event, capped at 1.
     #[must_use]
     pub fn share(&self, of: Duration) -> f64 {
         let total = self.until.since(self.from).as_secs_f64();

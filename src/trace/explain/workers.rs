@@ -55,9 +55,10 @@ impl WorkerStates {
         self.records.values().filter_map(|records| records.keys().next_back()).copied().max()
     }
 
-    /// Returns the state that each worker had published at the time `at`. A running worker
-    /// republishes at a fixed interval. If none of its records follows within two intervals, up to
-    /// `at` or after its last record up to `end` (the end of the input), its `state` is `None`.
+    /// Returns the state that each worker had last published at the time `at`. Workers republish at
+    /// a fixed interval, so `state` is `None` if the record is over two intervals old at `at`. A
+    /// worker's final record must also be that recent at `end`, the time at which the input ends,
+    /// unless it was written exactly at `at`.
     #[must_use]
     pub fn at(&self, at: Moment, end: Moment) -> Vec<WorkerState> {
         let mut by_agent: BTreeMap<&Name, Vec<(&Name, WorkerState)>> = BTreeMap::new();

@@ -66,7 +66,7 @@ impl Address {
     }
 }
 
-/// Fuzz target: any text is an address that survives a round trip, or is refused with a reason.
+/// Fuzz target: panics if `text` parses as an address that changes when formatted and reparsed.
 #[cfg(feature = "_internals")]
 pub fn check_address(text: &str) {
     match Address::parse(text) {

@@ -131,9 +131,9 @@ impl Tls {
 
     /// Loads `ca.crt`, `tls.crt` and `tls.key` from a directory, such as a Kubernetes TLS secret.
     ///
-    /// New files are used within a second, without a restart and without an election. If a start
-    /// would refuse them, the previous ones stay in use and the member raises the condition
-    /// `certificate_rejected`. See [the guide](crate::guide::encryption).
+    /// Changed files are reloaded within a second, without a restart or an election. If they fail
+    /// the checks made at startup, the previous ones stay in use and the member reports the
+    /// condition `certificate_rejected`. See [the guide](crate::guide::encryption).
     ///
     /// # Errors
     /// [`TlsError::Read`], [`TlsError::Pem`], [`TlsError::NoProvider`].
@@ -160,7 +160,8 @@ impl Tls {
         self
     }
 
-    /// Sets the cluster that SPIFFE URIs must name. An elector sets this automatically.
+    /// Sets the `CLUSTER` that a certificate's URI `spiffe://TRUST-DOMAIN/CLUSTER/NODE` must have
+    /// to identify a node. An `Elector` sets this automatically.
     #[must_use]
     pub fn cluster(mut self, cluster: ClusterId) -> Tls {
         self.cluster = Some(cluster);
