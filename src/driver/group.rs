@@ -316,7 +316,8 @@ impl Group {
     pub(super) fn lapsed(&self) -> Option<Revocation> {
         let lease = self.lease.as_ref().filter(|lease| lease.is_over())?;
         let revoked = self.node.lease().is_none_or(|lease| lease.revoked);
-        (!revoked).then(|| lease.cause().map_or(Revocation::LeaseLapsed, LossCause::revocation))
+        (!revoked)
+            .then(|| lease.stop_cause().map_or(Revocation::LeaseLapsed, LossCause::revocation))
     }
 
     /// Whether work that was asked to stop runs past its deadline, while this node still leads.

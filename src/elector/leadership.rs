@@ -197,14 +197,14 @@ impl Leadership {
             cause = self.lost() => Err(cause),
             answer = answer => answer.unwrap_or(Err(LossCause::Stopped)),
         };
-        verdict.map_err(|cause| self.session.cause().unwrap_or(cause))
+        verdict.map_err(|cause| self.session.stop_cause().unwrap_or(cause))
     }
 
     /// Waits until this node loses leadership or begins to give it up (by a shutdown, resignation
     /// or transfer), and returns the cause. Returns at once if that has already happened. The lease
     /// may still be held then: [`Leadership::lease_lost`] waits for its end.
     pub async fn lost(&self) -> LossCause {
-        self.session.lost().await
+        self.session.stop_requested().await
     }
 
     /// Waits until [`Leadership::holds_lease`] is `false`, and returns why. A request to stop does
@@ -255,7 +255,7 @@ impl Leadership {
     /// Returns a token that is cancelled when leadership is lost or the work is asked to stop.
     #[must_use]
     pub fn token(&self) -> CancelToken {
-        CancelToken(self.session.token().clone())
+        CancelToken(self.session.stop_token().clone())
     }
 
     /// The trace context of the election behind this leadership. It is invalid without telemetry,
@@ -305,7 +305,7 @@ impl Leadership {
 
     /// Returns why the leadership ended. Meaningful only once it is invalid.
     pub(crate) fn loss_cause(&self) -> LossCause {
-        self.session.cause().unwrap_or(LossCause::LeaseLapsed)
+        self.session.stop_cause().unwrap_or(LossCause::LeaseLapsed)
     }
 
     /// Gives up leadership without waiting: every clone becomes invalid, and the cancellation token

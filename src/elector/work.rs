@@ -197,7 +197,7 @@ async fn drive(
 ) -> Outcome {
     let mut work = pin!(work);
     let mut expired = pin!(session.lease.expired());
-    let mut stop_requested = pin!(session.lost());
+    let mut stop_requested = pin!(session.stop_requested());
     let mut has_seen_stop = false;
     poll_fn(|context| {
         if !has_seen_stop && stop_requested.as_mut().poll(context).is_ready() {

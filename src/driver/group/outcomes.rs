@@ -60,7 +60,7 @@ fn verify_outcome(
     lease: &Arc<LeaseCell>,
     since: Time,
 ) -> Option<Result<(), LossCause>> {
-    if let Some(cause) = lease.cause() {
+    if let Some(cause) = lease.stop_cause() {
         return Some(Err(cause));
     }
     let contact = group.node.quorum_contact().filter(|_| group.holds_lease(lease));
@@ -133,7 +133,7 @@ fn proclaim_outcome(
     if index.zip(committed).is_some_and(|(index, committed)| committed.index >= index) {
         return Some(Ok(()));
     }
-    let cause = || lease.cause().unwrap_or(LossCause::Stopped);
+    let cause = || lease.stop_cause().unwrap_or(LossCause::Stopped);
     (!group.holds_lease(lease)).then(|| Err(ProclaimError::Lost(cause())))
 }
 

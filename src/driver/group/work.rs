@@ -143,7 +143,7 @@ impl Group {
     pub(in crate::driver) fn update_lifecycle(&mut self, now: Time) {
         let term = self.node.term();
         let activity = match &self.work {
-            Some(work) if work.lease.cause().is_some() => Activity::Stopping,
+            Some(work) if work.lease.stop_cause().is_some() => Activity::Stopping,
             Some(_) => Activity::Running,
             None if self.maintenance.standby().is_some() => Activity::Standby,
             None => Activity::NotRunning {

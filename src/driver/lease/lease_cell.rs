@@ -1,7 +1,7 @@
 //! One leadership's lease, in atomics that the driver writes and the work (the application's
 //! leader-only code) reads. It ends in two stages, which may coincide. Neither is ever undone.
 //!
-//! 1. *Revoked*: the work is asked to stop. `holds` is false, `cause` is set and `token` is
+//! 1. *Revoked*: the work is asked to stop. `holds` is false, `stop_cause` is set and `stop_token` is
 //!    cancelled. The leader still renews the lease while the work finishes (*drains*).
 //! 2. *Lost*: the lease is gone, or the drain limit has passed. `is_held` is false, `loss` is set
 //!    and `loss_token` is cancelled.
@@ -56,8 +56,8 @@ pub(crate) struct LeaseCell {
     resigned: AtomicBool,
     /// The work's transfer and resign commands whose outcome it has not learned yet.
     pending_commands: AtomicUsize,
-    cause: OnceLock<LossCause>,
-    token: CancellationToken,
+    stop_cause: OnceLock<LossCause>,
+    stop_token: CancellationToken,
     loss: OnceLock<LossCause>,
     loss_token: CancellationToken,
     phase: watch::Sender<Phase>,
@@ -89,8 +89,8 @@ impl LeaseCell {
             over: AtomicBool::new(false),
             resigned: AtomicBool::new(false),
             pending_commands: AtomicUsize::new(0),
-            cause: OnceLock::new(),
-            token: CancellationToken::new(),
+            stop_cause: OnceLock::new(),
+            stop_token: CancellationToken::new(),
             loss: OnceLock::new(),
             loss_token: CancellationToken::new(),
             phase: watch::Sender::new(Phase::Open),
@@ -133,7 +133,7 @@ impl LeaseCell {
     fn revoke_at(&self, now: Time, cause: LossCause) {
         self.begin_drain(now, cause);
         self.over.store(true, Ordering::Release);
-        self.token.cancel();
+        self.stop_token.cancel();
         self.advance(Phase::Cancelled);
         if self.loss().is_some() {
             self.loss_token.cancel();
@@ -176,7 +176,7 @@ impl LeaseCell {
     pub(crate) fn resign(&self) {
         self.begin_drain(self.now(), LossCause::Resigning);
         self.resigned.store(true, Ordering::Release);
-        self.token.cancel();
+        self.stop_token.cancel();
         self.advance(Phase::Cancelled);
     }
 
@@ -200,7 +200,7 @@ impl LeaseCell {
     }
 
     fn begin_drain(&self, now: Time, cause: LossCause) {
-        if self.cause.set(cause).is_ok() {
+        if self.stop_cause.set(cause).is_ok() {
             if cause == LossCause::LeaseLapsed {
                 self.note_loss(cause);
             }
@@ -340,12 +340,12 @@ impl LeaseCell {
         Time(self.end.load(Ordering::Acquire))
     }
 
-    pub(crate) fn cause(&self) -> Option<LossCause> {
-        self.cause.get().copied()
+    pub(crate) fn stop_cause(&self) -> Option<LossCause> {
+        self.stop_cause.get().copied()
     }
 
-    pub(crate) fn token(&self) -> &CancellationToken {
-        &self.token
+    pub(crate) fn stop_token(&self) -> &CancellationToken {
+        &self.stop_token
     }
 
     pub(crate) fn loss(&self) -> Option<LossCause> {
@@ -418,7 +418,7 @@ mod tests {
             margin(),
         );
         assert!(!lease.holds(at(101)), "latched");
-        assert_eq!(lease.cause(), Some(LossCause::LeaseLapsed));
+        assert_eq!(lease.stop_cause(), Some(LossCause::LeaseLapsed));
     }
 
     #[tokio::test(start_paused = true)]
@@ -466,7 +466,7 @@ mod tests {
         let asked = lease.wake_at();
         lease.tick(asked);
         assert_eq!(
-            (lease.phase(), lease.cause()),
+            (lease.phase(), lease.stop_cause()),
             (Phase::Cancelled, Some(LossCause::LeaseLapsed))
         );
         let ended = lease.wake_at();
@@ -480,7 +480,7 @@ mod tests {
         let lease = lease(1000);
         lease.revoke_at(at(100), LossCause::Resigning);
         lease.revoke_at(at(200), LossCause::Ended(LeadershipEnd::LeaseLapsed));
-        assert_eq!((lease.wake_at(), lease.cause()), (at(300), Some(LossCause::Resigning)));
+        assert_eq!((lease.wake_at(), lease.stop_cause()), (at(300), Some(LossCause::Resigning)));
         lease.tick(at(300));
         assert_eq!(lease.phase(), Phase::Expired);
         let lease_max = Timing::default().election_timeout_min + Timing::default().promise;
@@ -520,7 +520,7 @@ mod tests {
         assert!(!lease.holds(at(299)) && lease.is_held(at(299)));
         assert!(!lease.is_held(at(300)), "by the clock alone");
         assert_eq!(lease.loss(), Some(LossCause::DrainLimit));
-        assert_eq!(lease.cause(), Some(LossCause::ShuttingDown));
+        assert_eq!(lease.stop_cause(), Some(LossCause::ShuttingDown));
     }
 
     #[test]

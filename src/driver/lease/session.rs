@@ -5,8 +5,8 @@
 //! session ends when its owner drops it, or when the leadership ends. `Leadership` clones that do
 //! not own it keep nothing alive, and become invalid.
 //!
-//! A leadership ends in two stages. First the work is *asked to stop*: see `holds`, `cause`,
-//! `token` and `lost`. It may then finish (*drain*) under a lease that is still renewed. Then the
+//! A leadership ends in two stages. First the work is *asked to stop*: see `holds`, `stop_cause`,
+//! `stop_token` and `stop_requested`. It may then finish (*drain*) under a lease that is still renewed. Then the
 //! *lease is gone*: see `holds_lease`, `loss`, `loss_token` and `lease_lost`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,12 +44,12 @@ pub(crate) struct Session {
     began: Time,
     /// The work's outcome, if known before the session ends. The first is kept.
     work_end: OnceLock<WorkEnd>,
-    cause: OnceLock<LossCause>,
+    stop_cause: OnceLock<LossCause>,
     /// The headers that identify this leadership in the application's outgoing messages, cached.
     pub(crate) carried: OnceLock<Vec<(String, String)>>,
     #[cfg(feature = "telemetry")]
     pub(crate) open_spans: super::open_spans::OpenSpans,
-    token: CancellationToken,
+    stop_token: CancellationToken,
     /// The cause of the lease's loss, fixed when the session ends.
     loss: OnceLock<LossCause>,
     loss_token: CancellationToken,
@@ -61,7 +61,7 @@ pub(crate) struct Session {
     /// The longest time that the work may report no progress, and the response to such a stall.
     timeout: Option<(Duration, OnStall)>,
     /// Set only for `campaign`: the owner, shared by `Leadership`s that the user may never drop.
-    handles: Option<Weak<OwnedSession>>,
+    owner: Option<Weak<OwnedSession>>,
 }
 
 /// Ends its session when dropped. The end of a term's last session ends the leadership.
@@ -120,7 +120,7 @@ impl Session {
         handle: &Handle,
         guard: Arc<Guard>,
         timeout: Option<(Duration, OnStall)>,
-        handles: Option<Weak<OwnedSession>>,
+        owner: Option<Weak<OwnedSession>>,
     ) -> Session {
         guard.lease.takeover.begin_work(guard.lease.now());
         Session {
@@ -131,20 +131,20 @@ impl Session {
             lease: guard.lease.clone(),
             group: handle.group,
             mail: handle.mail.clone(),
-            token: guard.lease.token().child_token(),
+            stop_token: guard.lease.stop_token().child_token(),
             loss: OnceLock::new(),
             loss_token: guard.lease.loss_token().child_token(),
             over: AtomicBool::new(false),
             began: guard.lease.now(),
             work_end: OnceLock::new(),
-            cause: OnceLock::new(),
+            stop_cause: OnceLock::new(),
             carried: OnceLock::new(),
             #[cfg(feature = "telemetry")]
             open_spans: super::open_spans::OpenSpans::default(),
             was_polled: AtomicBool::new(false),
             slow_drain_logged: AtomicBool::new(false),
             guard: Mutex::new(Some(guard)),
-            handles,
+            owner,
         }
     }
 
@@ -188,19 +188,19 @@ impl Session {
     }
 
     /// Why the work was asked to stop or the session ended, once either has happened.
-    pub(crate) fn cause(&self) -> Option<LossCause> {
-        self.lease.cause().or(self.cause.get().copied())
+    pub(crate) fn stop_cause(&self) -> Option<LossCause> {
+        self.lease.stop_cause().or(self.stop_cause.get().copied())
     }
 
-    pub(crate) fn token(&self) -> &CancellationToken {
-        &self.token
+    pub(crate) fn stop_token(&self) -> &CancellationToken {
+        &self.stop_token
     }
 
     /// Waits until the session is over or the leadership is being given up, and returns why.
-    pub(crate) async fn lost(&self) -> LossCause {
-        self.token.cancelled().await;
+    pub(crate) async fn stop_requested(&self) -> LossCause {
+        self.stop_token.cancelled().await;
         // The cause is set before the token is cancelled.
-        self.cause().unwrap_or(LossCause::Stopped)
+        self.stop_cause().unwrap_or(LossCause::Stopped)
     }
 
     pub(crate) fn record_progress(&self) {
@@ -230,12 +230,15 @@ impl Session {
         if stalled { now + limit.min(STALL_POLL) } else { until }
     }
 
-    /// `holds` is true if the stall begins, and false if it ends.
-    fn report_stall(&self, now: Time, holds: bool, on_stall: OnStall) {
+    fn report_stall(&self, now: Time, is_stalled: bool, on_stall: OnStall) {
         let silent_for = whole_millis(now.since(self.liveness.alive_at()));
         let work_term = self.lease.term;
-        self.send(Command::Report(ReportKind::WorkStalled { work_term, silent_for, holds }));
-        if holds && on_stall == OnStall::HandOver {
+        self.send(Command::Report(ReportKind::WorkStalled {
+            work_term,
+            silent_for,
+            holds: is_stalled,
+        }));
+        if is_stalled && on_stall == OnStall::HandOver {
             self.set_work_end(WorkEnd::Failed(WorkFailure::Stalled));
             self.lease.revoke(LossCause::WorkStalled);
         }
@@ -257,7 +260,7 @@ impl Session {
         if is_over || is_lost || self.slow_drain_logged.swap(true, Ordering::Relaxed) {
             return;
         }
-        let waits_for = match &self.handles {
+        let waits_for = match &self.owner {
             Some(_) => Some("the leaderships that campaign() returned to be dropped"),
             None => self.was_polled.load(Ordering::Relaxed).then_some("the work to finish"),
         };
@@ -287,10 +290,10 @@ impl Session {
 
     /// Ends the session: it is invalid from now on, and its share of the guard is dropped.
     fn end(&self, cause: LossCause) {
-        let _ = self.cause.set(cause);
+        let _ = self.stop_cause.set(cause);
         let _ = self.loss.set(self.lease.loss().unwrap_or(cause));
         self.over.store(true, Ordering::Release);
-        self.token.cancel();
+        self.stop_token.cancel();
         self.loss_token.cancel();
         if self.running_work.end(&self.liveness) {
             self.send(Command::Recheck);
@@ -303,7 +306,7 @@ impl Session {
     }
 
     fn ended_run(&self) -> EndedRun {
-        let is_given_back = self.handles.is_some() && self.lease.cause().is_none();
+        let is_given_back = self.owner.is_some() && self.lease.stop_cause().is_none();
         let unreported = if is_given_back { WorkEnd::Finished } else { WorkEnd::Stopped };
         EndedRun {
             term: self.lease.term,
@@ -313,9 +316,9 @@ impl Session {
     }
 
     /// Ends a session whose handles are held beyond the drain limit, and logs how many there are.
-    fn abandon(&self, handles: &Weak<OwnedSession>) {
+    fn abandon(&self, owner: &Weak<OwnedSession>) {
         self.end(LossCause::WorkEnded);
-        let (who, term, handles) = (self.who.clone(), self.lease.term.0, handles.strong_count());
+        let (who, term, handles) = (self.who.clone(), self.lease.term.0, owner.strong_count());
         // A blocked log must not block the watchdog.
         crate::logging::defer(move || {
             tracing::warn!(
@@ -337,15 +340,15 @@ impl Watched for Session {
             self.send(Command::Recheck);
         }
         if let Some(cause) =
-            self.lease.cause().filter(|_| self.lease.revoked_for(now) >= SLOW_DRAIN_LOG_AFTER)
+            self.lease.stop_cause().filter(|_| self.lease.revoked_for(now) >= SLOW_DRAIN_LOG_AFTER)
         {
             self.log_slow_drain(cause);
         }
         let next = self.lease.next_check_at(now).min(stalls_at);
-        match &self.handles {
-            Some(handles) if now >= self.lease.abandoned_at() => {
-                if handles.strong_count() > 0 {
-                    self.abandon(handles);
+        match &self.owner {
+            Some(owner) if now >= self.lease.abandoned_at() => {
+                if owner.strong_count() > 0 {
+                    self.abandon(owner);
                 }
                 Time::NEVER
             }
