@@ -1,8 +1,8 @@
 //! One leadership's lease, in atomics that the driver writes and the work (the application's
 //! leader-only code) reads. It ends in two stages, which may coincide. Neither is ever undone.
 //!
-//! 1. *Revoked*: the work is asked to stop. `holds` is false, `stop_cause` is set and `stop_token` is
-//!    cancelled. The leader still renews the lease while the work finishes (*drains*).
+//! 1. *Revoked*: the work is asked to stop. `holds` is false, `stop_cause` is set and `stop_token`
+//!    is cancelled. The leader still renews the lease while the work finishes (*drains*).
 //! 2. *Lost*: the lease is gone, or the drain limit has passed. `is_held` is false, `loss` is set
 //!    and `loss_token` is cancelled.
 //!

@@ -2,12 +2,12 @@
 //! that the application runs under it. Ids such as E11 are rules in src/properties.md.
 //!
 //! All sessions of a term share one `Guard`, whose drop tells the driver that the work has ended. A
-//! session ends when its owner drops it, or when the leadership ends. `Leadership` clones that do
-//! not own it keep nothing alive, and become invalid.
+//! session *ends*, and releases the guard, when its owner is dropped or outlasts the drain limit.
+//! `Leadership` clones that do not own it keep nothing alive, and become invalid.
 //!
 //! A leadership ends in two stages. First the work is *asked to stop*: see `holds`, `stop_cause`,
-//! `stop_token` and `stop_requested`. It may then finish (*drain*) under a lease that is still renewed. Then the
-//! *lease is gone*: see `holds_lease`, `loss`, `loss_token` and `lease_lost`.
+//! `stop_token` and `stop_requested`. It may then finish (*drain*) under a lease that is still
+//! renewed. Then the *lease is gone*: see `holds_lease`, `loss`, `loss_token` and `lease_lost`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
@@ -60,7 +60,7 @@ pub(crate) struct Session {
     liveness: Arc<Liveness>,
     /// The longest time that the work may report no progress, and the response to such a stall.
     timeout: Option<(Duration, OnStall)>,
-    /// Set only for `campaign`: the owner, shared by `Leadership`s that the user may never drop.
+    /// Set only for `campaign`: the owner, shared by `Leadership`s that the user might never drop.
     owner: Option<Weak<OwnedSession>>,
 }
 
@@ -336,7 +336,7 @@ impl Watched for Session {
         let was_open = self.lease.phase() == Phase::Open;
         self.lease.tick(now);
         if was_open && self.lease.phase() != Phase::Open {
-            // E11: the leadership ends with its lease, whatever was acknowledged meanwhile.
+            // Wake the driver, so that the core steps down even if late replies renew its lease (E11).
             self.send(Command::Recheck);
         }
         if let Some(cause) =
