@@ -211,7 +211,7 @@ impl Adversary {
         }
     }
 
-    /// Triggers that a reaction causes are handled by the next call.
+    /// Schedules reactions to the recorded triggers. Any that they cause wait for a later call.
     fn react_to_triggers(&mut self) {
         let mut events = std::mem::take(&mut self.events);
         self.cluster.take_triggers(&mut events);

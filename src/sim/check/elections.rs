@@ -29,6 +29,7 @@ struct Campaign {
     /// The term of the vote round.
     term: Term,
     vote_ids: Vec<RequestId>,
+    /// For each vote received, when the voter's lease grants end, on the candidate's clock.
     granted: BTreeMap<(NodeId, DiskId), Time>,
     /// Request ids must increase within one process.
     last_request: RequestId,

@@ -122,6 +122,7 @@ impl Records {
         Ok(())
     }
 
+    /// Whether the record `id` is `ancestor`, or descends from it through known records.
     fn contains(&self, mut id: RecordId, ancestor: RecordId) -> bool {
         while id > ancestor {
             let Some(record) = self.contents.get(&id) else { return false };

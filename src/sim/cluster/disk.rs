@@ -23,7 +23,6 @@ struct Image {
     durable: HardState,
 }
 
-/// The number of backups that are kept.
 const IMAGES: usize = 4;
 
 #[derive(Debug)]

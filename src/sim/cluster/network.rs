@@ -41,7 +41,6 @@ impl Network {
         &mut self.connected[from * self.nodes + to]
     }
 
-    /// Whether messages pass in this direction.
     pub(crate) fn passes(&self, from: usize, to: usize) -> bool {
         let link = self.link(from, to);
         !link.cut && !link.stalled

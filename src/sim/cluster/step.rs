@@ -143,6 +143,7 @@ impl Cluster {
         }
         let dies =
             self.crashes.chance(self.faults.crash_in_step) && self.hosts[at].process.is_some();
+        // Before a crash: 0 does nothing, 1 begins the write, 2 adds replies and half the requests.
         let survives = if dies { self.crashes.index(3) } else { usize::MAX };
         if let Some(persist) = out.persist.take().filter(|_| survives > 0)
             && let Some(process) = &self.hosts[at].process

@@ -172,7 +172,6 @@ impl Content {
     }
 }
 
-/// A disk that a process holds.
 #[derive(Debug)]
 pub(super) struct OpenDisk {
     disk: Disk,

@@ -26,7 +26,7 @@ struct TaskId(u64);
 
 /// The thread of a node's driver.
 pub(super) const DRIVER: &str = "hustings";
-/// The thread of its storage.
+/// The thread that writes to a node's storage.
 pub(super) const WRITER: &str = "hustings-writer";
 /// The thread of the work's watchdog.
 pub(super) const WATCH: &str = "hustings-watch";
@@ -53,11 +53,13 @@ fn wake(woken: &Woken, id: TaskId) {
 
 struct Core {
     now: Time,
+    /// An empty buffer that `advance` reuses for the wakers of expired timers.
     due: Vec<Waker>,
     order: Rng,
     tasks: BTreeMap<TaskId, Task>,
     timers: BTreeMap<(Time, u64), Waker>,
     lanes: Vec<Lane>,
+    /// The last number that was given to a task or a timer.
     next: u64,
     running: Option<LaneId>,
     polls: u64,

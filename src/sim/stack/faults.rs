@@ -53,7 +53,8 @@ pub(super) struct Fault {
     pub(super) span: Duration,
 }
 
-/// The generator of one kind of fault: a random stream, and a probability per round.
+/// Generates one kind of fault. It is on in a `share` of the seeds, where its `probability` per
+/// round is a random value below `most`.
 struct Source {
     rng: Rng,
     probability: f64,

@@ -46,7 +46,6 @@ impl Machine {
         self.threads().into_iter().rev().find(|lane| self.executor.name(*lane) == name)
     }
 
-    /// The library's threads other than driver, writer and watch.
     pub(super) fn others(&self) -> Vec<LaneId> {
         let known = [DRIVER, WRITER, WATCH];
         self.threads()

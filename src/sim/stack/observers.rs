@@ -49,7 +49,7 @@ pub(super) struct BlockingObserver {
     /// The time for which every event blocks.
     pub(super) takes: Duration,
     pub(super) share: f64,
-    /// The maximum of an extra block, which occurs with probability `share`.
+    /// The longest extra block. One occurs at an event with probability `share`.
     pub(super) most: Duration,
     pub(super) blocks: Arc<AtomicBool>,
 }

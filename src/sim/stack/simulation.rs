@@ -1,6 +1,6 @@
 //! One run of the full-stack simulator: real electors start, faults come and end, and all shut
-//! down. Each has a *user*, a simulated application. `at` is the index of a host, and rule ids
-//! refer to `src/properties.md`.
+//! down. Each has a *user*, a simulated application. In some runs a simulated *operator* scales,
+//! restarts and repairs the cluster. `at` is a host's index. Rule ids refer to `src/properties.md`.
 
 mod broken_work;
 mod endure;
@@ -45,6 +45,7 @@ pub(super) struct Plan {
     pub(super) faults: Vec<Fault>,
     /// The length of the phase with faults.
     pub(super) length: Duration,
+    /// The operator's actions, or `None` in a run without an operator.
     pub(super) schedule: Option<Schedule>,
 }
 
@@ -55,7 +56,7 @@ impl Plan {
         Plan { options, faults, length, schedule: None }
     }
 
-    /// A plan with an operator. It has no floods, and only the operator wipes disks.
+    /// A plan with an operator. No fault wipes a disk, or sends forged or replayed requests.
     pub(super) fn operated(seed: u64) -> Plan {
         let (schedule, members) = Schedule::draw(seed);
         let hosts = Operator::names(&schedule, members).len();
@@ -90,14 +91,16 @@ impl Plan {
 pub(super) struct Simulation {
     pub(super) executor: Executor,
     pub(super) history: History,
+    /// The number of process starts on all hosts.
     pub(super) starts: usize,
     seed: u64,
     plan: Plan,
     timing: Timing,
     network: MemoryNetwork,
     traffic: Arc<Mutex<Traffic>>,
+    /// Whether a `BlockingObserver` may stall its thread. `end_faults` clears this flag.
     blocks: Arc<AtomicBool>,
-    /// The first members, and then the nodes that may join them.
+    /// The names of all hosts: the bootstrap members, and then the nodes that may join them.
     names: Arc<Vec<NodeId>>,
     /// The indices of the expected members. Only an operator changes them.
     members: Vec<usize>,
@@ -282,7 +285,7 @@ impl Simulation {
             .storage(disk)
             .transport(transport)
             .drain_limit(options.drain_limit)
-            // Floods call `handle` themselves.
+            // Without this, `Elector::handle` refuses the forged requests of `FaultKind::Flood`.
             .insecure()
             .without_telemetry()
             .start_when(if options.elected { StartWhen::Elected } else { StartWhen::Exclusive })
@@ -304,7 +307,7 @@ impl Simulation {
         self.processes[at] = Some(process);
     }
 
-    /// Configures the members, and the automatic admission of the spare node.
+    /// Configures the members, and the automatic admission of the spare (initial non-member) node.
     fn with_members(&self, builder: ElectorBuilder, at: usize) -> ElectorBuilder {
         if let Some(operator) = &self.operator {
             return operator.configure(builder, at, &self.names);
@@ -399,7 +402,7 @@ impl Simulation {
         self.faults_over = true;
     }
 
-    /// Starts a process at `at` unless one is alive there, and kills what is left of a stopped one.
+    /// Kills what is left of the old process and starts a new one, unless the disk is still locked.
     fn restart(&mut self, at: usize) {
         if !self.disks[at].is_held(self.executor.now()) {
             self.kill(at);
@@ -414,7 +417,7 @@ impl Simulation {
         }
         self.run(self.shutdown_bound());
         self.processes.iter().flatten().for_each(Process::release);
-        // Users notice it at their next call.
+        // Give each user task time to wake from its sleep, find its elector gone, and end.
         self.run(self.timeouts(14));
         if self.history.violation().is_some() {
             return;

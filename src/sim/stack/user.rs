@@ -99,6 +99,7 @@ impl Process {
         sleep.await;
     }
 
+    /// Returns a random duration between a twentieth of `timeout` and `most` times `timeout`.
     fn random_duration(&self, most: u32) -> Duration {
         lock(&self.rng).between((self.timeout / 20, self.timeout * most))
     }

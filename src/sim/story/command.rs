@@ -62,7 +62,6 @@ impl Setting {
 /// One direction of a link: the indices of the sender and the receiver.
 pub(crate) type Edge = (usize, usize);
 
-/// All edges between `machines` hosts.
 pub(crate) fn all_edges(machines: usize) -> Vec<Edge> {
     let all = 0..machines;
     all.clone().flat_map(|a| all.clone().map(move |b| (a, b))).filter(|(a, b)| a != b).collect()

@@ -19,7 +19,6 @@ use crate::types::{ClusterId, DiskId, Incarnation, NameError, NodeId, Term, Time
 /// The rules that need a stored vote or record, which volatile storage does not guarantee.
 const VOLATILE_EXEMPT: [&str; 10] = ["S1", "S2", "S4", "L1", "L2", "L3", "L5", "D2", "F1", "A1"];
 
-/// A cluster, and the state that is kept between commands.
 #[derive(Debug)]
 pub(crate) struct Engine {
     pub(crate) cluster: Cluster,
@@ -28,6 +27,7 @@ pub(crate) struct Engine {
     /// The number of bootstrap members. The other hosts are spares.
     pub(crate) founders: usize,
     pub(crate) figures: Figures,
+    /// The number of disks that `lose` has wiped.
     pub(crate) losses: usize,
     /// The hosts on which a backup was restored, with its disk id.
     pub(super) restored: BTreeMap<usize, DiskId>,

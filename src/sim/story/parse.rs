@@ -42,7 +42,6 @@ pub struct ParseError {
 
 type Parsed<T> = Result<T, ParseError>;
 
-/// The default limit of `run until`.
 const RUN_UNTIL_LIMIT: Duration = Duration::from_secs(10);
 
 /// The default duration of a message and of a write.

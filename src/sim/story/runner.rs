@@ -66,6 +66,7 @@ struct Runner {
     width: usize,
     show: Show,
     texts: Texts,
+    /// The number of events before the last `mark` command.
     mark: usize,
     /// The number of events already written to the output.
     written: usize,

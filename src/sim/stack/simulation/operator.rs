@@ -369,6 +369,7 @@ impl Session<'_> {
         })
     }
 
+    /// Whether the leader lists exactly `members`, and each follows it and votes under that list.
     fn agree(&self, members: &[usize], group: &GroupId) -> bool {
         let Some(leader) = self.leader(group).and_then(|leader| leader.elector()) else {
             return false;

@@ -1,5 +1,5 @@
-//! Simulates *work* (the leader's application code) that outlives its killed member, and runs in
-//! which members restart with other timings.
+//! Simulates two things: *work* (the leader's application code) that outlives its killed member,
+//! and members that restart with other timings.
 
 use std::time::Duration;
 

@@ -123,7 +123,6 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// `key=value`.
     pub(super) fn pair(&mut self, expected: &str) -> Parsed<(&'a str, &'a str)> {
         let word = self.word(expected)?;
         word.split_once('=').ok_or_else(|| self.reject_last(expected))
