@@ -120,6 +120,7 @@ impl Act {
         self.kind == Kind::Model && self.error.is_none() && self.tokens[0] == 0
     }
 
+    /// Whether the task as a whole waited, as opposed to one agent.
     fn is_stall(&self) -> bool {
         self.kind == Kind::Waited && self.by.is_none()
     }

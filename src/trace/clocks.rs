@@ -47,13 +47,13 @@ struct Exchange {
     /// When the receiver got the request, and when it responded.
     handled: Option<(u64, u64)>,
     returned: Option<u64>,
-    /// The times of the last response at the receiver and at the sender.
+    /// When the receiver sent its last response, and when the sender got its last response.
     last: (u64, u64),
     /// The oldest acknowledged entry, which in a partial trace may not be the term's first.
     entry: Option<LogId>,
 }
 
-/// Bounds on the offset between two clocks, measured at `at`.
+/// Bounds on the offset between two clocks, measured at the wall time `at`. All are nanoseconds.
 #[derive(Debug, Clone, Copy)]
 struct Bounds {
     at: u64,

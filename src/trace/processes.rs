@@ -28,6 +28,7 @@ pub(super) struct Processes {
     pub(super) raw_who: Option<Box<str>>,
     clusters: HashMap<(Name, Name), Vec<Cluster>>,
     ids: BTreeSet<u64>,
+    /// The number of records that all processes have buffered.
     waiting: usize,
     reported: Vec<&'static str>,
 }

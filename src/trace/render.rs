@@ -43,7 +43,7 @@ use election::Election;
 use lane::Lane;
 use tasks::Tasks;
 
-/// For [`Part::At`], the limit on records far from that time. Beyond it, all are dropped.
+/// For [`Part::At`], the limit on records far from that time. Beyond it, all far ones are dropped.
 const FAR_MAX: usize = 50_000;
 const NODES_MAX: usize = 32;
 const GROUPS_MAX: usize = 1024;

@@ -246,7 +246,8 @@ impl<'t> FactReader<'t> {
         })
     }
 
-    /// Only an election whose no-op was committed has that duration.
+    /// Returns `None` unless this is an election span with `raft.time_to_leadership`, which is set
+    /// only if the leader's no-op was committed.
     fn established(&mut self) -> Option<Fact> {
         let attributes =
             Some(self.attributes).filter(|_| base_name(self.span.name) == "raft.election")?;
@@ -410,7 +411,6 @@ fn implied_term(span: &Span<'_>, event: &SpanEvent<'_>) -> Option<u64> {
     span.attributes.number("raft.term").filter(|_| WITHOUT_TERM.contains(&event.name))
 }
 
-/// A pre-vote has its own attribute for the requested term.
 fn requested_term(attributes: &Attributes<'_>) -> Option<u64> {
     attributes.number("raft.term.asked").or_else(|| attributes.number(TERM))
 }

@@ -48,7 +48,6 @@ impl Value<'_> {
         }
     }
 
-    /// Also accepts a string.
     pub(super) fn float(&self) -> Option<f64> {
         match self {
             Value::Float(number) => Some(*number),
@@ -57,7 +56,6 @@ impl Value<'_> {
         }
     }
 
-    /// Also accepts a string.
     pub(super) fn flag(&self) -> Option<bool> {
         match self {
             Value::Flag(flag) => Some(*flag),

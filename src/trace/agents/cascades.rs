@@ -29,7 +29,7 @@ pub struct Cascades {
 #[derive(Debug, Clone)]
 struct ErrorOrigin {
     agent: Name,
-    /// If not, calls to the agent failed, and it recorded no error itself.
+    /// Whether the agent recorded an error itself. If not, only calls to it are known to fail.
     is_confirmed: bool,
     count: u64,
     first: Moment,

@@ -36,7 +36,7 @@ fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> 
         let found = trace.binary_search_by_key(&act.parent, |at| acts[*at].id).ok();
         found.map(|at| &acts[trace[at]])
     };
-    // Without a task: the parent of the topmost act.
+    // Finds an act's task. `Err` means that it has none, and holds its topmost act's parent span.
     let owner = |act: &'a Act| {
         let (mut key, mut top): (Key<'a>, _) = (None, 0);
         for act in successors(Some(act), parent).take(DEPTH_MAX) {

@@ -60,7 +60,7 @@ impl Request {
 }
 
 impl RepeatedStep {
-    /// `last_heard` is by leadership, as a resumption names it: `planner-0/fence 4`.
+    /// `last_heard` maps a leadership (`planner-0/fence 4`) to the time when it was last heard.
     fn of(award: &Act, span: Option<&Act>, last_heard: &HashMap<&str, u64>) -> Option<Self> {
         let until_last_heard = || {
             let term = award.term()?;

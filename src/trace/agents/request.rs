@@ -199,7 +199,6 @@ impl Request {
         let (marks, events): (Vec<_>, _) = notes.iter().partition(|it| it.kind == "compensation");
         let marks: HashMap<_, _> = marks.into_iter().map(|it| ((it.trace, it.span), it)).collect();
         let line = |act: &Act| {
-            // Indent model and tool calls under their worker.
             let inner = if matches!(act.kind, Kind::Model | Kind::Tool) { "  " } else { "" };
             let mark = marks.get(&act.key()).map(|mark| format!(", {}", mark.sentence()));
             (act.start, format!("{inner}{}{}", act.sentence(), mark.unwrap_or_default()))

@@ -25,6 +25,7 @@ pub struct Shares {
     pub working: Duration,
     /// Coordination, `wait` spans, and time that the trace does not explain.
     pub other: Duration,
+    /// The part of `other` that `Kind::Waited` acts cover. `merge` does not add it up.
     pub(super) other_waits: Duration,
     /// The number of leader changes whose time without a leader was not recorded.
     unknown_gaps: usize,

@@ -71,7 +71,7 @@ pub(super) struct Candidacy {
     pub(super) exclusive: Option<Exclusive>,
     /// The last evidence that its lease held, apart from `ended`.
     held: Option<(When, Source)>,
-    /// When a higher term ended it: its lease held until then, if its guard had not been revoked.
+    /// When a higher term ended the leadership. The lease held until then, unless `revoked` is set.
     ended: Option<(When, Source)>,
     revoked: bool,
 }
@@ -89,6 +89,7 @@ pub(super) struct Answer {
 #[derive(Debug)]
 pub(super) struct Elected {
     pub(super) at: When,
+    /// The time from the election until the voters' lease grants to former leaders expire.
     pub(super) barrier: Duration,
     /// Whether the same span also records every vote before it.
     pub(super) with_votes: bool,
@@ -176,7 +177,7 @@ impl Group {
         let candidacies = &mut self.terms.entry(term).or_default().candidacies;
         let at =
             candidacies.iter().position(|known| known.process == process).unwrap_or_else(|| {
-                // Most terms have one, and a candidacy is large.
+                // Most terms have only one candidacy, and a `Candidacy` is large.
                 candidacies.reserve_exact(1);
                 candidacies.push(Candidacy { process, ..Candidacy::default() });
                 candidacies.len() - 1

@@ -19,6 +19,7 @@ pub(super) struct Process {
     seen: Ranges,
     /// `seen` plus the events that `repeated` lines count. Filled in by `find_gaps`.
     accounted: Ranges,
+    /// The event count of each `repeated` line, keyed by its monotonic end time in nanoseconds.
     repeated: BTreeMap<u64, u64>,
     is_journal: bool,
     terms_seen: Vec<TermState>,

@@ -65,7 +65,6 @@ impl Group {
         }
     }
 
-    /// Checks S2.
     fn check_single_vote(&self, number: u64, term: &Term, findings: &mut Findings) {
         let mut by_node: BTreeMap<&Name, Vec<GrantedVote<'_>>> = BTreeMap::new();
         for given in term.granted_votes(self) {
@@ -132,7 +131,6 @@ impl Group {
     }
 }
 
-/// Checks S3.
 fn check_durable_vote(
     process: &Process,
     term: u64,

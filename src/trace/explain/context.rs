@@ -157,7 +157,6 @@ impl<'h> IncidentContext<'h> {
         self.incident.is_change()
     }
 
-    /// Returns a finding dated at the start of the fault.
     pub(super) fn finding(&self, cause: Cause, about: &[&Name], support: String) -> Finding {
         Finding::new(cause, about, self.from, support)
     }

@@ -151,7 +151,7 @@ impl IncidentContext<'_> {
     fn no_quorum(&self, found: &[Finding]) -> Option<Finding> {
         let outage = self.history.outage(self.incident)?;
         let is_first_start = self.before.is_none() && outage.has_beginning;
-        // It was down when the evidence begins.
+        // Whether the node was down at the beginning of the records, and restarted later.
         let starts_later = |node: &Name| match self.members.process_at(node, self.from) {
             (None, Some(next)) => next.has_start && next.incarnation > 1 && !is_first_start,
             _ => false,
@@ -267,6 +267,7 @@ impl IncidentContext<'_> {
         Some(Finding::new(Cause::Unknown, &[], began, text).one_of(&candidates, &decides))
     }
 
+    /// Returns when the leader's loss was noticed, and the time from then to the winning campaign.
     fn time_lost(&self) -> (Moment, Duration) {
         let events = self.history.during(self.from, self.until);
         let campaigns = |event: &&Event| matches!(event.record.fact, Fact::ElectionStarted { .. });

@@ -229,7 +229,7 @@ struct EraBuilder<'h> {
     /// The leader's last record in this term. `heard` has each follower's last contact with it.
     own: Moment,
     heard: BTreeMap<&'h Name, Moment>,
-    /// The followers that lost it and did not find it again: when, and whether it refused them.
+    /// The followers that lost the leader for good: when, and whether by a lost connection.
     lost: BTreeMap<&'h Name, (Moment, bool)>,
 }
 
@@ -465,7 +465,7 @@ impl EraBuilder<'_> {
             let stall = stalls.filter(|stall| stall.is_exact).map(|stall| stall.from).min();
             let is_stalled = !era.ended_voluntarily()
                 && (stall.is_some() || era.end.as_deref() == Some("paused"));
-            // Its timers are late only from the next heartbeat on.
+            // A stall shows only from the next heartbeat on, so the last contact may be earlier.
             let began = stall.into_iter().chain(era.last_contact).min().filter(|_| is_stalled);
             let led = began.map_or(until, |from| from.min(until).max(era.since));
             if led < until {

@@ -36,6 +36,7 @@ const CLOCKS_EVERY: Duration = Duration::from_secs(600);
 pub struct Histories {
     groups: BTreeMap<(Name, Name), GroupRecords>,
     spans: HashSet<(u128, u64)>,
+    /// The span whose records are being added. `spans` has the trace and span ids seen so far.
     span: Option<Source>,
     skips: Option<fn(&Fact) -> bool>,
 }

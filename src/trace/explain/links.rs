@@ -88,7 +88,7 @@ impl<'h> IncidentContext<'h> {
 
     /// Detects a network that is too slow for acknowledgements to renew a lease.
     pub(super) fn slow_network(&self) -> Option<Finding> {
-        // One member alone also measures that on a link that has just healed.
+        // A single member may report `too_far` on a link that has just healed, so two must agree.
         let too_far: BTreeSet<&Name> =
             self.alarms().filter(|(_, alarm, _)| *alarm == "too_far").map(|(by, ..)| by).collect();
         let text = match self.min_latency().filter(|min_latency| *min_latency >= self.timeout / 4) {
@@ -340,7 +340,7 @@ fn vertex_cover<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTree
                 ends.insert(*node);
             }
             _ => {
-                // A member that has lost one of those already is on the other side.
+                // A member with a broken link to one of `ends` is on the other side of the cut.
                 let is_across = |node: &'h Name| {
                     ends.iter().any(|end| all.contains(&(node.min(*end), node.max(*end))))
                 };

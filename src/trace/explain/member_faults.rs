@@ -152,7 +152,7 @@ impl<'h> IncidentContext<'h> {
 
     /// Whether the followers saw a resignation or transfer, which rules out a crash.
     pub(super) fn has_resigned(&self) -> bool {
-        // A witness that succeeds it hands over at once.
+        // Later terms are ignored: a successor that is a witness (runs no work) resigns at once.
         let is_later = |term: &u64| self.before.is_some_and(|era| era.term < *term);
         self.events.iter().any(|event| match &event.record.fact {
             Fact::LeaderLost { cause, term, .. } => *cause == "resigned" && !is_later(term),
@@ -236,7 +236,7 @@ impl<'h> IncidentContext<'h> {
             // Without signs of life, healthy members record nothing under a leader.
             None => process.last < first && self.is_change(),
         });
-        // Members never start at the same moment.
+        // At the first election, a member without records may simply have started late.
         let is_absent = self.history.absent.iter().any(|(absent, _)| absent == node);
         let is_start = self.is_change() && self.before.is_none() && self.after.is_some();
         if is_start && process.is_none() && !is_absent && self.was_reached(node) {

@@ -2,10 +2,6 @@
 //!
 //! A *sign of life* is the status report that a running member records every few seconds. Older
 //! releases record none. A *stall* is a time in which a process did not run.
-//!
-//! A *sign of life* is the status report that a running member records every few seconds. Older
-//! releases record none. A *stall* is a time in which a process did not run, so its timers were
-//! late.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -72,7 +68,7 @@ pub(super) struct Members {
     processes: BTreeMap<Name, Vec<Process>>,
     stalls: BTreeMap<Name, Vec<Stall>>,
     voters: Vec<(Moment, BTreeSet<Name>)>,
-    /// When a certificate of each member expired, and when it was replaced.
+    /// Each member's changes of certificate state; `true` means that a certificate has expired.
     expired: BTreeMap<Name, Vec<(Moment, bool)>>,
     /// The log entry of the newest membership seen.
     entry: Option<LogId>,
@@ -387,7 +383,6 @@ impl Process {
     }
 }
 
-/// Appends `value` unless it equals the last one.
 fn change<T: PartialEq>(values: &mut Vec<(Moment, T)>, at: Moment, value: T) {
     if values.last().is_none_or(|(_, last)| *last != value) {
         values.push((at, value));

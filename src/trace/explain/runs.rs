@@ -156,7 +156,7 @@ impl Runs {
         if self.all.is_empty() {
             self.open(last_progress, false);
         }
-        // In a window, the first sign of the run can be later than its last progress.
+        // If the records begin during a run, its first sign can be later than its last progress.
         if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Open && !run.has_start)
         {
             run.from = run.from.min(last_progress);

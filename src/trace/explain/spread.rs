@@ -21,9 +21,11 @@ pub(super) struct Uncertainty {
     /// The time in which it is unknown whether work ran, and the part of that in which it may have.
     pub(super) work_unobserved: Duration,
     pub(super) perhaps_worked: Duration,
+    /// The time in which there was a leader, but its records of the work are missing.
     pub(super) unrecorded: Duration,
     /// The time at the beginning, before the leader's first periodic status report.
     pub(super) opening: Duration,
+    /// The upper bound on a gap in the work that is ongoing, unless all members have shut down.
     pub(super) workless: Option<Duration>,
     /// Whether the records end right after the first election.
     pub(super) is_start_only: bool,

@@ -15,7 +15,7 @@ use super::runs::{End, Run};
 
 /// Two failures belong together if the work ran no longer than this between them.
 const PAIR_WITHIN: Duration = Duration::from_secs(15);
-/// The same for three or more.
+/// Replaces `PAIR_WITHIN` in a series of three or more failures.
 const STREAK_WITHIN: Duration = Duration::from_secs(600);
 /// Work that takes longer to stop needs a look.
 const SLOW_STOP: Duration = Duration::from_secs(5);
@@ -268,7 +268,7 @@ impl Gap {
         self
     }
 
-    /// The time without work, if work is recorded after it or it lasts to the end.
+    /// Returns `at_most`, unless the gap begins the records or is followed by unrecorded work.
     pub(super) fn workless(&self) -> Option<Duration> {
         (self.before.is_some() && self.after != Some(Work::Unrecorded)).then_some(self.at_most)
     }

@@ -22,6 +22,7 @@ impl Axis {
         self.left + self.width * since as f64 / self.time.len().max(1) as f64
     }
 
+    /// Returns the left and right x of the visible bands, merging those that nearly touch.
     pub(super) fn strips(&self, bands: &[Band]) -> Vec<(f64, f64)> {
         let mut strips: Vec<(f64, f64)> = Vec::new();
         for band in bands.iter().filter(|band| band.meets(self.time)) {

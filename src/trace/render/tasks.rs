@@ -14,6 +14,7 @@ const AGENTS_MAX: usize = 12;
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
     pub(super) agents: Vec<(Name, Vec<Band>)>,
+    /// The time range of each task. `waits` has the ranges in which a task was stalled.
     pub(super) open: Vec<Band>,
     pub(super) waits: Vec<Band>,
     /// Those that failed, that were resumed, and that took longest, in this order.

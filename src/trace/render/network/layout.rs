@@ -35,8 +35,10 @@ pub(super) struct Place {
 pub(super) struct Arrow {
     from: usize,
     to: usize,
+    /// The width in pixels that is reserved for the label.
     room: f64,
     is_back: bool,
+    /// The passages that the arrow runs through, as indexes into `Layout::places`.
     over: Vec<usize>,
     pub(super) path: String,
     pub(super) end: (f64, f64),
@@ -183,7 +185,6 @@ fn mark_back(count: usize, arrows: &mut [Arrow]) {
     }
 }
 
-/// Places each box to the right of all its callers.
 fn set_columns(places: &mut [Place], arrows: &[Arrow]) {
     for _ in 0..places.len() {
         for arrow in arrows.iter().filter(|arrow| !arrow.is_back) {
