@@ -39,9 +39,9 @@ pub(super) struct Calls {
     tokens: Vec<ByNode<Arc<()>>>,
     /// Each group's poll of its voters, while its calls are in flight.
     polls: Vec<Weak<Poll>>,
-    /// Each unanswered poll holds a clone.
+    /// Each unanswered poll holds a clone, so the reference count counts those polls.
     unanswered: Arc<()>,
-    /// Each group's latest resignation. Its calls share the guard, so the last cancels the token.
+    /// By group: a token that is cancelled when its last `Resign` or `TimeoutNow` call has ended.
     resignations: Vec<(CancellationToken, Weak<DropGuard>)>,
 }
 

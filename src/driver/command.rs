@@ -154,7 +154,6 @@ pub(crate) struct Transfer {
     /// The successor. `None` selects the best one.
     pub(crate) to: Option<NodeId>,
     pub(crate) reason: HandoverReason,
-    /// The caller's trace context.
     pub(crate) context: TraceContext,
     pub(crate) caller: Caller<Result<TransferDone, TransferError>>,
 }
@@ -179,6 +178,7 @@ pub(crate) struct MemberChange {
 /// The state of the check that a member answers at its new address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AddressCheck {
+    /// The check has not been made.
     Open,
     Passed,
     /// The transport does not support the check.

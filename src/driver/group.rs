@@ -325,7 +325,7 @@ impl Group {
         now >= self.drained_at()
     }
 
-    /// A little after the work's deadline, so that its end is noticed first.
+    /// When the driver stops waiting for work that was asked to stop: a little after its deadline.
     fn drained_at(&self) -> Time {
         let (Some(work), Some(lease)) = (&self.work, &self.lease) else { return Time::NEVER };
         match Arc::ptr_eq(&work.lease, lease) && !self.node.is_handing_over() {
@@ -409,7 +409,6 @@ impl Group {
         self.committed
     }
 
-    /// The leader, if it is another node.
     pub(super) fn other_leader(&self) -> Option<NodeId> {
         self.node.leader().filter(|leader| **leader != self.node.config().node).cloned()
     }

@@ -74,6 +74,7 @@ struct Driver {
     ended: Vec<CancellationToken>,
     by_name: HashMap<GroupId, usize>,
     reconnect: Reconnect,
+    /// A buffer for the indexes of the groups that are due, reused by `drive_deadlines`.
     due: Vec<usize>,
     /// The count of refused requests at the last log line, and its time.
     refusals_logged: (u64, Option<Time>),
@@ -392,7 +393,7 @@ impl Driver {
         }
     }
 
-    /// Lets the transport forget a node, unless it is a member again.
+    /// Lets the transport forget a node, unless a group lists it, is changing it, or has no record.
     fn forget(&mut self, node: &NodeId) {
         let lists = |group: &Group| {
             let record = group.node.hard_state().record.as_ref();

@@ -23,8 +23,8 @@ use crate::types::{GroupId, Time};
 /// After this many batches in a row, [`Storage::settle`] is called even if more writes wait.
 const UNSETTLED_MAX: usize = 16;
 
-/// The minimum delay of the second copy, which otherwise waits as long as the save took. A node
-/// that has voted or won writes again in a moment, and would otherwise wait for the copy.
+/// The second copy is delayed by as long as the save took, and at least by this. A node that has
+/// voted or won writes again in a moment, and that write must not queue behind the copy.
 const COPY_DELAY_MIN: Duration = Duration::from_millis(5);
 
 /// The minimum time from the start of a large batch to the next, so that more writes share a sync.
@@ -287,6 +287,7 @@ async fn save(
 const SETTLE: &str = "the second copy of the state could not be written";
 const VERIFY: &str = "the periodic storage check failed";
 
+/// The id of each group's latest write. A failed check is reported as a failure of those writes.
 #[derive(Clone)]
 struct LatestWrites {
     writes: Arc<BTreeMap<usize, WriteId>>,

@@ -25,6 +25,7 @@ pub(crate) struct Guard {
     issuer: Arc<dyn Issuer>,
     pub(crate) running_work: Arc<RunningWork>,
     claimed: AtomicBool,
+    /// The drop does not report the end of the work. Set by `take_back` if no call claimed it.
     is_disarmed: bool,
 }
 

@@ -46,7 +46,8 @@ pub(crate) struct LeaseCell {
     clock: Clock,
     /// Nanoseconds between the work's deadline and the lease's end. Varies with the lease length.
     margin: AtomicU64,
-    /// When all former leaders' leases have ended. `u64::MAX` until the no-op is committed.
+    /// When all former leaders' leases have ended. `u64::MAX` until the no-op is committed. Like
+    /// `end`, `revoked_at` and `drain_until`, it holds the nanoseconds of a `Time`.
     begin: AtomicU64,
     end: AtomicU64,
     /// Latched once the lease is revoked or found invalid (E6).
@@ -194,7 +195,7 @@ impl LeaseCell {
         self.pending_commands.fetch_sub(1, Ordering::AcqRel);
     }
 
-    /// Whether the work must assume that it has given up leadership.
+    /// Whether such a command is pending. The work must then assume that it no longer leads.
     pub(crate) fn has_pending_command(&self) -> bool {
         self.pending_commands.load(Ordering::Acquire) > 0
     }

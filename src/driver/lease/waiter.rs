@@ -37,7 +37,7 @@ pub(crate) enum Waiter {
         node: NodeId,
         caller: Caller<Result<(), MembershipError>>,
     },
-    /// A change of a member's address. It is complete when a later record is committed.
+    /// A change of a member's address. It is complete once the record at `index` is committed.
     Move {
         lease: Arc<LeaseCell>,
         index: Option<u64>,

@@ -1,8 +1,7 @@
 //! Stops the application's leader-only work when its lease ends, even if the driver is blocked.
 //!
-//! One thread per process waits for the next lease to end. A blocked or dead driver renews no
-//! lease, so the last published end applies. A renewed lease is checked about once per lease
-//! length.
+//! One thread per process waits for the next lease to end. A blocked or dead driver renews none, so
+//! the last published end applies. A renewed lease is checked about once per lease length.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -188,7 +188,7 @@ impl Diagnosis {
         self.is_stale |= self.certificates.record(gauges);
     }
 
-    /// Whether [`Diagnosis::unready`] may have changed. Spares a ready node's heartbeats that work.
+    /// Whether [`Diagnosis::unready`] may have changed. If not, the caller skips computing it.
     pub(crate) fn may_change_readiness(&self) -> bool {
         self.is_stale || !self.readiness.is_ready()
     }

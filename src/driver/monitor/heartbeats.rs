@@ -28,7 +28,7 @@ pub(crate) struct HeartbeatSampler {
     following: Option<Following>,
     /// The heartbeat that is the current step's input.
     inbound: Option<Inbound>,
-    /// Requests of sampled rounds that are not answered yet.
+    /// The unanswered requests of the latest sampled round, and when each was sent.
     sampled: Vec<(RequestId, Time)>,
     samples: Vec<HeartbeatSample>,
     /// When a reply must next carry the wall clock.
@@ -184,7 +184,7 @@ impl HeartbeatSampler {
         }
     }
 
-    /// The earliest time at which that request can have left, unless it is of an older round.
+    /// Returns when the latest round began, or `None` if the request `id` is of an older round.
     fn sent_since(&self, id: RequestId) -> Option<Time> {
         let leading = self.leading.as_ref()?;
         (id >= leading.first_request?).then_some(leading.last_round)

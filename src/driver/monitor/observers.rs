@@ -128,7 +128,6 @@ pub(crate) struct Observers {
     /// The items that have not been flushed yet.
     items: Vec<Item>,
     driver_gauges: Arc<DriverGauges>,
-    /// Without a propagator there are no contexts to query.
     has_propagator: bool,
     /// By group: the state that the observer thread publishes, and the last copy read.
     tracing: Vec<(Arc<Published>, Tracing)>,
@@ -200,7 +199,7 @@ impl Observers {
         for sample in group.heartbeats.take_samples() {
             self.push_sample(|| Item::Notice(Notice::Heartbeat(sample)));
         }
-        // The members are compared with every round of heartbeats.
+        // Only a step that sends heartbeats checks whether the state of any member has changed.
         let change = match out.requests.iter().any(Request::is_heartbeat) {
             true => group.members.take_change(now, group.node, group.peers),
             false => group.members.take_status_change(now, group.node, group.peers),
@@ -345,7 +344,6 @@ impl Observers {
         *known
     }
 
-    /// Flushes at once if a request waits for its contexts.
     pub(crate) fn flush_if_awaited(&mut self) {
         if matches!(self.items.last(), Some(Item::ContextQuery(_))) {
             self.flush();

@@ -82,7 +82,7 @@ impl Peers {
 
     /// Records that another node replied in place of `asked`.
     pub(crate) fn record_stray(&mut self, now: Time, asked: &NodeId, cause: PeerCause) {
-        // Only nodes that were called get here, so a flood of names cannot.
+        // `asked` is a node that this one called, so no sender can add rows by inventing names.
         self.contact_changed |= self.cause_of(asked) != cause;
         self.record_outcome(now, asked, cause);
     }

@@ -27,6 +27,7 @@ pub(crate) struct Lifecycle {
     published: Arc<RunningWork>,
     summary: WorkSummary,
     last_run: Option<LastRun>,
+    /// Until then the last failure counts as recent: see `RECENT`.
     failed_until: Option<Time>,
     streak: Option<Streak>,
     /// Consecutive short runs that finished and were to run again.

@@ -30,7 +30,7 @@ pub(crate) struct Failback {
 pub(crate) struct Maintenance {
     is_witness: bool,
     pub(crate) is_drained: bool,
-    /// When a leader on standby last began a transfer.
+    /// The term and the time at which this leader, on standby, last began a transfer.
     pub(crate) handed_over: Option<(Term, Time)>,
     /// When a leader on standby last passed leadership to another such member, and after how long.
     rotated: Option<(Time, Duration)>,

@@ -31,6 +31,7 @@ pub(crate) struct Pace {
     /// When the newest round of this leadership was sent.
     round: Option<Time>,
     is_shortened: bool,
+    /// The time of the latest step after which the interval was shorter than the configured one.
     shortened_at: Option<Time>,
 }
 

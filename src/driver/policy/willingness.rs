@@ -43,7 +43,7 @@ impl WillingnessTracker {
         self.idle_at = now;
     }
 
-    /// When a delayed `Idle` is due. At the start, the driver asks regardless.
+    /// When a delayed `Idle` is due. The first needs no deadline: `Driver::add_group` reports it.
     pub(crate) fn due(&self) -> Time {
         match (self.reported, self.idle_at) {
             (reported, at) if reported.is_willing() && at > Time::ZERO => at,

@@ -83,7 +83,6 @@ impl GroupMut<'_> {
         }
     }
 
-    /// `of_work`: if set, the status lasts only as long as the work of that term.
     fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<Term>) {
         match of_work {
             None => self.group.members.set_status(status),

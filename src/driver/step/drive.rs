@@ -83,8 +83,8 @@ impl GroupMut<'_> {
         }
     }
 
-    /// An added or moved member, which older lists lack, probes a newly connected peer to show that
-    /// the cluster exists: it may have lost its disk, and bootstrap. A leader, if any, does that.
+    /// Probes a newly connected member, if this one was added or moved and follows no leader. That
+    /// peer may have lost its disk, and with a list that lacks this member it might bootstrap anew.
     pub(in crate::driver) fn probe_if_added(&mut self, peer: &NodeId) {
         let node = &self.group.node;
         let is_added = node.config().join_existing || self.io.addresses.has_own();

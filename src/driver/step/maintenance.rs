@@ -91,8 +91,8 @@ impl GroupMut<'_> {
         }
     }
 
-    /// A replica that this leader cannot reach may have a quorum, which refuses it while this
-    /// leader lasts. So leadership moves to a member that has seen that replica campaign.
+    /// Returns a successor if a voter is unreachable, since this leader's followers refuse that
+    /// voter their votes. Prefers the member that has seen a campaign, even if it is on standby.
     fn next_on_standby(&mut self) -> Option<NodeId> {
         let Group { node, peers, maintenance, .. } = &mut *self.group;
         if all_are_reachable(node) || node.is_changing_members() {

@@ -113,7 +113,6 @@ impl GroupMut<'_> {
         self.receive(Input::Tick)
     }
 
-    /// Reports the reason, if the events of a step begin a handover.
     pub(super) fn report_handover(&mut self, events: &[Event]) {
         let has_failed =
             events.first().is_some_and(|event| self.group.lifecycle.has_failed_in(event.term));

@@ -111,7 +111,7 @@ impl Anomalies {
         self.seen.iter().filter(move |anomaly| anomaly.kind == kind)
     }
 
-    /// Forgets the anomalies that new members caused by not being members.
+    /// Forgets the `UnknownNode` and `OtherBootstrap` anomalies of nodes that are now members.
     pub(super) fn admit(&mut self, is_member: impl Fn(&NodeId) -> bool) {
         let ends =
             |kind| matches!(kind, ConditionKind::UnknownNode | ConditionKind::OtherBootstrap);

@@ -24,6 +24,7 @@ pub(super) struct Symptoms {
     /// The members say that this node is not a member.
     is_rejected: bool,
     storage_error: Option<String>,
+    /// The durations of the last two writes to the storage, the older one first.
     writes: [Duration; 2],
     leaderless_since: Option<Time>,
     /// Since when this node has led without running work, and why.
@@ -31,7 +32,7 @@ pub(super) struct Symptoms {
     work_stalled_since: Option<Time>,
     /// Campaigns of this node since a leader was known.
     campaigns: u64,
-    /// The last failure of the work, while failures repeat.
+    /// While the work keeps failing: its last failure, and how long a leader must last to end that.
     pub(super) failing: Option<(WorkFailure, Duration)>,
 }
 
