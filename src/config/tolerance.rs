@@ -49,7 +49,7 @@ impl Timing {
         let reconnect = RECONNECT_BACKOFF + base.round_trip_max * HANDSHAKE_ROUND_TRIPS;
         let silence = pause + reconnect + resend + base.renewal_time();
         let usable = scaled(silence, MILLION + u64::from(base.drift_ppm), MILLION, true);
-        // Two margins are a 16th of the lease, so a 15th of the rest.
+        // Two margins are 1/16 of the lease, so the lease is about 16/15 of its usable part.
         let lease = usable + margin_of(usable * 16 / 15) * 2;
         let promise = whole_millis(base.outlasting(lease)) + Duration::from_millis(1);
         Timing {

@@ -226,8 +226,8 @@ impl Policy {
         Some((non_voter.node.clone(), self.addresses.address_of(&non_voter.node)?))
     }
 
-    /// Returns the highest member that has timed out. A voter is removed only if the voters in
-    /// contact exceed the quorum of those that remain, so that one more may fail.
+    /// Returns the timed-out member with the highest ordinal. A voter is removed only if the voters
+    /// in contact exceed the quorum of those that remain, so that one more may fail.
     fn next_to_remove<'a>(&self, members: &'a [MemberView]) -> Option<&'a MemberView> {
         let is_gone = |member: &&MemberView| {
             member.is_managed && !member.in_contact && member.silence >= self.remove_after

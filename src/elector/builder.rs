@@ -73,6 +73,7 @@ pub struct ElectorBuilder {
     journal_bytes_max: u64,
     /// The disk space of the default journal of `hustings run`.
     journal_space: Option<Arc<journal::Space>>,
+    /// The journal that admin clients can read through the member's port.
     served_journal: Option<journal::Source>,
     explain_capacity: usize,
     propagator: Option<Box<dyn Propagator>>,

@@ -326,7 +326,7 @@ fn caller_tracestate() -> String {
     String::new()
 }
 
-/// Whether the baggage member `name` replaces `other`: it has the same name, or is its fence.
+/// Whether `name` replaces `other`: they are equal, or are the fence and the election of one group.
 fn replaces(name: &str, other: &str) -> bool {
     let fenced = name.strip_prefix(FENCE);
     name == other || fenced.is_some_and(|group| other.strip_prefix(ELECTION) == Some(group))

@@ -146,7 +146,7 @@ impl Elector {
         Ok(DrainDone { leaders: running.map(leader).collect(), without_work, is_durable })
     }
 
-    /// Returns whether the change is durable.
+    /// Sets whether this member is drained. Returns whether the change will survive a restart.
     async fn set_drained(&self, drained: bool) -> Result<bool, DrainError> {
         let change = |caller| Command::SetDrained(DrainChange { drained, caller });
         let saved = self.shared.handle.ask(change).await.ok_or(DrainError::Stopped)?;

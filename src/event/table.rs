@@ -9,7 +9,6 @@ use crate::message::{Identity, RequestKind, Verdict};
 use crate::record::RecordId;
 use crate::types::{ClusterId, GroupId, NodeId, Term};
 
-/// The metadata of one kind of event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct EventInfo {
     /// The name in logs and traces.
@@ -20,7 +19,6 @@ pub(crate) struct EventInfo {
     pub(crate) in_spans: bool,
     /// The usual level of its log line.
     pub(crate) level: &'static str,
-    /// The names of its attributes.
     pub(crate) attributes: &'static [&'static str],
 }
 

@@ -51,6 +51,7 @@ pub(super) struct Bootstrap {
     /// The first request of each recent round, oldest first. On a slow link, replies arrive during
     /// a later round.
     rounds: [RequestId; ROUNDS_KEPT],
+    /// The members that the last `MembersAwaited` event listed.
     missing: Vec<NodeId>,
 }
 
@@ -240,8 +241,8 @@ impl Bootstrap {
                 common.promises.clear_quarantine();
             }
         }
-        // F1: the floor applies at bootstrap, not at startup. A disk that joins a running cluster
-        // must not exceed its leader's term.
+        // F1: `fence_floor`, the lower bound on terms, applies at bootstrap and not at startup,
+        // because a node that joins a running cluster must not exceed its leader's term.
         let floor = Term(common.config.fence_floor);
         if floor > common.hard.term {
             common.advance_term(floor);

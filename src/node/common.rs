@@ -38,7 +38,6 @@ pub(super) struct Common {
     pub(super) identity: Arc<Identity>,
     /// Term, vote and record as decided in memory; the disk may be behind (S12).
     pub(super) hard: HardState,
-    /// The durable state, pending writes, and the replies that wait for them.
     pub(super) storage: Storage,
     /// The largest bound on clock drift that this node has seen, including its own.
     pub(super) drift_ppm: u32,

@@ -1,12 +1,13 @@
-//! Writes the hard state, and holds replies until the state that they depend on is durable. Ids
-//! such as S12 name rules in `src/properties.md`.
+//! Writes the hard state (term, vote and membership record), and holds replies until the state that
+//! they depend on is durable. Ids such as S12 name rules in `src/properties.md`.
 //!
 //! State changes in memory in the step that decides it; only replies wait (S12). One write is in
 //! flight at a time, and later changes go into the next one.
 //!
 //! After a failed write the disk's content is unknown, and nothing that was in flight counts (E8).
 //! The node continues in memory and *resets* its storage by rewriting the whole state
-//! ([`Persist::afresh`]). Until that is durable it grants neither votes nor leases.
+//! ([`Persist::afresh`]). Until that is durable it grants neither votes nor leases. A node that
+//! finds its disk to be an outdated copy takes a new *disk id* (`starts.rs`), and also resets.
 
 use std::time::Duration;
 
@@ -32,6 +33,7 @@ pub(super) struct WriteOutcome {
 
 impl Common {
     /// Grants the request as soon as everything that was decided so far is durable (S3, S12).
+    /// `promised` is the length of the lease grant to report, and is zero for a vote.
     pub(super) fn grant_when_durable(&mut self, request: PendingRequest, promised: Duration) {
         let needs = self.storage.covering_write();
         // A sender has one open request of each kind, so it has abandoned any older one.
@@ -55,7 +57,7 @@ impl Common {
         }
     }
 
-    /// Starts the next write, if there is anything to write and none is in flight.
+    /// Starts a write if there are changes, no write is in flight and no reset is pending.
     #[inline]
     pub(super) fn write_changes(&mut self) {
         let storage = &mut self.storage;
@@ -81,7 +83,7 @@ impl Common {
         let took = self.now.since(done.since);
         self.storage.last_write_time = took;
         self.emit(EventKind::PersistEnded { write: done.write, took });
-        // A write that was in flight when the disk was renewed has gone to the old one.
+        // A write that began before the disk id changed stored the old id, so it ends no reset.
         let recovered = self.storage.durable.disk == self.hard.disk && self.finish_reset();
         Some(WriteOutcome { recovered, stalled: std::mem::take(&mut self.storage.stalled) })
     }
@@ -114,7 +116,7 @@ impl Common {
         true
     }
 
-    /// Backs off after a failed reset, or a failed write that was in flight when the reset began.
+    /// Delays the pending reset, after its own write or an earlier one has failed.
     fn postpone_reset(&mut self, write: WriteId, error: String) {
         let failed = self.storage.in_flight.take_if(|in_flight| in_flight.write == write);
         let Some(InFlight { since, .. }) = failed else { return };
@@ -125,12 +127,11 @@ impl Common {
         }
     }
 
-    /// Replaces the stored state after the disk id has changed.
     pub(super) fn reset_storage_for_new_disk(&mut self) {
         self.schedule_reset(ResetCause::NewDisk, Duration::ZERO);
     }
 
-    /// Schedules a reset and refuses the held requests. No vote or lease is granted until it ends.
+    /// Schedules a reset, and refuses the requests whose replies were waiting for a write.
     fn schedule_reset(&mut self, cause: ResetCause, delay: Duration) {
         let next_attempt = self.now + delay;
         self.storage.failure = Some(Failure { since: self.now, attempts: 0, next_attempt, cause });

@@ -6,7 +6,6 @@ use crate::event::CallId;
 use crate::message::{Identity, Instance, Request, RequestId, RequestKind};
 use crate::types::{Term, Time};
 
-/// A request that is not answered yet.
 #[derive(Debug, Clone)]
 pub(super) struct PendingRequest {
     pub(super) call: CallId,

@@ -10,7 +10,6 @@ use super::pre_candidate::PreCandidate;
 use crate::event::{self, LeadershipEnd, LossOfLeader, Outcome, StopCause, Trigger};
 use crate::types::Time;
 
-/// The current role, with the state that only this role has.
 #[derive(Debug)]
 pub(super) enum Role {
     Follower(Follower),

@@ -25,7 +25,9 @@ pub(super) struct Storage {
     /// The id of the newest write that was started.
     pub(super) started: WriteId,
     pub(super) in_flight: Option<InFlight>,
+    /// How long the last successful write took.
     pub(super) last_write_time: Duration,
+    /// The write in flight has exceeded `Config::storage_stall`.
     pub(super) stalled: bool,
     /// The changes since the newest write was started.
     pub(super) changes: Vec<PersistCause>,
@@ -78,7 +80,6 @@ impl Durable {
 }
 
 impl Storage {
-    /// Creates the view of a disk that holds `hard`.
     pub(super) fn holding(hard: &HardState) -> Storage {
         Storage {
             durable: Durable::of(hard),

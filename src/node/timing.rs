@@ -14,8 +14,9 @@ use crate::config::Timing;
 use crate::event::PersistCause;
 
 impl Common {
-    /// Adopts the leader's timing. `received` is `None` if the leader uses its configured timing
-    /// and knows that this node has the same. Returns whether the timing changed.
+    /// Adopts the leader's timing, and returns whether the timing changed. `has_same` is whether
+    /// both nodes are configured with the same timing. `received` is `None` if the leader knows
+    /// that, and uses its configured timing.
     pub(super) fn follow_timing(&mut self, has_same: bool, received: Option<&Timing>) -> bool {
         let fallback = if has_same { &self.config.timing } else { &*self.timing };
         let leader_timing = received.unwrap_or(fallback);

@@ -1,5 +1,4 @@
-//! Read-only accessors of a node. The *record* is the single replicated log entry, which holds the
-//! membership. The *work* is the application code that runs only on the leader.
+//! Read-only accessors of a node. The *work* is the application code that runs only on the leader.
 
 use std::sync::Arc;
 

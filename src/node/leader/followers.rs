@@ -37,7 +37,7 @@ pub(crate) struct Progress {
     pub(super) has_same_timing: bool,
     /// The follower's disk is new, and may not vote until a committed record lists it.
     pub(super) amnesiac: bool,
-    /// The record on that disk whose commit the follower has yet to learn.
+    /// The record stored on an unadmitted disk, until the follower is told that it is committed.
     pub(super) holds_uncommitted: Option<RecordId>,
     /// The disk that the follower replies from, if the record names another one or none.
     pub(super) new_disk: Option<DiskId>,

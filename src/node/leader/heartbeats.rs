@@ -37,8 +37,8 @@ impl Leader {
         }
     }
 
-    /// A lost heartbeat costs a quarter of an interval, not a whole one. For the lease a repeated
-    /// one counts as sent with its round.
+    /// Resends unanswered heartbeats, so that a lost one delays renewal by only a quarter of an
+    /// interval. For the lease, a resent heartbeat counts as sent at the start of its round.
     fn repeat_heartbeats(&mut self, common: &mut Common) {
         self.repeat_at = common.now + common.timing.heartbeat / REPEATS;
         for follower in self.followers.iter().filter(|follower| follower.awaited) {

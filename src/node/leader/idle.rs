@@ -97,7 +97,7 @@ impl Leader {
     }
 }
 
-/// The time that a change of willingness must last to count. Heartbeat replies report it.
+/// How long a leader must be idle or unfit, and its successor willing, before a handover.
 fn idle_delay(timing: &Timing) -> Duration {
     timing.round_timeout().max(timing.heartbeat * 3).min(timing.election_timeout_min)
 }

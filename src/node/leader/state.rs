@@ -61,12 +61,14 @@ pub(super) struct PendingChange {
     pub(super) deadline: Time,
 }
 
+/// Times how long the application has been unwilling to lead, so that `idle.rs` can hand over.
 #[derive(Debug)]
 pub(super) struct Idleness {
+    /// The start of the idle time: the election, or the last restart by `change_willingness`.
     pub(super) since: Time,
-    /// `LeaderIdled` was emitted.
+    /// `LeaderIdled` was emitted, and since then no work has started and the user was not willing.
     pub(super) announced: bool,
-    /// When the user last began to want this node to lead.
+    /// When the user last changed to a willing state, or else the time of the election.
     pub(super) wanted_since: Time,
 }
 
@@ -75,8 +77,8 @@ impl Idleness {
         Idleness { since: election, announced: false, wanted_since: election }
     }
 
-    /// Records a change of willingness. The idle time restarts only if work is running or the user
-    /// was willing for `idle_delay`, so that a briefly willing user does not postpone the handover.
+    /// Restarts the idle time on a change to an unwilling state, but only if work is running or the
+    /// user was willing for `idle_delay`. A briefly willing user must not postpone the handover.
     pub(super) fn change_willingness(
         &mut self,
         now: Time,
@@ -103,7 +105,7 @@ const ROUNDS_KEPT: usize = 16;
 /// earlier one, which can only shorten the lease.
 #[derive(Debug)]
 pub(crate) struct Rounds {
-    /// The first request of each round.
+    /// A ring buffer of each round's first request and send time. Id 0 marks an unused slot.
     sent: [(RequestId, Time); ROUNDS_KEPT],
     newest: usize,
 }
