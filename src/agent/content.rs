@@ -1,6 +1,5 @@
-//! Recorded content as the JSON that the GenAI conventions require.
-//!
-//! The attributes are JSON strings, since OpenTelemetry's Rust API has no structured span attributes.
+//! Formats recorded prompts, answers and tool calls as the JSON that the GenAI conventions require.
+//! The JSON is a string, since OpenTelemetry's Rust API has no structured span attributes.
 
 use serde_json::{Value, json};
 

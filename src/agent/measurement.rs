@@ -34,7 +34,7 @@ pub(super) struct Measurement {
     error: Option<String>,
     usage: Usage,
     cache_write_tokens: u64,
-    /// An invocation's time in calls and waits. Those spans share their invocation's timer.
+    /// An invocation's own timer. A call or a wait holds the timer of its `caller` here.
     waits: Option<Arc<WaitTimer>>,
     /// The timer of the nearest enclosing invocation in this process.
     caller: Option<Arc<WaitTimer>>,
@@ -174,6 +174,7 @@ struct WaitTimer(Mutex<WaitState>);
 #[derive(Debug, Default)]
 struct WaitState {
     open_waits: u32,
+    /// When `open_waits` last rose from zero; `None` while it is zero.
     since: Option<Instant>,
     total: Duration,
     has_failed_call: bool,

@@ -9,9 +9,8 @@ use opentelemetry::KeyValue;
 use super::instruments::{Instruments, instruments};
 use crate::clock;
 
-/// The measurement of one task by one leader. Clones share their state.
-///
-/// It uses the wall clock, because a task is announced in one process and assigned in another.
+/// The measurement of one task by one leader. Clones share their state. It uses the wall clock,
+/// because a task is announced (created) in one process and assigned in another.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Progress(Arc<Mutex<State>>);
 
@@ -20,6 +19,7 @@ struct State {
     announced: Option<SystemTime>,
     /// The time up to which the task has been measured.
     until: Option<SystemTime>,
+    /// Whether a step has been assigned since this copy of the task was created or loaded.
     is_scheduled: bool,
     /// A step failed before this copy was loaded, so the wait for a leader was measured then.
     is_retry: bool,
@@ -33,7 +33,7 @@ impl Progress {
         Progress(Arc::new(Mutex::new(State { announced, until, ..State::default() })))
     }
 
-    /// Skips the time before `until`, which a former leader measured, unless a step is assigned.
+    /// Skips the time before `until`, which a former leader measured, unless `is_scheduled` is set.
     pub(super) fn account_from(&self, until: SystemTime) {
         let mut state = self.lock();
         if !state.is_scheduled {

@@ -65,7 +65,7 @@ pub(super) fn warn_unknown_announcement() {
     }
 }
 
-/// True once, and not before a subscriber would show the warning.
+/// Returns `true` only for the first call that is made while warnings are enabled.
 fn is_first(checked: &AtomicBool) -> bool {
     !checked.load(Ordering::Relaxed)
         && tracing::event_enabled!(target: TARGET, Level::WARN)

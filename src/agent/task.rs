@@ -53,6 +53,7 @@ use crate::{clock, telemetry};
 #[serde(try_from = "Stored", into = "Stored")]
 pub struct Task {
     id: String,
+    /// The trace context and baggage of the `task.announce` span.
     announced: Sender,
     announced_at: Option<SystemTime>,
     progress: Progress,
@@ -78,7 +79,7 @@ impl Task {
         let (at, ended) = (clock::wall(), SystemTime::now());
         setup::set_first(&span, "agent.task.id", &id);
         let announced = Sender::of_span(&span).without_fences();
-        // Viewers move a child that is shorter than its parent into that one's time.
+        // End the span now: viewers shift a child that is shorter than its parent into the parent.
         telemetry::end(&span, ended);
         Task::new(id, announced).announced_at(at)
     }

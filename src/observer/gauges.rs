@@ -36,7 +36,7 @@ pub struct Gauges {
     received: AtomicU64,
     failed: [AtomicU64; FAILURE_CODES.len()],
     leader_contact: AtomicU64,
-    /// Zero while this node does not lead.
+    /// This field and the next two hold a `Time`, or zero for `None`.
     quorum_contact: AtomicU64,
     lease_end: AtomicU64,
     idle_since: AtomicU64,
@@ -55,7 +55,7 @@ pub struct DriverGauges {
     certificate_end: AtomicU64,
     certificate_threshold_ns: AtomicU64,
     certificate_report: Mutex<CertificateReport>,
-    /// Counts the changes of the report, so that a heartbeat takes no lock.
+    /// Counts changes of `certificate_report`, so that checking for one takes no lock.
     certificate_changes: AtomicU64,
     telemetry: Mutex<Option<Arc<dyn TelemetryProbe>>>,
 }
@@ -73,6 +73,7 @@ pub(crate) trait TelemetryProbe:
 pub struct ObserverBacklog {
     waiting: AtomicUsize,
     late: AtomicBool,
+    /// This field and the next two count dropped samples, dropped events and missed trace contexts.
     samples: AtomicU64,
     events: AtomicU64,
     contexts: AtomicU64,

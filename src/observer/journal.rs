@@ -385,7 +385,7 @@ struct State {
 }
 
 impl State {
-    /// Whether the writer thread has exited.
+    /// Whether the writer thread has exited. Its `ExitGuard` sets `flushes_done` to `u64::MAX`.
     fn has_ended(&self) -> bool {
         self.flushes_done == u64::MAX
     }

@@ -12,6 +12,7 @@ use crate::types::{NodeId, Time, nanos};
 #[derive(Debug, Default)]
 pub struct Peers {
     known: Mutex<BTreeMap<NodeId, Arc<PeerGauges>>>,
+    /// How long a silent peer still counts as in contact, in nanoseconds.
     contact_max: AtomicU64,
 }
 
@@ -43,7 +44,6 @@ impl Peers {
         })
     }
 
-    /// Sets how long a silent peer still counts as in contact.
     pub(crate) fn set_contact_max(&self, limit: Duration) {
         self.contact_max.store(nanos(limit), Ordering::Relaxed);
     }

@@ -59,7 +59,7 @@ impl State {
     }
 
     fn adopt(&mut self, mut spans: Spans) {
-        // A closure passes on events only.
+        // An observer that is a closure gives `spans` no notices, so they are forwarded here.
         self.forwards_notices = !spans.gets_notices();
         if self.forwards_notices {
             self.early_notices.iter().for_each(|notice| spans.notice(notice));

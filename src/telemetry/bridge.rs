@@ -18,8 +18,11 @@ use super::{OPENTELEMETRY_VERSION, TARGET, keys};
 use crate::message::Identity;
 use crate::types::{ClusterId, GroupId, Term, TraceContext};
 
-/// The `tracing-opentelemetry` release that this crate uses. A layer of another release in the
-/// application's subscriber is not found.
+/// The `tracing-opentelemetry` release that this crate uses. If the application's subscriber has
+/// only a layer of another release, `Leadership::link` adds no link and returns
+/// `LinkOutcome::NoLayer`, and the spans of agents and tasks lose their attributes and propagate no
+/// trace context. Election spans do not need the layer. Use a layer of this release, or follow "Use
+/// another version of OpenTelemetry" in `docs/telemetry.md`.
 pub const TRACING_OPENTELEMETRY_VERSION: &str = "0.34";
 
 /// The result of linking a span to the election that made this node leader.

@@ -89,7 +89,6 @@ pub(super) fn term(value: Term) -> KeyValue {
     count(TERM, value.0)
 }
 
-/// The attributes `raft.term` and `raft.election.id`.
 pub(super) fn in_term(who: &Identity, term: Term) -> [KeyValue; 2] {
     [self::term(term), election_id(&who.cluster, &who.group, term)]
 }

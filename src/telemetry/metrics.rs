@@ -40,6 +40,7 @@ pub struct Metrics {
 
 #[derive(Default)]
 struct Shared {
+    /// The provider from `Metrics::with_provider`; `None` selects the global one.
     given: Option<Provider>,
     groups: Mutex<BTreeMap<GroupId, GroupMetrics>>,
 }
@@ -120,7 +121,7 @@ impl Metrics {
         Arc::clone(&self.groups().entry(group.clone()).or_insert_with(GroupMetrics::new).drops)
     }
 
-    /// Whether measurements go to the API's no-op provider. Its type is private; it has no fields.
+    /// Whether the provider is the no-op one, a private type that is recognized by its zero size.
     pub(super) fn lacks_provider(&self) -> bool {
         self.shared.given.is_none() && size_of_val(&*global::meter_provider()) == 0
     }

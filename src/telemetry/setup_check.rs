@@ -28,7 +28,7 @@ pub(super) struct SetupCheck {
 pub(super) enum Origin {
     /// The global provider, by default.
     Default,
-    /// The application asked for the global one.
+    /// The application built a `Spans` that uses the global provider.
     Global,
     /// The application passed a provider.
     Given,
@@ -41,7 +41,7 @@ enum Finding {
     NoSpanYet,
     NoProvider,
     Recorded,
-    /// Final: a sampler that keeps the next trace still loses others.
+    /// A root span was not sampled. This is final: a sampler that keeps one trace may drop others.
     NotSampled,
 }
 

@@ -28,7 +28,7 @@ impl Store {
         Store { save: Box::new(move |fence| Box::pin(save(fence))), saved: Arc::default() }
     }
 
-    /// Whether `fence` is stored within `wait_max`. The caller's `Pass` keeps other leaders out.
+    /// Returns whether `fence` is saved within `wait_max`. The caller's `Pass` blocks other fences.
     pub(super) async fn ensure(&self, fence: Fence, wait_max: Duration) -> bool {
         tokio::select! {
             biased;

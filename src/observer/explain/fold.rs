@@ -12,7 +12,7 @@ use crate::event::{Ballot, CallId, Event, EventKind, PersistCause, WriteId};
 use crate::message::{RequestId, RequestKind};
 use crate::types::{NodeId, Term, Time};
 
-/// The rounds kept per campaign. Each adopted record costs one; more means repeated failure.
+/// The rounds kept per campaign. Adopting a newer record from a voter takes an extra round.
 const ROUNDS_MAX: usize = 16;
 /// The requests kept per round: two per member.
 const REQUESTS_MAX: usize = 2 * crate::record::MEMBERS_MAX;

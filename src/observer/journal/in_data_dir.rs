@@ -14,12 +14,12 @@ use super::snapshot::Snapshot;
 use super::space::Space;
 use super::writer::{BUFFER_KEPT, dropped_line};
 
-/// The bytes that the journal leaves free: a new state file takes a quarter of them.
+/// The bytes that the journal leaves free on the disk. A new Raft state file needs a quarter.
 const RESERVED_BYTES: u64 = 1024 * 1024;
 const RESERVED_INODES: u64 = 8;
 /// The journal takes at most `1 / VOLUME_PARTS` of its file system.
 const VOLUME_PARTS: u64 = 4;
-/// The bytes that may wait in memory: three hours of an idle member.
+/// The bytes that may wait in memory, which is about what an idle member writes in three hours.
 const UNWRITTEN_MAX: usize = 1024 * 1024;
 /// The file that exists while a member holds the directory.
 const LOCK: &str = "lock";

@@ -46,9 +46,7 @@ struct Part {
 
 impl Source {
     /// Returns a snapshot of everything observed so far. Blocks while the journal's disk does.
-    ///
-    /// # Errors
-    /// [`ErrorKind::Unsupported`] if the journal is not written to a regular file.
+    /// Fails with `ErrorKind::Unsupported` if the journal is not written to a regular file.
     pub(crate) fn snapshot(&self) -> io::Result<Snapshot> {
         let (sender, receiver) = mpsc::channel();
         let mut state = self.0.lock();
@@ -94,10 +92,8 @@ impl Snapshot {
     }
 
     /// Passes the lines to `send` in chunks. Skips a file's unfinished last line, and lines of
-    /// other writers: a journal may share its file with the application's log.
-    ///
-    /// # Errors
-    /// Those of `send`, and of a file that cannot be read to its end.
+    /// other writers: a journal may share its file with the application's log. Fails if `send`
+    /// does, or if a file cannot be read to its end.
     pub(crate) fn read(self, mut send: impl FnMut(Vec<u8>) -> io::Result<()>) -> io::Result<()> {
         for part in self.files {
             read_lines(BufReader::with_capacity(CHUNK_LEN, part), &mut send)?;

@@ -25,7 +25,7 @@ struct JournalLine<'a> {
     v: u64,
     #[serde(flatten)]
     body: Body<'a>,
-    /// So that the line needs no `run` before it.
+    /// The wall-clock time of an event or a count, so that its line needs no `run` before it.
     #[serde(skip_serializing_if = "Option::is_none")]
     wall_unix_ns: Option<u64>,
 }
@@ -136,6 +136,7 @@ struct Writer<S> {
     anchor: Option<Anchor>,
     /// The node starts whose `run` line has been written.
     runs: Vec<Arc<Identity>>,
+    /// The identity that `push_run_once` saw last, which saves a search of `runs`.
     last: Option<Arc<Identity>>,
     buffer: Vec<u8>,
     repeats: RepeatFilter<()>,

@@ -11,6 +11,8 @@ pub(super) struct Stopwatch {
     state: Mutex<State>,
 }
 
+/// `ended` sums the finished intervals, `since` is the start of the running one, and `read` is the
+/// highest reading so far.
 #[derive(Debug, Default)]
 struct State {
     ended: Duration,

@@ -45,7 +45,7 @@ pub struct Resolved {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Off {
-    /// This setting switches the export off.
+    /// The named setting switches the export of spans off.
     By(&'static str),
     /// Only metrics have an endpoint.
     NoEndpoint,

@@ -35,7 +35,6 @@ const fn texts(
     Attribute { name, kind: Type::Texts, unit: "", values, meaning }
 }
 
-/// The values of a verdict's reason: `ok`, each refusal, and `unanswered`.
 const REASONS: &[&str] = &[
     "ok",
     "stale_term",

@@ -72,7 +72,7 @@ const VOTE_REQUEST: [&str; 15] = [
     "raft.rpc.retries",
 ];
 
-/// Replaces the election id with `raft.term.asked`, because a pre-vote only proposes a term.
+/// Replaces the first entry, the election id, with `raft.term.asked`, the term a pre-vote proposes.
 const fn pre_vote<const N: usize>(mut of_vote: [&'static str; N]) -> [&'static str; N] {
     of_vote[0] = "raft.term.asked";
     of_vote

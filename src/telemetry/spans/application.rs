@@ -9,7 +9,8 @@ use crate::observer::{CollectiveState, UserCommand, UserCommandKind};
 use crate::telemetry::keys::{self, link, span};
 use crate::types::{Time, TraceContext};
 
-/// The application's newest command. All events that it causes have the time of the next event.
+/// The application's newest command. `at` is the time of the first event after it, which all events
+/// that the command causes share.
 #[derive(Debug, Default)]
 pub(super) struct Command {
     newest: Option<(UserCommandKind, TraceContext)>,

@@ -142,7 +142,6 @@ impl Calls {
         }
     }
 
-    /// Ends all calls as unanswered, when the node stops.
     pub(super) fn drop_all(&mut self, trace: &mut Trace, at: Time) {
         for call in self.open.keys().copied().collect::<Vec<_>>() {
             self.drop(trace, call, at);

@@ -16,11 +16,9 @@ use crate::telemetry::keys::{self, span};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
 /// The election that this node campaigns in. Its spans are `election`, `round` and `establish` of
-/// [`Operations`](super::trace::Operations).
-///
-/// While the budget lasts, an election is traced from its start. Otherwise it is held in memory,
-/// and exported only if it reaches a vote, is won, or has an outcome not seen since the last
-/// leader.
+/// `Operations`. While `Budgets::elections` lasts, an election is traced from its start. Otherwise
+/// it is held in memory, and exported only if it reaches a vote while `Budgets::votes` lasts, is
+/// won, or has an outcome not seen since the last leader.
 #[derive(Debug, Default)]
 pub(super) struct Elections {
     current: Option<Election>,
@@ -39,8 +37,8 @@ struct Election {
     terms: [KeyValue; 2],
     votes: Option<Votes>,
     refusal: Option<&'static str>,
-    /// The time of the outcome. A lost election stays open through that instant, to take the change
-    /// back to follower.
+    /// The time of the outcome. The span of a lost election stays open through that instant, so
+    /// that it also records the change back to follower.
     ended: Option<Time>,
 }
 
@@ -104,7 +102,7 @@ impl Elections {
         trace.tree.log_context(root)
     }
 
-    /// Ends the current election's span, if it is open.
+    /// Ends the current election's span, whatever its outcome. A held one counts as suppressed.
     pub(super) fn supersede(&mut self, trace: &mut Trace, at: Time) {
         self.current = None;
         self.suppressed += u64::from(self.are_held(trace));

@@ -45,6 +45,7 @@ pub(super) struct Group {
     command: Command,
     /// The span in which the leader was lost, until this node campaigns.
     lost_in: TraceContext,
+    /// The time of the last sweep. `newest` is the time of the newest event.
     swept: Time,
     newest: Time,
 }

@@ -16,8 +16,7 @@ use crate::types::{NodeId, Time, TraceContext};
 /// The wait for replies to `Resign`. No event reports that such a call failed.
 const RESIGN_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The transfer that this node began. Its span is `transfer` of
-/// [`Operations`](super::trace::Operations).
+/// The transfer that this node began. Its span is `Operations::transfer`.
 #[derive(Debug, Default)]
 pub(super) struct Transfer {
     /// The time of the outcome. The span stays open through that instant, to take the link to the

@@ -25,6 +25,7 @@ pub(super) struct Leaderless {
 /// A summary of this node's campaigns, so that one span covers an outage with thousands of them.
 #[derive(Debug, Default)]
 struct Campaigns {
+    /// The leader whose loss began this period, and its term.
     lost: Option<(NodeId, Term)>,
     attempts: u64,
     lacked_quorum: bool,
@@ -132,8 +133,8 @@ impl Leaderless {
     }
 }
 
-/// Records that the lease became exclusive, `after` the election. A wait for it is a root span: it
-/// is ten times as long as the election, and would dwarf that in a shared trace.
+/// Records that the lease became exclusive, `after` the election. A wait for that gets its own
+/// trace, because it can be far longer than the election and would dwarf it in a viewer.
 pub(super) fn end_lease_wait(trace: &mut Trace, event: &Event, after: Duration) -> TraceContext {
     let Some(leadership) = &mut trace.leadership else { return trace.add_event(event) };
     leadership.exclusive_after = Some(after);

@@ -6,8 +6,7 @@ use crate::event::{Event, RecordCause};
 use crate::record::RecordId;
 use crate::types::{Time, TraceContext};
 
-/// The record that is being replicated. Its span is `record` of
-/// [`Operations`](super::trace::Operations).
+/// The record that is being replicated. Its span is `Operations::record`.
 #[derive(Debug, Default)]
 pub(super) struct Replication {
     record: Option<RecordId>,

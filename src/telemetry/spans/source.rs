@@ -17,11 +17,11 @@ pub(super) type Finder = Arc<dyn Fn(&Identity) -> Option<Provider> + Send + Sync
 #[derive(Clone)]
 pub(super) enum Source {
     Global,
-    /// The application's provider.
     Given(Provider),
     /// A provider per incarnation, so that its resource can name the node.
     #[cfg_attr(not(feature = "otlp"), allow(dead_code))]
     ByIdentity(Finder),
+    /// The `Finder` of `ByIdentity` returned no provider, so nothing is recorded.
     Nowhere,
 }
 

@@ -112,8 +112,8 @@ impl Trace {
         }
     }
 
-    /// Reserves ids for the next election, if that is sure to be exported with them. Until then
-    /// nothing else spends the budget.
+    /// Reserves trace and span ids for the next election, if it is sure to be exported with them.
+    /// Only the start of an election takes a token from `budgets.elections`, so the token remains.
     pub(super) fn reserve(&mut self, now: Time) -> Option<Reservation> {
         if !self.tree.accepts_reserved_ids() || !self.budgets.elections.has_token(now) {
             return None;

@@ -25,8 +25,7 @@ const EVENTS_MAX: usize = 60;
 /// The most open spans. Beyond it the oldest is abandoned, which bounds memory.
 const OPEN_MAX: usize = 1024;
 const STALE_AFTER: Duration = Duration::from_secs(600);
-/// The number of recent traces whose anchor is kept, so that all spans of one trace use the same
-/// clock reading.
+/// The number of recent traces whose anchor is kept, so that all spans of a trace share one.
 const ANCHORS_MAX: usize = 16;
 
 /// Returns the mapping from protocol time to wall-clock time.
@@ -67,6 +66,7 @@ impl<const N: usize> From<[KeyValue; N]> for EarlyEnd {
 }
 
 pub(super) struct Tree {
+    /// The builder's source. `source` differs only after `select_provider` resolves `ByIdentity`.
     configured: Source,
     source: Source,
     clocks: Clocks,
@@ -147,7 +147,6 @@ impl Tree {
         Tree::new(self.configured.clone(), Arc::clone(&self.clocks), Arc::clone(&self.drops))
     }
 
-    /// Whether spans get a context, judged by the newest one.
     pub(super) fn has_contexts(&self) -> bool {
         self.has_contexts
     }
@@ -493,7 +492,6 @@ impl Tree {
         self.end_early(key, last);
     }
 
-    /// Ends all spans, when the node stops.
     pub(super) fn end_all(&mut self, at: Time) {
         while let Some(key) = self.topmost() {
             self.end_early(key, at);

@@ -1,8 +1,7 @@
 //! Makes one export attempt over gRPC or HTTP, and returns the collector's response.
-//!
-//! `opentelemetry-otlp` reports neither a partial success nor whether a failure may be retried. Over
-//! HTTP it makes the request, and the response is read on its way back. Its gRPC exporter has no such
-//! hook, so gRPC calls the generated clients that it wraps.
+//! `opentelemetry-otlp` reports neither a partial success nor whether a failure may be retried. For
+//! HTTP, that crate builds the request, and `Post` sends it and reads the response. The crate has
+//! no such hook for gRPC, so this module calls the generated gRPC clients directly.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -19,7 +19,7 @@ const REASON_CHARS_MAX: usize = 300;
 pub(in crate::telemetry::otlp) struct Reporter {
     signal: &'static str,
     endpoint: String,
-    /// A collector may quote a credential that it refuses.
+    /// The credentials to hide in log lines, because a collector may quote one that it refuses.
     secrets: Secret<Vec<String>>,
     state: Mutex<State>,
     unsupported: AtomicBool,
@@ -29,7 +29,7 @@ pub(in crate::telemetry::otlp) struct Reporter {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Each of these three limits the rate of one kind of line.
+    /// These three limit the lines `export_failed`, `export_lost` and `export_warning`, in order.
     outage: Outage,
     losses: Outage,
     warnings: Outage,

@@ -214,8 +214,8 @@ impl SpanSender {
         }
     }
 
-    /// Removes a batch after the collector's final response. That does not say which spans were
-    /// rejected, so the first `lost` are counted. `report` runs before a flush can return.
+    /// Removes a batch after the collector's final response. The response does not name the
+    /// rejected spans, so the first `lost` are counted. `report` runs before a flush can return.
     fn settle(&self, batch: &Batch, lost: u64, report: impl FnOnce()) {
         let mut state = self.outbox.state();
         state.queue.settle(batch);

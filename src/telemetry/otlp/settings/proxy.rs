@@ -1,4 +1,4 @@
-//! Selects a proxy from `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY`, in either case.
+//! Selects a proxy from `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY`, `NO_PROXY` or their lower case.
 
 use std::net::IpAddr;
 
@@ -11,7 +11,7 @@ use super::signal::Protocol;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Proxy {
-    /// With its scheme and its credentials.
+    /// The URL with its scheme and credentials. `shown` is the URL without credentials.
     pub(in super::super) url: Secret<String>,
     pub(super) shown: String,
 }
@@ -27,7 +27,7 @@ pub(super) fn proxy(
         names.find_map(|name| env.get(&name).map(|value| (name, value)))
     };
     let names: &[&str] = match (protocol, collector.scheme_str()) {
-        // Other gRPC clients read any of them.
+        // gRPC uses no proxy here, but other clients read these, so any of them gets a warning.
         (Protocol::Grpc, _) => &["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY"],
         (_, Some("https")) => &["HTTPS_PROXY", "ALL_PROXY"],
         _ => &["HTTP_PROXY", "ALL_PROXY"],

@@ -8,7 +8,6 @@ use super::Environment;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Service {
     pub(in super::super) name: String,
-    /// The id of this replica.
     pub(in super::super) instance: Option<String>,
     pub(in super::super) version: Option<String>,
     pub(in super::super) more: Attributes,

@@ -19,12 +19,12 @@ pub(in super::super) struct Tracing {
     pub(in super::super) batch_max: usize,
     /// The most queued heartbeat and application spans: `OTEL_BSP_MAX_QUEUE_SIZE`.
     pub(in super::super) routine_max: Option<usize>,
-    /// In characters.
+    /// The length limit of an attribute value, in characters.
     pub(in super::super) value_length_max: Option<usize>,
     /// The count limits: a span's attributes, events and links; an event's and a link's attributes.
     counts: [u32; 5],
     parent_based: bool,
-    /// The bits of the sampled share, because `f64` is not `Eq`.
+    /// The fraction of traces that are sampled, as `f64::to_bits`, because `f64` is not `Eq`.
     share: u64,
 }
 
