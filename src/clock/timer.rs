@@ -101,7 +101,7 @@ mod descriptor {
                     self.armed = Some(at);
                 }
                 self.fd.readable().await?;
-                // No read is needed: rearming clears it, and the next expiry is a new event.
+                // Clear tokio's readiness without a read: rearming resets the timerfd.
                 let _ = self.fd.try_io(|| io::Result::<()>::Err(io::ErrorKind::WouldBlock.into()));
             }
             Ok(())

@@ -87,7 +87,7 @@ struct State {
     /// Groups whose work panicked, and was not started again.
     panicked: BTreeSet<usize>,
     ready: BTreeSet<usize>,
-    /// Groups being added by a rollout that must go on. They do not count once another is ready.
+    /// Groups that a rolling update is adding. Readiness ignores them while any group is ready.
     waived: BTreeSet<usize>,
     /// Whether any group has reported its readiness yet.
     known: bool,
@@ -153,7 +153,7 @@ impl HealthCell {
         self.state.send_if_modified(|state| set_contains(&mut state.panicked, group, panicked));
     }
 
-    /// Sets whether a group waits for a rollout, which in turn waits for this member to be ready.
+    /// Sets whether a group is in `waived`, so that it does not block the update that adds it.
     pub(crate) fn waive(&self, group: usize, is_waived: bool) {
         self.state.send_if_modified(|state| set_contains(&mut state.waived, group, is_waived));
     }
@@ -170,6 +170,7 @@ impl HealthCell {
         self.due.store(due.0, Ordering::Relaxed);
     }
 
+    /// Raises the lateness above which the loop counts as stalled. Never lowers it.
     pub(crate) fn allow(&self, lateness_max: Duration) {
         self.lateness_max.fetch_max(nanos(lateness_max), Ordering::Relaxed);
     }

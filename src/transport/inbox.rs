@@ -214,7 +214,7 @@ impl Inbox {
         (!text.is_empty()).then(|| text.clone())
     }
 
-    /// Sets the reason that this member's requests carry if they end the leadership of `term`.
+    /// Sets the handover reason to send with requests that end the leadership of `term`.
     pub(crate) fn set_handover(&self, group: GroupId, term: Term, note: HandoverNote) {
         self.handovers.lock().unwrap_or_else(PoisonError::into_inner).insert(group, (term, note));
     }

@@ -49,7 +49,6 @@ pub struct MemoryNetwork {
 #[derive(Debug)]
 struct State {
     random: Xoshiro256PlusPlus,
-    /// The nodes that listen now.
     listeners: BTreeMap<NodeId, Listener>,
     /// Links that differ from the default one.
     links: BTreeMap<(NodeId, NodeId), Link>,

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crate::storage::StorageError;
 
+/// Fails unless `resolves`, the result of checking that `path` is still the open file, is true.
 pub(super) fn lost_unless(path: &Path, resolves: io::Result<bool>) -> Result<(), StorageError> {
     match resolves {
         Ok(true) => Ok(()),

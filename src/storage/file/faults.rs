@@ -57,6 +57,7 @@ struct State {
     name_changes: Vec<BTreeMap<String, usize>>,
     crash_after: Option<usize>,
     space: Option<usize>,
+    /// Whether the next sync of a file fails. With `fail_syncs`, every such sync fails.
     fail_sync: bool,
     fail_syncs: bool,
     fail_read_from: Option<u64>,

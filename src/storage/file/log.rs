@@ -41,7 +41,6 @@ pub(super) struct NewestLog {
     pub(super) other: OtherSlot,
 }
 
-/// The state of the slot that is not the newest.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum OtherSlot {
     Copy,

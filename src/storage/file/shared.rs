@@ -49,7 +49,7 @@ pub(super) struct SharedFile<F> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum NextSave {
     Append,
-    /// A previous process wrote the log, and it may have been read from the page cache.
+    /// Write the whole log: a previous process wrote it, and it may have been read from the cache.
     Rewrite,
     /// The file must not be written again.
     Replace,
@@ -207,7 +207,7 @@ impl<F: BlockFile> SharedFile<F> {
                 lost_unless(directory.path(), directory.holds_lock())?;
                 let failed = |source| io_error("create", &self.path, source);
                 directory.rename(STAGED_NAME, NAME).map_err(failed)?;
-                // Set before the sync, so that a failure does not make it look like a foreign file.
+                // Set first: after a failed sync, `refuse_foreign` must know the file as ours.
                 self.file = Some(file);
                 directory.sync().map_err(failed)?;
             }
@@ -217,6 +217,7 @@ impl<F: BlockFile> SharedFile<F> {
         Ok(())
     }
 
+    /// Durably writes `uncopied` to the spare slot, unless the file is to be replaced.
     pub(super) fn copy(&mut self) -> Result<(), StorageError> {
         if !self.uncopied.is_empty() && self.next != NextSave::Replace {
             let next = std::mem::replace(&mut self.next, NextSave::Replace);
@@ -228,7 +229,7 @@ impl<F: BlockFile> SharedFile<F> {
     }
 
     /// Fails if this file was lost and another process has since saved states here, in a shared
-    /// file or in per-group files. That process may have voted under its own disk ids.
+    /// file or in per-group files. That process may have cast votes, which must not be overwritten.
     pub(super) fn refuse_foreign(
         &self,
         directory: &mut impl Directory<File = F>,

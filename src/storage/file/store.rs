@@ -314,7 +314,7 @@ impl<D: Directory> Store<D> {
         }
     }
 
-    /// On an I/O error or a lost file, poisons every known group and `new`: they share a disk.
+    /// On an I/O error or lost file, poisons the known groups and those in `new`: all share a disk.
     fn poison_if_failed(
         &mut self,
         result: Result<(), StorageError>,
@@ -433,6 +433,7 @@ impl<D: Directory> Store<D> {
         Ok(file)
     }
 
+    /// Durably renames the file from `stage` to its final name, and makes it the group's open file.
     fn publish(&mut self, file: D::File, write: Prepared) -> Result<(), StorageError> {
         let Prepared { owner, sequence, state, .. } = write;
         let name = file_name(&owner.group);

@@ -19,6 +19,7 @@ const CONNECT_ROUND_TRIPS: u32 = 4;
 /// The liveness and identity of the other end of a connection.
 #[derive(Debug)]
 pub(super) struct Activity {
+    /// The time at which the connection was opened.
     since: Instant,
     has_received: AtomicBool,
     /// The send time of the first request since the last received byte, in nanoseconds after
@@ -31,6 +32,7 @@ pub(super) struct Activity {
     invalid_replies: AtomicU32,
     /// Whether the expected peer has replied.
     is_verified: AtomicBool,
+    /// Whether this node runs several election groups, which all use this connection.
     is_shared: AtomicBool,
     /// Notified once, at the first bytes.
     pub(super) first_bytes: Notify,
@@ -95,7 +97,8 @@ impl Activity {
         }
         // One group's mismatch must not close a connection that works for another group.
         let serves_others = || self.is_shared.load(Ordering::Relaxed) && self.is_verified();
-        // A node that has no record and refuses this one as unverified may be of any cluster.
+        // A cluster hash of 0 means that the responder has no membership record. If it also refuses
+        // this node as unverified, it may belong to any cluster.
         let is_unproven = reply.verdict == Verdict::Refused(Reason::Unverified)
             && reply.from.cluster_hash == ClusterHash(0)
             && me.cluster_hash != ClusterHash(0);

@@ -49,7 +49,7 @@ pub(super) fn call_error(status: &Status) -> CallError {
             CallError::Malformed("the peer does not know this kind of request".to_owned())
         }
         Code::InvalidArgument | Code::OutOfRange => CallError::Malformed(peer_message()),
-        // `Aborted` and the like: it may have acted, and will not answer.
+        // `Aborted` and the like: the peer may have acted on the request, and will not answer.
         _ => CallError::Closed,
     }
 }

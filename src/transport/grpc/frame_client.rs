@@ -191,7 +191,6 @@ impl Drop for CallGuard<'_> {
     }
 }
 
-/// Writes the requests and reads the replies.
 struct FrameIo {
     client: FrameClient,
     framed: Framed,

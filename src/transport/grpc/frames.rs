@@ -28,7 +28,6 @@ pub(super) use repeats::{Decoder, Encoder, SLOTS_MAX};
 /// The HTTP/2 preface, and the setting 0xf857 with the version of this framing.
 pub(super) const OFFER: &[u8] =
     b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\xf8\x57\0\0\0\x01";
-/// The HTTP/2 client preface.
 pub(super) const PREFACE: &[u8] = OFFER.split_at(24).0;
 /// The reply that accepts an [`OFFER`]. No HTTP/2 server starts with these bytes.
 pub(super) const ACCEPT: &[u8] = b"hustings/1\n";
@@ -37,7 +36,6 @@ const HEADER_LEN: usize = 15;
 /// The capacity to which a drained buffer shrinks, in bytes.
 const IDLE_CAPACITY_MAX: usize = 32 * 1024;
 
-/// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Kind(u8);
 

@@ -144,7 +144,7 @@ struct JournalBody {
     has_sent: bool,
     progress: Arc<Notify>,
     downloads: Arc<Downloads>,
-    /// The server does not poll a body while its client does not read, so a task watches the time.
+    /// Notifies `overdue` after a timeout. It is a task, since a stalled body is not polled.
     _watchdog: JoinSet<()>,
     _permit: Arc<OwnedSemaphorePermit>,
 }

@@ -65,7 +65,6 @@ pub(super) struct Connection {
     pub(super) activity: Arc<Activity>,
 }
 
-/// The negotiated protocol, with its client.
 #[derive(Debug, Clone)]
 pub(super) enum Protocol {
     Frames(FrameClient),

@@ -25,8 +25,8 @@ use crate::types::TraceContext;
 
 /// The first delay between connection attempts. It doubles up to `backoff_max`.
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
-/// The cap on that delay with any timing: a peer that restarts without its disk waits only a second
-/// for contact before it bootstraps a cluster.
+/// The cap on that delay, even if `backoff_max` is higher: a peer that restarts without its disk
+/// waits only a second for contact before it bootstraps a cluster.
 const DIAL_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The timeout of a connection attempt, in multiples of `backoff_max`.
 const ATTEMPT_PAUSES: u32 = 8;
@@ -328,7 +328,8 @@ impl Peer {
         }
     }
 
-    /// Resolves the name and connects once. If the lookup fails, tries the last known address.
+    /// Resolves the name and connects once, with the connect timeout multiplied by `factor`. If the
+    /// lookup fails, tries the last known address.
     async fn attempt(&self, traffic: &Arc<Traffic>, factor: u32) -> io::Result<Link> {
         let limit = self.backoff_max.max(Duration::from_millis(25)) * ATTEMPT_PAUSES;
         let known = self.resolver.known();

@@ -32,6 +32,7 @@ pub(super) struct PeerContext {
 #[derive(Debug)]
 pub(super) struct Peers {
     context: PeerContext,
+    /// The configured addresses, to which `forget` reverts.
     listed: BTreeMap<NodeId, String>,
     table: Mutex<PeerTable>,
 }
@@ -72,7 +73,6 @@ impl Peers {
         &self.context.security
     }
 
-    /// Starts the task that maintains the connection to each peer.
     pub(super) fn connect(&self) {
         let PeerTable { entries, tasks, .. } = &mut *self.table();
         for entry in entries.values_mut() {

@@ -34,7 +34,7 @@ struct State {
     unanswered: u32,
     /// The address at which the peer was last reached.
     known: Option<SocketAddr>,
-    /// The address at which a wrong peer (another node, cluster or program) last answered.
+    /// The last address with flapping connections or a wrong peer (another node, cluster, program).
     avoided: Option<SocketAddr>,
 }
 
@@ -102,7 +102,7 @@ impl Resolver {
         self.lock().known = Some(address);
     }
 
-    /// Sorts `address` last from now on, because a wrong peer answers there.
+    /// Sorts `address` last until another is avoided: a wrong peer answers, or connections flap.
     pub(super) fn avoid(&self, address: SocketAddr) {
         let mut state = self.lock();
         state.known.take_if(|known| *known == address);

@@ -48,7 +48,6 @@ pub(super) enum Caller {
     Certified(CertificateNames),
 }
 
-/// A caller's access level.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Rights {
     /// May get a yes or no from the health probes. Holds the message for refusing more.

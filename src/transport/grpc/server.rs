@@ -275,7 +275,7 @@ struct Session {
 }
 
 impl Session {
-    /// Whether a reply may be sent without delay. Refusals of non-members are rate-limited.
+    /// Whether a reply may be sent without delay. Only the refusals listed here are rate-limited.
     fn may_reply_now(&self, reply: Result<&Reply, &HandleError>) -> bool {
         let refused = match reply {
             Ok(reply) => matches!(

@@ -93,7 +93,7 @@ impl RateLimit {
 }
 
 impl State {
-    /// Whether a foreign node may reach the core now: each once in a second.
+    /// Whether a foreign node is admitted: once a second, for up to `FOREIGN_NAMES_MAX` nodes.
     fn admit_foreign(&mut self, node: &NodeId, now: Time) -> bool {
         self.foreign.retain(|_, at| now.since(*at) < SECOND);
         let is_admitted =
@@ -213,8 +213,9 @@ impl Admission {
             && is_authentic
             && state.members.contains_key(&from.node)
         {
-            // The reply names another group, which shows that this one is not here. Every release
-            // knows this reason, and does not delay it as it does refusals of non-members.
+            // The reply carries this node's identity in another group, which shows that the
+            // requested group does not run here. Every release knows `Stopping`, and no server
+            // delays it.
             return Lane::NoSuchGroup(Box::new(refusal(first.clone(), request, Reason::Stopping)));
         }
         if local.is_none() || is_misdirected {

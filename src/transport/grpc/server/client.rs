@@ -59,7 +59,6 @@ impl ServerState {
     }
 }
 
-/// The classification and resource use of one inbound connection.
 #[derive(Debug)]
 pub(super) struct Client {
     server: Arc<ServerState>,

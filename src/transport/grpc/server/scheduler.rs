@@ -26,6 +26,7 @@ const SLICE_MAX: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(super) struct Scheduler {
     next: Semaphore,
+    /// The number of slices begun so far.
     begun: AtomicUsize,
     /// `None` without a limit.
     budget: Option<Mutex<Budget>>,
@@ -109,6 +110,7 @@ pub(super) async fn run<'a, F: Future>(
     }
 }
 
+/// Returns at its second poll. It registers no waker: the pending task has already done so.
 async fn woken() {
     let mut has_waited = false;
     poll_fn(|_| match std::mem::replace(&mut has_waited, true) {

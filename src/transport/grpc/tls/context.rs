@@ -37,7 +37,7 @@ pub(in crate::transport::grpc) struct TlsContext {
     server: Arc<ServerConfig>,
     own: Arc<CertifiedKey>,
     authorities: Arc<Authorities>,
-    /// Known once the chain has been valid.
+    /// Set by the first successful `validate`.
     expiry: OnceLock<Expiry>,
 }
 

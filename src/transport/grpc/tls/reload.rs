@@ -71,6 +71,7 @@ impl Store {
         Ok(())
     }
 
+    /// Returns the certificates to dial `peer` with: `pending` once after each recorded mismatch.
     pub(super) fn context_for(&self, peer: &NodeId) -> Arc<TlsContext> {
         let mut state = self.state();
         let is_mismatched = state.mismatched.remove(peer);
