@@ -89,9 +89,10 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
     }
 }
 
+/// Omits records such as role changes to save memory. Backends are searched near trace `around`.
 fn read_lean_histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String> {
     let mut histories = Histories::lean();
-    // Skip gaps: Jaeger returns them only with all heartbeats, and all sources must report alike.
+    // Skip heartbeat gaps, so that all sources report alike: the Jaeger search here omits them.
     input.records(around, &mut |record| match record.fact {
         hustings::trace::Fact::HeartbeatGap { .. } => {}
         _ => histories.add(record),

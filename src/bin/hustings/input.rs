@@ -63,7 +63,7 @@ pub(crate) struct Input {
     pub(crate) reach: ConnectionArgs,
     #[command(flatten)]
     pub(crate) stores: StoreArgs,
-    /// The members' answers, fetched once.
+    /// The journals of running members, downloaded on first use.
     #[arg(skip)]
     pub(crate) fetched: JournalCache,
     /// `since` and `until`, resolved once.
@@ -169,7 +169,7 @@ impl Input {
         self.window().ok()?.until
     }
 
-    /// The earlier of `--until` and the clocks of the queried members, or else now.
+    /// The earliest of `--until` and the clocks of the members that sent a journal, or else now.
     pub(crate) fn observed_until(&self) -> Moment {
         let until = self.until();
         let fetched = self.live().ok().and_then(|live| live.borrow().complete_until());

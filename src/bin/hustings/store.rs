@@ -47,8 +47,8 @@ struct StartFilter {
 pub(crate) enum TraceKind<'a> {
     /// The members' traces, optionally of one cluster, without sampled heartbeats.
     Elections(Option<&'a str>),
-    /// The heartbeats that ended a gap, where `Elections` lacks them. Jaeger cannot filter for
-    /// them, so this fetches all heartbeats.
+    /// The heartbeats that ended a gap. Jaeger cannot filter for them, so this fetches all
+    /// heartbeats from it. On Tempo, `Elections` includes them and this fetches nothing.
     HeartbeatGaps,
     Agents,
     WorkerStates,

@@ -34,7 +34,6 @@ impl ConnectionArgs {
         Duration::from_millis(self.timeout.unwrap_or(2_000))
     }
 
-    /// Returns the name of a connection flag that was given, if any.
     pub(crate) fn given_flag(&self) -> Option<&'static str> {
         #[cfg(feature = "tls-no-provider")]
         if self.tls.is_some() {
@@ -127,6 +126,7 @@ impl<'a> Surveyor<'a> {
             unreachable.retain(|node, _| !statuses.contains_key(node) && is_listed(node));
             group.partial = group.partial.filter(|_| !group.absent().is_empty());
         }
+        // Omit an address with the port of an unreachable member: it is assumed to be that member.
         survey.unanswered.retain(|(address, _)| {
             let port = |address: &str| address.rsplit(':').next().map(str::to_owned);
             let direct = survey.groups.values().filter(|group| group.partial.is_none());
@@ -258,7 +258,6 @@ impl Group {
         named.max_by_key(|(_, term)| *term)
     }
 
-    /// The statuses of the members that claim to lead.
     pub(crate) fn leaders(&self) -> Vec<&Status> {
         self.statuses
             .values()

@@ -76,6 +76,7 @@ fn repeated_step(step: &RepeatedStep) -> Value {
     })
 }
 
+/// `from` is the start of the request, in Unix nanoseconds.
 fn act(act: &Act, from: u64) -> Value {
     let kind = match act.kind {
         Kind::Announced => "announced",

@@ -183,7 +183,7 @@ impl LiveJournals {
     }
 }
 
-/// A member's refusal arrives as a malformed status.
+/// Describes `error`. A member's refusal arrives as `Malformed`, so only its message is shown.
 fn reason(error: &CallError) -> String {
     match error {
         CallError::Malformed(message) => message.clone(),
@@ -214,7 +214,7 @@ impl Member {
 }
 
 impl MissingJournal {
-    /// Whether the member is in `group`, which may be named `main (founding ...)`.
+    /// Whether the member is unknown or in `group`. A `(founding HASH)` suffix is ignored.
     pub(super) fn is_in_group(&self, cluster: &str, group: &str) -> bool {
         let plain = group.split_once(" (founding ").map_or(group, |(plain, _)| plain);
         self.member.name.is_none() || self.member.groups.contains(&format!("{cluster}/{plain}"))

@@ -21,7 +21,7 @@ const SPAN_MAX: usize = 4 * 1024 * 1024;
 const FIELD_1: u8 = 0x0a;
 /// The key of field 2: the `ScopeSpans` of `ResourceSpans`, and their spans.
 const FIELD_2: u8 = 0x12;
-/// The key of field 3: the schema URL of both.
+/// The key of field 3: the schema URL of `ResourceSpans` and of `ScopeSpans`.
 const FIELD_3: u8 = 0x1a;
 
 /// Whether `head` starts like an OTLP export, with or without a length prefix.

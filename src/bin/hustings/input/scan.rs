@@ -20,6 +20,7 @@ pub(super) struct Scan<'r> {
     /// The searches to run on each backend.
     pub(super) subjects: Vec<TraceKind<'r>>,
     pub(super) visited: Vec<Visit>,
+    /// The number of records that passed the filters.
     pub(super) selected: u64,
     pub(super) open_failed: bool,
     /// Lines that are neither journal lines nor spans, summarized per file.

@@ -31,7 +31,7 @@ pub(super) struct Selection<'s> {
     excluded_times: Option<(u64, u64)>,
     /// The number of records rejected for having no wall-clock time.
     pub(super) untimed: u64,
-    /// The number of agent spans rejected for naming no cluster.
+    /// The number of agent spans if the cluster and group filters rejected them all, or else 0.
     ungrouped: u64,
 }
 

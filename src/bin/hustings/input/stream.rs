@@ -9,7 +9,7 @@ use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 const HEAD_LEN: u64 = 4096;
 /// A file may unpack to this many bytes plus [`RATIO_MAX`] times its size.
 const UNPACKED_ALLOWANCE: u64 = 32 * 1024 * 1024;
-/// The largest accepted compression ratio. That of traces is 10 to 50.
+/// The largest accepted compression ratio. Traces compress by a factor of 10 to 50.
 const RATIO_MAX: u64 = 400;
 
 /// A reader whose first bytes can be inspected before they are read.
@@ -98,7 +98,7 @@ pub(super) fn skip_length(from: &mut impl BufRead) -> io::Result<bool> {
 pub(super) struct Zstd<R> {
     from: R,
     frame: FrameDecoder,
-    /// The first byte that was unpacked.
+    /// The first byte that was unpacked, which is `{` if the content is JSON.
     first: Option<u8>,
     /// Whether the current frame had the collector's length prefix. `None` between frames.
     is_export: Option<bool>,

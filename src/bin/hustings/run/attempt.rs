@@ -30,7 +30,7 @@ pub(super) struct Runner {
     pub(super) guard: Option<GuardHandle>,
     pub(super) alive_file: Option<AliveFile>,
     pub(super) stop: StopPolicy,
-    /// `stop_signal` is set, so the command gets no other signal to stop.
+    /// The user set `stop_signal`, so it is sent instead of the stop signal that was received.
     pub(super) has_stop_signal: bool,
     /// A signal has asked this member to shut down.
     pub(super) is_shutting_down: bool,
@@ -38,10 +38,11 @@ pub(super) struct Runner {
 
 struct Attempt<'a> {
     lead: &'a Leadership,
+    /// The command's process group, once the guard has reported its start.
     group: Option<Pid>,
     lease_end: Time,
     sent: Deadline,
-    /// The newest of the `sent` deadlines that the guard has confirmed.
+    /// The newest deadline that the guard has confirmed. `sent` is the newest one sent to it.
     confirmed: Deadline,
     /// The time by which the guard must report the command's end. Set when a stop is requested.
     drain_deadline: Option<Timestamp>,

@@ -18,7 +18,6 @@ use tokio::net::UnixStream;
 
 use super::deadline::Deadline;
 
-/// The environment variable that passes the secret to the guard.
 pub(super) const SECRET_VAR: &str = "HUSTINGS_GUARD_SECRET";
 
 /// A message from the supervisor to the guard.
@@ -60,6 +59,7 @@ pub(super) struct StopPolicy {
 pub(super) enum GuardReport {
     /// The first report, with the secret.
     Hello(String),
+    /// The command's process ID, which is also the ID of its process group.
     Started(i32),
     Renewed(Deadline),
     /// Sent once the command's processes are gone, or `survivors` could not be killed.

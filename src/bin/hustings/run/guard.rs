@@ -30,7 +30,7 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     // Signals for the supervisor's process group miss the new session. It also has no controlling
     // terminal, so the command can use one without being stopped by SIGTTIN or SIGTTOU.
     process::setsid()?;
-    // systemd signals every process of a unit.
+    // Ignore signals: systemd sends them to every process of a unit, and the guard must survive.
     let _ignored = Signals::catch()?;
     // A kill by the name `hustings` must miss the guard.
     #[cfg(target_os = "linux")]

@@ -180,7 +180,7 @@ fn log_to_stderr() -> Result<(), String> {
     const DEFAULT: &str = "warn,hustings::run=info";
     let chosen = std::env::var("RUST_LOG").ok().filter(|text| !text.trim().is_empty());
     let parsed = EnvFilter::try_new(chosen.as_deref().unwrap_or(DEFAULT));
-    // The variable may be meant for the command.
+    // An invalid `RUST_LOG` causes only a warning, since it may be meant for the command.
     let ignored = parsed.as_ref().err().map(ToString::to_string);
     let filter = parsed.unwrap_or_else(|_| EnvFilter::new(DEFAULT));
     let filter = filter.or(filter_fn(|line| line.fields().field("operator").is_some()));

@@ -59,7 +59,7 @@ struct Policy {
     group: String,
     drain_limit: Duration,
     single_lease: Duration,
-    /// The user has set a `work_timeout`, so a renewal alone is no progress.
+    /// The user has set a `work_timeout`, which only a renewal with `progress` resets.
     needs_progress: bool,
 }
 
@@ -179,6 +179,7 @@ impl Client {
             }
             loop {
                 let lead = elector.campaign().await.ok()?;
+                // Never grant a fencing token twice: resign, and win a new term instead.
                 if Some(lead.fence().get()) != slot.fence {
                     return Some((slot, lead));
                 }

@@ -57,8 +57,8 @@ impl RestartBackoff {
 
 impl Runner {
     /// Runs the command once, and returns when its processes are gone. After a stop signal or
-    /// `until`, the command is stopped only once the elector has shut down, so that the lease
-    /// holder can finish its job.
+    /// `until`, the command is stopped only once the elector has shut down, so that the socket
+    /// client that leads can finish its work.
     pub(super) async fn run_standby(
         &mut self,
         elector: &Elector,
@@ -125,7 +125,7 @@ impl Runner {
                 next = self.signals.next() => match self.is_stop_signal(next) {
                     true => {
                         signal = if self.has_stop_signal { self.stop.signal } else { next.as_raw() };
-                        // A second signal does not wait for the job.
+                        // A second signal stops the command without waiting for the elector.
                         should_stop = std::mem::replace(&mut self.is_shutting_down, true);
                     }
                     false => guard.send(&GuardCommand::Forward(next.as_raw()))?,

@@ -30,7 +30,7 @@ use super::{Arguments, Restart, socket};
 const SINGLE_GRACE: Duration = Duration::from_millis(250);
 
 pub(super) struct Supervisor {
-    /// Empty on a witness.
+    /// Empty on a witness, which only votes, and on a sidecar, which only serves the socket.
     command: Vec<OsString>,
     restart: Restart,
     enters_pwd: bool,

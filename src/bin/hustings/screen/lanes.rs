@@ -66,7 +66,6 @@ pub(super) struct Sample {
     pub(super) leader: Option<(usize, u64)>,
 }
 
-/// The recent samples, merged into columns.
 #[derive(Debug)]
 pub(super) struct Lanes {
     names: Vec<String>,

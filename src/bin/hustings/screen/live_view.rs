@@ -125,7 +125,6 @@ impl Poller {
     }
 }
 
-/// The roles and the leader of a group at one poll.
 #[derive(Debug)]
 struct GroupSample {
     /// In milliseconds since the screen was opened.

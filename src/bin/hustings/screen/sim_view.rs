@@ -128,6 +128,7 @@ struct SimView {
     shows_help: bool,
     began: SystemTime,
     directory: PathBuf,
+    /// The HTML pages exported to `directory`. Their paths are printed on exit.
     pages: Vec<PathBuf>,
 }
 

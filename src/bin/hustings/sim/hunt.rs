@@ -90,8 +90,9 @@ impl Profile {
 /// The counters that only some fault profiles have.
 #[derive(Debug, Clone, Default)]
 struct Counts {
-    /// The rare event sequences that the lease adversary has triggered.
+    /// The rare event sequences that `Profile::Leases` has triggered.
     chains: Chains,
+    /// The actions of the simulated operator in `Profile::Operator`.
     actions: Actions,
 }
 
@@ -147,7 +148,7 @@ impl Totals {
         }
     }
 
-    /// Returns p50, p99 and max of the time from the end of the faults to an exclusive leader.
+    /// Returns p50, p99 and max of `settled`, in election timeouts.
     fn time_to_leader(&mut self) -> Option<[f64; 3]> {
         self.settled.sort_unstable_by(f64::total_cmp);
         let at = |share: f64| {

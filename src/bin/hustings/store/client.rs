@@ -30,7 +30,6 @@ pub(crate) struct Client {
     pub(super) sleep: Box<dyn Fn(Duration)>,
 }
 
-/// A client bound to one backend's address.
 #[derive(Clone, Copy)]
 pub(super) struct Backend<'a> {
     client: &'a Client,

@@ -32,7 +32,7 @@ const AGENT_SUFFIXES: [&str; 5] = [".agent", ".chat", ".tool", ".workflow", "Cha
 #[derive(Clone, Copy, PartialEq)]
 enum Api {
     V3,
-    /// Jaeger 2.21 no longer has its routes for searches.
+    /// The internal API of the UI. Jaeger 2.21 no longer has this API's search routes.
     V1,
 }
 
@@ -81,7 +81,7 @@ struct Span {
     trace_id: String,
     #[serde(alias = "spanID")]
     span_id: String,
-    /// This and the times are read from v3 only: v1 moves spans to make up for clock skew.
+    /// The name and times are read from v3 only: v1 moves spans to make up for clock skew.
     name: Option<String>,
     start_time_unix_nano: Option<String>,
     end_time_unix_nano: Option<String>,
@@ -99,6 +99,7 @@ struct Pages<'p> {
     api: Api,
     /// Traces that end before this are left out.
     from: Moment,
+    /// The trace ID and span ID of each span that was already passed to `each`.
     known: HashSet<(String, String)>,
     each: &'p mut dyn FnMut(&[u8]),
 }

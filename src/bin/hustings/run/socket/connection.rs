@@ -40,7 +40,7 @@ impl Connection {
     /// The next request, or `None` once the connection is closed. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<Result<Request, Refusal>> {
         loop {
-            // The elector shares this thread.
+            // Yield at times, so that a busy client cannot starve the elector on this thread.
             tokio::task::consume_budget().await;
             if let Some(request) = self.take_line() {
                 return Some(request);

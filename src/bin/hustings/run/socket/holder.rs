@@ -27,7 +27,7 @@ pub(super) struct Holder<'a> {
     grant: Option<Grant>,
     /// The arrival time of the request that awaits a response.
     requested_at: Option<Timestamp>,
-    /// The end of the newest lease that the client got.
+    /// The latest end of any lease that the client was granted.
     granted: Option<Deadline>,
     has_renewed: bool,
     /// The reason to stop the work, and whether the client has been notified.
