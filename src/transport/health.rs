@@ -163,6 +163,7 @@ impl HealthCell {
         self.state.send_modify(|state| {
             state.unready.remove(&group);
             state.ready.remove(&group);
+            state.panicked.remove(&group);
         });
     }
 
@@ -294,7 +295,10 @@ mod tests {
         condition.set_unready(1, None);
         assert_eq!(unready(), Some(Unready::QuorumUnreached));
         condition.set_unready(0, None);
-        assert_eq!(unready(), None);
+        condition.set_panicked(1, true);
+        assert_eq!(unready(), Some(Unready::WorkPanicked));
+        condition.leave(1);
+        assert_eq!(unready(), None, "a group that has shut down does not count");
         condition.worsen(Health::StorageFailed);
         assert_eq!(unready(), Some(Unready::StorageFailed));
     }
