@@ -10,7 +10,7 @@ use super::instruments::{Instruments, instruments};
 use crate::clock;
 
 /// The measurement of one task by one leader. Clones share their state. It uses the wall clock,
-/// because a task is announced (created) in one process and assigned in another.
+/// because a task is announced (created) in one process, stored, and loaded by each leader.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Progress(Arc<Mutex<State>>);
 
@@ -19,9 +19,9 @@ struct State {
     announced: Option<SystemTime>,
     /// The time up to which the task has been measured.
     until: Option<SystemTime>,
-    /// Whether a step has been assigned since this copy of the task was created or loaded.
+    /// Whether a step has been assigned since this process created or loaded the task.
     is_scheduled: bool,
-    /// A step failed before this copy was loaded, so the wait for a leader was measured then.
+    /// The loaded task has a failed step, so its scheduling delay has been recorded already.
     is_retry: bool,
     /// The number of assigned steps without a reply.
     with_workers: u32,
@@ -33,7 +33,8 @@ impl Progress {
         Progress(Arc::new(Mutex::new(State { announced, until, ..State::default() })))
     }
 
-    /// Skips the time before `until`, which a former leader measured, unless `is_scheduled` is set.
+    /// Call after a takeover, before the first `award`. Skips the time before `until`, which the
+    /// former leader measured, and keeps a later start that `retry_since` has set.
     pub(super) fn account_from(&self, until: SystemTime) {
         let mut state = self.lock();
         if !state.is_scheduled {
@@ -41,7 +42,7 @@ impl Progress {
         }
     }
 
-    /// Starts the measurement at a stored failure, up to which an earlier copy has measured.
+    /// Call on loading a task: the leader that stored its failure has measured up to then.
     pub(super) fn retry_since(&self, failed: SystemTime) {
         let mut state = self.lock();
         (state.until, state.is_retry) = (Some(failed), true);
@@ -66,6 +67,7 @@ impl Progress {
         state.with_workers = state.with_workers.saturating_sub(1);
     }
 
+    /// Ends the measurement, and records the duration of the task.
     pub(super) fn report(&self, outcome: &str) {
         let (mut state, to) = (self.lock(), instruments());
         state.account(&to);

@@ -351,12 +351,12 @@ impl Leadership {
     /// at once, even if not awaited. The span `raft.transfer` links to the caller's current span.
     ///
     /// The transfer asks the leader-only code (the work) to stop, and waits until it has. Awaited
-    /// inside that work, this returns [`TransferError::AfterThisWork`] at once. Do not await it in
-    /// a task that the work waits for, or while you hold the handle from
-    /// [`Elector::campaign`](super::Elector::campaign): it would block until `drain_limit` passes.
+    /// inside that work, this returns [`TransferError::AfterThisWork`] once the transfer is certain:
+    /// the work should then return, and `while_leader` runs it again when this node next leads. Any
+    /// other error there means that the transfer was refused, and the work still leads.
     ///
-    /// If the work then returns `Ok`, `while_leader` runs it again when this node next leads. The
-    /// exception is work that awaited this and saw the transfer refused: its `Ok` ends that call.
+    /// Do not await this in a task that the work waits for, or while you hold the handle from
+    /// [`Elector::campaign`](super::Elector::campaign): it would block until `drain_limit` passes.
     ///
     /// # Errors
     /// [`TransferError`]; each variant documents whether this node still leads.

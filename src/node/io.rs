@@ -131,7 +131,7 @@ pub struct Persist {
     pub write: WriteId,
     /// The state.
     pub state: HardState,
-    /// An earlier write failed: the storage must start over, and rely on nothing that the failure
-    /// may have touched.
+    /// The storage must start over, and rely on nothing that it holds: an earlier write failed, or
+    /// the node has a new disk id.
     pub afresh: bool,
 }

@@ -94,7 +94,7 @@ impl Story {
     ///   `stray c cluster=other heartbeat=100ms` (misconfigures c).
     /// - Processes: `start a b`, `restart a`, `crash a` (its host refuses connections), `vanish a`
     ///   (its host goes silent), `wipe a` (crashes a and empties its disk), `lose a` (the same, but
-    ///   only if a quorum keeps its disks), `restore a` (crashes a and reverts its disk to before
+    ///   skipped if it would cost the quorum), `restore a` (crashes a and reverts its disk to before
     ///   its last start), `pause a 500ms`, `shutdown a`, `retime promise_max=1s` (for later
     ///   starts), `boot a 3s 9000ppm` (the clock reading and drift of a host that is down).
     /// - Links: `cut a -> b` (one way), `cut a - b`, `cut a b - c d e` (between two sets), `cut a`
@@ -108,11 +108,12 @@ impl Story {
     ///   slow_max=1s fail=0.1 full=0.1 rot=0.1` (probabilities per write; `rot` flips bits),
     ///   `fail disk a`, `heal disk a`, `clock a 9000ppm`.
     /// - Application calls: `campaign a`, `resign a`, `transfer a b`, `add a d`, `remove a b` (sent
-    ///   to a), `proclaim a "x"`, `ask a 5s` (the lease grant to request), `pace a 20ms` (the
-    ///   heartbeat interval), `work a hold 500ms` (runs work from the next exclusive term on; the
-    ///   work ends 500 ms after it is cancelled),
-    ///   `work a elected hold 0ms..1s after 0ms..50ms for 2s` (`after` delays the start, and `for`
-    ///   ends the work by itself), `idle a` (runs no work).
+    ///   to a), `proclaim a "x"` (replicates a value), `ask a 5s` (the lease grant to request),
+    ///   `pace a 20ms` (the heartbeat interval), `work a hold 500ms` (runs work whenever a is
+    ///   *exclusive*, which means that it leads and all former leases have ended; the work ends
+    ///   500 ms after it is cancelled), `work a elected hold 0ms..1s after 0ms..50ms for 2s`
+    ///   (`elected` does not wait for former leases, `after` delays the start, and `for` ends the
+    ///   work by itself), `idle a` (runs no work).
     /// - Other: `version a 2` (the protocol version in a's messages), `faults crash=0.01
     ///   absence=0ms..1s stray=0.1 truncate=0.1 corrupt=0.1 replay=0.1 replay_max=1s` (for all
     ///   processes and links; `absence` is the downtime after a crash, and `stray` the probability
@@ -121,20 +122,21 @@ impl Story {
     ///   `resign`, `timeout_now`; with `from=x`, `cluster=x`, `incarnation=3`, and `last=1.4` for a
     ///   record's term and index).
     /// - `require PROPERTY` checks a liveness rule of `src/properties.md`, and passes if the rule's
-    ///   premises are not met: `V1 within 1s` and `V11 within 1s` (an exclusive leader emerges),
-    ///   `V2 for 1s` and `V8 for 1s` (it stays), `V3 since mark` (it is unchanged), `V4 for 1s`
+    ///   premises are not met: `V1 within 1s` (an exclusive leader emerges in a partition),
+    ///   `V11 within 1s` (the same after healing), `V2 for 1s` (a leader with a quorum stays),
+    ///   `V8 for 1s` (its lease never lapses), `V3 since mark` (it is unchanged), `V4 for 1s`
     ///   (terms do not grow), `V5` (no node leads), `V6` (every node that can learn of the leader
     ///   has), `V7 within 1s` (a transfer ends), `V9 within 1s` (a leader whose disk fails
     ///   resigns), `V10` (memory is bounded), `V12 for 1s` (message loss rarely changes the
-    ///   leader), `D2 within 1s` (all disks may vote).
+    ///   leader), `D2 within 1s` (nodes with wiped disks have regained their vote).
     /// - Time: `run 300ms`, `run until EXPECTATION [within 2s]`, `mark` (starts `since mark`).
     /// - Output: `show all`, `show brief` (the default; omits routine events), `show nothing`,
     ///   `show nodes` (prints each node's role once).
     /// - `expect [not] EXPECTATION [since mark]`: `leader a`, `leader` (any), `no leader`,
     ///   `exclusive a`, `exclusive none`, `term = 1` (the highest), `term a <= 3`,
-    ///   `role a follower`, `follows b a`, `hears b a` (b has a leader hint for a), `voted a b`,
-    ///   `amnesiac a` (its disk is not admitted), `members a a b c` (the voters of a's committed
-    ///   record), `working a`, `holds a "x"` (committed), `elections [a] = 0` (campaigns),
+    ///   `role a follower`, `follows b a`, `hears b a` (a peer told b that a leads), `voted a b`,
+    ///   `amnesiac a` (a has a new disk and no vote), `members a a b c` (the voters of a's committed
+    ///   record), `working a`, `holds a "x"` (the committed value), `elections [a] = 0` (campaigns),
     ///   `changes = 1` (leaders elected), `refused b leader_alive` (b refused a request),
     ///   `event [a] "text"`, `event [a] "text" before [b] "text"` (the first of each).
     ///

@@ -262,8 +262,8 @@ impl Chart {
         self.groups.iter().flat_map(|group| &group.elections).filter_map(Election::term).count()
     }
 
-    /// Returns the number of agent requests (tasks, and traces without one) in the time range
-    /// drawn. They come from [`Timeline::add_acts`], and only [`Chart::html`] shows them.
+    /// Returns the number of AI agents' jobs ([`Request`](super::agents::Request)s) in the drawn
+    /// time range. [`Timeline::add_acts`] supplies them, and only [`Chart::html`] shows them.
     #[must_use]
     pub fn tasks(&self) -> usize {
         self.groups.iter().map(|group| group.tasks.all).sum()

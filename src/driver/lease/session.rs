@@ -336,7 +336,7 @@ impl Watched for Session {
         let was_open = self.lease.phase() == Phase::Open;
         self.lease.tick(now);
         if was_open && self.lease.phase() != Phase::Open {
-            // Wake the driver, so that the core steps down even if late replies renew its lease (E11).
+            // Wake the driver: the core must step down even if late replies renew its lease (E11).
             self.send(Command::Recheck);
         }
         if let Some(cause) =
