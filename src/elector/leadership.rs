@@ -351,9 +351,9 @@ impl Leadership {
     /// at once, even if not awaited. The span `raft.transfer` links to the caller's current span.
     ///
     /// The transfer asks the leader-only code (the work) to stop, and waits until it has. Awaited
-    /// inside that work, this returns [`TransferError::AfterThisWork`] once the transfer is certain:
-    /// the work should then return, and `while_leader` runs it again when this node next leads. Any
-    /// other error there means that the transfer was refused, and the work still leads.
+    /// inside that work, this returns [`TransferError::AfterThisWork`] once the transfer is
+    /// certain: the work should then return, and `while_leader` runs it again when this node next
+    /// leads. After a refusal, the work goes on.
     ///
     /// Do not await this in a task that the work waits for, or while you hold the handle from
     /// [`Elector::campaign`](super::Elector::campaign): it would block until `drain_limit` passes.

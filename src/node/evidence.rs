@@ -1,7 +1,9 @@
 //! Evidence that the leader's process is gone (E2 in `src/properties.md`): this node's own outbound
 //! connection to it closed, *and* an immediate reconnect failed. A closed connection alone proves
 //! nothing, since a proxy may have closed it. With evidence a follower may vote before its lease
-//! grant (`promise`) to that leader has expired.
+//! grant (`promise`) to that leader has expired. The grant itself stays: the vote reports what is
+//! left of it, and the new leader waits that long before it holds a lease. Only a *refused*
+//! reconnect with `trust_connection_refused` ends the grant.
 
 use super::Node;
 use super::common::{Common, CrashEvidence};

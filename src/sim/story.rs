@@ -94,8 +94,8 @@ impl Story {
     ///   `stray c cluster=other heartbeat=100ms` (misconfigures c).
     /// - Processes: `start a b`, `restart a`, `crash a` (its host refuses connections), `vanish a`
     ///   (its host goes silent), `wipe a` (crashes a and empties its disk), `lose a` (the same, but
-    ///   skipped if it would cost the quorum), `restore a` (crashes a and reverts its disk to before
-    ///   its last start), `pause a 500ms`, `shutdown a`, `retime promise_max=1s` (for later
+    ///   skipped if it would cost the quorum), `restore a` (crashes a and reverts its disk to
+    ///   before its last start), `pause a 500ms`, `shutdown a`, `retime promise_max=1s` (for later
     ///   starts), `boot a 3s 9000ppm` (the clock reading and drift of a host that is down).
     /// - Links: `cut a -> b` (one way), `cut a - b`, `cut a b - c d e` (between two sets), `cut a`
     ///   (from all), `cut all`, `heal` in the same forms or alone, `stall a - b` (drops messages,
@@ -135,10 +135,10 @@ impl Story {
     /// - `expect [not] EXPECTATION [since mark]`: `leader a`, `leader` (any), `no leader`,
     ///   `exclusive a`, `exclusive none`, `term = 1` (the highest), `term a <= 3`,
     ///   `role a follower`, `follows b a`, `hears b a` (a peer told b that a leads), `voted a b`,
-    ///   `amnesiac a` (a has a new disk and no vote), `members a a b c` (the voters of a's committed
-    ///   record), `working a`, `holds a "x"` (the committed value), `elections [a] = 0` (campaigns),
-    ///   `changes = 1` (leaders elected), `refused b leader_alive` (b refused a request),
-    ///   `event [a] "text"`, `event [a] "text" before [b] "text"` (the first of each).
+    ///   `amnesiac a` (a has a new disk and no vote), `members a a b c` (the voters of a's
+    ///   committed record), `working a`, `holds a "x"` (the committed value), `elections [a] = 0`
+    ///   (campaigns), `changes = 1` (leaders elected), `refused b leader_alive` (b refused a
+    ///   request), `event [a] "text"`, `event [a] "text" before [b] "text"` (the first of each).
     ///
     /// # Errors
     /// [`ParseError`] at the first invalid token.

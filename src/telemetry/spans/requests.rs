@@ -1,4 +1,5 @@
-//! Records outbound requests as CLIENT spans, each from the request to its reply.
+//! Records outbound requests as CLIENT spans, each from the request to its reply. The methods that
+//! open or end a span return the trace context for the log line of that event.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +25,8 @@ pub(super) struct Requests {
     /// The peers that have not answered since a request failed. Only the first failure gets an
     /// error status, because a member may be down for days.
     unreachable: BTreeSet<NodeId>,
-    /// The newest record sent outside an operation, to each follower that lagged behind.
+    /// For each lagging follower, the span of the last `AppendEntries` that has no parent span. The
+    /// next one ends it, so that a follower that never answers has one open span at most.
     catching_up: BTreeMap<NodeId, Key>,
 }
 
@@ -48,6 +50,7 @@ pub(super) struct Outgoing<'a> {
 }
 
 impl Requests {
+    /// Returns the trace context that request `id` carries to its peer.
     pub(super) fn context(&self, id: RequestId) -> TraceContext {
         self.sent.get(&id).map_or(TraceContext::NONE, |sent| sent.context)
     }
@@ -70,6 +73,7 @@ impl Requests {
         plan.attributes.extend(keys::request_terms(&event.who, event.term, kind, term));
         let key = match parent {
             Some(parent) => {
+                // The driver sends a vote request before this span exists, with reserved ids.
                 let reserved = trace.reserved.filter(|_| Ballot::of(kind).is_some());
                 ids::with(reserved.map(|ids| ids.request(id)), || trace.tree.child(parent, plan))
             }
@@ -127,7 +131,8 @@ impl Requests {
         Some(if log_context.is_valid() { log_context } else { sent.context })
     }
 
-    /// Ends the span of a call that brought no answer.
+    /// Ends the span of a call that brought no answer. The span of a vote request stays open for a
+    /// retry; if none comes, it is ended later with this error and this time.
     pub(super) fn fail(
         &mut self,
         trace: &mut Trace,

@@ -117,7 +117,9 @@ impl<'a> RequestDetails<'a> {
         &self.triggered
     }
 
-    /// Returns a JSON object with the request's `events`, and `notes` on related requests.
+    /// Returns a JSON object of two arrays. `events` holds the request's span events in time order.
+    /// `notes` holds sentences for a reader: what triggered the request, when it was submitted
+    /// again, and which other requests have its task id or its trace.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let event = |note: &Note| {
