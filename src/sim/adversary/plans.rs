@@ -108,7 +108,7 @@ const LONG_THEN_SHORT: Plan = &[
     (Trigger::Elected, Action::Resign, Target::Itself, 0.3, 0.3),
     (Trigger::LeadershipEnded, Action::Campaign, Target::Other, 0.5, 0.1),
 ];
-/// Disks are lost right after their nodes granted a lease.
+/// Disks are lost right after granting a lease, and elections follow once those nodes vote again.
 const LOST_DISK: Plan = &[
     (Trigger::Established, Action::AskLong, Target::Itself, 0.5, 0.05),
     (Trigger::PromiseGiven, Action::Wipe, Target::Itself, 0.03, 0.1),
@@ -125,6 +125,7 @@ const CLOCKS: Plan = &[
     (Trigger::VoteGivenEarly, Action::SkewAgainst, Target::Leader, 0.3, 0.1),
     (Trigger::LeadershipEndedWorking, Action::SkewClocks, Target::Itself, 0.5, 0.1),
 ];
+/// Acknowledgements reach the leader late or never, and must not extend its lease.
 const LATE_REPLIES: Plan = &[
     (Trigger::Exclusive, Action::Delay, Target::Itself, 0.6, 0.2),
     (Trigger::Elected, Action::Delay, Target::Itself, 0.3, 0.0),
@@ -132,6 +133,7 @@ const LATE_REPLIES: Plan = &[
     (Trigger::Exclusive, Action::CutOutbound, Target::Itself, 0.3, 0.3),
     (Trigger::Exclusive, Action::Heartbeat, Target::Itself, 0.5, 0.5),
 ];
+/// A firewall refuses connections to a live leader, so that followers take it for crashed.
 const FALSE_EVIDENCE: Plan = &[
     (Trigger::Exclusive, Action::RefuseFalsely, Target::Itself, 0.7, 0.5),
     (Trigger::Elected, Action::RefuseFalsely, Target::Itself, 0.4, 0.1),

@@ -27,12 +27,14 @@ pub(crate) enum Trigger {
     VoteGivenEarly,
     /// The node found evidence that its leader crashed.
     EvidenceFound,
+    /// The leader told its work to stop.
     GuardRevoked,
     /// The node sent `TimeoutNow`.
     TransferSent,
     LeadershipEnded,
     /// The leadership ended while its work still runs.
     LeadershipEndedWorking,
+    /// A node that lost its disk may vote again.
     DiskAdmitted,
 }
 
