@@ -13,6 +13,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use hustings::elector::Elector;
 use hustings::message::{
     CallError, Identity, Instance, Reply, ReplyBody, Request, RequestBody, RequestId, Verdict,
 };
@@ -30,9 +31,10 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
+use crate::support::electors::{first_to_lead, node, steady, stop};
 use crate::support::ports;
 use crate::support::process;
-use crate::support::waiting::{PATIENCE, patiently, until_told};
+use crate::support::waiting::{PATIENCE, patiently, until, until_told};
 
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
 
@@ -321,6 +323,37 @@ async fn every_kind_arrives(speaks: Speaks) {
     let (pending, outcome) = contract::heartbeat(request(&a.node, "b", heartbeat()));
     a.transport.send_heartbeat(pending, PATIENCE);
     assert_eq!(outcome.await.is_none(), speaks == Speaks::Grpc, "by gRPC a heartbeat is a call");
+}
+
+#[tokio::test]
+async fn the_reason_for_a_handover_reaches_the_successor_in_both_protocols() {
+    for speaks in [Speaks::Frames, Speaks::Grpc] {
+        let (directory, addresses) = (tempfile::tempdir().unwrap(), [ports::free(), ports::free()]);
+        let mut electors = Vec::new();
+        for at in 0..2 {
+            let peer = relay(addresses[1 - at].parse().expect("an address"), speaks).await.0;
+            let transport = GrpcTransport::new(GrpcConfig {
+                node: node(at),
+                listen: addresses[at].clone(),
+                peers: vec![(node(1 - at), peer.to_string())],
+                security: Security::Insecure,
+                backoff_max: BACKOFF_MAX,
+            });
+            let builder = Elector::builder().cluster("test").node(node(at).as_str()).volatile();
+            let builder = builder.members(["n0", "n1"]).timing(steady()).transport(transport);
+            let journal = directory.path().join(at.to_string());
+            electors.push(builder.journal(journal).start().await.expect("it starts"));
+        }
+        let (leader, lead) = first_to_lead(&electors).await;
+        lead.fail("no database");
+        let journal = directory.path().join((1 - leader).to_string());
+        let line = format!(r#""handover_from":"n{leader}","reason":"failure""#);
+        until("the successor records the reason", || {
+            std::fs::read_to_string(&journal).expect("a journal").contains(&line).then_some(())
+        })
+        .await;
+        stop(&electors).await;
+    }
 }
 
 /// Heartbeats that leave together share a write; each group gets its own answer, or none.
