@@ -1,5 +1,5 @@
-//! What `why` and `stats` say about the work. The recordings are of `hustings run` at release b7a8ccd,
-//! and the right answers are what the commands wrote meanwhile.
+//! What `why` and `stats` say about the work. The recordings are of `hustings run`, most of them at
+//! release b7a8ccd, and the right answers are what the commands wrote meanwhile.
 
 use std::time::Duration;
 
@@ -170,4 +170,41 @@ fn a_replaced_member_is_no_fault_with_or_without_its_journal() {
     assert!(whole("follower_replaced.journal").1.is_nothing_to_do());
     let json = part("follower_replaced.journal", |record| &*record.who.node != "a");
     assert_eq!(json["nothing_to_do"], true, "{json}");
+}
+
+/// The commands' own log shows 12 failures, and no work for 28.2 s but their few milliseconds.
+#[test]
+fn the_terms_of_a_leader_without_records_widen_the_bound_of_a_crash_loop() {
+    let gap = &whole("survivors_of_crash_loop.journal").1.to_json()["gap"];
+    assert!(gap["min_s"].as_f64() < Some(27.8) && Some(27.8) < gap["max_s"].as_f64(), "{gap}");
+}
+
+#[test]
+fn a_prompt_first_start_is_no_fault_when_journals_are_missing() {
+    for (sample, only) in [("crash_loop", None), ("drain", None), ("restart", Some("a"))] {
+        let mut records = records(&format!("survivors_of_{sample}.journal"));
+        records.retain(|record| only.is_none_or(|node| *record.who.node == *node));
+        let history = history(records).expect("a group");
+        let start = review(&history, Wanted::Term(1)).expect("a term").to_json();
+        assert_eq!(start["cause"]["cause"], "cold_start", "{start}");
+        let elected = start["to"].as_str().expect("an end");
+        let also = start["also"].as_array().expect("a list");
+        assert!(also.iter().all(|other| other["at"].as_str() > Some(elected)), "{start}");
+    }
+}
+
+#[test]
+fn a_planned_handover_without_its_journal_does_not_hide_an_earlier_failure() {
+    assert_eq!(
+        findings(&whole("survivors_of_failure_then_shutdown.journal").1)[0],
+        "work_failed a"
+    );
+}
+
+#[test]
+fn a_follower_alone_does_not_call_a_restarted_member_missing() {
+    let running =
+        |record: &Record| *record.who.node == *"b" && !matches!(record.fact, Fact::Stopped { .. });
+    let state = &part("survivors_of_restart.journal", running)["state"];
+    assert_eq!((&state["status"], &state["missing"]), (&"unknown".into(), &serde_json::json!([])));
 }

@@ -21,7 +21,13 @@ pub(super) struct Findings {
 impl IncidentContext<'_> {
     pub(super) fn diagnose(&self) -> Findings {
         let mut found = self.faults();
-        let no_quorum = self.no_quorum(&found);
+        let is_prompt_start = self.is_prompt_start();
+        found.retain(|finding| {
+            !(is_prompt_start
+                && finding.cause() == Cause::Unknown
+                && finding.members.iter().all(|node| self.has_answered(node)))
+        });
+        let no_quorum = self.no_quorum(&found).filter(|_| !is_prompt_start);
         let subject = match &self.incident.kind {
             IncidentKind::Apart(member) | IncidentKind::Member(member) => Some(member),
             IncidentKind::Change { .. } => self.before.map(|era| &era.leader),
@@ -114,6 +120,17 @@ impl IncidentContext<'_> {
             });
         let text = format!("{} started, and there was no leader yet", list(&started));
         (is_first && !started.is_empty()).then(|| self.finding(Cause::ColdStart, &[], text))
+    }
+
+    /// Whether this is a cold start that soon had a leader. Members never start at the same moment,
+    /// so the first refusals and failed elections are no fault.
+    fn is_prompt_start(&self) -> bool {
+        self.until.since(self.incident.from) < 2 * self.timeout && self.cold_start().is_some()
+    }
+
+    fn has_answered(&self, node: &Name) -> bool {
+        let mut facts = self.events.iter().map(|event| &event.record.fact);
+        facts.any(|fact| matches!(fact, Fact::PeerRegained { peer } if peer == node))
     }
 
     fn unexplained(&self) -> Finding {
@@ -260,7 +277,8 @@ impl IncidentContext<'_> {
     /// Reports an unknown cause if elections failed and a participating voter has no records.
     fn hidden_obstacle(&self, began: Moment, lost: Duration) -> Option<Finding> {
         let silent = self.history.silent();
-        self.after.and(silent.iter().find(|node| !self.is_refusing(node)))?;
+        self.after.filter(|_| !self.is_prompt_start())?;
+        silent.iter().find(|node| !self.is_refusing(node))?;
         let text = format!("elections failed for {}", spoken(lost));
         let candidates = [Cause::SlowDisk, Cause::Paused, Cause::Cut, Cause::SplitVote];
         let decides = format!("to find out, add the journal of {}", list(&silent));

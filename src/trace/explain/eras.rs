@@ -129,6 +129,14 @@ impl Era {
         self.handover.as_deref() == Some("failure") && !self.has_beginning && !self.has_failed()
     }
 
+    /// Whether its end was no fault, by the leader's records or by the reason that it sent.
+    pub(super) fn ended_as_planned(&self) -> bool {
+        match self.received_handover.as_ref().filter(|_| self.end.is_none()) {
+            Some((reason, _)) => !matches!(&**reason, "failure" | "storage"),
+            None => self.ended_voluntarily() && self.dropped.is_none() && !self.has_failed(),
+        }
+    }
+
     /// Whether the leader stepped down cleanly, without a storage or lease fault.
     pub(super) fn ended_voluntarily(&self) -> bool {
         const FAULTS: [&str; 2] = ["storage_stalled", "lease_lapsed"];

@@ -92,6 +92,10 @@ impl History {
         let voters = self.members.voters(at);
         let absent = self.absent.iter().map(|(node, _)| node);
         let missing: BTreeSet<&Name> = match era {
+            // A follower does not record the return of another follower.
+            Some(era) if self.silent().contains(&era.leader) => {
+                absent.filter(|node| **node != era.leader && self.is_down(node, recent)).collect()
+            }
             Some(era) => absent.filter(|node| **node != era.leader).collect(),
             None => voters.iter().filter(|node| self.is_down(node, recent)).collect(),
         };

@@ -50,13 +50,7 @@ impl Incident {
         match &self.kind {
             IncidentKind::Change { after: None, .. } if !history.is_stopped() => 4,
             IncidentKind::Change { .. } if self.is_start(history) => 0,
-            IncidentKind::Change { before: Some(before), .. }
-                if era(before).ended_voluntarily()
-                    && era(before).dropped.is_none()
-                    && !era(before).has_failed() =>
-            {
-                1
-            }
+            IncidentKind::Change { before: Some(at), .. } if era(at).ended_as_planned() => 1,
             IncidentKind::Change { .. } | IncidentKind::Apart(_) => 3,
             IncidentKind::Member(node) => match history.members.process_at(node, self.from) {
                 _ if self.until.is_none() && !history.is_stopped() => 3,

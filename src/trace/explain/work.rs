@@ -127,7 +127,7 @@ pub(super) fn gaps(history: &History) -> Vec<Gap> {
         let count: usize = streak.iter().map(|gap| gap.failures.len()).sum();
         streak.chunk_by(follows(if count > 2 { STREAK_WITHIN } else { PAIR_WITHIN }))
     });
-    streaks.flat_map(|streak| streak.iter().cloned().reduce(Gap::join)).collect()
+    streaks.flat_map(|streak| streak.iter().cloned().reduce(|a, b| a.join(b, all))).collect()
 }
 
 impl Stretch {
@@ -190,7 +190,11 @@ impl WorkStatus {
             has_beginning: began.is_some_and(|(_, has_beginning)| has_beginning),
             lasted: began.map_or(Duration::ZERO, |(since, _)| end.since(since)),
             failures: gap.filter(|_| state == "failing").map_or(0, |gap| gap.failures.len()),
-            verb: if gap.is_some_and(has_returned) { "ended" } else { "failed" },
+            verb: match gap.is_some_and(has_returned) {
+                true => "ended",
+                false if history.silent().is_empty() => "failed",
+                false => "failed at least",
+            },
         }
     }
 
@@ -260,10 +264,14 @@ impl History {
 }
 
 impl Gap {
-    fn join(mut self, next: Gap) -> Gap {
+    /// Adds the next gap. A leader without records in between may have run no work either.
+    fn join(mut self, next: Gap, all: &[Stretch]) -> Gap {
+        let at = |moment| all.partition_point(|one| one.from < moment);
+        let unknown =
+            all[at(self.until)..at(next.from)].iter().filter(|it| it.work != Work::Running);
         (self.until, self.after) = (next.until, next.after);
         self.at_least += next.at_least;
-        self.at_most += next.at_most;
+        self.at_most += next.at_most + unknown.map(Stretch::lasted).sum::<Duration>();
         self.failures.extend(next.failures);
         self
     }
@@ -289,7 +297,7 @@ impl Gap {
         }
         text += match self.before {
             None => " from the beginning of the evidence",
-            Some(Work::Unrecorded) => " after the former leader, whose work is unobserved",
+            Some(Work::Unrecorded) => " after the former leader, whose work may have ended earlier",
             Some(_) => "",
         };
         text + match self.after {
