@@ -195,10 +195,9 @@ fn a_prompt_first_start_is_no_fault_when_journals_are_missing() {
 
 #[test]
 fn a_planned_handover_without_its_journal_does_not_hide_an_earlier_failure() {
-    assert_eq!(
-        findings(&whole("survivors_of_failure_then_shutdown.journal").1)[0],
-        "work_failed a"
-    );
+    let found = findings(&whole("survivors_of_failure_then_shutdown.journal").1);
+    assert_eq!(found[0], "work_failed a");
+    assert!(found[1..].iter().all(|other| other.starts_with("planned")), "{found:?}");
 }
 
 #[test]

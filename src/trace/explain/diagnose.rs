@@ -21,13 +21,7 @@ pub(super) struct Findings {
 impl IncidentContext<'_> {
     pub(super) fn diagnose(&self) -> Findings {
         let mut found = self.faults();
-        let is_prompt_start = self.is_prompt_start();
-        found.retain(|finding| {
-            !(is_prompt_start
-                && finding.cause() == Cause::Unknown
-                && finding.members.iter().all(|node| self.has_answered(node)))
-        });
-        let no_quorum = self.no_quorum(&found).filter(|_| !is_prompt_start);
+        let no_quorum = self.no_quorum(&found).filter(|_| !self.is_prompt_start());
         let subject = match &self.incident.kind {
             IncidentKind::Apart(member) | IncidentKind::Member(member) => Some(member),
             IncidentKind::Change { .. } => self.before.map(|era| &era.leader),
@@ -126,11 +120,6 @@ impl IncidentContext<'_> {
     /// so the first refusals and failed elections are no fault.
     fn is_prompt_start(&self) -> bool {
         self.until.since(self.incident.from) < 2 * self.timeout && self.cold_start().is_some()
-    }
-
-    fn has_answered(&self, node: &Name) -> bool {
-        let mut facts = self.events.iter().map(|event| &event.record.fact);
-        facts.any(|fact| matches!(fact, Fact::PeerRegained { peer } if peer == node))
     }
 
     fn unexplained(&self) -> Finding {

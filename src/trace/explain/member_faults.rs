@@ -236,10 +236,13 @@ impl<'h> IncidentContext<'h> {
             // Without signs of life, healthy members record nothing under a leader.
             None => process.last < first && self.is_change(),
         });
-        // At the first election, a member without records may simply have started late.
-        let is_absent = self.history.absent.iter().any(|(absent, _)| absent == node);
+        // A member without records ran if it won. At the first election, it may have started late.
+        let has_won =
+            self.after.is_some_and(|era| era.leader == *node) && !self.is_lost_leader(node);
+        let absent = self.history.absent.iter().find(|(absent, _)| absent == node);
+        let is_absent = absent.is_some_and(|(_, since)| *since <= self.until.after(self.timeout));
         let is_start = self.is_change() && self.before.is_none() && self.after.is_some();
-        if is_start && process.is_none() && !is_absent && self.was_reached(node) {
+        if process.is_none() && (has_won || is_start && !is_absent && self.was_reached(node)) {
             return None;
         }
         let has_left = self.is_lost_leader(node) && self.has_resigned();
