@@ -82,7 +82,9 @@ fn jaeger_and_prometheus_answer_each_question() {
         let id = format!("demo/main/{term}");
         has(&|span| span.text("raft.election.id") == Some(&id) && span.is_true("raft.vote.granted"))
     };
-    let (_cluster, leaderships) = stage(&prometheus, &traces, has_votes);
+    let (mut cluster, leaderships) = stage(&prometheus, &traces, has_votes);
+    // c drops a span only after two sampled heartbeats, and its earlier lives may have been shorter.
+    start(&mut cluster, "c", &traces);
 
     let finds =
         |question, wanted: &dyn Fn(&Span) -> bool| wait_for(question, || has(wanted).then_some(()));
