@@ -181,6 +181,7 @@ impl WorkStatus {
         let runs = leading.iter().flat_map(|era| &era.runs.all);
         let asked = era.and_then(|era| era.revoked.as_ref()).filter(|_| state == "running");
         let has_returned = |gap: &Gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned);
+        let failed = if history.silent().is_empty() { "failed" } else { "failed at least" };
         WorkStatus {
             stopping: asked.map(|(at, _)| (*at, end.since(*at))),
             finished: runs.filter(|run| run.end == End::Finished).count(),
@@ -190,11 +191,7 @@ impl WorkStatus {
             has_beginning: began.is_some_and(|(_, has_beginning)| has_beginning),
             lasted: began.map_or(Duration::ZERO, |(since, _)| end.since(since)),
             failures: gap.filter(|_| state == "failing").map_or(0, |gap| gap.failures.len()),
-            verb: match gap.is_some_and(has_returned) {
-                true => "ended",
-                false if history.silent().is_empty() => "failed",
-                false => "failed at least",
-            },
+            verb: if gap.is_some_and(has_returned) { "ended" } else { failed },
         }
     }
 
