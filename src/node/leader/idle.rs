@@ -67,9 +67,12 @@ impl Leader {
             | Willingness::Drained
             | Willingness::Witness => common.working == Some(common.hard.term),
         };
+        if is_useful {
+            return Next::Stay;
+        }
         let idle_delay = idle_delay(&common.timing);
         let idle_since = self.idleness.since.max(self.lease.committed_at);
-        if is_useful || now.since(idle_since) < idle_delay {
+        if now.since(idle_since) < idle_delay {
             return Next::Stay;
         }
         let successor = self.can_transfer(common, None).ok();
