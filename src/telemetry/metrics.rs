@@ -121,9 +121,8 @@ impl Metrics {
         Arc::clone(&self.groups().entry(group.clone()).or_insert_with(GroupMetrics::new).drops)
     }
 
-    /// Whether the provider is the no-op one, a private type that is recognized by its zero size.
     pub(super) fn lacks_provider(&self) -> bool {
-        self.shared.given.is_none() && size_of_val(&*global::meter_provider()) == 0
+        self.shared.given.is_none() && instruments::is_noop(&self.provider())
     }
 
     fn provider(&self) -> Provider {

@@ -97,7 +97,7 @@ struct Shared {
     source: Source,
     setup: Arc<Setup>,
     clocks: ClocksDebug,
-    groups: Mutex<BTreeMap<GroupId, Group>>,
+    groups: Mutex<BTreeMap<GroupId, Box<Group>>>,
     setup_check: Arc<SetupCheck>,
     gets_notices: AtomicBool,
     /// Whether it is an elector's default, which the application did not ask for.
@@ -176,7 +176,7 @@ impl Spans {
         let mut groups = self.groups();
         let group = groups
             .entry(event.who.group.clone())
-            .or_insert_with(|| self.shared.group(&event.who.group));
+            .or_insert_with(|| Box::new(self.shared.group(&event.who.group)));
         let context = group.observe(event);
         let root = group.take_newest_root();
         drop(groups);
@@ -198,7 +198,7 @@ impl Spans {
     /// if there is none.
     #[must_use]
     pub fn election(&self, group: &GroupId) -> TraceContext {
-        self.groups().get(group).map_or(TraceContext::NONE, Group::newest_election)
+        self.groups().get(group).map_or(TraceContext::NONE, |group| group.newest_election())
     }
 
     /// Returns the trace context of the in-flight request `id`; [`TraceContext::NONE`] if unknown.
@@ -222,7 +222,7 @@ impl Spans {
         self.shared.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn groups(&self) -> MutexGuard<'_, BTreeMap<GroupId, Group>> {
+    fn groups(&self) -> MutexGuard<'_, BTreeMap<GroupId, Box<Group>>> {
         self.shared.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -298,7 +298,7 @@ impl Propagator for Spans {
     }
 
     fn is_tracing(&mut self, group: &GroupId) -> bool {
-        self.groups().get(group).is_none_or(Group::is_traced)
+        self.groups().get(group).is_none_or(|group| group.is_traced())
     }
 
     fn reserve(&mut self, group: &GroupId) -> Option<Reservation> {

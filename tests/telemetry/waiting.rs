@@ -120,3 +120,22 @@ async fn events_are_not_held_back_until_a_leader_is_known() {
     until("the first event", || recorder.saw(|kind| matches!(kind, EventKind::Started { .. })))
         .await;
 }
+
+/// The group builds no spans before, but the later ones report what happened then.
+#[tokio::test]
+async fn a_leadership_that_began_without_a_provider_is_exported_with_its_delays() {
+    if process::passed_in_child() {
+        return;
+    }
+    let network = MemoryNetwork::new(1);
+    let (electors, (at, lead), exported) = with_a_late_provider(&network).await;
+    drop(lead);
+    patiently(electors[at].shutdown()).await;
+    let is_leadership = |name: &str| name.starts_with("raft.leadership.");
+    let ended = || exported.all().into_iter().find(|span| is_leadership(&span.name));
+    let span = until("the leadership's span", ended).await;
+    for delay in ["raft.exclusive.after", "raft.workless.duration"] {
+        assert!(attribute(&span, delay).is_some(), "{delay} is missing");
+    }
+    assert!(exported.named("hustings.probe").is_empty());
+}

@@ -18,6 +18,8 @@ use crate::types::{NodeId, Term, Time};
 #[derive(Debug, Default)]
 pub(super) struct Fold {
     attributes: Vec<KeyValue>,
+    /// Whether the instruments belong to no provider, so that attributes need not be built.
+    is_discarded: bool,
     /// When the node started, while no leader has been known since.
     started: Option<Time>,
     leaderless: Arc<Stopwatch>,
@@ -39,7 +41,8 @@ impl Fold {
 
     /// Adds 0 to each counter with a closed attribute set. Otherwise a backend that compares
     /// samples misses the first increase.
-    pub(super) fn init_counters(&self, to: &Instruments) {
+    pub(super) fn init_counters(&mut self, to: &Instruments) {
+        self.is_discarded = to.are_noop;
         to.leader_changes.add(0, &self.attributes);
         for outcome in Outcome::ALL {
             for trigger in Trigger::ALL {
@@ -205,6 +208,9 @@ impl Fold {
     }
 
     fn with(&self, more: impl IntoIterator<Item = KeyValue>) -> Vec<KeyValue> {
+        if self.is_discarded {
+            return Vec::new();
+        }
         self.attributes.iter().cloned().chain(more).collect()
     }
 }

@@ -47,6 +47,9 @@ pub(super) struct Instruments {
     pub(super) round_trip: Histogram<f64>,
     pub(super) persist: Histogram<f64>,
     pub(super) nodes: Nodes,
+    /// Whether all measurements are discarded. An application's provider may be of zero size too,
+    /// but it keeps the callbacks of the gauges.
+    pub(super) are_noop: bool,
 }
 
 type WeakProvider = Weak<dyn MeterProvider + Send + Sync>;
@@ -97,9 +100,15 @@ impl Instruments {
             interval: seconds("raft.heartbeat.interval", WAIT_BUCKETS),
             round_trip: seconds("raft.heartbeat.rtt", RTT_BUCKETS),
             persist: seconds("raft.hard_state.persist.duration", WRITE_BUCKETS),
+            are_noop: is_noop(provider) && !nodes.has_readers(),
             nodes,
         }
     }
+}
+
+/// Whether `provider` is the API's default, a private type that is recognized by its zero size.
+pub(super) fn is_noop(provider: &Provider) -> bool {
+    size_of_val(&**provider) == 0
 }
 
 fn counter(meter: &Meter, name: &str) -> Counter<u64> {

@@ -75,6 +75,11 @@ impl Nodes {
         list.push(Entry { node, attributes, is_retired: false });
     }
 
+    /// Whether a provider has kept a callback.
+    pub(super) fn has_readers(&self) -> bool {
+        Arc::strong_count(&self.list) > 1
+    }
+
     /// Marks dropped nodes as stopped, and removes them one export later. Backends keep showing the
     /// last exported value.
     fn retire_dropped(&self) {

@@ -2,6 +2,8 @@
 //! kind of span. An *instant* is all events with one timestamp. To *settle* is to end the spans of
 //! past instants; to *sweep* is to end stale spans and forget them.
 
+mod dormant;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +13,7 @@ use super::calls::{Answer, Calls, Received};
 use super::elections::{Elections, Votes};
 use super::handover::{self, Resignation, Transfer};
 use super::heartbeats::Heartbeats;
-use super::leaderless::{self, Detection, Leaderless};
+use super::leaderless::{self, Leaderless};
 use super::records::Replication;
 use super::reports;
 use super::requests::{Outgoing, Requests, verdict_of};
@@ -45,6 +47,8 @@ pub(super) struct Group {
     command: Command,
     /// The span in which the leader was lost, until this node campaigns.
     lost_in: TraceContext,
+    /// Whether the election in progress began while the group was [dormant].
+    skips_election: bool,
     /// The time of the last sweep. `newest` is the time of the newest event.
     swept: Time,
     newest: Time,
@@ -70,6 +74,7 @@ impl Group {
             writes: Writes::default(),
             command: Command::default(),
             lost_in: TraceContext::NONE,
+            skips_election: false,
             swept: Time::ZERO,
             newest: Time::ZERO,
         }
@@ -100,6 +105,10 @@ impl Group {
     pub(super) fn observe(&mut self, event: &Event) -> TraceContext {
         use EventKind as E;
         self.settle(event);
+        if self.skips(event) {
+            self.follow(event);
+            return TraceContext::NONE;
+        }
         let Group { trace, elections, .. } = self;
         match &event.kind {
             E::ElectionStarted { .. } => self.start_election(event),
@@ -203,9 +212,7 @@ impl Group {
     }
 
     fn start_election(&mut self, event: &Event) -> TraceContext {
-        let EventKind::ElectionStarted { attempt, trigger, waited, last_contact, call, .. } =
-            &event.kind
-        else {
+        let EventKind::ElectionStarted { attempt, trigger, waited, call, .. } = &event.kind else {
             return TraceContext::NONE;
         };
         self.elections.supersede(&mut self.trace, event.at);
@@ -213,16 +220,8 @@ impl Group {
         let links = self.campaign_links(*attempt, *trigger, *call);
         let fires = matches!(trigger, Trigger::ElectionTimeout | Trigger::Startup);
         let fired = waited.filter(|_| fires);
-        let log_context = self.elections.start(&mut self.trace, event, links, fired);
-        let waiting = waited.map_or(Duration::ZERO, |waited| waited.elapsed);
-        self.leaderless.detect(Detection {
-            since: last_contact.unwrap_or_else(|| event.at.before(waiting)),
-            until: event.at,
-            trigger: *trigger,
-            waited: *waited,
-            sequence: event.sequence,
-        });
-        log_context
+        self.leaderless.detect(event);
+        self.elections.start(&mut self.trace, event, links, fired)
     }
 
     /// Returns links to the traces that led to an election.
@@ -254,10 +253,7 @@ impl Group {
         else {
             return TraceContext::NONE;
         };
-        if let Some(leadership) = &mut self.trace.leadership {
-            leadership.established_at = Some(event.at);
-            leadership.workless_since = self.downtime.take_start(event.at, *leaderless);
-        }
+        self.record_established(event.at, *leaderless);
         let began = leaderless.map(|gap| event.at.before(gap)).or(self.leaderless.started());
         if let Some(began) = began {
             let gap = self.leaderless.end(&mut self.trace, event, &event.who.node, began);
@@ -275,6 +271,13 @@ impl Group {
         self.elections.establish(&mut self.trace, event, durations)
     }
 
+    fn record_established(&mut self, at: Time, leaderless: Option<Duration>) {
+        if let Some(leadership) = &mut self.trace.leadership {
+            leadership.established_at = Some(at);
+            leadership.workless_since = self.downtime.take_start(at, leaderless);
+        }
+    }
+
     fn send_request(&mut self, event: &Event, request: Outgoing<'_>) -> TraceContext {
         let trace = &mut self.trace;
         let parent = match request.kind {
@@ -287,6 +290,7 @@ impl Group {
     }
 
     fn end_request(&mut self, event: &Event) -> TraceContext {
+        self.leaderless.record_reply(event);
         let (trace, at) = (&mut self.trace, event.at);
         let (log_context, kind) = match &event.kind {
             EventKind::ReplyReceived {
@@ -311,16 +315,10 @@ impl Group {
                 // Record every counted vote, even if its request's span has already ended.
                 if keys::is_vote_request(*kind) && *counted == Counted::Yes {
                     self.elections.receive_vote(trace, event, from, *kind, verdict);
-                    if !verdict.is_granted() {
-                        self.leaderless.record_refusal(from, verdict.code());
-                    }
                 }
                 (log_context, *kind)
             }
-            EventKind::CallFailed { id, to, kind, error } => {
-                if keys::is_vote_request(*kind) {
-                    self.leaderless.record_unreachable(to);
-                }
+            EventKind::CallFailed { id, kind, error, .. } => {
                 (self.requests.fail(trace, *id, at, error), *kind)
             }
             _ => return TraceContext::NONE,
@@ -332,7 +330,7 @@ impl Group {
     }
 
     pub(super) fn record_heartbeat(&mut self, sample: &HeartbeatSample) {
-        if self.trace.is_of(&sample.who) {
+        if self.trace.is_of(&sample.who) && !self.trace.tree.stays_dormant() {
             self.heartbeats.record(&mut self.trace, &mut self.requests, sample);
         }
     }
@@ -342,7 +340,7 @@ impl Group {
     }
 
     pub(super) fn record_state(&mut self, state: &CollectiveState) {
-        if self.trace.is_of(&state.who) {
+        if self.trace.is_of(&state.who) && !self.trace.tree.stays_dormant() {
             application::record_state(&mut self.trace, state);
         }
     }
@@ -350,7 +348,7 @@ impl Group {
     /// Records a report. It also ends the spans that waited for more events of their instant,
     /// because the process may be killed before the next event.
     pub(super) fn record_report(&mut self, report: &MemberReport) {
-        if self.trace.is_of(&report.who) {
+        if self.trace.is_of(&report.who) && !self.trace.tree.stays_dormant() {
             if report.at > self.newest {
                 self.settle_instant(report.at);
             }

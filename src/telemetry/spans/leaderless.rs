@@ -9,7 +9,7 @@ use opentelemetry::{Array, KeyValue, Value};
 
 use super::BACK_DATED_MAX;
 use super::trace::Trace;
-use crate::event::{Event, Outcome, TimeoutWait, Trigger};
+use crate::event::{Counted, Event, EventKind, Outcome, TimeoutWait, Trigger};
 use crate::telemetry::keys::{self, span};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
@@ -36,12 +36,12 @@ struct Campaigns {
 
 /// The wait that ended in the decision to campaign.
 #[derive(Debug)]
-pub(super) struct Detection {
-    pub(super) since: Time,
-    pub(super) until: Time,
-    pub(super) trigger: Trigger,
-    pub(super) waited: Option<TimeoutWait>,
-    pub(super) sequence: u64,
+struct Detection {
+    since: Time,
+    until: Time,
+    trigger: Trigger,
+    waited: Option<TimeoutWait>,
+    sequence: u64,
 }
 
 impl Leaderless {
@@ -53,9 +53,15 @@ impl Leaderless {
         self.started
     }
 
-    /// Keeps only the first decision to campaign.
-    pub(super) fn detect(&mut self, detection: Detection) {
-        self.detection.get_or_insert(detection);
+    /// Records an `ElectionStarted`. Only the first decision to campaign is kept.
+    pub(super) fn detect(&mut self, event: &Event) {
+        let EventKind::ElectionStarted { trigger, waited, last_contact, .. } = event.kind else {
+            return;
+        };
+        let waiting = waited.map_or(Duration::ZERO, |waited| waited.elapsed);
+        let since = last_contact.unwrap_or_else(|| event.at.before(waiting));
+        let (until, sequence) = (event.at, event.sequence);
+        self.detection.get_or_insert(Detection { since, until, trigger, waited, sequence });
     }
 
     /// Starts a new summary.
@@ -68,13 +74,26 @@ impl Leaderless {
         self.campaigns.lacked_quorum |= outcome == Outcome::QuorumUnreachable;
     }
 
-    pub(super) fn record_refusal(&mut self, voter: &NodeId, reason: &'static str) {
-        *self.campaigns.refused.entry((voter.clone(), reason)).or_default() += 1;
-        self.campaigns.unreachable.remove(voter);
+    /// Records a voter that has refused a vote request, or could not be reached.
+    pub(super) fn record_reply(&mut self, event: &Event) {
+        let Campaigns { refused, unreachable, .. } = &mut self.campaigns;
+        match &event.kind {
+            EventKind::ReplyReceived { from, kind, verdict, counted: Counted::Yes, .. }
+                if keys::is_vote_request(*kind) && !verdict.is_granted() =>
+            {
+                *refused.entry((from.clone(), verdict.code())).or_default() += 1;
+                unreachable.remove(from);
+            }
+            EventKind::CallFailed { to, kind, .. } if keys::is_vote_request(*kind) => {
+                unreachable.insert(to.clone());
+            }
+            _ => {}
+        }
     }
 
-    pub(super) fn record_unreachable(&mut self, voter: &NodeId) {
-        self.campaigns.unreachable.insert(voter.clone());
+    /// Ends the period without a span.
+    pub(super) fn reset(&mut self) {
+        *self = Leaderless::default();
     }
 
     /// Returns why there was no leader, as far as this node can tell.

@@ -4,10 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 
 use opentelemetry::global::{self, BoxedTracer, ObjectSafeTracerProvider};
+use opentelemetry::trace::SpanBuilder;
 use opentelemetry::trace::noop::NoopTracer;
 
+use super::recorder;
 use crate::message::Identity;
 use crate::telemetry::scope;
+use crate::types::TraceContext;
 
 pub(in crate::telemetry) type Provider = Arc<dyn ObjectSafeTracerProvider + Send + Sync>;
 
@@ -28,13 +31,27 @@ pub(super) enum Source {
 impl Source {
     /// Returns a new tracer. A cached one from before the SDK was installed would never record.
     pub(super) fn tracer(&self) -> Arc<BoxedTracer> {
-        Arc::new(match self {
+        Arc::new(self.new_tracer())
+    }
+
+    /// Whether spans get ids of their own. The API shows that only when a span is started, so this
+    /// starts one, which is never exported: its parent is not sampled, and it is never ended.
+    pub(super) fn has_provider(&self) -> bool {
+        let parent = TraceContext { trace_id: u128::MAX, span_id: u64::MAX, flags: 0 };
+        let probe = SpanBuilder::from_name("hustings.probe");
+        let (span, context) = recorder::start(&self.new_tracer(), probe, parent, true);
+        std::mem::forget(span);
+        context.is_valid()
+    }
+
+    fn new_tracer(&self) -> BoxedTracer {
+        match self {
             Source::Given(provider) => BoxedTracer::new(provider.boxed_tracer(scope())),
             Source::Global => global::tracer_with_scope(scope()),
             Source::ByIdentity(_) | Source::Nowhere => {
                 BoxedTracer::new(Box::new(NoopTracer::new()))
             }
-        })
+        }
     }
 }
 

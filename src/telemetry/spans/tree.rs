@@ -151,6 +151,21 @@ impl Tree {
         self.has_contexts
     }
 
+    /// Whether no span is open, and the newest one found no provider.
+    pub(super) fn is_dormant(&self) -> bool {
+        !self.has_contexts && self.open.is_empty()
+    }
+
+    /// Like [`Tree::is_dormant`], but first checks whether a provider was installed since.
+    pub(super) fn stays_dormant(&mut self) -> bool {
+        if self.is_dormant() {
+            // An emptied map keeps a node of several kilobytes.
+            self.open.clear();
+            self.has_contexts = self.source.has_provider();
+        }
+        self.is_dormant()
+    }
+
     /// Whether the provider is one of `telemetry::init`, which keeps every election and takes
     /// [chosen ids](crate::telemetry::ids).
     pub(super) fn accepts_reserved_ids(&self) -> bool {

@@ -1,0 +1,60 @@
+//! Follows a group while no provider records spans. A *dormant* group builds no span. It keeps only
+//! the facts that later spans report, because a provider may be installed at any time.
+
+use super::Group;
+use crate::event::{Event, EventKind};
+use crate::telemetry::spans::trace::Leadership;
+use crate::types::TraceContext;
+
+impl Group {
+    /// Whether to build no span for `event`.
+    pub(super) fn skips(&mut self, event: &Event) -> bool {
+        let is_skipped = match &event.kind {
+            // The log lines of an answer name the caller's trace, even without a provider.
+            EventKind::RequestReceived { context, .. } if context.is_valid() => false,
+            EventKind::Stopped { .. } => false,
+            EventKind::ElectionStarted { .. } => {
+                self.skips_election = self.trace.tree.stays_dormant();
+                self.skips_election
+            }
+            // An election is traced whole, or not at all.
+            _ if self.skips_election => self.trace.tree.is_dormant(),
+            _ => self.trace.tree.stays_dormant(),
+        };
+        self.skips_election &= !matches!(event.kind, EventKind::ElectionEnded { .. });
+        is_skipped
+    }
+
+    /// Updates the state as [`Group::observe`] does, but without spans.
+    pub(super) fn follow(&mut self, event: &Event) {
+        use EventKind as E;
+        match &event.kind {
+            E::LeaderLost { leader, leader_term, .. } => {
+                self.leaderless.record_leader_loss(leader, *leader_term);
+            }
+            E::ElectionStarted { .. } => self.leaderless.detect(event),
+            E::ReplyReceived { .. } | E::CallFailed { .. } => self.leaderless.record_reply(event),
+            E::ElectionEnded { outcome, .. } => self.leaderless.end_attempt(*outcome),
+            E::LeaderChanged { leader, election, .. } if *leader != event.who.node => {
+                self.trace.leaders_election = *election;
+                self.leaderless.reset();
+            }
+            E::Elected { .. } => {
+                self.trace.leaders_election = TraceContext::NONE;
+                self.trace.leadership = Some(Leadership::new(event.term, TraceContext::NONE));
+            }
+            E::Established { leaderless, .. } => {
+                self.record_established(event.at, *leaderless);
+                self.leaderless.reset();
+            }
+            E::BecameExclusive { after } => {
+                self.trace.leadership.iter_mut().for_each(|it| it.exclusive_after = Some(*after));
+            }
+            E::WorkStarted => {
+                self.trace.leadership.iter_mut().for_each(|it| it.begin_work(event.at));
+            }
+            E::LeadershipEnded { .. } => self.trace.leadership = None,
+            _ => {}
+        }
+    }
+}
