@@ -2,7 +2,7 @@
 //! job and loads the alert rules.
 //!
 //! ```text
-//! cargo run --example scrape 0    # and 1, and 2, in terminals of their own
+//! cargo run --example scrape -F _prometheus 0    # and 1, and 2, in terminals of their own
 //! curl 127.0.0.1:7320/metrics
 //! ```
 

@@ -93,7 +93,7 @@ pub mod agents {}
 #[doc = include_str!("../docs/cli.md")]
 pub mod cli {}
 
-#[cfg_attr(doctest, cfg(all(feature = "otel-sdk", feature = "testing", feature = "trace")))]
+#[cfg_attr(doctest, cfg(feature = "_test-deps"))]
 #[doc = include_str!("guide/links.md")]
 #[doc = include_str!("../docs/testing.md")]
 pub mod testing {}

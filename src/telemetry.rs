@@ -28,6 +28,7 @@
 //! have the node's.
 //!
 //! ```
+//! # #[cfg(feature = "otel-sdk")] {
 //! use hustings::telemetry::Spans;
 //! use opentelemetry::KeyValue;
 //! use opentelemetry_sdk::Resource;
@@ -45,6 +46,7 @@
 //! let provider = SdkTracerProvider::builder().with_resource(resource).build();
 //! let spans = Spans::builder().provider(provider.clone()); // and the layer: `.with_tracer(provider.tracer("planner"))`
 //! # drop(spans);
+//! # }
 //! ```
 //!
 //! Telemetry never affects the protocol: elections behave the same without a provider, with a dead

@@ -181,7 +181,7 @@ fn read_names(path: &Path, named: &mut BTreeSet<String>) {
     }
 }
 
-/// `HUSTINGS_REWRITE=1 cargo test -F agent,otel-sdk,sim,trace --test telemetry registry` writes the page.
+/// `HUSTINGS_REWRITE=1 cargo test --all-features --test telemetry registry` writes the page.
 #[test]
 fn the_registry_page_is_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/telemetry/registry.md");

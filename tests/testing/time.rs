@@ -91,7 +91,7 @@ fn a_seed_repeats_its_run() {
     assert_ne!(story(1), story(2));
 }
 
-#[cfg(all(feature = "otel-sdk", feature = "trace"))]
+#[cfg(feature = "_test-deps")]
 #[tokio::test(start_paused = true)]
 async fn spans_show_the_time_of_the_start_plus_the_virtual_time() {
     use hustings::telemetry::Spans;

@@ -266,7 +266,7 @@ fn damaged_input_causes_no_panic() {
 }
 
 /// The kind tells an acknowledgement that was sent from one that was received.
-#[cfg(feature = "otel-sdk")]
+#[cfg(feature = "_test-deps")]
 #[test]
 fn collected_spans_keep_their_kind_and_status() {
     use opentelemetry::trace::{Span, SpanKind, Status, Tracer, TracerProvider};
