@@ -21,6 +21,10 @@ pub mod service {}
 pub mod jobs {}
 
 #[doc = include_str!("guide/links.md")]
+#[doc = include_str!("../docs/timing.md")]
+pub mod timing {}
+
+#[doc = include_str!("guide/links.md")]
 #[doc = include_str!("../docs/work.md")]
 pub mod work {}
 

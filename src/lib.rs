@@ -56,7 +56,8 @@
 //! |---|---|
 //! | [`guide::getting_started`] | from an empty directory to a three-member service and its first failover |
 //! | [`guide::service`] | the main loop, shutdown, finding the leader, several groups |
-//! | [`guide::jobs`] | choosing the timing; keeping a job through pauses and deploys |
+//! | [`guide::timing`] | which pauses a leader survives, and how long a failover takes |
+//! | [`guide::jobs`] | keeping a job through pauses and deploys |
 //! | [`guide::configuration`] | every setting, in a file, a variable or a flag |
 //! | [`guide::run`] | running a program in any language on the leader only |
 //! | [`guide::http`] | `/leader`, probes and load balancers |

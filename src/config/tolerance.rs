@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn the_guide_has_the_derived_times() {
         // Read at run time, because the mutants compile a copy of `src` without `docs`.
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/operations.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/timing.md");
         let guide = std::fs::read_to_string(page).expect("the page");
         for (name, pause, decimals) in
             [("200 ms", 200, 2), ("600 ms", 600, 2), ("2 s", 2_000, 1), ("10 s", 10_000, 1)]

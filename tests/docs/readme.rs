@@ -6,7 +6,7 @@ use hustings::config::Timing;
 use hustings::types::Millis;
 
 const README: &str = include_str!("../../README.md");
-const OPERATIONS: &str = include_str!("../../docs/operations.md");
+const TIMING: &str = include_str!("../../docs/timing.md");
 const CRATE_PAGE: &str = include_str!("../../src/lib.rs");
 const MANIFEST: &str = include_str!("../../Cargo.toml");
 const CI: &str = include_str!("../../.ci/run");
@@ -50,7 +50,7 @@ fn the_documented_defaults_match_the_code() {
     ];
     for (name, value) in rows {
         let row = format!("| `{name}` | {value} |");
-        assert!(OPERATIONS.contains(&row), "the page on operations should have the row: {row}");
+        assert!(TIMING.contains(&row), "the page on timing should have the row: {row}");
     }
 }
 

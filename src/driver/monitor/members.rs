@@ -115,7 +115,7 @@ impl MemberMonitor {
 
     /// Returns the status text if it is due to be sent to the leader. It is resent each second,
     /// since replies get lost and leaders change. A member on standby sends it with every reply: a
-    /// new leader that runs the last release (b7a8ccd) has no other way to recognise it.
+    /// new leader that runs release 0.1.0 (b7a8ccd) has no other way to recognise it.
     pub(crate) fn status_to_send(&mut self, now: Time) -> Option<Arc<str>> {
         let status = self.own.status.as_ref()?;
         let was_sent = self.own.status_sent.is_some_and(|sent| now.since(sent) < PUBLISH_EVERY);

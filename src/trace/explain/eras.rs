@@ -39,7 +39,7 @@ pub struct Era {
     pub last_contact: Option<Moment>,
     /// Whether the leader's own records cover this term.
     pub is_told: bool,
-    /// The reason for its handover: `drain`. The last release (b7a8ccd) records none.
+    /// The reason for its handover: `drain`. Release 0.1.0 (b7a8ccd) records none.
     pub(super) handover: Option<Name>,
     /// That reason as a follower received it, and whether the work had stalled.
     pub(super) received_handover: Option<(Name, bool)>,

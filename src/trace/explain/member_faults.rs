@@ -65,7 +65,7 @@ impl<'h> IncidentContext<'h> {
         }
         let revoked = era.revoked.as_ref().map(|(_, cause)| &**cause);
         let (to, cause) = era.transfer.as_ref().map(|(to, cause)| (to, cause.as_deref())).unzip();
-        // The last release (b7a8ccd) records an operator's drain as a transfer on request.
+        // Release 0.1.0 (b7a8ccd) records an operator's drain as a transfer on request.
         let standby = self.members.standby(node, era.led_until());
         let reason = era.handover.as_deref().or(standby).or(cause.flatten()).or(revoked);
         let reason = reason.or(era.end.as_deref())?;

@@ -179,7 +179,7 @@ impl Members {
                 change(self.expired.entry(me.clone()).or_default(), at, has_expired);
             }
             Fact::WillingnessChanged { willingness, why } => {
-                // The last release (b7a8ccd) records `idle`, with the reason as text.
+                // Release 0.1.0 (b7a8ccd) records `idle`, with the reason as text.
                 let reason = why.as_ref().filter(|_| *willingness == "idle").unwrap_or(willingness);
                 self.apply_standby(me, at, reason);
             }

@@ -29,7 +29,7 @@ pub(super) enum End {
     Failed(Box<str>),
     /// The run ends with its last progress.
     Stalled,
-    /// Ended by itself. The last release (b7a8ccd) does not record whether it failed.
+    /// Ended by itself. Release 0.1.0 (b7a8ccd) does not record whether it failed.
     Returned,
 }
 

@@ -84,7 +84,7 @@ impl MemberState {
         let leads = era.is_some_and(|era| at <= era.led_until());
         let is_deposed = self.role == Some(Role::Leader)
             && era.and_then(|era| era.until).is_some_and(|until| until < at);
-        // In the last release (b7a8ccd), a command keeps its `Leadership` after it has finished.
+        // In release 0.1.0 (b7a8ccd), a command keeps its `Leadership` after it has finished.
         self.is_working &= era.is_none_or(|era| {
             era.runs.all.last().is_none_or(|run| run.end != End::Finished || at < run.until)
         });

@@ -8,6 +8,8 @@ use super::{files, none, root, shown};
 const GLOSSARY: &str = "docs/glossary.md";
 /// Leads the links of the guide to the API where rustdoc shows it; the pages' own lead to files.
 const LINKS: &str = "src/guide/links.md";
+/// The one command that installs the CLI. Only the path differs between pages.
+const INSTALL: &str = "cargo install --locked --path . --features cli,tls,otlp-tls";
 
 #[test]
 fn links_lead_somewhere() {
@@ -38,7 +40,27 @@ fn each_dependency_has_a_reason() {
     none(unexplained(&read("Cargo.toml"), &reasons));
 }
 
+#[test]
+fn the_manual_has_one_install_command() {
+    for page in ["README.md", "docs/getting-started.md"] {
+        assert_eq!(install_commands(&read(page)), [INSTALL], "{page}");
+    }
+    for (path, text) in documents().iter().filter(|(path, _)| path.starts_with("docs/")) {
+        let others = install_commands(text).into_iter().filter(|command| command != INSTALL);
+        none(others.map(|command| format!("{path}: `{command}` should be `{INSTALL}`")));
+    }
+}
+
 // The rules.
+
+/// The commands of a page that install from a checkout, each with `.` as its path.
+fn install_commands(page: &str) -> Vec<String> {
+    page.match_indices("cargo install ")
+        .filter_map(|(at, _)| page[at..].split(['`', '\n']).next())
+        .filter(|command| command.contains("--path "))
+        .map(|command| command.trim_end().replace("--path hustings ", "--path . "))
+        .collect()
+}
 
 /// Links to files that are not there, or to headings that the file does not have.
 fn dead_links(path: &str, text: &str, exists: &dyn Fn(&str) -> Option<String>) -> Vec<String> {
@@ -201,6 +223,16 @@ fn labels_without_a_definition_are_seen() {
             "p.md uses [c], and does not define it".to_owned(),
             format!("p.md defines [f], and {LINKS} does not")
         ]
+    );
+}
+
+#[test]
+fn install_commands_are_seen() {
+    let page = "Run `cargo install --path . --features cli`, or `cargo install cargo-deny`.\n\
+                ```sh\ncargo install --path hustings --locked\n```\n";
+    assert_eq!(
+        install_commands(page),
+        ["cargo install --path . --features cli", "cargo install --path . --locked"]
     );
 }
 

@@ -64,7 +64,7 @@ async fn change_group(
     if !matches!(order, Order::RemoveMember { node } if status.leader.as_ref() == Some(node)) {
         return Ok(client.send(&leader, order, Some(group)).await);
     }
-    // A leader without `status.work` runs the last release (b7a8ccd), which knows only `Transfer`.
+    // A leader without `status.work` runs release 0.1.0 (b7a8ccd), which knows only `Transfer`.
     let at_leader = AdminClient { address: &leader, ..*client };
     let hand_over = match at_leader.fetch_status(Some(group)).await {
         Ok(status) if status.work.is_some() => Order::HandOverForRemoval,
