@@ -16,8 +16,8 @@ use crate::types::{Millis, nanos};
 pub struct Timing {
     /// The interval between two heartbeats. It should be at least four round trips: a recently
     /// responsive follower that does not answer within a quarter of the interval gets the heartbeat
-    /// again, so that a lost message does not look like a dead node. Default 50 ms: on a shared
-    /// two-core machine, even a busy one, such heartbeats were never more than 1.5 intervals apart.
+    /// again, so that a lost message does not look like a dead node. Default 50 ms, which is long
+    /// enough for timers on a busy machine.
     pub heartbeat: Duration,
     /// The shortest time without a heartbeat after which a follower campaigns (paper §5.2). Default
     /// 150 ms, three heartbeats: two may be lost.
@@ -84,7 +84,7 @@ impl Timing {
     }
 
     /// Returns the default fastest heartbeat: a fifth of the interval, and at least 10 ms. It cuts
-    /// the wait after a crash to a fifth, for about four times the CPU. `None` if that interval is
+    /// the wait after a crash to a fifth, at the cost of more CPU. `None` if that interval is
     /// no faster, or its timing is invalid.
     pub(crate) fn default_fastest(&self) -> Option<Duration> {
         let fastest = (self.heartbeat / 5).max(LATENESS_MAX * 2);
