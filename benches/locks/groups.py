@@ -1,0 +1,95 @@
+"""A group: the three candidates of one trial, and the servers of their lock."""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+from dataclasses import dataclass
+from functools import partial
+
+import candidates
+from candidates import Contend, under_hustings, under_lock
+from rivals import AdvisoryLock, EtcdLock, LeaseRow, Lock
+from servers import NAMES, Server, Servers
+from work import Log, Work
+
+SYSTEMS = {
+    "hustings": "hustings",
+    "etcd": "etcd lock",
+    "advisory": "advisory lock",
+    "advisory-timeout": "advisory lock, session timeout",
+    "row": "lease row",
+}
+
+
+@dataclass
+class Group:
+    log: Log
+    jobs: list[int]
+    servers: list[Server]
+    # Whether each job has one of the servers on its host.
+    has_members: bool
+
+    def signal_job(self, holder: int, number: int) -> None:
+        os.kill(self.jobs[holder], number)
+
+    def signal_host(self, holder: int, number: int) -> None:
+        # The member comes first, or it could see its job end and hand over.
+        if self.has_members:
+            os.kill(self.servers[holder].process.pid, number)
+        self.signal_job(holder, number)
+
+    def majority(self, holder: int) -> list[Server]:
+        """Returns the only server, or the two that do not have the holder's number."""
+        if len(self.servers) == 1:
+            return self.servers
+        return self.servers[:holder] + self.servers[holder + 1 :]
+
+
+class Groups:
+    """Starts groups, which end with `servers`. They share etcd and PostgreSQL where they may."""
+
+    def __init__(self, servers: Servers) -> None:
+        self._servers = servers
+        self._shared: dict[bool, tuple[list[Server], list[int]]] = {}
+
+    def start(self, system: str, name: str, needs_own_servers: bool) -> Group:
+        contenders: list[Contend]
+        if system == "hustings":
+            servers, sockets = self._servers.hustings()
+            contenders = [partial(under_hustings, socket) for socket in sockets]
+        else:
+            servers, ports = self._lock_servers(system == "etcd", needs_own_servers)
+            locks = [lock(system, ports[at:] + ports[:at], name) for at in range(len(NAMES))]
+            contenders = [partial(under_lock, each) for each in locks]
+        log = Log()
+        self._servers.callback(log.close)
+        jobs = [self._fork(contend, Work(log, at)) for at, contend in enumerate(contenders)]
+        return Group(log, jobs, servers, has_members=system == "hustings")
+
+    def _lock_servers(self, is_etcd: bool, are_own: bool) -> tuple[list[Server], list[int]]:
+        start = self._servers.etcd if is_etcd else self._servers.postgres
+        if are_own:
+            return start()
+        if is_etcd not in self._shared:
+            self._shared[is_etcd] = start()
+        return self._shared[is_etcd]
+
+    def _fork(self, contend: Contend, work: Work) -> int:
+        # A new interpreter for each candidate would take more CPU time than all the trials.
+        job = multiprocessing.get_context("fork").Process(
+            target=candidates.run, args=(contend, work)
+        )
+        job.start()
+        self._servers.callback(job.join)
+        self._servers.callback(job.kill)
+        assert job.pid is not None, "a started process has an id"
+        return job.pid
+
+
+def lock(system: str, ports: list[int], name: str) -> Lock:
+    if system == "etcd":
+        return EtcdLock(ports, name)
+    if system == "row":
+        return LeaseRow(ports[0], name)
+    return AdvisoryLock(ports[0], name, has_timeout=system == "advisory-timeout")

@@ -1,0 +1,145 @@
+"""The servers behind the locks: members of hustings, etcd and PostgreSQL, all on loopback."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import random
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from rivals import SCHEMA
+
+NAMES = "abc"
+# The tolerance of 2 s is added to the work timeout, which makes it as long as the rivals' TTL.
+HUSTINGS_OPTIONS = ("--work-timeout=1s", "--drain-limit=1s")
+# PostgreSQL refuses to run as root.
+POSTGRES_USER: dict[str, Any] = {"user": "nobody"} if os.geteuid() == 0 else {}
+# Below Linux's ephemeral ports, so that no connection takes the port of a server that is down.
+PORTS = itertools.cycle(random.sample(range(20_000, 32_000), 12_000))
+
+
+class Server:
+    """A process that can crash, and start again on its data."""
+
+    def __init__(
+        self, folder: Path, *command: object, fatal: int = signal.SIGKILL, **options: Any
+    ) -> None:
+        self._command = [str(word) for word in command]
+        self._folder, self._fatal, self._options = folder, fatal, options
+        self.start()
+
+    def start(self) -> None:
+        with (self._folder / "log").open("ab") as log:
+            self.process = subprocess.Popen(
+                self._command, cwd=self._folder, stdout=log, stderr=log, **self._options
+            )
+
+    def crash(self) -> None:
+        self.process.send_signal(self._fatal)
+
+    def log_tail(self) -> str:
+        return (self._folder / "log").read_text(errors="replace")[-2000:]
+
+    def close(self) -> None:
+        self.crash()
+        self.process.wait()
+
+
+class Servers(contextlib.ExitStack):
+    """Starts servers in scratch folders. Both end with the block."""
+
+    def __init__(self, program: Path, template: Path) -> None:
+        super().__init__()
+        self._program, self._template = program, template
+
+    def hustings(self) -> tuple[list[Server], list[str]]:
+        """Returns three members, and their sockets."""
+        folder = self._folder()
+        peers = [f"--peer={name}=127.0.0.1:{free_port()}" for name in NAMES]
+        members = [
+            self._start(
+                folder,
+                *(self._program, "run", f"--id={name}", f"--data={name}", f"--socket={name}.sock"),
+                *(*peers, *HUSTINGS_OPTIONS),
+            )
+            for name in NAMES
+        ]
+        return members, [str(folder / f"{name}.sock") for name in NAMES]
+
+    def etcd(self) -> tuple[list[Server], list[int]]:
+        """Returns three servers, and their client ports."""
+        folder, ports = self._folder(), [free_port() for _ in NAMES]
+        peers = [f"http://127.0.0.1:{free_port()}" for _ in NAMES]
+        clients = [f"http://127.0.0.1:{port}" for port in ports]
+        cluster = ",".join(f"{name}={peer}" for name, peer in zip(NAMES, peers))
+        servers = [
+            self._start(
+                folder,
+                *("etcd", f"--name={name}", f"--initial-cluster={cluster}"),
+                *(f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"),
+                *(f"--listen-client-urls={client}", f"--advertise-client-urls={client}"),
+            )
+            for name, peer, client in zip(NAMES, peers, clients)
+        ]
+        return servers, ports
+
+    def postgres(self) -> tuple[list[Server], list[int]]:
+        """Returns one server, and its port."""
+        folder, port = self._folder(), free_port()
+        if not (self._template / "data").exists():
+            create_database(self._template)
+        subprocess.run(["cp", "-a", self._template / "data", folder], check=True)
+        command = (postgres_programs() / "postgres", "-D", "data", "-p", port, "-k", "")
+        options = ("-h", "127.0.0.1", "-N", 200)
+        # SIGQUIT ends every process of the server at once. Its next start is a crash recovery.
+        server = self._start(folder, *command, *options, fatal=signal.SIGQUIT, **POSTGRES_USER)
+        return [server], [port]
+
+    def _folder(self) -> Path:
+        return self.enter_context(scratch_folder())
+
+    def _start(self, folder: Path, *command: object, **options: Any) -> Server:
+        server = Server(folder, *command, **options)
+        self.callback(server.close)
+        return server
+
+
+@contextlib.contextmanager
+def scratch_folder() -> Iterator[Path]:
+    with tempfile.TemporaryDirectory(prefix="hustings-locks-") as folder:
+        if POSTGRES_USER:
+            shutil.chown(folder, **POSTGRES_USER)
+        yield Path(folder)
+
+
+def postgres_programs() -> Path:
+    folders = Path("/usr/lib/postgresql").glob("*/bin")
+    newest = max(folders, key=lambda folder: float(folder.parent.name), default=None)
+    if newest is None:
+        raise SystemExit("Debian's PostgreSQL is not installed: run .ci/install")
+    return newest
+
+
+def create_database(folder: Path) -> None:
+    def run(program: str, *arguments: str, script: str = "") -> None:
+        command = [str(postgres_programs() / program), *arguments]
+        options = {"cwd": folder, "stdout": subprocess.DEVNULL, **POSTGRES_USER}
+        subprocess.run(command, input=script.encode(), check=True, **options)
+
+    run("initdb", "--no-sync", "--auth=trust", "--username=bench", "data")
+    run("postgres", "--single", "-F", "-Ddata", "--log_checkpoints=off", "postgres", script=SCHEMA)
+
+
+def free_port() -> int:
+    while True:
+        port = next(PORTS)
+        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            return port
