@@ -65,7 +65,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("program", type=Path, help="the hustings command")
     parser.add_argument("filters", nargs="*", help=f"systems and faults: {', '.join(names)}")
     parser.add_argument("--trials", type=int, default=20, metavar="N", help="in each cell (20)")
-    parser.add_argument("--parallel", type=int, default=25, metavar="N", help="trials at once (25)")
+    parser.add_argument("--parallel", type=int, default=35, metavar="N", help="trials at once (35)")
     parser.add_argument("--json", type=Path, metavar="FILE", help="saves each trial")
     arguments = parser.parse_intermixed_args()
     if unknown := [word for word in arguments.filters if word not in names]:

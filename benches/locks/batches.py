@@ -22,6 +22,8 @@ START_MAX = 60.0
 SETTLE, TAIL = 1.5, 1.5
 # Seconds between two faults, so that a quick handover has the machine to itself.
 SPACING = 0.06
+# Seconds between two outages, so that their servers do not all start again at once.
+OUTAGE_SPACING = 0.25
 POLL = 0.2
 
 
@@ -90,10 +92,14 @@ def fault_times(groups: dict[Trial, Group]) -> dict[Trial, float]:
     earliest = monotonic() + SPACING
     for trial, first in firsts.items():
         at = earliest + (first + trial.phase * RENEWAL - earliest) % RENEWAL
-        while any(abs(at - other) < SPACING for other in times.values()):
+        while any(abs(at - taken) < spacing(trial, other) for other, taken in times.items()):
             at += RENEWAL
         times[trial] = at
     return times
+
+
+def spacing(one: Trial, other: Trial) -> float:
+    return OUTAGE_SPACING if one.fault == other.fault == "outage" else SPACING
 
 
 def current_step(trial: Trial, group: Group) -> Step:

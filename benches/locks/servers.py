@@ -22,6 +22,12 @@ NAMES = "abc"
 HUSTINGS_OPTIONS = ("--work-timeout=1s", "--drain-limit=1s")
 # PostgreSQL refuses to run as root.
 POSTGRES_USER: dict[str, Any] = {"user": "nobody"} if os.geteuid() == 0 else {}
+# Each outage copies the data directory, and the template databases are two thirds of its files.
+SETUP = f"""{SCHEMA}
+UPDATE pg_database SET datistemplate = false
+DROP DATABASE template0
+DROP DATABASE template1
+"""
 # Below Linux's ephemeral ports, so that no connection takes the port of a server that is down.
 PORTS = itertools.cycle(random.sample(range(20_000, 32_000), 12_000))
 
@@ -134,8 +140,8 @@ def create_database(folder: Path) -> None:
         options = {"cwd": folder, "stdout": subprocess.DEVNULL, **POSTGRES_USER}
         subprocess.run(command, input=script.encode(), check=True, **options)
 
-    run("initdb", "--no-sync", "--auth=trust", "--username=bench", "data")
-    run("postgres", "--single", "-F", "-Ddata", "--log_checkpoints=off", "postgres", script=SCHEMA)
+    run("initdb", "--no-sync", "--auth=trust", "--username=bench", "--wal-segsize=1", "data")
+    run("postgres", "--single", "-F", "-Ddata", "--log_checkpoints=off", "postgres", script=SETUP)
 
 
 def free_port() -> int:
