@@ -1,7 +1,7 @@
 """Compares the time without work under hustings, an etcd lock and locks in PostgreSQL.
 
-It needs Linux, psycopg, `etcd` on PATH and Debian's PostgreSQL. benches/README.md has the method.
-It exits with 1 if hustings ever has two holders at once, or does not recover.
+It needs Linux, Python 3.11, psycopg, `etcd` on PATH and Debian's PostgreSQL. The method is in
+benches/README.md. It exits with 1 if hustings ever has two holders at once, or does not recover.
 """
 
 from __future__ import annotations

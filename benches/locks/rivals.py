@@ -52,7 +52,9 @@ class Lock(ABC):
             await asyncio.sleep(self.valid_until - TTL + RENEWAL - monotonic())
             sent = monotonic()
             try:
-                await asyncio.wait_for(self.renew(), self.valid_until - sent)
+                # `wait_for` can swallow a cancellation, and the renewals would then never end.
+                async with asyncio.timeout(self.valid_until - sent):
+                    await self.renew()
             except Lost:
                 return
             except UNREACHABLE:
@@ -85,7 +87,8 @@ class EtcdLock(Lock):
         # A lease outlives an outage of etcd, and its key would block the queue for another TTL.
         await self.release()
         sent = monotonic()
-        granted = await asyncio.wait_for(self._call("lease/grant", TTL=TTL), REQUEST_TIMEOUT)
+        async with asyncio.timeout(REQUEST_TIMEOUT):
+            granted = await self._call("lease/grant", TTL=TTL)
         self._lease, self.valid_until = granted["ID"], sent + TTL
         await race(self._call("lock/lock", name=self._name, lease=self._lease), self._keep_place())
 
@@ -97,7 +100,8 @@ class EtcdLock(Lock):
     async def release(self) -> None:
         if self._lease is not None:
             with contextlib.suppress(Lost):
-                await asyncio.wait_for(self._call("lease/revoke", ID=self._lease), REQUEST_TIMEOUT)
+                async with asyncio.timeout(REQUEST_TIMEOUT):
+                    await self._call("lease/revoke", ID=self._lease)
             self._lease = None
 
     async def _keep_place(self) -> None:
