@@ -10,6 +10,7 @@ use crate::support::virtual_time::{members, members_with};
 use crate::support::waiting::{until, until_told};
 use hustings::elector::{Elector, LeadError, Leadership, TransferDone, TransferError, Willingness};
 use hustings::event::Role;
+use hustings::observer::DiskState;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;
 
@@ -40,11 +41,12 @@ fn leader(electors: &[Elector]) -> Option<usize> {
     electors.iter().position(|elector| elector.view().role == Role::Leader)
 }
 
-/// Waits until the leader has heard that of a member.
+/// Waits until the leader has heard that of a member, and has admitted the member's disk.
 async fn heard(leader: &Elector, member: usize, willingness: Willingness) {
     until_told(&format!("the leader hears that n{member} is {willingness:?}"), async || {
         let state = leader.collective_state().await?;
-        state.member(&node(member))?.willingness.filter(|said| *said == willingness)
+        let member = state.member(&node(member)).filter(|it| it.disk == DiskState::Good)?;
+        member.willingness.filter(|said| *said == willingness)
     })
     .await;
 }
