@@ -1,6 +1,6 @@
 //! An observer that records events in counters and histograms, and exports gauges.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -42,7 +42,7 @@ pub struct Metrics {
 struct Shared {
     /// The provider from `Metrics::with_provider`; `None` selects the global one.
     given: Option<Provider>,
-    groups: Mutex<BTreeMap<GroupId, GroupMetrics>>,
+    groups: Mutex<HashMap<GroupId, GroupMetrics>>,
 }
 
 /// One group's state, and the instruments cached for its most recent provider.
@@ -129,7 +129,7 @@ impl Metrics {
         self.shared.given.clone().unwrap_or_else(global::meter_provider)
     }
 
-    fn groups(&self) -> MutexGuard<'_, BTreeMap<GroupId, GroupMetrics>> {
+    fn groups(&self) -> MutexGuard<'_, HashMap<GroupId, GroupMetrics>> {
         self.shared.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,6 +1,6 @@
 //! An observer that turns the events of one node into traces, for all of its groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -97,7 +97,7 @@ struct Shared {
     source: Source,
     setup: Arc<Setup>,
     clocks: ClocksDebug,
-    groups: Mutex<BTreeMap<GroupId, Box<Group>>>,
+    groups: Mutex<HashMap<GroupId, Box<Group>>>,
     setup_check: Arc<SetupCheck>,
     gets_notices: AtomicBool,
     /// Whether it is an elector's default, which the application did not ask for.
@@ -222,7 +222,7 @@ impl Spans {
         self.shared.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn groups(&self) -> MutexGuard<'_, BTreeMap<GroupId, Box<Group>>> {
+    fn groups(&self) -> MutexGuard<'_, HashMap<GroupId, Box<Group>>> {
         self.shared.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

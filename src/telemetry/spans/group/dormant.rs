@@ -19,6 +19,13 @@ impl Group {
             }
             // An election is traced whole, or not at all.
             _ if self.skips_election => self.trace.tree.is_dormant(),
+            // These continue an operation whose start was skipped.
+            EventKind::RequestSent { .. }
+            | EventKind::RequestAnswered { .. }
+            | EventKind::ReplyReceived { .. }
+            | EventKind::CallFailed { .. }
+            | EventKind::PersistStarted { .. }
+            | EventKind::PersistEnded { .. } => self.trace.tree.is_dormant(),
             _ => self.trace.tree.stays_dormant(),
         };
         self.skips_election &= !matches!(event.kind, EventKind::ElectionEnded { .. });
