@@ -1,0 +1,55 @@
+# Builds the Python package's wheels and its sdist as artifacts. It publishes nothing.
+name: Wheels
+
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  wheel:
+    strategy:
+      fail-fast: false
+      matrix:
+        # The package needs `hustings run`, which Windows lacks.
+        os: [ubuntu-24.04, ubuntu-24.04-arm, macos-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      # clients/python/pyproject.toml has the features.
+      - uses: PyO3/maturin-action@v1
+        with:
+          working-directory: clients/python
+          args: --release --out dist
+          manylinux: "2_28"
+      - name: Install the wheel
+        run: |
+          python3 -m venv venv
+          venv/bin/pip install --no-index clients/python/dist/*.whl
+          venv/bin/python -c 'import hustings.testing'
+          venv/bin/hustings run --help
+      - uses: actions/upload-artifact@v4
+        with:
+          name: wheel-${{ matrix.os }}
+          path: clients/python/dist
+          if-no-files-found: error
+
+  sdist:
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+      - uses: PyO3/maturin-action@v1
+        with:
+          working-directory: clients/python
+          command: sdist
+          args: --out dist
+      - uses: actions/upload-artifact@v4
+        with:
+          name: sdist
+          path: clients/python/dist
+          if-no-files-found: error
