@@ -37,7 +37,7 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - name: Demo
         working-directory: hustings
-        run: cargo run --example watch
+        run: cargo run -p demo
       - name: Install the command
         working-directory: hustings
         run: |

@@ -78,7 +78,7 @@ def parse_arguments() -> argparse.Namespace:
     if shutil.which(arguments.program) is None:
         parser.error(f"{arguments.program} is not an executable file")
     if "etcd" in arguments.systems and shutil.which("etcd") is None:
-        parser.error("etcd is not on PATH: run .ci/install")
+        parser.error("etcd is not on PATH: install it, or name only the other systems")
     return arguments
 
 

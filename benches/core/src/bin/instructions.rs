@@ -1,8 +1,9 @@
 //! How many instructions the core takes for what it does all the time. Times depend on the machine and
 //! on its neighbours; these do not.
 //!
-//! `cargo run --release -p hustings-bare --bin instructions` counts them with `valgrind`, and fails if
-//! one differs from `instructions.txt` by more than 5 %. With `HUSTINGS_REWRITE=1` it writes that file.
+//! `cargo run --profile bench -p hustings-bare --bin instructions` counts them with `valgrind`, and
+//! fails if one differs from `instructions.txt` by more than 5 %. With `HUSTINGS_REWRITE=1` it
+//! writes that file.
 
 use std::fmt::Write as _;
 use std::hint::black_box;
