@@ -65,6 +65,9 @@ pub(crate) trait TelemetryProbe:
     std::fmt::Debug + Send + Sync + std::panic::RefUnwindSafe
 {
     fn status(&self) -> TelemetryStatus;
+
+    /// Whether the member's default telemetry has no tracer provider at this moment.
+    fn lacks_provider(&self) -> bool;
 }
 
 /// Counts the notifications that are queued for the observers, and those dropped because the queue
@@ -267,6 +270,11 @@ impl DriverGauges {
     pub(crate) fn telemetry(&self) -> Option<TelemetryStatus> {
         let probe = self.telemetry.lock().unwrap_or_else(PoisonError::into_inner).clone();
         probe.map(|probe| probe.status())
+    }
+
+    pub(crate) fn lacks_tracer_provider(&self) -> bool {
+        let probe = self.telemetry.lock().unwrap_or_else(PoisonError::into_inner);
+        probe.as_ref().is_some_and(|probe| probe.lacks_provider())
     }
 
     /// The byte counters of the transport.

@@ -2,13 +2,17 @@
 //! [`Status::telemetry`](crate::status::Status::telemetry).
 
 use std::mem::ManuallyDrop;
+use std::panic::catch_unwind;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 
 use opentelemetry::Context;
+use opentelemetry::global::{self, BoxedTracer};
+use opentelemetry::trace::{Span, SpanBuilder, TraceContextExt, Tracer};
 use tracing_opentelemetry::{OpenTelemetrySpanExt, SetParentError};
 
-use super::{OPENTELEMETRY_VERSION, TARGET};
+use super::context::{span_context, trace_context};
+use super::{OPENTELEMETRY_VERSION, TARGET, scope};
 use crate::observer::TelemetryProbe;
 use crate::status::TelemetryStatus;
 use crate::types::TraceContext;
@@ -44,6 +48,8 @@ enum Finding {
     /// A root span was not sampled. This is final: a sampler that keeps one trace may drop others.
     NotSampled,
 }
+
+const PROBE_PARENT: TraceContext = TraceContext { trace_id: 1, span_id: u64::MAX, flags: 0 };
 
 const NOT_SAMPLED: &str = "the tracer provider's sampler drops election spans: wrap it with \
     hustings::telemetry::ElectionSampler::new(sampler) (feature `otel-sdk`)";
@@ -96,6 +102,19 @@ impl SetupCheck {
 }
 
 impl TelemetryProbe for SetupCheck {
+    /// The driver's loop calls this, so a provider is probed only until it is found.
+    fn lacks_provider(&self) -> bool {
+        if self.origin != Origin::Default || self.finding() != Finding::NoProvider {
+            return false;
+        }
+        let is_found = catch_unwind(has_global_provider).unwrap_or(true);
+        let mut finding = self.finding.lock().unwrap_or_else(PoisonError::into_inner);
+        if is_found && *finding == Finding::NoProvider {
+            *finding = Finding::NoSpanYet;
+        }
+        !is_found
+    }
+
     fn status(&self) -> TelemetryStatus {
         let finding = self.finding();
         if let Some(problem) = exporter_problem(self.origin, finding) {
@@ -113,6 +132,24 @@ impl TelemetryProbe for SetupCheck {
             ),
         }
     }
+}
+
+fn has_global_provider() -> bool {
+    has_provider(&global::tracer_with_scope(scope()))
+}
+
+/// Whether spans get ids of their own. The API shows that only when a span is started, so this
+/// starts one, which is never exported: its parent is not sampled, and it is never ended.
+pub(super) fn has_provider(tracer: &BoxedTracer) -> bool {
+    static PARENT: LazyLock<Context> =
+        LazyLock::new(|| Context::new().with_remote_span_context(span_context(PROBE_PARENT, true)));
+    let span = tracer.build_with_context(SpanBuilder::from_name("hustings.probe"), &PARENT);
+    let context = trace_context(span.span_context());
+    if span.is_recording() {
+        std::mem::forget(span);
+    }
+    // Without a provider the API echoes the parent's context.
+    context.is_valid() && context.span_id != PROBE_PARENT.span_id
 }
 
 /// Returns why the exporter of `telemetry::init` is not delivering, if the spans go there.

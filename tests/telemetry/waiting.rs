@@ -29,11 +29,12 @@ async fn requests_wait_for_no_observer_without_a_provider() {
         builder.timing(steady()).observer(blocking[at].clone())
     })
     .await;
-    let (at, _lead) = first_to_lead(&electors).await;
+    let (at, lead) = first_to_lead(&electors).await;
     let before = contexts_missed(&blocking[at]);
     blocking[at].brake.set(true);
     patiently(electors[at].proclaim("x")).await.expect("it leads");
     until("the observer blocks", || blocking[at].brake.stands()).await;
+    transfer(&electors, at, lead).await;
     assert_eq!(contexts_missed(&blocking[at]), before, "a request has waited in vain");
     blocking[at].brake.set(false);
 }
@@ -97,7 +98,14 @@ async fn the_first_transfer_after_a_provider_is_installed_is_traced_whole() {
     }
     let network = MemoryNetwork::new(1);
     let (electors, (at, lead), exported) = with_a_late_provider(&network).await;
-    let (since, successor) = (SystemTime::now(), electors[(at + 1) % 3].clone());
+    let since = SystemTime::now();
+    transfer(&electors, at, lead).await;
+    assert_joined(&exported, since, &["raft.timeout_now", "raft.vote.grant"]).await;
+}
+
+/// Hands over from the leader `at` to the next member.
+async fn transfer(electors: &[Elector], at: usize, lead: Leadership) {
+    let successor = electors[(at + 1) % 3].clone();
     let _willing = tokio::spawn(async move { successor.campaign().await });
     // The leader may not have heard from the successor yet.
     let transfer = async || match electors[at].transfer_to(Some(node((at + 1) % 3))).await {
@@ -107,7 +115,6 @@ async fn the_first_transfer_after_a_provider_is_installed_is_traced_whole() {
     let work = async move { patiently(lead.lost()).await };
     let (outcome, _) = tokio::join!(until_told("a successor", transfer), work);
     outcome.expect("it hands over");
-    assert_joined(&exported, since, &["raft.timeout_now", "raft.vote.grant"]).await;
 }
 
 /// Its timeouts are longer than the test waits, so nothing else brings the event to the observers.

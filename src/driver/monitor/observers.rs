@@ -7,7 +7,8 @@
 //!
 //! Building spans takes CPU time that an election needs. So during an election, items that no
 //! request waits for are held for at most [`HOLD_MAX`]. While the propagator records nothing, only
-//! the first requests of an election or a handover wait, to learn whether that is still so.
+//! the first requests of an election or a handover wait, to learn whether that is still so. With
+//! the default telemetry none waits, because the loop can see that no provider is installed.
 
 mod thread;
 
@@ -310,7 +311,11 @@ impl Observers {
         if !self.has_propagator {
             return None;
         }
-        if !begins_trace && self.tracing(group).is_off {
+        let is_off = self.tracing(group).is_off;
+        if is_off && self.driver_gauges.lacks_tracer_provider() {
+            return None;
+        }
+        if is_off && !begins_trace {
             self.push_sample(|| Item::Refresh(group));
             return None;
         }

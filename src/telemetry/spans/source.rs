@@ -4,13 +4,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use opentelemetry::global::{self, BoxedTracer, ObjectSafeTracerProvider};
-use opentelemetry::trace::SpanBuilder;
 use opentelemetry::trace::noop::NoopTracer;
 
-use super::recorder;
 use crate::message::Identity;
-use crate::telemetry::scope;
-use crate::types::TraceContext;
+use crate::telemetry::{scope, setup_check};
 
 pub(in crate::telemetry) type Provider = Arc<dyn ObjectSafeTracerProvider + Send + Sync>;
 
@@ -34,14 +31,8 @@ impl Source {
         Arc::new(self.new_tracer())
     }
 
-    /// Whether spans get ids of their own. The API shows that only when a span is started, so this
-    /// starts one, which is never exported: its parent is not sampled, and it is never ended.
     pub(super) fn has_provider(&self) -> bool {
-        let parent = TraceContext { trace_id: u128::MAX, span_id: u64::MAX, flags: 0 };
-        let probe = SpanBuilder::from_name("hustings.probe");
-        let (span, context) = recorder::start(&self.new_tracer(), probe, parent, true);
-        std::mem::forget(span);
-        context.is_valid()
+        setup_check::has_provider(&self.new_tracer())
     }
 
     fn new_tracer(&self) -> BoxedTracer {
