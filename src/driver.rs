@@ -14,9 +14,10 @@
 //! | `policy` | returns inputs for the core |
 //! | `monitor` | derives readiness, conditions, status and telemetry |
 //!
-//! After each step the loop publishes the lease, starts the write, sends requests and then replies,
-//! and passes the events to the observers. So the work sees its lease revoked before any peer can
-//! (E5). The loop writes no log line, and runs no user code except a custom transport's.
+//! After each step the loop publishes the lease, starts the write, queues the events for the
+//! observers, and sends requests and then replies. So the work sees its lease revoked before any
+//! peer can (E5). The loop writes no log line. The only user code that it runs is a custom
+//! transport, and the probe that finds a newly installed tracer provider.
 
 #[cfg(feature = "_internals")]
 pub(crate) mod bench;

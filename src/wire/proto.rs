@@ -164,10 +164,10 @@ pub struct Transfer {
     #[prost(uint64, tag = "2")]
     pub term: u64,
 }
-/// A heartbeat, possibly with a record.
+/// A heartbeat, possibly with the record: the one replicated log entry, which holds the membership.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendEntries {
-    /// The length of the requested lease grant.
+    /// The length of the requested lease grant, in nanoseconds.
     #[prost(uint64, tag = "1")]
     pub promise: u64,
     /// The newest record, if the receiver may lack it.

@@ -190,7 +190,8 @@ impl Engine {
         }
     }
 
-    /// Ends all faults except cut and stalled links, and starts every member that is down.
+    /// Ends the faults, and starts every member that is down. Cut and stalled links, clock drift
+    /// and misconfiguration remain.
     fn calm(&mut self) {
         let needed: Vec<usize> = (0..self.cluster.len()).filter(|at| self.is_needed(*at)).collect();
         let cluster = &mut self.cluster;

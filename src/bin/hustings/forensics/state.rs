@@ -122,7 +122,7 @@ impl Snapshot {
     }
 }
 
-/// Returns a row for each member that differs: `follower > leader`, or `=` in an unchanged cell.
+/// Returns the rows that differ. A cell reads `follower > leader`, or `=` if it is unchanged.
 fn differences(now: &Rows, then: &Rows, columns: &[&str]) -> Vec<Vec<String>> {
     // The time of the last record always differs, so it is not compared.
     let is_compared = |at: &usize| columns.get(*at) != Some(&"last record");
