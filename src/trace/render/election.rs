@@ -67,7 +67,7 @@ impl Election {
         let era = |at: Option<usize>| history.eras().get(at?).cloned();
         let (mut previous, mut won, mut outage) = (None, None, None);
         if let IncidentKind::Change { before, after } = incident.kind {
-            let is_exact = history.outage(incident).is_some_and(|of| of.unobserved.is_zero());
+            let is_exact = history.outage(incident).is_some_and(|of| of.at_least == of.at_most);
             let bound = if is_exact { "" } else { "up to " };
             let so_far = if incident.until.is_some() { "" } else { " so far" };
             (previous, won) = (era(before), era(after));

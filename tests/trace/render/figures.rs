@@ -69,6 +69,8 @@ fn every_figure_matches_the_other_commands() {
             assert_eq!(election["outage"][2], micros(lasted), "{files:?}");
             let label = election["outage"][3].as_str().expect("a label");
             assert!(label.ends_with(&spoken(lasted)) && chart.svg().contains(label), "{label}");
+            let duration = line(election, "Duration");
+            assert!(duration.contains(&format!("No leader for {label}")), "{label}: {duration}");
             let phases = why.phases.iter().map(|(name, took)| json!([name, micros(*took)]));
             assert_eq!(election["phases"], phases.collect::<Value>(), "{files:?}");
             let parts = why.phases.iter().filter(|(name, _)| *name != "former lease");
