@@ -1,14 +1,18 @@
 //! `why` on evidence that is cut by a window, by rotation or by a lost disk, or that ends at a bad
 //! moment. The recordings are of `hustings run`, and the right answers are what its commands wrote.
 
-use hustings::trace::explain::{Moment, Review, Status, Wanted, review};
+use hustings::trace::explain::{Moment, Review, Status, Wanted, review, stats};
 
 use super::incidents::{findings, history, records, whole};
 
 fn window(sample: &str, since: &str, until: &str) -> Review {
-    let at = |time| Moment::parse(&format!("2026-12-26T{time}Z"), Moment(0)).expect("a time").0;
+    let records = records(sample);
+    let newest = Moment(records.iter().filter_map(|record| record.wall).max().expect("a time"));
+    let at = |time| {
+        Moment::parse(&format!("{}T{time}Z", &newest.to_string()[..10]), newest).expect("a time").0
+    };
     let is_within = |wall| (at(since)..=at(until)).contains(&wall);
-    let records = records(sample).into_iter().filter(|record| record.wall.is_some_and(is_within));
+    let records = records.into_iter().filter(|record| record.wall.is_some_and(is_within));
     review(&history(records).expect("a group"), Wanted::Newest).expect("a review")
 }
 
@@ -89,4 +93,72 @@ fn a_resignation_whose_reason_was_rotated_away_is_no_crash() {
         serde_json::json!(["planned", "work_failed", "work_stalled", "slow_disk", "failed_disk"]);
     assert_eq!(review.to_json()["cause"]["candidates"], candidates, "{review}");
     assert!(!review.brief().contains("at least 0.00 ms)"), "{review}");
+}
+
+/// b and c were frozen, and nobody led for 14.84 s, or 43 % of the time.
+#[test]
+fn a_pause_of_both_followers_is_an_outage_without_the_leaders_journal() {
+    let records = records("followers_paused.journal").into_iter();
+    let history = history(records.filter(|record| record.who.node != "a")).expect("a group");
+    let review = review(&history, Wanted::Newest).expect("a review");
+    assert_eq!(findings(&review), ["paused b c"], "{review}");
+    let outage = review.outage.expect("an outage");
+    assert!(outage.at_least.as_secs_f64() < 14.84 + 1.2, "{review}");
+    assert!(outage.at_most.as_secs_f64() > 14.84, "{review}");
+    let stats = stats(&history);
+    assert!(stats.share(stats.led) < 0.57);
+}
+
+/// The last progress was at 05:34:13.9.
+#[test]
+fn a_stall_that_was_reported_before_the_window_has_no_exact_start() {
+    let review = window("stalled_until_drain_limit.journal", "05:34:25", "05:34:40");
+    assert!(review.brief().contains("stopped showing progress before 05:34:27"), "{review}");
+    assert!(review.to_json()["gap"]["max_s"].is_null(), "{review}");
+}
+
+#[test]
+fn stalled_work_is_not_advised_a_higher_drain_limit() {
+    let advice = whole("stalled_until_drain_limit.journal").1.advice();
+    assert!(advice.contains("lower `drain_limit`") && !advice.contains("above"), "{advice}");
+}
+
+#[test]
+fn a_window_that_begins_without_work_asks_for_earlier_records() {
+    for (sample, since) in [
+        ("all_killed_and_restarted.journal", "05:34:25"),
+        ("crash_loop_recovers.journal", "05:34:32"),
+    ] {
+        let review = window(sample, since, "05:34:55");
+        assert!(review.advice().starts_with("read from an earlier time"), "{review}");
+    }
+}
+
+#[test]
+fn a_crash_loop_that_the_window_cuts_has_a_lower_bound_of_failures() {
+    let review = window("crash_loop_recovers.journal", "05:34:18", "05:34:55");
+    assert!(review.brief().contains(") at least "), "{review}");
+    let (_, review) = whole("crash_loop_recovers.journal");
+    assert!(review.brief().contains(") 11 times"), "{review}");
+}
+
+#[test]
+fn followers_alone_do_not_show_that_there_is_nothing_to_do() {
+    let records = records("exits_0_then_resigns.journal").into_iter();
+    let resigned = Moment::parse("2026-12-27T05:34:36Z", Moment(0)).expect("a time").0;
+    let records = records.filter(|it| it.who.node != "c" && it.wall < Some(resigned));
+    let review = review(&history(records).expect("a group"), Wanted::Newest).expect("a review");
+    assert!(review.advice().starts_with("add the journal of c"), "{review}");
+}
+
+#[test]
+fn a_former_leader_is_not_said_to_lead() {
+    let brief = whole("exits_0_then_resigns.journal").1.brief();
+    assert!(brief.contains("c led, and did not start it again"), "{brief}");
+}
+
+#[test]
+fn a_crash_is_not_dated_before_the_leaders_last_heartbeat() {
+    let brief = whole("stalled_then_restarted.journal").1.brief();
+    assert!(brief.contains("Also at 05:34:28.006: CRASH of a"), "{brief}");
 }

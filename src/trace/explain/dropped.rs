@@ -11,6 +11,7 @@ use super::history::History;
 use super::incident::{Incident, IncidentKind};
 use super::members::CLOCK_ERROR;
 use super::moment::{Moment, iso, spoken};
+use super::runs::End;
 use super::work::{Gap, Work};
 
 #[derive(Debug, Clone)]
@@ -20,6 +21,7 @@ pub(super) struct DroppedWork {
     at: Moment,
     cause: Name,
     drain_limit: Duration,
+    has_stalled: bool,
     /// `None` if the evidence does not show when work began again.
     gap: Option<Gap>,
 }
@@ -33,14 +35,18 @@ impl DroppedWork {
         let gap = history.gaps_during(ended.min(at), ended.after(CLOCK_ERROR)).first();
         let gap = gap.filter(|gap| gap.after == Some(Work::Running)).cloned();
         let (node, term) = (era.leader.clone(), era.term);
-        Some(DroppedWork { node, term, at, cause, drain_limit, gap })
+        let has_stalled = era.runs.all.last().is_some_and(|run| run.end == End::Stalled);
+        Some(DroppedWork { node, term, at, cause, drain_limit, has_stalled, gap })
     }
 
     pub(super) fn advice(&self) -> &'static str {
         match self.cause == "drain_limit" {
+            true if self.has_stalled => {
+                "to replace stalled work sooner, lower `drain_limit`, but not below the longest job."
+            }
             true => {
                 "set `drain_limit` above the longest job, and the platform's grace period above \
-                 that; wait between jobs with `lead.sleep` or `lead.ticker`."
+                 that; in Rust, wait between jobs with `lead.sleep` or `lead.ticker`."
             }
             false => {
                 "to keep work through pauses and brief network cuts, set `tolerate_pauses` above their length."

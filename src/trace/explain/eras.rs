@@ -399,10 +399,14 @@ impl<'h> EraBuilders<'h> {
         contact: Moment,
         how: &str,
     ) {
-        let (me, is_fresh) = (event.node(), self.is_fresh(event.node(), contact));
-        let builder = self.builder(term, leader, contact);
-        let heard = builder.heard.entry(me).or_insert(contact);
-        *heard = if is_fresh { contact } else { contact.min(*heard) };
+        let (me, timeout) = (event.node(), self.members.timeout(contact));
+        let stalls = self.members.stalls(me, contact.before(timeout), contact);
+        let stall = stalls.iter().find(|stall| stall.is_exact);
+        // A follower's stall shows only from its election deadline on.
+        let before_stall = stall.map_or(contact, |stall| stall.from.before(timeout));
+        let builder = self.builder(term, leader, before_stall);
+        let heard = builder.heard.entry(me).or_insert(before_stall);
+        *heard = if stall.is_none() { contact } else { contact.min(*heard) };
         builder.lost.insert(me, (event.at, how == "connection_lost"));
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::cause::{Cause, Finding, HANDOVER_CAUSES};
 use super::context::IncidentContext;
+use super::eras::Era;
 use super::members::{CLOCK_ERROR, Process, REFUSED};
 use super::moment::spoken;
 use super::work_causes::failed;
@@ -54,7 +55,7 @@ impl<'h> IncidentContext<'h> {
     fn handover_finding(&self, node: &Name) -> Option<Finding> {
         let era = self.before.filter(|era| era.leader == *node && era.ended_voluntarily())?;
         if let Some(run) = era.runs.all.last().filter(|run| run.has_failed()) {
-            return failed(&[(node, run)]);
+            return failed(&[(node, run)], false);
         }
         if era.hides_failure() {
             let text = format!("{node} gave up leadership because its work failed or stalled");
@@ -115,7 +116,9 @@ impl<'h> IncidentContext<'h> {
         let was_replaced = next.is_some_and(|next| next.first <= horizon || was_missed);
         let has_ended = process.last <= self.until.after(CLOCK_ERROR)
             && (process.is_stopped || is_refusing || was_replaced);
-        let at = process.last.max(self.from);
+        // Followers may have heard a leader after its own last record.
+        let led = self.before.filter(|era| era.leader == *node && era.end.is_none());
+        let at = process.last.max(led.map_or(self.from, Era::led_until));
         if let Some(new) = next.filter(|next| has_ended && next.has_lost_disk) {
             let text =
                 format!("{node} restarted at {} without its stored state", new.first.clock());
@@ -227,6 +230,14 @@ impl<'h> IncidentContext<'h> {
         Some(Finding::new(cause, &[node], stall.from, text))
     }
 
+    /// Whether so many voters stalled that no leader could keep its lease.
+    fn has_quorum_stalled(&self) -> bool {
+        let has_stalled = |node: &&Name| {
+            self.members.stalls(node, self.from, self.until).iter().any(|stall| stall.is_exact)
+        };
+        self.members.blocks_quorum(self.voters().iter().filter(has_stalled).count(), self.from)
+    }
+
     fn silence_finding(&self, node: &Name) -> Option<Finding> {
         let process = self.process(node).map(|(process, _)| process);
         let mut missed = self.failures_to_reach(node).map(|miss| miss.at);
@@ -237,8 +248,8 @@ impl<'h> IncidentContext<'h> {
             None => process.last < first && self.is_change(),
         });
         // A member without records ran if it won. At the first election, it may have started late.
-        let has_won =
-            self.after.is_some_and(|era| era.leader == *node) && !self.is_lost_leader(node);
+        let has_won = self.after.is_some_and(|era| era.leader == *node)
+            && (!self.is_lost_leader(node) || self.has_quorum_stalled() && !self.is_refusing(node));
         let absent = self.history.absent.iter().find(|(absent, _)| absent == node);
         let is_absent = absent.is_some_and(|(_, since)| *since <= self.until.after(self.timeout));
         let is_start = self.is_change() && self.before.is_none() && self.after.is_some();
@@ -265,7 +276,12 @@ impl<'h> IncidentContext<'h> {
             }
             None => format!("{node} does not answer, and {records}"),
         };
-        let decides = "to find out, check the process and its host, or add a current journal";
+        let decides = match self.members.processes(node).first() {
+            Some(later) if process.is_none() && !later.has_lost_disk => {
+                "to find out, read its records from an earlier time, or check its host"
+            }
+            _ => "to find out, check the process and its host, or add a current journal",
+        };
         // A paused process still accepts connections, and a leader that stops in order resigns.
         let is_lost = self.is_lost_leader(node) && !has_left;
         let after_handover = [&HANDOVER_CAUSES[..], &[Cause::Crash, Cause::Cut]].concat();

@@ -20,7 +20,7 @@ use super::intervals::Outage;
 use super::member_faults::REPEATED;
 use super::moment::{Moment, iso, spoken};
 use super::subject::Subject;
-use super::work::Gap;
+use super::work::{Gap, Work};
 
 const NEAR_MAX: usize = 8;
 
@@ -49,6 +49,8 @@ pub struct Review {
     gap: Option<Gap>,
     maintenance: Vec<(Moment, String)>,
     is_newest: bool,
+    /// The advice to add evidence, if the records cannot show that all was well.
+    missing_evidence: Option<String>,
 }
 
 /// Diagnoses the incident that `wanted` selects, such as an election or a member's fault. To get
@@ -95,9 +97,11 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
         gap: subject.gap.cloned(),
         maintenance: Vec::new(),
         is_newest: wanted == Wanted::Newest,
+        missing_evidence: None,
     };
     let distance = subject.distance;
     review.explain(history, subject);
+    review.missing_evidence = review.find_missing_evidence(history);
     let Some(explanation) = &mut review.explanation else { return Ok(review) };
     if let Some(moment) = moment.filter(|_| distance > NEAR && matches!(wanted, Wanted::At(_))) {
         let away = spoken(distance);
@@ -171,6 +175,20 @@ impl Review {
             (explanation.from, explanation.until) = (from, gap.after.map(|_| until));
         }
         self.explanation = Some(explanation);
+    }
+
+    fn find_missing_evidence(&self, history: &History) -> Option<String> {
+        let leader = self.state.leader.as_ref().map(|(leader, _)| leader);
+        if let Some(leader) = leader.filter(|leader| history.silent().contains(leader)) {
+            return Some(format!("add the journal of {leader}: only it shows whether work runs."));
+        }
+        let is_unexplained = self.causes.iter().all(|it| it.cause() == Cause::ColdStart)
+            && self.outage.is_none_or(|outage| !outage.has_beginning);
+        let gap = history.gaps.first().filter(|gap| gap.before != Some(Work::Running))?;
+        (is_unexplained && gap.at_least.as_secs() > 0).then(|| {
+            let until = gap.until.clock();
+            format!("read from an earlier time, to see why no work ran before {until}.")
+        })
     }
 
     /// Puts a gap's cause first, unless an obstacle to the election followed a single failure.
@@ -341,6 +359,9 @@ impl Review {
         }
         if actions.is_empty() && self.state.status != Status::Healthy {
             actions.push("run `hustings status`, and start the members that are down.".to_owned());
+        }
+        if actions.is_empty() {
+            actions.extend(self.missing_evidence.clone());
         }
         actions
     }

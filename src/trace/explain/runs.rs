@@ -16,6 +16,8 @@ pub(super) struct Run {
     pub(super) until: Moment,
     /// False if the run began before `from`.
     pub(super) has_start: bool,
+    /// False if the run ended at an unknown time before `until`.
+    pub(super) has_end: bool,
     pub(super) end: End,
 }
 
@@ -118,7 +120,9 @@ impl Runs {
             Some(run) if run.end == End::Stopped => run.end = end,
             Some(_) => {}
             None if self.is_masked => {}
-            None => self.all.push(Run { from: began, until: at, has_start: true, end }),
+            None => {
+                self.all.push(Run { from: began, until: at, has_start: true, has_end: true, end })
+            }
         }
     }
 
@@ -149,6 +153,7 @@ impl Runs {
         }
         if holds("work_stalled") && self.is_open() {
             self.stall(at);
+            self.all.last_mut().into_iter().for_each(|run| run.has_end = false);
         }
     }
 
@@ -165,6 +170,7 @@ impl Runs {
         // A sign of life that came just before the report has ended the run too late.
         if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Stalled) {
             run.until = run.until.min(last_progress.max(run.from));
+            run.has_end |= run.has_start || run.from <= last_progress;
         }
         self.close(last_progress, End::Stalled);
         self.is_masked = true;
@@ -192,7 +198,7 @@ impl Runs {
     }
 
     fn open(&mut self, at: Moment, has_start: bool) {
-        self.all.push(Run { from: at, until: at, has_start, end: End::Open });
+        self.all.push(Run { from: at, until: at, has_start, has_end: true, end: End::Open });
         self.is_masked = false;
     }
 

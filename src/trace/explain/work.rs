@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::Name;
 use super::history::History;
 use super::intervals::IntervalKind;
+use super::members::Process;
 use super::moment::{Moment, iso, spoken};
 use super::runs::{End, Run};
 
@@ -90,7 +91,8 @@ pub(super) fn gaps(history: &History) -> Vec<Gap> {
     let mut failures = runs.filter(|(_, run)| run.has_failed()).peekable();
     // The recorded end of a run shows that work ran just before, even if nothing else does.
     let eras = history.eras().iter().filter(|era| !era.hides_failure());
-    let ended = eras.flat_map(|era| &era.runs.all).filter(|run| run.end != End::Open);
+    let ended =
+        eras.flat_map(|era| &era.runs.all).filter(|run| run.end != End::Open && run.has_end);
     let ends: BTreeSet<_> = ended.filter(|run| run.is_work()).map(|run| run.until).collect();
     let (all, mut gaps, mut at) = (&history.work, Vec::new(), 0);
     let is_gap = |one: &Stretch| matches!(one.work, Work::Idle | Work::Unobserved);
@@ -181,7 +183,8 @@ impl WorkStatus {
         let runs = leading.iter().flat_map(|era| &era.runs.all);
         let asked = era.and_then(|era| era.revoked.as_ref()).filter(|_| state == "running");
         let has_returned = |gap: &Gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned);
-        let failed = if history.silent().is_empty() { "failed" } else { "failed at least" };
+        let is_partial = gap.is_some_and(|gap| history.may_lack_failures(gap));
+        let failed = if is_partial { "failed at least" } else { "failed" };
         WorkStatus {
             stopping: asked.map(|(at, _)| (*at, end.since(*at))),
             finished: runs.filter(|run| run.end == End::Finished).count(),
@@ -252,6 +255,12 @@ impl History {
 
     pub(in crate::trace) fn failures(&self) -> impl Iterator<Item = Moment> {
         self.gaps.iter().flat_map(|gap| &gap.failures).map(|(_, run)| run.until)
+    }
+
+    /// Whether a member's records are missing, or begin too late to hold all failures of `gap`.
+    pub(super) fn may_lack_failures(&self, gap: &Gap) -> bool {
+        let is_cut = |it: &Process| !it.has_start && gap.from <= it.first.after(PAIR_WITHIN);
+        !self.silent().is_empty() || self.processes().any(is_cut)
     }
 
     pub(super) fn gaps_during(&self, from: Moment, until: Moment) -> &[Gap] {

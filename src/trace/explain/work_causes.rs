@@ -27,7 +27,8 @@ impl History {
 
     pub(super) fn failure_finding(&self, gap: &Gap) -> Option<Finding> {
         let failures = gap.failures.iter().map(|(era, run)| (&self.eras()[*era].leader, run));
-        failed(&failures.collect::<Vec<_>>())
+        let is_partial = gap.failures.len() > 1 && self.may_lack_failures(gap);
+        failed(&failures.collect::<Vec<_>>(), is_partial)
     }
 
     fn idleness(&self, gap: &Gap, since: Moment) -> Option<Finding> {
@@ -56,9 +57,10 @@ impl History {
             let (by, when) = finished.map_or((leader, String::new()), |(era, run)| {
                 (&era.leader, format!(" at {}", run.until.clock()))
             });
+            let leads = if gap.after.is_some() { "led, and did" } else { "leads, and does" };
             let text = format!(
                 "the work on {by} ended without an error (a command exits with 0){when}; {leader} \
-                 leads, and does not start it again"
+                 {leads} not start it again"
             );
             return Some(Finding::new(Cause::WorkFinished, &[by], gap.from, text));
         }
@@ -98,7 +100,8 @@ impl History {
     }
 }
 
-pub(super) fn failed(failures: &[(&Name, &Run)]) -> Option<Finding> {
+/// `is_partial`: further failures may be missing from the records.
+pub(super) fn failed(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Finding> {
     let ((_, first), (_, last)) = (failures.first()?, failures.last()?);
     let nodes = Vec::from_iter(failures.iter().map(|(node, _)| *node).collect::<BTreeSet<_>>());
     let mut how: Vec<&str> = Vec::new();
@@ -120,17 +123,21 @@ pub(super) fn failed(failures: &[(&Name, &Run)]) -> Option<Finding> {
         }
     };
     let mut text = format!("the work on {} {what}", list(&nodes));
+    let (from, until) = (first.until.clock(), last.until.clock());
     text += &match failures.len() {
-        1 => format!(" at {}", first.until.clock()),
-        count => format!(" {count} times from {} to {}", first.until.clock(), last.until.clock()),
+        1 if first.has_end => format!(" at {from}"),
+        1 => format!(" before {from}"),
+        count if is_partial => format!(" at least {count} times from {from} to {until}"),
+        count => format!(" {count} times from {from} to {until}"),
     };
-    if last.has_start {
+    if last.has_start && last.has_end {
         let run = if failures.len() == 1 { "it" } else { "the last run" };
-        text += &format!("; {run} had run for {}", spoken(last.until.since(last.from)));
+        let had = if last.end == End::Stalled { "had shown progress" } else { "had run" };
+        text += &format!("; {run} {had} for {}", spoken(last.until.since(last.from)));
     }
     let mut finding = Finding::new(cause, &nodes, first.until, text);
     if how.contains(&"exit status 127") {
-        finding.advice.insert_str(0, "status 127 usually means that a program was not found, which the member's log shows. Otherwise ");
+        finding.advice.insert_str(0, "status 127 usually means that a program was not found or could not be started, which the member's log shows. Otherwise ");
     }
     if cause == Cause::Unknown {
         finding.advice = format!("read the work's log on {}.", list(&nodes));

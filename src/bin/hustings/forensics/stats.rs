@@ -120,7 +120,10 @@ fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
     let votes = counts(&mut stats.votes.iter().map(|(name, count)| (words(name), count)));
     let took = |rounds: &u64| format!("took {rounds} round{}", if *rounds == 1 { "" } else { "s" });
     let rounds = counts(&mut stats.rounds.iter().map(|(rounds, count)| (took(rounds), count)));
-    writeln!(out, "  elections: {outcomes}; {rounds}")?;
+    let elections = format!("{outcomes}; {rounds}");
+    let elections =
+        if outcomes.is_empty() { "none recorded" } else { elections.trim_end_matches("; ") };
+    writeln!(out, "  elections: {elections}")?;
     writeln!(out, "  votes: {votes}")?;
     writeln!(
         out,
