@@ -1,12 +1,12 @@
 //! `--tolerate-pauses` on real processes that are suspended, killed and restarted.
 
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hustings::transport::grpc::{Security, status};
 
 use super::member::{Cluster, wait_for};
-use crate::support::waiting::{self, PATIENCE};
+use crate::support::waiting::PATIENCE;
 
 const IDS: [&str; 3] = ["a", "b", "c"];
 
@@ -50,12 +50,11 @@ fn lines_during_pauses() -> Option<Vec<Vec<String>>> {
     Some(IDS.into_iter().zip(before).map(|(id, before)| cluster.told(id, before)).collect())
 }
 
-/// The tolerance is twice as long as the test waits for the successor.
+/// A first start can take as long as the tolerance, so that cannot be much longer.
 #[test]
 fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
     let mut cluster = Cluster::plain(&IDS);
-    let tolerance = (2 * PATIENCE).as_millis().to_string();
-    let options = ["--tolerate-pauses", &tolerance, "--start-when", "elected"];
+    let options = ["--tolerate-pauses", "6000", "--start-when", "elected"];
     IDS.iter().for_each(|id| cluster.start_with(id, &options));
     let works = |cluster: &Cluster, but: &str| {
         IDS.into_iter().find(|id| *id != but && cluster.says(id, "leading as elected"))
@@ -68,8 +67,10 @@ fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
             runtime.block_on(asked).ok().filter(|status| status.ready)
         });
     }
+    let killed = Instant::now();
     cluster.kill(leader);
-    waiting::wait_for("a successor", || works(&cluster, leader));
+    wait_for("a successor", || works(&cluster, leader));
+    assert!(killed.elapsed() < Duration::from_secs(5), "{:?}", killed.elapsed());
 }
 
 #[test]

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use hustings::agent::Agent;
 use hustings::elector::{ElectorBuilder, Leadership};
-use hustings::telemetry::Spans;
 use hustings::trace::explain::{Histories, Review, Wanted, review};
 use hustings::trace::{Evidence, Reader, Record};
 use hustings::transport::memory::MemoryNetwork;
@@ -12,7 +11,7 @@ use opentelemetry::trace::{Status, TracerProvider};
 use tracing::Instrument;
 use tracing_subscriber::layer::SubscriberExt;
 
-use super::stage::{Exported, text};
+use super::stage::{Exported, text, virtual_spans};
 use crate::support::electors::{node, steady};
 use crate::support::virtual_time::members_with;
 use crate::support::waiting::patiently;
@@ -44,7 +43,7 @@ async fn drop_work(cause: &str) -> [Review; 2] {
     let (network, directory) = (MemoryNetwork::new(1), tempfile::tempdir().expect("a directory"));
     let file = |at: usize| directory.path().join(format!("{at}.journal"));
     let build = |at, builder: ElectorBuilder| {
-        let spans = Spans::builder().provider(exported.provider()).without_metrics().build();
+        let spans = virtual_spans(exported.provider());
         builder
             .timing(steady())
             .drain_limit(Duration::from_millis(300))

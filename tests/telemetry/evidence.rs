@@ -6,13 +6,13 @@ use std::time::Duration;
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder};
 use hustings::observer::journal::{self, Journal, Line};
-use hustings::telemetry::{ElectionSampler, Spans};
+use hustings::telemetry::ElectionSampler;
 use hustings::trace::{Checker, Evidence, Fact, Peer, Reader, Record, Role, SignOfLife};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
-use super::stage::{Exported, node};
+use super::stage::{Exported, node, virtual_spans};
 use crate::support::electors::{steady, stop};
 use crate::support::log::Buffer;
 use crate::support::virtual_time;
@@ -56,7 +56,7 @@ impl Recorded {
             .timing(self.timing.clone())
             .transport(self.network.transport(&name(at)))
             .observer(self.journals[at].0.clone())
-            .telemetry(Spans::builder().provider(provider).without_metrics().build())
+            .telemetry(virtual_spans(provider))
     }
 
     /// Starts a member whose work runs for as long as it leads.

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use hustings::elector::{ElectorBuilder, OnStall, WorkEnd, WorkFailure, WorkState};
-use hustings::telemetry::Spans;
 use hustings::trace::explain::{Histories, History, Wanted, review};
 use hustings::trace::{Evidence, Reader};
 use hustings::transport::memory::MemoryNetwork;
@@ -12,7 +11,7 @@ use opentelemetry::KeyValue;
 use opentelemetry::trace::Status;
 use opentelemetry_sdk::trace::SpanData;
 
-use super::stage::{Exported, text};
+use super::stage::{Exported, text, virtual_spans};
 use crate::support::electors::{first_to_lead, first_to_lead_among, steady, stop};
 use crate::support::virtual_time::members_with;
 use crate::support::waiting::{patiently, until};
@@ -23,7 +22,7 @@ pub(crate) async fn outcomes_of_work_are_in_spans_and_journals() {
     let (exported, directory) = (Exported::default(), tempfile::tempdir().expect("a directory"));
     let file = directory.path().join("journal");
     let build = |_, builder: ElectorBuilder| {
-        let spans = Spans::builder().provider(exported.provider()).without_metrics().build();
+        let spans = virtual_spans(exported.provider());
         builder.timing(steady()).journal(&file).telemetry(spans)
     };
     let elector = members_with(&MemoryNetwork::new(1), 1, build).await.remove(0);
@@ -58,7 +57,7 @@ pub(crate) async fn a_stall_counts_from_the_last_progress_until_the_next() {
     let (exported, directory) = (Exported::default(), tempfile::tempdir().expect("a directory"));
     let file = directory.path().join("journal");
     let build = |_, builder: ElectorBuilder| {
-        let spans = Spans::builder().provider(exported.provider()).without_metrics().build();
+        let spans = virtual_spans(exported.provider());
         let builder = builder.work_timeout(Duration::from_secs(1), OnStall::Warn);
         builder.timing(steady()).journal(&file).telemetry(spans)
     };
@@ -99,7 +98,7 @@ pub(crate) async fn the_survivors_know_why_their_leader_handed_over() {
         let directory = tempfile::tempdir().expect("a directory");
         let (exported, file) = (Exported::default(), |at| directory.path().join(format!("{at}")));
         let build = |at, builder: ElectorBuilder| {
-            let spans = Spans::builder().provider(exported.provider()).without_metrics().build();
+            let spans = virtual_spans(exported.provider());
             let builder = builder.work_timeout(Duration::from_secs(5), OnStall::HandOver);
             builder.timing(steady()).journal(file(at)).telemetry(spans)
         };

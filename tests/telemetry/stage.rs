@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, SystemTime};
 
 use hustings::clock::Anchor;
@@ -68,6 +68,13 @@ impl SpanExporter for Exported {
     fn set_resource(&mut self, resource: &Resource) {
         *self.resource.lock().unwrap() = resource.clone();
     }
+}
+
+/// Spans of a member in virtual time. All traces share one reading of the wall clock: the jitter
+/// between readings would reorder events of the same virtual instant.
+pub(crate) fn virtual_spans(provider: SdkTracerProvider) -> Spans {
+    static ANCHOR: LazyLock<Anchor> = LazyLock::new(Anchor::now);
+    Spans::builder().provider(provider).anchor(|| *ANCHOR).without_metrics().build()
 }
 
 impl Exported {
