@@ -60,7 +60,7 @@ pub(crate) struct Arguments {
     /// Run the command on every member; it asks for leadership on the socket $HUSTINGS_SOCKET.
     #[arg(long)]
     standby: bool,
-    /// Serve leadership on this Unix socket; without a command, as a sidecar [env: HUSTINGS_SOCKET]
+    /// Serve leadership on this Unix socket; without a command, as a sidecar [env, for a sidecar only: HUSTINGS_SOCKET]
     #[arg(long, value_name = "PATH")]
     socket: Option<PathBuf>,
     /// The socket's permissions, such as 660 to admit its group [default: 600]
