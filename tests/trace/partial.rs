@@ -103,7 +103,7 @@ fn a_pause_of_both_followers_is_an_outage_without_the_leaders_journal() {
     let review = review(&history, Wanted::Newest).expect("a review");
     assert_eq!(findings(&review), ["paused b c"], "{review}");
     let outage = review.outage.expect("an outage");
-    assert!(outage.at_least.as_secs_f64() < 14.84 + 1.2, "{review}");
+    assert!(outage.at_least.as_secs_f64() < 14.84, "{review}");
     assert!(outage.at_most.as_secs_f64() > 14.84, "{review}");
     let stats = stats(&history);
     assert!(stats.share(stats.led) < 0.57);
