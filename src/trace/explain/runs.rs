@@ -121,7 +121,7 @@ impl Runs {
             Some(_) => {}
             None if self.is_masked => {}
             None => {
-                self.all.push(Run { from: began, until: at, has_start: true, has_end: true, end })
+                self.all.push(Run { from: began, until: at, has_start: true, has_end: true, end });
             }
         }
     }
