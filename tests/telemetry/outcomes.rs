@@ -112,9 +112,8 @@ pub(crate) async fn the_survivors_know_why_their_leader_handed_over() {
                 "work_stalled" => drop((lead.lost().await, lead)),
                 _ => {
                     tokio::join!(electors[leader].shutdown(), async move {
-                        drop((lead.lost().await, lead))
-                    })
-                    .0
+                        drop((lead.lost().await, lead));
+                    });
                 }
             }
         };
