@@ -13,6 +13,7 @@ use hustings::telemetry::{Metrics, Spans};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{GroupId, NodeId};
 use opentelemetry_sdk::metrics::SdkMeterProvider;
+use opentelemetry_sdk::trace::SdkTracerProvider;
 use tokio::runtime::{Builder, Runtime};
 
 use super::MEMBERS;
@@ -95,7 +96,9 @@ fn each_fault_fires_its_alert() {
     let prometheus = Prometheus::start(20);
     let runtime = Runtime::new().expect("a runtime");
     let hall = Hall { runtime, meters: prometheus.meters() };
-    let spans = hall.spans();
+    // Without a tracer provider no span is built, so none could drop events.
+    let spans = Spans::builder().provider(SdkTracerProvider::builder().build());
+    let spans = spans.metrics(Metrics::with_provider(hall.meters.clone())).build();
     let mut all = vec![
         hall.start(hall.alone("idle")),
         hall.start(hall.alone("slow-disk").storage(SlowDisk::default())),
