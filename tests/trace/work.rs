@@ -207,3 +207,10 @@ fn a_follower_alone_does_not_call_a_restarted_member_missing() {
     let state = &part("survivors_of_restart.journal", running)["state"];
     assert_eq!((&state["status"], &state["missing"]), (&"unknown".into(), &serde_json::json!([])));
 }
+
+/// a woke from 7 s of SIGSTOP, and timed out once before its successor had reconnected.
+#[test]
+fn a_late_reconnect_after_a_pause_is_no_network_cut() {
+    let (_, review) = whole("late_reconnect_after_pause.journal");
+    assert_eq!(findings(&review), ["paused a"], "{review}");
+}

@@ -128,9 +128,12 @@ impl<'h> IncidentContext<'h> {
             let had_ended = self.before.is_some_and(|era| {
                 era.leader == *miss.peer && era.missing.is_empty() && era.end.is_some()
             });
+            // The leader may take another timeout to reconnect to a member that was paused.
+            let stalls = self.members.stalls(miss.by, miss.at.before(2 * self.timeout), miss.at);
+            let has_woken = stalls.iter().any(|stall| stall.is_exact);
             let is_explained = faulty.contains(&miss.peer)
                 || faulty.contains(&miss.by)
-                || miss.cause == "unheard" && had_ended;
+                || miss.cause == "unheard" && (had_ended || has_woken);
             !is_explained
                 && miss.cause != "untried"
                 && self.voters().contains(miss.peer)
