@@ -214,3 +214,12 @@ fn a_late_reconnect_after_a_pause_is_no_network_cut() {
     let (_, review) = whole("late_reconnect_after_pause.journal");
     assert_eq!(findings(&review), ["paused a"], "{review}");
 }
+
+/// All were killed and restarted. b then led T2 for 24 ms, and c won T4.
+#[test]
+fn a_contested_election_does_not_hide_the_crash_before_it() {
+    let (history, newest) = whole("contested_restart.journal");
+    assert_eq!(findings(&newest), ["crash a b c"], "{newest}");
+    let runoff = review(&history, Wanted::Term(4)).expect("a term");
+    assert_eq!(findings(&runoff)[0], "split_vote", "{runoff}");
+}

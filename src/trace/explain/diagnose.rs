@@ -131,6 +131,11 @@ impl IncidentContext<'_> {
                            pressure at that time";
             return self.finding(Cause::Unknown, &[node], text).one_of(&candidates, decides);
         }
+        if let Some(era) = self.before.filter(|_| self.incident.is_runoff(self.history)) {
+            let text =
+                format!("a rival's higher term deposed {} just after its election", era.leader);
+            return self.finding(Cause::SplitVote, &[], text);
+        }
         if let Some(era) = self.before.filter(|_| self.has_resigned()) {
             if era.revoked.as_ref().is_some_and(|(_, cause)| *cause == "storage_stalled") {
                 let text = format!("{} resigned because a disk write did not complete", era.leader);

@@ -51,6 +51,7 @@ impl Incident {
             IncidentKind::Change { after: None, .. } if !history.is_stopped() => 4,
             IncidentKind::Change { .. } if self.is_start(history) => 0,
             IncidentKind::Change { before: Some(at), .. } if era(at).ended_as_planned() => 1,
+            IncidentKind::Change { .. } if self.is_runoff(history) => 1,
             IncidentKind::Change { .. } | IncidentKind::Apart(_) => 3,
             IncidentKind::Member(node) => match history.members.process_at(node, self.from) {
                 _ if self.until.is_none() && !history.is_stopped() => 3,
@@ -74,6 +75,16 @@ impl Incident {
         };
         let earlier = &history.eras()[..before.map_or(0, |at| at + 1)];
         earlier.iter().all(|era| !era.is_established() || is_contested(era))
+    }
+
+    /// Whether this only completes the previous election: a rival's higher term deposed the winner
+    /// at once, and the next leader followed just as quickly.
+    pub(super) fn is_runoff(&self, history: &History) -> bool {
+        let IncidentKind::Change { before: Some(before), .. } = self.kind else { return false };
+        let era = &history.eras()[before];
+        era.has_beginning
+            && era.end.as_deref() == Some("higher_term")
+            && self.end().since(era.since) < history.members.timeout(era.since) / 2
     }
 
     pub(super) fn is_change(&self) -> bool {

@@ -117,7 +117,7 @@ fn neighbours(history: &History, from: Moment, until: Moment, with_open: bool) -
     let all = history.incidents();
     let is_near = |at: &usize| {
         let (began, ended) = (all[*at].from, all[*at].until.unwrap_or(all[*at].from));
-        began.since(until).max(from.since(ended)) <= NEAR
+        began.since(until).max(from.since(ended)) <= NEAR && !all[*at].is_runoff(history)
     };
     let around = |moment: Moment| {
         let at = all.partition_point(|incident| incident.from < moment);
