@@ -59,8 +59,6 @@ mod response;
 mod routes;
 mod security;
 mod server;
-#[rustfmt::skip] // generated
-#[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 mod service;
 pub mod status;
 mod tasks;

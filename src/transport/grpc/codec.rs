@@ -1,4 +1,4 @@
-//! The tonic codec of the generated service: encodes the core's messages with [`crate::wire`].
+//! The tonic codec of the gRPC services: encodes the core's messages with [`crate::wire`].
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl WireMessage for Reply {
 
 /// Encodes `E` and decodes `D`.
 #[derive(Debug)]
-pub(in crate::transport::grpc) struct ElectionCodec<E, D>(PhantomData<(E, D)>);
+pub(super) struct ElectionCodec<E, D>(PhantomData<(E, D)>);
 
 impl<E, D> Default for ElectionCodec<E, D> {
     fn default() -> Self {
@@ -59,7 +59,7 @@ impl<E: WireMessage, D: WireMessage> Codec for ElectionCodec<E, D> {
 }
 
 #[derive(Debug)]
-pub(in crate::transport::grpc) struct CodecHalf<T>(PhantomData<T>);
+pub(super) struct CodecHalf<T>(PhantomData<T>);
 
 impl<T: WireMessage> Encoder for CodecHalf<T> {
     type Item = T;

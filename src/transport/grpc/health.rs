@@ -16,7 +16,7 @@ use tonic::server::{Grpc, ServerStreamingService, UnaryService};
 use tonic::{Request, Response, Status};
 
 use super::codec::{ElectionCodec, WireMessage};
-use super::service::election_server::SERVICE_NAME;
+use super::service::SERVICE_NAME;
 use crate::transport::{HealthWatch, Inbox};
 use crate::wire::{self, WireError};
 

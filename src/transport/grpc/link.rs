@@ -15,22 +15,25 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+use tonic::Status;
 use tonic::body::Body;
+use tonic::client::Grpc;
 use tonic::codegen::{Service, http};
 use tonic::metadata::{Ascii, MetadataValue};
 
 use super::activity::Activity;
 use super::address::Address;
+use super::codec::ElectionCodec;
 use super::error::{call_error, tls_failure};
 use super::frame_client::FrameClient;
 use super::frames::{ACCEPT, Framed, OFFER};
 use super::metered::MeteredStream;
 use super::net::Net;
 use super::security::Security;
-use super::service::election_client::ElectionClient;
+use super::service::path_of;
 use super::tasks::ConnectionTasks;
 use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
-use crate::message::{CallError, Reply, Request, RequestKind};
+use crate::message::{CallError, Reply, Request};
 use crate::observer::{HandoverNote, Traffic};
 use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
@@ -68,7 +71,7 @@ pub(super) struct Connection {
 #[derive(Debug, Clone)]
 pub(super) enum Protocol {
     Frames(FrameClient),
-    Grpc(Box<ElectionClient<Channel>>),
+    Grpc(Box<Grpc<Channel>>),
 }
 
 impl Protocol {
@@ -93,13 +96,13 @@ impl Protocol {
 }
 
 async fn call_by_grpc(
-    mut client: ElectionClient<Channel>,
+    mut client: Grpc<Channel>,
     request: Request,
     context: TraceContext,
     added_peers: Option<MetadataValue<Ascii>>,
     handover: Option<HandoverNote>,
 ) -> Result<Reply, CallError> {
-    let kind = request.body.kind();
+    let path = http::uri::PathAndQuery::from_static(path_of(request.body.kind()));
     let mut request = tonic::Request::new(request);
     let traceparent = context.to_traceparent().and_then(|text| text.try_into().ok());
     let handover = handover.map(|note| MetadataValue::from_static(note.code()));
@@ -110,12 +113,9 @@ async fn call_by_grpc(
             request.metadata_mut().insert(key, value);
         }
     }
-    let reply = match kind {
-        RequestKind::PreVote => client.pre_vote(request).await,
-        RequestKind::RequestVote => client.request_vote(request).await,
-        RequestKind::AppendEntries => client.append_entries(request).await,
-        RequestKind::TimeoutNow => client.timeout_now(request).await,
-        RequestKind::Resign => client.resign(request).await,
+    let reply = match client.ready().await {
+        Ok(()) => client.unary(request, path, ElectionCodec::default()).await,
+        Err(error) => Err(Status::unknown(format!("Service was not ready: {error}"))),
     };
     reply.map(tonic::Response::into_inner).map_err(|status| call_error(&status))
 }
@@ -234,8 +234,8 @@ impl OpenStream {
         }
         let origin: Uri =
             format!("http://{}", address.authority()).parse().map_err(io::Error::other)?;
-        let client = ElectionClient::with_origin(Channel { sender }, origin)
-            .max_decoding_message_size(FRAME_LEN_MAX);
+        let client =
+            Grpc::with_origin(Channel { sender }, origin).max_decoding_message_size(FRAME_LEN_MAX);
         Ok((Connection { protocol: Protocol::Grpc(Box::new(client)), activity }, ended))
     }
 }
@@ -252,7 +252,7 @@ fn handshake_error(cause: Option<impl std::error::Error + 'static>) -> io::Error
     }
 }
 
-/// Adapts an HTTP/2 connection to the `Service` that the generated client needs.
+/// Adapts an HTTP/2 connection to the `Service` that tonic's client needs.
 #[derive(Debug, Clone)]
 pub(super) struct Channel {
     sender: SendRequest<Body>,

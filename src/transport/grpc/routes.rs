@@ -14,7 +14,7 @@ use tonic::codegen::http::{Method, Request, Response, StatusCode, Version};
 use super::journal::{self, Downloads, JOURNAL};
 use super::response::{JSON, NO_GROUP, respond, text_response};
 use super::security::Rights;
-use super::service::election_server::SERVICE_NAME;
+use super::service::SERVICE_NAME;
 use super::status::{self, GROUP, ORDER, STATUS};
 use super::{Security, health};
 use crate::status::Order;

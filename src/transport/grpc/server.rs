@@ -16,13 +16,16 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::sync::Notify;
 use tonic::Status;
-use tonic::codegen::{Service as _, http};
+use tonic::body::Body;
+use tonic::codegen::{BoxFuture, http};
 use tonic::metadata::{MetadataMap, MetadataValue};
+use tonic::server::{Grpc, UnaryService};
 
 use self::client::{Client, ServerState};
 use self::connections::Connections;
 use self::scheduler::Scheduler;
 use super::activity::Activity;
+use super::codec::ElectionCodec;
 use super::error::status_of_handle;
 use super::frames::{Framed, OFFER, PREFACE};
 use super::journal::Downloads;
@@ -30,7 +33,7 @@ use super::metered::MeteredStream;
 use super::net::{Listener, Stream};
 use super::peers::Peers;
 use super::security::{Caller, Rights};
-use super::service::election_server::{Election, ElectionServer};
+use super::service::kind_at;
 use super::tasks::{ConnectionTasks, Spawner};
 use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
 use super::{health, response, routes};
@@ -203,7 +206,7 @@ where
 struct Router {
     inbox: Inbox,
     rights: Rights,
-    election: ElectionServer<ElectionService>,
+    session: Arc<Session>,
     downloads: Arc<Downloads>,
     client: Arc<Client>,
 }
@@ -212,15 +215,13 @@ impl Router {
     fn new(session: Session, client: Arc<Client>) -> Router {
         let inbox = session.inbox.clone();
         let rights = session.peers.security().rights(&session.caller, client.address);
-        let election =
-            ElectionServer::new(ElectionService(session)).max_decoding_message_size(FRAME_LEN_MAX);
         let downloads = Arc::new(Downloads::new(client.server().downloads.clone()));
-        Router { inbox, rights, election, downloads, client }
+        Router { inbox, rights, session: Arc::new(session), downloads, client }
     }
 
     /// Handles a request. A non-member over its limit is refused before anything is allocated.
     fn answer(
-        mut self,
+        self,
         request: http::Request<Incoming>,
     ) -> impl Future<Output = Result<http::Response<bodies::Response>, tokio::time::error::Elapsed>> + Send
     {
@@ -240,7 +241,7 @@ impl Router {
                     health::answer(self.inbox, request).await
                 } else {
                     let request = request.map(|body| bodies::Request::new(body, &self.client));
-                    self.election.call(request).await.unwrap_or_else(|never| match never {})
+                    self.session.answer(request).await
                 };
                 answer.map(|body| bodies::Response { body, _permit: Some(permit) })
             }))
@@ -264,8 +265,6 @@ impl Router {
     }
 }
 
-struct ElectionService(Session);
-
 /// The state that the election requests of one connection share.
 struct Session {
     inbox: Inbox,
@@ -275,6 +274,18 @@ struct Session {
 }
 
 impl Session {
+    /// Answers a gRPC call of the election service.
+    async fn answer(
+        self: Arc<Self>,
+        request: http::Request<bodies::Request>,
+    ) -> http::Response<Body> {
+        let Some(kind) = kind_at(request.uri().path()) else {
+            return Status::unimplemented("").into_http();
+        };
+        let mut grpc = Grpc::new(ElectionCodec::default()).max_decoding_message_size(FRAME_LEN_MAX);
+        grpc.unary(Method { session: self, kind }, request).await
+    }
+
     /// Whether a reply may be sent without delay. Only the refusals listed here are rate-limited.
     fn may_reply_now(&self, reply: Result<&Reply, &HandleError>) -> bool {
         let refused = match reply {
@@ -332,37 +343,19 @@ impl Session {
     }
 }
 
-#[tonic::async_trait]
-impl Election for ElectionService {
-    async fn pre_vote(
-        &self,
-        request: tonic::Request<Request>,
-    ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.handle(request, RequestKind::PreVote).await
-    }
-    async fn request_vote(
-        &self,
-        request: tonic::Request<Request>,
-    ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.handle(request, RequestKind::RequestVote).await
-    }
-    async fn append_entries(
-        &self,
-        request: tonic::Request<Request>,
-    ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.handle(request, RequestKind::AppendEntries).await
-    }
-    async fn timeout_now(
-        &self,
-        request: tonic::Request<Request>,
-    ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.handle(request, RequestKind::TimeoutNow).await
-    }
-    async fn resign(
-        &self,
-        request: tonic::Request<Request>,
-    ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.handle(request, RequestKind::Resign).await
+/// One method of the election service.
+struct Method {
+    session: Arc<Session>,
+    kind: RequestKind,
+}
+
+impl UnaryService<Request> for Method {
+    type Response = Reply;
+    type Future = BoxFuture<tonic::Response<Reply>, Status>;
+
+    fn call(&mut self, request: tonic::Request<Request>) -> Self::Future {
+        let (session, kind) = (self.session.clone(), self.kind);
+        Box::pin(async move { session.handle(request, kind).await })
     }
 }
 
