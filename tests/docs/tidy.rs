@@ -4,6 +4,7 @@ mod documents;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 /// Code lines of a file, without comments and blank lines, tests left out.
 const FILE_LINES_MAX: usize = 500;
@@ -42,17 +43,17 @@ const DRIVER_PARTS: [&str; 3] = ["lease", "policy", "monitor"];
 
 #[test]
 fn the_pure_layers_do_no_io() {
-    none(sources("src").iter().flat_map(impurities));
+    none(sources("src").into_iter().flat_map(impurities));
 }
 
 #[test]
 fn the_pure_layers_have_no_explicit_panic() {
-    none(sources("src").iter().flat_map(panics));
+    none(sources("src").into_iter().flat_map(panics));
 }
 
 #[test]
 fn imports_go_downward() {
-    none(sources("src").iter().flat_map(upward_imports));
+    none(sources("src").into_iter().flat_map(upward_imports));
 }
 
 /// A file and its submodules count as one unit. The files of a part are separate units.
@@ -86,22 +87,22 @@ fn only_the_loop_writes_the_peer_table() {
 
 #[test]
 fn the_checker_imports_no_other_module() {
-    none(sources("src").iter().flat_map(checker_imports));
+    none(sources("src").into_iter().flat_map(checker_imports));
 }
 
 #[test]
 fn only_telemetry_names_opentelemetry() {
-    none(sources("src").iter().flat_map(stray_telemetry));
+    none(sources("src").into_iter().flat_map(stray_telemetry));
 }
 
 #[test]
 fn files_are_short_enough_to_read() {
-    none(sources("src").iter().flat_map(long_files));
+    none(sources("src").into_iter().flat_map(long_files));
 }
 
 #[test]
 fn functions_are_short_enough_to_see() {
-    none(sources("src").iter().flat_map(long_functions));
+    none(sources("src").into_iter().flat_map(long_functions));
 }
 
 #[test]
@@ -577,12 +578,18 @@ fn files(dir: &str, ext: &str) -> Vec<PathBuf> {
 }
 
 /// The sources below a directory, without modules that are compiled for tests only.
-fn sources(dir: &str) -> Vec<Source> {
+fn sources(dir: &str) -> Vec<&'static Source> {
+    static ALL: LazyLock<Vec<Source>> = LazyLock::new(read_sources);
+    let found = Vec::from_iter(ALL.iter().filter(|it| Path::new(&it.path).starts_with(dir)));
+    assert!(!found.is_empty(), "no sources in {dir}: the rules would hold for nothing");
+    found
+}
+
+fn read_sources() -> Vec<Source> {
     let read = |path: &PathBuf| {
         Source::new(&shown(path), &std::fs::read_to_string(path).expect("a source"))
     };
-    let all: Vec<Source> = files(dir, ".rs").iter().map(read).collect();
-    assert!(!all.is_empty(), "no sources in {dir}: the rules would hold for nothing");
+    let all: Vec<Source> = files("src", ".rs").iter().map(read).collect();
     let test_only: Vec<String> = all.iter().flat_map(test_modules).collect();
     let is_test = |path: &str| {
         let module = path.strip_suffix(".rs").unwrap_or(path);

@@ -50,10 +50,9 @@ pub(super) fn read_frame(
     mut read: impl FnMut(u64, &mut [u8]) -> std::io::Result<()>,
     at: usize,
 ) -> Result<Vec<u8>, ReadError> {
-    let mut frame = vec![0; HEADER_LEN];
-    read(slot_offset(at), &mut frame)?;
-    let frame_len = slot::frame_len(&frame).map_err(ReadError::Slot)?;
-    frame.resize(frame_len, 0);
+    let mut header = [0; HEADER_LEN];
+    read(slot_offset(at), &mut header)?;
+    let mut frame = vec![0; slot::frame_len(&header).map_err(ReadError::Slot)?];
     read(slot_offset(at), &mut frame)?;
     Ok(frame)
 }
