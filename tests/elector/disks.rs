@@ -14,13 +14,11 @@ use hustings::event::{Event, EventKind};
 use hustings::storage::file::FileStorage;
 use hustings::storage::file::recovery::{read, recover};
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::{ClusterId, NodeId};
+use hustings::types::ClusterId;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-fn node(name: &str) -> NodeId {
-    NodeId::new(name).expect("a name")
-}
+use crate::support::bench::node;
 
 /// Three machines, each with a disk and a place in the network.
 struct Machines {

@@ -15,11 +15,8 @@ use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder, MembershipError};
 use hustings::event::{Event, EventKind, Role};
 use hustings::node::MembershipRefused;
-use hustings::types::NodeId;
 
-fn node(name: &str) -> NodeId {
-    NodeId::new(name).expect("a name")
-}
+use crate::support::bench::node;
 
 /// An elector, and whether it is exclusive: only then may members change.
 struct Member {

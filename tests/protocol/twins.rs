@@ -19,13 +19,11 @@ use hustings::types::{ClusterId, DiskId, NodeId, Term, Time, TraceContext};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use crate::support::bench::node;
+
 const MS: Duration = Duration::from_millis(1);
 /// The members, and the twin of the first.
 const PLACES: [&str; 4] = ["a", "b", "c", "a"];
-
-fn node(name: &str) -> NodeId {
-    NodeId::new(name).expect("a name")
-}
 
 /// What happens at a place, as long as the process is the one that it was meant for.
 enum Happening {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,42 +13,15 @@ use hustings::record::HardState;
 use hustings::storage::file::{FileStorage, slot};
 use hustings::storage::memory::VolatileStorage;
 use hustings::storage::{Storage, StorageError, contract};
-use hustings::types::{ClusterId, DiskId, GroupId, NodeId, Term};
+use hustings::types::{ClusterId, GroupId};
 use tempfile::TempDir;
 
+use crate::support::bench::node;
+use crate::support::data_dir::{file_in, load, main_group, open, state, try_open};
 use crate::support::process;
 
 fn cluster(name: &str) -> ClusterId {
     ClusterId::new(name).expect("a name")
-}
-
-fn node(name: &str) -> NodeId {
-    NodeId::new(name).expect("a name")
-}
-
-fn try_open(dir: &Path) -> Result<FileStorage, StorageError> {
-    FileStorage::open(dir, &cluster("contract"), &node("a"))
-}
-
-fn open(dir: &Path) -> FileStorage {
-    try_open(dir).expect("the directory is free and sound")
-}
-
-fn state(term: u64) -> HardState {
-    let empty = HardState::new(DiskId(7), Duration::from_millis(150));
-    HardState { term: Term(term), voted_for: Some(node("b")), ..empty }
-}
-
-fn main_group() -> GroupId {
-    GroupId::default()
-}
-
-fn load(dir: &Path) -> Result<Option<HardState>, StorageError> {
-    open(dir).load(&main_group())
-}
-
-fn file_in(dir: &Path) -> PathBuf {
-    dir.join("group-main.state")
 }
 
 /// A directory in which terms 7 and 8 were saved, both slots being copies of the latter.
@@ -170,7 +143,7 @@ fn corruption_of_one_slot_is_survived_and_of_both_is_refused() {
     let dir = settled();
     let sound = fs::read(file_in(dir.path())).expect("the file");
     assert_eq!(sound.len(), 2 * slot::SLOT_LEN, "it has its full size from the start");
-    let owner = slot::Owner { cluster: cluster("contract"), group: main_group(), node: node("a") };
+    let owner = slot::Owner { cluster: cluster("test"), group: main_group(), node: node("a") };
     let frame_len = slot::encode(&owner, 2, &state(8)).len();
     for at in (0..frame_len).flat_map(|at| [at, slot::SLOT_LEN + at]) {
         let mut rotten = sound.clone();
@@ -228,7 +201,7 @@ fn save_writes_one_slot_and_settle_writes_the_other() {
 fn files_of_other_members_and_newer_releases_are_refused_and_unchanged() {
     let dir = settled();
     let before = fs::read(file_in(dir.path())).expect("the file");
-    for (in_cluster, as_node) in [("another", "a"), ("contract", "b")] {
+    for (in_cluster, as_node) in [("another", "a"), ("test", "b")] {
         let mut storage = FileStorage::open(dir.path(), &cluster(in_cluster), &node(as_node))
             .expect("it is free");
         let error = storage.load(&main_group()).expect_err("it is not ours");
@@ -240,10 +213,7 @@ fn files_of_other_members_and_newer_releases_are_refused_and_unchanged() {
     let error = open(dir.path())
         .load(&GroupId::new("other").expect("a name"))
         .expect_err("it belongs to main");
-    assert!(
-        error.to_string().contains("belongs to contract/main/a, not to contract/other/a"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("belongs to test/main/a, not to test/other/a"), "{error}");
 
     let mut newer = before.clone();
     newer[slot::SLOT_LEN + 16] = 9;

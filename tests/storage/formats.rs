@@ -8,8 +8,10 @@ use hustings::observer::journal::{self, Line};
 use hustings::record::{HardState, Member, Record, RecordId};
 use hustings::storage::Storage;
 use hustings::storage::file::FileStorage;
-use hustings::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Term};
+use hustings::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, Term};
 use serde_json::Value;
+
+use crate::support::bench::node;
 
 const JOURNALS: [(&str, u64); 3] =
     [("journal-v1", 1), ("journal-v2", 2), ("journal-v2-reports", 2)];
@@ -119,10 +121,6 @@ fn journals(format: &str) -> [PathBuf; 3] {
 
 fn group(number: u64) -> GroupId {
     GroupId::new(format!("g{number}")).expect("a name")
-}
-
-fn node(name: &str) -> NodeId {
-    NodeId::new(name).expect("a name")
 }
 
 /// The state of a fixture's group in a term. No two fields have the same value.

@@ -14,12 +14,10 @@ use hustings::observer::Observer;
 use hustings::observer::journal::{Journal, JournalError, Line, read, read_from};
 use hustings::record::RecordId;
 use hustings::types::{
-    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, Time, TraceContext,
+    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, StartId, Term, Time, TraceContext,
 };
 
-fn node(name: &str) -> NodeId {
-    NodeId::new(name).expect("a name")
-}
+use crate::support::bench::node;
 
 fn identity(name: &str, incarnation: u64) -> Arc<Identity> {
     Arc::new(Identity {

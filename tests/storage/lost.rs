@@ -9,42 +9,15 @@ use std::time::Duration;
 
 use hustings::record::{HardState, Member, Record, RecordId};
 use hustings::storage::file::recovery::{read, recover, recovered};
-use hustings::storage::file::{FileStorage, slot};
+use hustings::storage::file::slot;
 use hustings::storage::{Storage, StorageError};
-use hustings::types::{ClusterHash, ClusterId, DiskId, GroupId, NodeId, Term};
+use hustings::types::{ClusterHash, DiskId, GroupId, Term};
 use tempfile::TempDir;
 
+use crate::support::bench::node;
+use crate::support::data_dir::{file_in, load, main_group, open, state, try_open};
 use crate::support::waiting::wait_for;
 use crate::support::{log, process};
-
-fn node(name: &str) -> NodeId {
-    NodeId::new(name).expect("a name")
-}
-
-fn try_open(dir: &Path) -> Result<FileStorage, StorageError> {
-    FileStorage::open(dir, &ClusterId::new("test").expect("a name"), &node("a"))
-}
-
-fn open(dir: &Path) -> FileStorage {
-    try_open(dir).expect("the directory is free and sound")
-}
-
-fn state(term: u64) -> HardState {
-    let empty = HardState::new(DiskId(7), Duration::from_millis(150));
-    HardState { term: Term(term), voted_for: Some(node("b")), ..empty }
-}
-
-fn main_group() -> GroupId {
-    GroupId::default()
-}
-
-fn load(dir: &Path) -> Result<Option<HardState>, StorageError> {
-    open(dir).load(&main_group())
-}
-
-fn file_in(dir: &Path) -> PathBuf {
-    dir.join("group-main.state")
-}
 
 /// A directory in which a state was saved.
 fn settled() -> TempDir {

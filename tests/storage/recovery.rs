@@ -11,13 +11,11 @@ use hustings::storage::Storage;
 use hustings::storage::file::FileStorage;
 use hustings::storage::file::recovery::{Plan, read, recover, recovered};
 use hustings::storage::file::slot::{Owner, Slot};
-use hustings::types::{ClusterId, DiskId, GroupId, NodeId, Term};
+use hustings::types::{ClusterId, DiskId, GroupId, Term};
+
+use crate::support::bench::node;
 
 const MILLION: u64 = 1_000_000;
-
-fn node(name: &str) -> NodeId {
-    NodeId::new(name).expect("a name")
-}
 
 fn group(name: &str) -> GroupId {
     GroupId::new(name).expect("a name")

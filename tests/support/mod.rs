@@ -10,6 +10,7 @@ pub(crate) mod bench;
 pub(crate) mod brake;
 pub(crate) mod browser;
 pub(crate) mod cluster;
+pub(crate) mod data_dir;
 pub(crate) mod electors;
 pub(crate) mod fakes;
 pub(crate) mod log;

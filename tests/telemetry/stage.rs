@@ -10,7 +10,7 @@ use hustings::event::{
     Ballot, CallId, Counted, ElectionEvidence, Event, EventKind, Outcome, Role, RoundOutcome,
     TimeoutWait, Trigger, WriteId,
 };
-use hustings::message::{Identity, Instance, Reason, RequestId, RequestKind, Verdict};
+use hustings::message::{Identity, Instance, RequestId, RequestKind, Verdict};
 use hustings::observer::{Notice, Observer, UserCommand, UserCommandKind};
 use hustings::telemetry::Spans;
 use hustings::telemetry::registry::SPANS;
@@ -24,6 +24,7 @@ use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
 
 use super::audit::Audit;
+pub(crate) use crate::support::bench::{node, refused};
 
 /// Where 1970 lies on the clock of the stage.
 pub(crate) const WALL: u64 = 1_800_000_000;
@@ -292,10 +293,6 @@ pub(crate) fn micros(wall: SystemTime) -> u128 {
 
 pub(crate) fn anchor() -> Anchor {
     Anchor { wall: SystemTime::UNIX_EPOCH + Duration::from_secs(WALL), at: Time::ZERO }
-}
-
-pub(crate) fn node(name: &str) -> NodeId {
-    NodeId::new(name).unwrap()
 }
 
 pub(crate) fn main_group() -> GroupId {
@@ -585,8 +582,4 @@ impl Player {
             EventKind::RoundEnded { ballot, round, outcome, granted, denied, unanswered },
         );
     }
-}
-
-pub(crate) fn refused(reason: Reason) -> Verdict {
-    Verdict::Refused(reason)
 }

@@ -27,6 +27,7 @@ use hustings::types::{
 };
 
 use crate::support::authority::{Authority, Files};
+use crate::support::bench::node;
 use crate::support::electors::steady;
 use crate::support::log;
 use crate::support::ports;
@@ -35,10 +36,6 @@ use crate::support::process;
 use crate::support::waiting::{PATIENCE, patiently, until, until_told};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
-
-fn node(name: &str) -> NodeId {
-    NodeId::new(name).expect("a name")
-}
 
 /// Where the members of one cluster are.
 struct Places(Vec<(&'static str, String)>);

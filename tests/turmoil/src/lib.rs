@@ -52,4 +52,14 @@ mod tests {
     mod replicas;
     mod seeds;
     mod sockets;
+
+    fn ms(ms: u64) -> std::time::Duration {
+        std::time::Duration::from_millis(ms)
+    }
+
+    fn check(cluster: &crate::cluster::Cluster) {
+        if let Err(wrong) = cluster.history().check() {
+            panic!("{wrong}\n{}", cluster.history().lines().join("\n"));
+        }
+    }
 }

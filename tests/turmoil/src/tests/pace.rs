@@ -2,11 +2,8 @@
 
 use std::time::Duration;
 
+use super::ms;
 use crate::cluster::{Cluster, Plan};
-
-fn ms(ms: u64) -> Duration {
-    Duration::from_millis(ms)
-}
 
 /// With the default timing, whose interval is 50 ms.
 fn plan(seed: u64, round_trip: u64, fastest: Option<u64>) -> Plan {

@@ -8,11 +8,9 @@ use crate::cluster::{Cluster, Plan};
 use hustings::config::Timing;
 use hustings::observer::ConditionKind;
 
-const SEEDS: std::ops::Range<u64> = 0..1;
+use super::ms;
 
-fn ms(ms: u64) -> Duration {
-    Duration::from_millis(ms)
-}
+const SEEDS: std::ops::Range<u64> = 0..1;
 
 fn plan(seed: u64, round_trip: u64, disk_takes: u64) -> Plan {
     Plan { round_trip: ms(round_trip), disk_takes: ms(disk_takes), ..Plan::of(seed, 3) }

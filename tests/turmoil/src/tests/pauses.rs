@@ -4,11 +4,8 @@ use std::time::Duration;
 
 use hustings::config::Timing;
 
+use super::ms;
 use crate::cluster::{Cluster, Plan};
-
-fn ms(ms: u64) -> Duration {
-    Duration::from_millis(ms)
-}
 
 fn plan(seed: u64, tolerance: Duration) -> Plan {
     Plan { timing: Timing::tolerating(tolerance).expect("in range"), ..Plan::of(seed, 3) }

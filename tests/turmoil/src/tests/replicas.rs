@@ -6,6 +6,8 @@ use crate::cluster::{Cluster, Plan};
 use crate::member::{Left, REMOVE_AFTER};
 use hustings::elector::Elector;
 
+use super::check;
+
 const SEEDS: std::ops::Range<u64> = 0..1;
 /// For a pod to join: it asks, is heard, and gets its vote.
 const JOINS: Duration = Duration::from_secs(15);
@@ -31,12 +33,6 @@ fn votes(cluster: &Cluster, pods: &[usize]) -> bool {
 fn until_votes(cluster: &mut Cluster, limit: Duration, pods: &[usize]) {
     let took = cluster.until(limit, |cluster| votes(cluster, pods));
     assert!(took.is_ok(), "{pods:?}: {took:?}, {:?}", elector(cluster, pods[0]).members());
-}
-
-fn check(cluster: &Cluster) {
-    if let Err(wrong) = cluster.history().check() {
-        panic!("{wrong}\n{}", cluster.history().lines().join("\n"));
-    }
 }
 
 /// Three founders lead and work; the other pods do not run yet.

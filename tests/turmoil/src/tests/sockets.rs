@@ -9,11 +9,9 @@ use crate::network::Resolves;
 use tokio::io::AsyncWriteExt;
 use turmoil::net::TcpStream;
 
-const SEEDS: std::ops::Range<u64> = 0..4;
+use super::{check, ms};
 
-fn ms(ms: u64) -> Duration {
-    Duration::from_millis(ms)
-}
+const SEEDS: std::ops::Range<u64> = 0..4;
 
 /// The leader, and the two others.
 fn roles(cluster: &Cluster) -> (usize, usize, usize) {
@@ -28,12 +26,6 @@ fn stays(cluster: &mut Cluster, span: Duration) {
     cluster.run(span);
     assert_eq!(cluster.leader(), before, "{:#?}", cluster.views());
     check(cluster);
-}
-
-fn check(cluster: &Cluster) {
-    if let Err(wrong) = cluster.history().check() {
-        panic!("{wrong}\n{}", cluster.history().lines().join("\n"));
-    }
 }
 
 #[test]
