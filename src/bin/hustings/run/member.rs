@@ -207,13 +207,18 @@ fn exporter() -> Result<Option<Exporter>, String> {
 
 /// Waits until this node is removed from the cluster. A node that has yet to join keeps waiting.
 async fn wait_until_removed(elector: &Elector) {
-    let (health, node) = (elector.watch_health(), elector.status().await.node);
+    let (mut health, node) = (elector.watch_health(), elector.status().await.node);
     while !elector.members().iter().any(|member| member.node == node)
         || health.unready() == Some(Unready::NotAMember)
     {
         tokio::time::sleep(MEMBERSHIP_TICK).await;
     }
-    while health.unready() != Some(Unready::NotAMember) {
-        tokio::time::sleep(MEMBERSHIP_TICK).await;
+    loop {
+        match health.unready() {
+            Some(Unready::NotAMember) => return,
+            // A stall hides the other reasons, and its end sends no notification.
+            Some(Unready::Stalled) => tokio::time::sleep(MEMBERSHIP_TICK).await,
+            _ => _ = health.changed().await,
+        }
     }
 }
