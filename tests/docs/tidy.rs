@@ -12,6 +12,7 @@ const FILE_LINES_MAX: usize = 500;
 const FUNCTION_LINES_MAX: usize = 70;
 /// Exempts the next function, which is one long table, from the length limit.
 const TABLE: &str = "// tidy: a table";
+const SOURCE_DIRS: [&str; 4] = ["src", "tests", "examples", "benches"];
 /// Marks a generated file, in its first lines.
 const GENERATED: &str = "@generated";
 
@@ -112,7 +113,7 @@ fn modules_are_named_by_their_files() {
 
 #[test]
 fn library_sources_are_reached_by_ordinary_modules_only() {
-    let all = ["src", "tests", "examples", "benches"].into_iter().flat_map(sources);
+    let all = SOURCE_DIRS.into_iter().flat_map(sources);
     none(all.filter_map(|source| {
         let in_library = source.path.starts_with("src/");
         let is_wrong = |line: &String| {
@@ -586,10 +587,10 @@ fn sources(dir: &str) -> Vec<&'static Source> {
 }
 
 fn read_sources() -> Vec<Source> {
-    let read = |path: &PathBuf| {
-        Source::new(&shown(path), &std::fs::read_to_string(path).expect("a source"))
+    let read = |path: PathBuf| {
+        Source::new(&shown(&path), &std::fs::read_to_string(&path).expect("a source"))
     };
-    let all: Vec<Source> = files("src", ".rs").iter().map(read).collect();
+    let all: Vec<Source> = SOURCE_DIRS.iter().flat_map(|dir| files(dir, ".rs")).map(read).collect();
     let test_only: Vec<String> = all.iter().flat_map(test_modules).collect();
     let is_test = |path: &str| {
         let module = path.strip_suffix(".rs").unwrap_or(path);
