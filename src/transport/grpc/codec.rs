@@ -1,4 +1,5 @@
 //! The tonic codec of the gRPC services: encodes the core's messages with [`crate::wire`].
+//! Unlike the prost codec, it checks the limits of a message before it allocates.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
