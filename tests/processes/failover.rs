@@ -20,14 +20,15 @@ fn verdicts(spans: &[Seen], trace: &str) -> BTreeSet<(String, String, String)> {
     votes.map(|span| (span.service.clone(), span.name.clone(), reason(span))).collect()
 }
 
-fn assert_sound(spans: &[Seen], trace: &str) {
-    let ids: BTreeSet<&str> = spans.iter().map(|span| span.span_id.as_str()).collect();
-    for span in spans.iter().filter(|span| span.trace_id == trace) {
-        assert!(
-            span.parent_id.is_empty() || ids.contains(span.parent_id.as_str()),
-            "{} has lost its parent",
-            span.name
-        );
+fn assert_sound(collector: &Collector, trace: &str) {
+    // Each member exports its own batches, so a span can arrive before its parent.
+    let spans = wait_for("the parent of every span in the trace", || {
+        let mut spans = collector.spans();
+        spans.retain(|span| span.trace_id == trace);
+        let has_arrived = |id: &str| id.is_empty() || spans.iter().any(|span| span.span_id == id);
+        spans.iter().all(|span| has_arrived(&span.parent_id)).then_some(spans)
+    });
+    for span in &spans {
         assert!(span.start <= span.end, "{} ends before it starts", span.name);
         let mut keys = BTreeSet::new();
         for (key, _) in &span.attributes {
@@ -138,11 +139,10 @@ fn three_processes_elect_survive_a_kill_and_every_election_is_one_trace() {
     assert!(third.int("raft.term") > Some(term));
     assert_ne!(transfer.trace_id, third.trace_id);
 
-    let spans = collector.spans();
     for trace in [&second.trace_id, &third.trace_id] {
-        assert_sound(&spans, trace);
+        assert_sound(&collector, trace);
     }
-    for span in &spans {
+    for span in &collector.spans() {
         assert!(span.name.starts_with("raft."), "{} is none of the election's spans", span.name);
     }
 }
