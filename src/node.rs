@@ -164,6 +164,7 @@ impl Node {
             .min(storage.resets_at())
             .min(storage.stalls_at(self.common.config.storage_stall))
             .min(self.common.handover_deadline())
+            .min(self.common.newer_start_deadline())
     }
 }
 
@@ -262,6 +263,7 @@ impl Node {
             };
             self.enter(next);
         }
+        self.common.recheck_newer_start();
         self.bootstrap.tick(&mut self.common);
         let next = self.role.tick(&mut self.common);
         self.enter(next);

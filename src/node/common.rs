@@ -146,6 +146,8 @@ pub(super) struct NewerStartState {
     /// When a member confirmed the newer start. From then on this disk may not vote.
     pub(super) known_since: Option<Time>,
     pub(super) next_probe: Time,
+    /// When to ask again whether the newer start is running, and the member that reported it.
+    pub(super) recheck: Option<(Time, NodeId)>,
 }
 
 impl Common {

@@ -15,7 +15,7 @@
 use super::common::{Common, EarlierStart, Peer};
 use crate::event::{Alarm, Role};
 use crate::message::{Identity, NewerStart, Reply, RequestBody};
-use crate::types::{DiskId, Incarnation, NodeId};
+use crate::types::{DiskId, Incarnation, NodeId, Time};
 
 /// A node's reaction to a newer start of its disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,7 +133,25 @@ impl Common {
             return NewerStartAction::Continue;
         }
         self.newer_start.known_since = Some(self.now);
+        self.newer_start.recheck =
+            Some((self.now + self.timing.election_timeout_max, reply.from.node.clone()));
         NewerStartAction::Suspend
+    }
+
+    pub(super) fn newer_start_deadline(&self) -> Time {
+        self.newer_start.recheck.as_ref().map_or(Time::NEVER, |(at, _)| *at)
+    }
+
+    /// Probes the member that reported the newer start, while no leader is known. A leader would
+    /// report that both starts are running, but the newer start sends nothing to its own name.
+    pub(super) fn recheck_newer_start(&mut self) {
+        let Some((_, member)) = self.newer_start.recheck.take_if(|(at, _)| self.now >= *at) else {
+            return;
+        };
+        if let (None, Some(term)) = (&self.leader, self.hard.term.next()) {
+            self.send(member.clone(), term, RequestBody::PreVote { last: None });
+        }
+        self.newer_start.recheck = Some((self.now + self.timing.election_timeout_max, member));
     }
 
     /// Switches to a new disk id. This needs a leader that can admit it, and the newer start must
@@ -151,6 +169,7 @@ impl Common {
         self.hard.promise_max = longest;
         self.promises.quarantine_again(self.now, longest);
         self.newer_start.known_since = None;
+        self.newer_start.recheck = None;
         self.reset_storage_for_new_disk();
     }
 }

@@ -169,18 +169,20 @@ fn the_earlier_of_two_running_clones_stops() {
     assert_eq!((a.role(), a.node.stopped()), (Role::Stopped, Some(StopCause::DuplicateNode)));
 }
 
-/// Without a leader nobody could name a new disk: the old one keeps its id, and is of no use until
-/// there is one.
+/// Only a leader can admit a new disk id. If the clone leads, it sends this node no heartbeats.
 #[test]
-fn without_a_leader_the_disk_keeps_its_id() {
+fn without_a_leader_the_disk_keeps_its_id_and_probes_for_a_running_clone() {
     let mut a = abc().start();
     let disk = a.node.identity().disk;
     let asked = a.stand();
     a.step(Input::Reply(refusal(&a, &asked[0], told(&a, false))));
     assert!(a.role() == Role::Follower && a.node.is_amnesiac());
     let out = a.wait(ET_MAX * 20);
-    assert!(out.persist.is_none() && out.requests.is_empty());
+    assert!(out.persist.is_none() && out.requests.len() == 20, "{out:?}");
+    assert!(out.requests.iter().all(|it| it.body == RequestBody::PreVote { last: None }));
     assert_eq!(a.node.hard_state().disk, disk);
+    a.step(Input::Reply(refusal(&a, &out.requests[19], told(&a, true))));
+    assert_eq!(a.node.stopped(), Some(StopCause::DuplicateNode));
 }
 
 /// A store that forgets counts its starts by the wall clock. Set back, it only has to count on from
