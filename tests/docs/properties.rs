@@ -4,11 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-const PAGE: &str = "src/properties.md";
+use super::tidy::root;
 
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-}
+const PAGE: &str = "src/properties.md";
 
 /// The rules of the page, each with the files that its row names.
 fn defined(page: &str) -> BTreeMap<String, Vec<String>> {

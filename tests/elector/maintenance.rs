@@ -8,8 +8,10 @@ use std::time::Duration;
 use hustings::elector::{ConditionKind, DrainError};
 use hustings::event::EventKind;
 use hustings::testing::TestCluster;
-use hustings::{ElectorBuilder, NodeId, Timing, TransferError};
+use hustings::{ElectorBuilder, Timing, TransferError};
 use tokio::time::{Instant, sleep};
+
+use crate::support::bench::node as name;
 
 const A: &str = "node-0";
 const B: &str = "node-1";
@@ -109,10 +111,6 @@ impl Scenario {
         let found = conditions.iter().find(|it| it.kind == ConditionKind::LeadsWithoutWork);
         found.expect("the condition").to_string()
     }
-}
-
-fn name(node: &str) -> NodeId {
-    NodeId::new(node).expect("a name")
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,6 +11,8 @@ use hustings::node::{Input, Node, Output};
 use hustings::record::HardState;
 use hustings::types::{ClusterId, DiskId, Incarnation, NodeId, Time, TraceContext};
 
+use crate::support::bench::node as name;
+
 const HOP: Duration = Duration::from_micros(250);
 
 struct World {
@@ -21,10 +23,6 @@ struct World {
     next: u64,
     events: Vec<Event>,
     down: Vec<NodeId>,
-}
-
-fn name(text: &str) -> NodeId {
-    NodeId::new(text).expect("a name")
 }
 
 impl World {

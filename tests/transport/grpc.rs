@@ -31,16 +31,13 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
+use crate::support::bench::node as name;
 use crate::support::electors::{first_to_lead, node, steady, stop};
 use crate::support::ports;
 use crate::support::process;
 use crate::support::waiting::{PATIENCE, patiently, until, until_told};
 
 const BACKOFF_MAX: Duration = Duration::from_millis(50);
-
-fn name(name: &str) -> NodeId {
-    NodeId::new(name).expect("a name")
-}
 
 // ---- the contract
 // -------------------------------------------------------------------------------------------------
