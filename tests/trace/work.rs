@@ -223,3 +223,17 @@ fn a_contested_election_does_not_hide_the_crash_before_it() {
     let runoff = review(&history, Wanted::Term(4)).expect("a term");
     assert_eq!(findings(&runoff)[0], "split_vote", "{runoff}");
 }
+
+#[test]
+fn copied_directories_and_rotated_journals_are_not_blamed_on_the_network() {
+    for (sample, expected, text) in [
+        ("leader_copied.journal", "misconfigured n2", "copies of the data directory of n2"),
+        ("follower_copied.journal", "misconfigured n2", "Never start a copy"),
+        ("rotated_at_handover.journal", "unknown n1", "possible causes: planned"),
+        ("old_copy_restored.journal", "lost_disk", "with an old copy of its data"),
+    ] {
+        let (_, review) = whole(sample);
+        let has = |cause| findings(&review).iter().any(|it| it.contains(cause));
+        assert!(has(expected) && !has("cut") && review.to_string().contains(text), "{review}");
+    }
+}

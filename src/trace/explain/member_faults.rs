@@ -20,11 +20,17 @@ const STALLS_WITHIN: Duration = Duration::from_secs(60);
 
 impl<'h> IncidentContext<'h> {
     pub(super) fn member_faults(&self, node: &Name) -> Vec<Finding> {
+        let copy = match self.copy_finding(node) {
+            // The earlier process steps down and exits, which would read as a planned restart.
+            Some((finding, true)) => return vec![finding],
+            copy => copy.map(|(finding, _)| finding),
+        };
         let found = [
             self.handover_finding(node).or_else(|| self.received_handover_finding(node)),
             self.disk_finding(node),
             self.stall_finding(node),
             self.exit_finding(node),
+            copy,
         ];
         let mut found: Vec<Finding> = found.into_iter().flatten().collect();
         if found.is_empty() {
@@ -50,6 +56,32 @@ impl<'h> IncidentContext<'h> {
             }
             None => refusals().next().is_some(),
         }
+    }
+
+    /// Finds two processes on copies of one data directory, and whether both ran during the
+    /// incident. Afterwards, the later one matters only if it is not at the member's address.
+    fn copy_finding(&self, node: &Name) -> Option<(Finding, bool)> {
+        let processes = self.members.processes(node);
+        let begun = &processes[..processes.partition_point(|it| it.first <= self.until)];
+        let at = begun.iter().rposition(|it| it.is_outlived && it.is_duplicate && it.is_stopped)?;
+        let (earlier, later) = (&processes[at], processes.get(at + 1));
+        let later = later.filter(|later| later.first < earlier.last);
+        let since = later.map_or(earlier.last.before(2 * self.timeout), |later| later.first);
+        let both_ran = since <= self.until && self.from <= earlier.last.after(CLOCK_ERROR);
+        let is_elsewhere = later.is_some_and(|later| {
+            let alone = earlier.last..later.last.before(CLOCK_ERROR);
+            self.failures_to_reach(node).any(|it| it.cause == REFUSED && alone.contains(&it.at))
+        });
+        let text = format!(
+            "two processes ran on copies of the data directory of {node}, and one stopped at {}",
+            earlier.last.clock()
+        );
+        let mut finding = self.finding(Cause::Misconfigured, &[node], text);
+        finding.advice = format!(
+            "run {node} once, at the address that the other members have for it. Never start a copy \
+             of a data directory."
+        );
+        (both_ran || is_elsewhere).then_some((finding, both_ran))
     }
 
     fn handover_finding(&self, node: &Name) -> Option<Finding> {
@@ -120,13 +152,12 @@ impl<'h> IncidentContext<'h> {
         let led = self.before.filter(|era| era.leader == *node && era.end.is_none());
         let at = process.last.max(led.map_or(self.from, Era::led_until));
         if let Some(new) = next.filter(|next| has_ended && next.has_lost_disk) {
-            let text =
-                format!("{node} restarted at {} without its stored state", new.first.clock());
+            let text = format!("{node} restarted at {} {}", new.first.clock(), new.describe_disk());
             return Some(Finding::new(Cause::LostDisk, &[node], at, text));
         }
         if !has_ended {
             let text =
-                format!("{node} started at {} without its stored state", process.first.clock());
+                format!("{node} started at {} {}", process.first.clock(), process.describe_disk());
             let is_relevant = process.first >= self.from
                 || self.alarms().any(|(_, alarm, _)| alarm == "disk_admission_impossible");
             return (process.has_lost_disk && is_relevant)
@@ -257,9 +288,11 @@ impl<'h> IncidentContext<'h> {
             return None;
         }
         let has_left = self.is_lost_leader(node) && self.has_resigned();
+        // Nobody recorded how its leadership ended, as when the journals were rotated just then.
+        let is_unseen = !has_left && self.failures_to_reach(node).next().is_none();
         let records = match self.members.processes(node).first() {
             Some(later) if later.has_lost_disk => {
-                format!("its records begin at {}, without its stored state", later.first.clock())
+                format!("its records begin at {}, {}", later.first.clock(), later.describe_disk())
             }
             Some(later) => format!("its records begin only at {}", later.first.clock()),
             None => "there are no records from it".to_owned(),
@@ -274,6 +307,7 @@ impl<'h> IncidentContext<'h> {
             None if self.is_refusing(node) => {
                 format!("connections to {node} were refused, and {records}")
             }
+            None if is_unseen => format!("{node} stopped leading, and {records}"),
             None => format!("{node} does not answer, and {records}"),
         };
         let decides = match self.members.processes(node).first() {
@@ -285,7 +319,9 @@ impl<'h> IncidentContext<'h> {
         // A paused process still accepts connections, and a leader that stops in order resigns.
         let is_lost = self.is_lost_leader(node) && !has_left;
         let after_handover = [&HANDOVER_CAUSES[..], &[Cause::Crash, Cause::Cut]].concat();
+        let any_end = [&after_handover[..], &[Cause::Paused]].concat();
         let candidates: &[Cause] = match process {
+            None if is_unseen => &any_end,
             _ if is_lost && self.is_refusing(node) => &[Cause::Crash, Cause::Cut],
             _ if is_lost => &[Cause::Crash, Cause::Paused, Cause::Cut],
             None if has_left => &after_handover,

@@ -35,6 +35,10 @@ pub(in crate::trace) struct Process {
     pub(super) has_start: bool,
     /// Whether it runs on an empty disk, or on an older copy of its own.
     pub(super) has_lost_disk: bool,
+    /// Whether it learned of a later start of its data directory.
+    pub(super) is_outlived: bool,
+    /// Whether it learned that another process runs under its name.
+    pub(super) is_duplicate: bool,
     /// Whether any of its records came from a journal, rather than from spans.
     pub(super) is_journal: bool,
     /// The time between its signs of life; `None` if it records none.
@@ -330,6 +334,8 @@ impl Process {
             is_stopped: false,
             has_start: false,
             has_lost_disk: false,
+            is_outlived: false,
+            is_duplicate: false,
             is_journal: false,
             interval: None,
             observed: Vec::new(),
@@ -347,6 +353,11 @@ impl Process {
         self.interval.is_some_and(|interval| at.since(self.last) > interval * tenths / 10)
     }
 
+    /// Describes the disk of a process that has lost its own.
+    pub(super) fn describe_disk(&self) -> &'static str {
+        if self.is_outlived { "with an old copy of its data" } else { "without its stored state" }
+    }
+
     /// Whether a start recorded at `at` must be that of another process.
     fn began_before(&self, at: Moment) -> bool {
         self.has_start || at.since(self.first) > Duration::from_secs(1)
@@ -361,6 +372,10 @@ impl Process {
                 self.is_stopped = true;
             }
             Fact::Alarm { alarm, .. } if *alarm == "amnesiac" => self.has_lost_disk = true,
+            Fact::Alarm { alarm, about: Some(about) } if *about == self.node => {
+                self.is_outlived |= *alarm == "outlived";
+                self.is_duplicate |= *alarm == "duplicate_node";
+            }
             Fact::Alive(sign) => {
                 self.interval = Some(sign.interval);
                 self.reached.extend(sign.leader.clone());
