@@ -44,6 +44,14 @@ impl Value {
             Value::Table(_) => Err("expected one value, found a table".to_owned()),
         }
     }
+
+    /// If the value is one plain word and a comment, returns that word and the problem.
+    pub(super) fn before_comment(&self) -> Option<(&str, String)> {
+        let text = self.text().ok()?;
+        let (word, rest) = text.split_once(char::is_whitespace)?;
+        let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "/.:=,_-".contains(c));
+        (is_plain && rest.trim_start().starts_with('#')).then_some((word, unexpanded_syntax(text)?))
+    }
 }
 
 /// Quotes a user's text for an error: escaped, and cut if it is long.
@@ -59,10 +67,14 @@ pub(super) fn quoted(text: &str) -> String {
 pub(super) fn unexpanded_syntax(text: &str) -> Option<String> {
     let is_variable =
         |rest: &str| rest.starts_with(|c: char| c.is_alphabetic() || "_{(".contains(c));
+    let is_specifier =
+        |part: &str| matches!(part.as_bytes(), [.., b'%', c] if c.is_ascii_alphabetic());
     let problem = if text.split_whitespace().any(|word| word.starts_with('#')) {
         "contains a comment, which belongs on a line of its own"
     } else if text.split('$').skip(1).any(is_variable) || text.contains("{{") {
         "contains a variable that was not expanded"
+    } else if text.split(['/', '.']).any(is_specifier) {
+        "contains a systemd specifier that was not expanded"
     } else {
         return None;
     };
