@@ -231,6 +231,7 @@ fn copied_directories_and_rotated_journals_are_not_blamed_on_the_network() {
         ("follower_copied.journal", "misconfigured n2", "Never start a copy"),
         ("rotated_at_handover.journal", "unknown n1", "possible causes: planned"),
         ("old_copy_restored.journal", "lost_disk", "with an old copy of its data"),
+        ("old_copy_restored.journal", "lost_disk", "from a backup or snapshot"),
     ] {
         let (_, review) = whole(sample);
         let has = |cause| findings(&review).iter().any(|it| it.contains(cause));

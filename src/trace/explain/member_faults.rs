@@ -8,7 +8,7 @@ use super::cause::{Cause, Finding, HANDOVER_CAUSES};
 use super::context::IncidentContext;
 use super::eras::Era;
 use super::members::{CLOCK_ERROR, Process, REFUSED};
-use super::moment::spoken;
+use super::moment::{Moment, spoken};
 use super::work_causes::failed;
 use super::{Fact, Name, plain};
 
@@ -153,7 +153,7 @@ impl<'h> IncidentContext<'h> {
         let at = process.last.max(led.map_or(self.from, Era::led_until));
         if let Some(new) = next.filter(|next| has_ended && next.has_lost_disk) {
             let text = format!("{node} restarted at {} {}", new.first.clock(), new.describe_disk());
-            return Some(Finding::new(Cause::LostDisk, &[node], at, text));
+            return Some(lost_disk(node, new, at, text));
         }
         if !has_ended {
             let text =
@@ -161,7 +161,7 @@ impl<'h> IncidentContext<'h> {
             let is_relevant = process.first >= self.from
                 || self.alarms().any(|(_, alarm, _)| alarm == "disk_admission_impossible");
             return (process.has_lost_disk && is_relevant)
-                .then(|| Finding::new(Cause::LostDisk, &[node], process.first, text));
+                .then(|| lost_disk(node, process, process.first, text));
         }
         let back = next.map(|next| format!(", and restarted at {}", next.first.clock()));
         let back = back.unwrap_or_default();
@@ -358,6 +358,17 @@ impl<'h> IncidentContext<'h> {
             raised.into_iter().map(|(code, about)| (event.node(), &**code, about))
         })
     }
+}
+
+fn lost_disk(node: &Name, process: &Process, at: Moment, text: String) -> Finding {
+    let mut finding = Finding::new(Cause::LostDisk, &[node], at, text);
+    if process.is_outlived {
+        finding.advice = format!(
+            "do not restore the data directory of {node} from a backup or snapshot: a copy lacks \
+             the later votes."
+        );
+    }
+    finding
 }
 
 fn describe_handover(reason: &str) -> String {
