@@ -1,7 +1,7 @@
 //! Turns settings into calls of the builder.
 
 use super::check::{Member, STATEFULSET_PORT};
-use super::value::{Field, Value, unexpanded_syntax};
+use super::value::{Field, Value, unexpanded_specifier, unexpanded_syntax};
 use super::{Key, Settings, SettingsError};
 use crate::elector::{Elector, ElectorBuilder, OnStall};
 use crate::observer::journal::IN_DATA_DIR_BYTES_MAX;
@@ -52,12 +52,13 @@ impl Settings {
         Ok(builder)
     }
 
-    /// The keys whose valid values contain a comment or a variable.
+    /// The keys whose valid values contain a comment, a variable or a specifier.
     fn keys_with_unexpanded_syntax(&self) -> impl Iterator<Item = (&'static str, String)> {
         Key::all().iter().filter_map(|key| {
             let value = (key.write)(self)?;
             let items = value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice);
-            Some((key.name, items.iter().find_map(|item| unexpanded_syntax(item.as_str()?))?))
+            let problem = |text| unexpanded_syntax(text).or_else(|| unexpanded_specifier(text));
+            Some((key.name, items.iter().find_map(|item| problem(item.as_str()?))?))
         })
     }
 

@@ -67,18 +67,21 @@ pub(super) fn quoted(text: &str) -> String {
 pub(super) fn unexpanded_syntax(text: &str) -> Option<String> {
     let is_variable =
         |rest: &str| rest.starts_with(|c: char| c.is_alphabetic() || "_{(".contains(c));
-    let is_specifier =
-        |part: &str| matches!(part.as_bytes(), [.., b'%', c] if c.is_ascii_alphabetic());
     let problem = if text.split_whitespace().any(|word| word.starts_with('#')) {
         "contains a comment, which belongs on a line of its own"
     } else if text.split('$').skip(1).any(is_variable) || text.contains("{{") {
         "contains a variable that was not expanded"
-    } else if text.split(['/', '.']).any(is_specifier) {
-        "contains a systemd specifier that was not expanded"
     } else {
         return None;
     };
     Some(format!("{} {problem}", quoted(text)))
+}
+
+/// Finds a specifier such as `%S`, which systemd expands in a unit but not in an environment file.
+pub(super) fn unexpanded_specifier(text: &str) -> Option<String> {
+    text.split(['/', '.'])
+        .any(|part| matches!(part.as_bytes(), [.., b'%', c] if c.is_ascii_alphabetic()))
+        .then(|| format!("{} contains a % specifier that was not expanded", quoted(text)))
 }
 
 /// Formats a duration in the syntax of the settings: `1m30s`.

@@ -135,8 +135,6 @@ fn leftovers_of_an_environment_file_are_refused_unless_the_path_exists() {
         ("HUSTINGS_DATA", "$(STATE)/data", "not expanded"),
         ("HUSTINGS_DATA", "\"volume\" # quoted", "contains a comment"),
         ("HUSTINGS_JOURNAL", "${LOGS}.journal", "not expanded"),
-        ("HUSTINGS_DATA", "%S/planner", "systemd specifier"),
-        ("HUSTINGS_JOURNAL", "planner-%i.journal", "systemd specifier"),
         ("HUSTINGS_INSECURE", "false # keep", "of its own. Try HUSTINGS_INSECURE=false"),
         ("HUSTINGS_INSECURE", "maybe # keep", "neither true nor false"),
         ("HUSTINGS_DRAIN_LIMIT", "7s\t# one job", "of its own. Try HUSTINGS_DRAIN_LIMIT=7s"),
@@ -150,8 +148,10 @@ fn leftovers_of_an_environment_file_are_refused_unless_the_path_exists() {
     assert_eq!(std::fs::read_dir(cluster.path("")).expect("a directory").count(), 0);
 
     std::fs::create_dir(cluster.path("$OLD")).expect("a directory");
-    cluster.start("a", &["--data", "$OLD", "--advertise", "http://a:80 # web"], "work");
+    let flags = ["--data", "$OLD", "--advertise", "http://a:80 # web", "--journal", "a-%i.journal"];
+    cluster.start("a", &flags, "work");
     cluster.note("start", 0);
+    cluster.wait_for_log("a", "\"a-%i.journal\" contains a % specifier");
     cluster.wait_for_log("a", "\"$OLD\" contains a variable that was not expanded");
     cluster.wait_for_log("a", "\"http://a:80 # web\" contains a comment");
 }
