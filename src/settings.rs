@@ -213,13 +213,7 @@ impl Settings {
         source: Source,
     ) -> Result<(), SettingsError> {
         (key.read)(self, value).map_err(|problem| {
-            // The key's example could be the opposite of the value before the comment.
-            let is_valid = |text: &str| {
-                (key.read)(&mut Settings::default(), &Value::Text(text.to_owned())).is_ok()
-            };
-            let commented = value.before_comment().filter(|(text, _)| is_valid(text));
-            let (example, problem) = commented.unwrap_or((key.example, problem));
-            SettingsError::new(key.name, source.clone(), problem).suggest(example)
+            SettingsError::new(key.name, source.clone(), problem).suggest(key.example)
         })?;
         let origin = Origin { source, spelled: spelled.to_owned(), value: (key.write)(self) };
         self.origins.0.insert(key.name, origin);

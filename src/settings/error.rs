@@ -69,7 +69,12 @@ impl SettingsError {
         SettingsError::new(&name.chars().take(100).collect::<String>(), origin.clone(), text)
     }
 
-    pub(super) fn suggest(self, value: &str) -> SettingsError {
+    pub(super) fn suggest(mut self, value: &str) -> SettingsError {
+        // The text quotes the wrong value. An example could reverse what stands before its comment.
+        if matches!(self.origin, Source::Variable(_)) && self.text.contains('#') {
+            self.text += ". Remove the # and the text after it";
+            return self;
+        }
         let key = self.key.clone();
         self.advise("Try", &key, value)
     }

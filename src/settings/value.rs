@@ -44,14 +44,6 @@ impl Value {
             Value::Table(_) => Err("expected one value, found a table".to_owned()),
         }
     }
-
-    /// If the value is one plain word and a comment, returns that word and the problem.
-    pub(super) fn before_comment(&self) -> Option<(&str, String)> {
-        let text = self.text().ok()?;
-        let (word, rest) = text.split_once(char::is_whitespace)?;
-        let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "/.:=,_-".contains(c));
-        (is_plain && rest.trim_start().starts_with('#')).then_some((word, unexpanded_syntax(text)?))
-    }
 }
 
 /// Quotes a user's text for an error: escaped, and cut if it is long.

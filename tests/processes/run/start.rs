@@ -135,9 +135,10 @@ fn leftovers_of_an_environment_file_are_refused_unless_the_path_exists() {
         ("HUSTINGS_DATA", "$(STATE)/data", "not expanded"),
         ("HUSTINGS_DATA", "\"volume\" # quoted", "contains a comment"),
         ("HUSTINGS_JOURNAL", "${LOGS}.journal", "not expanded"),
-        ("HUSTINGS_INSECURE", "false # keep", "of its own. Try HUSTINGS_INSECURE=false"),
-        ("HUSTINGS_INSECURE", "maybe # keep", "neither true nor false"),
-        ("HUSTINGS_DRAIN_LIMIT", "7s\t# one job", "of its own. Try HUSTINGS_DRAIN_LIMIT=7s"),
+        ("HUSTINGS_INSECURE", "false # keep", "nor false. Remove the #"),
+        ("HUSTINGS_INSECURE", "'false'# keep", "nor false. Remove the #"),
+        ("HUSTINGS_CLUSTER", "prod # keep", "Remove the #"),
+        ("HUSTINGS_DRAIN_LIMIT", "7s\t# one job", "Remove the #"),
     ] {
         let mut member = cluster.member(Command::new(HUSTINGS), "a");
         let output = member.env(variable, value).args(["--", "true"]).output().expect("it runs");
