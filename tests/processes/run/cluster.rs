@@ -204,6 +204,10 @@ impl Cluster {
             assert!(moved.expect("it runs").success());
             self.note("start", 1);
         }
+        // A member is ready up to one heartbeat before its leader would choose it as successor.
+        wait_for("the leader to see every restart quarantine end", || {
+            !self.get(node, "/status").1["members"].to_string().contains("quarantined")
+        });
         self.settle()
     }
 
