@@ -232,9 +232,28 @@ fn copied_directories_and_rotated_journals_are_not_blamed_on_the_network() {
         ("rotated_at_handover.journal", "unknown n1", "possible causes: planned"),
         ("old_copy_restored.journal", "lost_disk", "with an old copy of its data"),
         ("old_copy_restored.journal", "lost_disk", "from a backup or snapshot"),
+        ("leader_copied_late_exit.journal", "misconfigured n1", "Do: stop every process of n1"),
+        ("leader_copied_late_exit.journal", "misconfigured n1", "Gap: no work for 2.4"),
+        ("crash_beside_copy.journal", "crash n1", "Gap: no work for up to 2.6"),
+        ("restored_follower.journal", "lost_disk n1", "DEGRADED: work is running"),
+        ("crash_after_restore.journal", "crash n2", "bring n2 back"),
     ] {
         let (_, review) = whole(sample);
         let has = |cause| findings(&review).iter().any(|it| it.contains(cause));
         assert!(has(expected) && !has("cut") && review.to_string().contains(text), "{review}");
     }
+}
+
+#[test]
+fn a_failure_that_rotation_removed_is_not_called_planned() {
+    let (_, review) = whole("rotated_at_failure.journal");
+    assert_eq!(findings(&review), ["work_failed n1 n2 n3"], "{review}");
+}
+
+/// The members were restarted 1.3 s apart, and the command wrote nothing for 9.4 s.
+#[test]
+fn restarts_that_do_not_wait_for_readiness_are_an_incident() {
+    let (_, review) = whole("hasty_restarts.journal");
+    assert!(review.advice().starts_with("wait until a restarted member is ready"), "{review}");
+    assert!(!review.brief().contains("No incident"), "{review}");
 }

@@ -243,6 +243,7 @@ impl Finding {
             }
         }
         let is_general = self.advice == self.diagnosis.advice();
+        let is_same_members = self.members == other.members;
         union(&mut self.members, other.members);
         self.members.sort();
         self.diagnosis.about.clone_from(&self.members);
@@ -251,7 +252,7 @@ impl Finding {
         union(&mut self.candidates, other.candidates);
         self.at = self.at.min(other.at);
         if is_general {
-            self.advice = self.diagnosis.advice();
+            self.advice = if is_same_members { other.advice } else { self.diagnosis.advice() };
         }
     }
 

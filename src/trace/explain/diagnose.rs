@@ -42,7 +42,34 @@ impl IncidentContext<'_> {
                 (take(&mut found, |_| true).unwrap_or_else(|| self.unexplained()), None)
             }
         };
-        Findings { cause, trigger, others: found }
+        Findings { cause: self.with_early_restart(cause), trigger, others: found }
+    }
+
+    /// Adds to a long planned outage that a member stopped while another could not vote yet.
+    fn with_early_restart(&self, finding: Finding) -> Finding {
+        let from = self.incident.from;
+        let is_long = self.after.is_some() && self.until.since(from) > self.timeout / 2;
+        if finding.cause() != Cause::Planned || !self.is_change() || !is_long {
+            return finding;
+        }
+        let during = from..self.until;
+        let mut stops =
+            self.history.processes().filter(|it| it.is_stopped && during.contains(&it.last));
+        let early = stops.find_map(|stop| {
+            let others = self.voters().iter().filter(|node| **node != stop.node);
+            let new =
+                others.filter_map(|node| self.members.process(node, stop.last)).find(|it| {
+                    let runs_on = it.last > stop.last.after(self.timeout / 2);
+                    it.has_start
+                        && it.incarnation > 1
+                        && runs_on
+                        && stop.last.since(it.first) < self.timeout
+                })?;
+            Some(format!("{} stopped before {} was ready again", stop.node, new.node))
+        });
+        let Some(text) = early else { return finding };
+        let advice = "wait until a restarted member is ready before you stop the next.".to_owned();
+        Finding { advice, ..finding.and(text) }
     }
 
     fn faults(&self) -> Vec<Finding> {

@@ -49,6 +49,8 @@ pub struct Era {
     lasted: Option<Duration>,
     /// Whether its election is in the records.
     pub(super) has_beginning: bool,
+    /// Whether the leader's own records have it.
+    has_own_beginning: bool,
     /// The time and cause of its guard's revocation: `transferring`.
     pub(super) revoked: Option<(Moment, Name)>,
     /// The time and cause of dropping its work, and the drain limit.
@@ -82,6 +84,7 @@ impl Era {
             may_work_until: since,
             lasted: None,
             has_beginning: false,
+            has_own_beginning: false,
             revoked: None,
             dropped: None,
             transfer: None,
@@ -126,7 +129,7 @@ impl Era {
 
     /// Whether it handed over because its work failed, but the failed run is not in the records.
     pub(super) fn hides_failure(&self) -> bool {
-        self.handover.as_deref() == Some("failure") && !self.has_beginning && !self.has_failed()
+        self.handover.as_deref() == Some("failure") && !self.has_own_beginning && !self.has_failed()
     }
 
     /// Whether its end was no fault, by the leader's records or by the reason that it sent.
@@ -260,7 +263,7 @@ pub(super) fn reconstruct(events: &[Event], members: &Members) -> Vec<Era> {
     let mut successor = None;
     for builder in builders.by_term.into_values().rev() {
         let mut era = builder.finish(!eras.is_empty(), successor, end, members);
-        era.has_beginning |= builders.voted.contains(&era.term);
+        era.has_beginning = era.has_own_beginning || builders.voted.contains(&era.term);
         let next = eras.last().and_then(|next| next.exclusive);
         era.may_work_until = era.may_work_until.min(next.unwrap_or(end));
         successor = era.is_established().then_some(era.since).or(successor);
@@ -273,7 +276,7 @@ pub(super) fn reconstruct(events: &[Event], members: &Members) -> Vec<Era> {
 impl<'h> EraBuilders<'h> {
     fn apply(&mut self, event: &'h Event) {
         let (me, at, fact) = (event.node(), event.at, &event.record.fact);
-        let process = self.members.process(me, at).map_or(at, |process| process.first);
+        let process = self.members.process_of(event).map_or(at, |process| process.first);
         let leader = match fact {
             Fact::LeaderLost { leader, term, contact_age, cause } if leader != me => {
                 self.present.remove(me);
@@ -416,7 +419,9 @@ impl EraBuilder<'_> {
         let era = &mut self.era;
         era.runs.apply(era.since, at, fact);
         match fact {
-            Fact::Elected { .. } => (era.since, era.is_told, era.has_beginning) = (at, true, true),
+            Fact::Elected { .. } => {
+                (era.since, era.is_told, era.has_own_beginning) = (at, true, true)
+            }
             Fact::Established { .. } => era.established = era.established.or(Some(at)),
             Fact::Exclusive { .. } => era.exclusive = era.exclusive.or(Some(at)),
             Fact::CollectiveState { status: Some(status), .. } => era.runs.apply_status(at, status),

@@ -164,34 +164,36 @@ fn reported<'h>(
     era: Option<&'h Era>,
     gone: &BTreeSet<&Name>,
 ) -> (BTreeMap<Name, Vec<Name>>, BTreeSet<&'h Name>) {
-    let (mut signs, mut ended, mut in_contact) =
-        (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+    let (mut signs, mut in_contact) = (BTreeMap::new(), BTreeSet::new());
     for event in recent {
         match &event.record.fact {
-            Fact::Alive(sign) => drop(signs.insert(event.node(), (event.at, sign))),
+            Fact::Alive(sign) => {
+                signs.insert(event.node(), (event.at, sign, BTreeSet::from_iter(&sign.conditions)));
+            }
             // The first signs of life come a second after an election.
             Fact::LeaderKnown { leader }
                 if era.is_some_and(|era| event.record.term == Some(era.term)) =>
             {
                 in_contact.extend([event.node(), leader]);
             }
-            Fact::Condition { condition, holds: false, .. } => {
-                ended.insert((event.node(), condition), event.at);
+            Fact::Condition { condition, holds, .. } => {
+                let Some((_, _, codes)) = signs.get_mut(event.node()) else { continue };
+                if !holds {
+                    codes.remove(condition);
+                } else if FAULTS.contains(&&**condition) {
+                    codes.insert(condition);
+                }
             }
             _ => {}
         }
     }
     let mut conditions = BTreeMap::<Name, Vec<Name>>::new();
-    for (node, (when, sign)) in signs {
+    for (node, (when, sign, codes)) in signs {
         if era.is_some_and(|era| era.since > when || gone.contains(node)) {
             continue;
         }
         // A member measures long round trips also on a link that has just healed.
-        let holds = |code: &&Name| {
-            ended.get(&(node, *code)).is_none_or(|ended| *ended < when)
-                && (era.is_none() || **code != "too_far")
-        };
-        for code in sign.conditions.iter().filter(holds) {
+        for code in codes.into_iter().filter(|code| era.is_none() || **code != "too_far") {
             conditions.entry(code.clone()).or_default().push(node.clone());
         }
         let peers = sign.peers.iter().filter(|peer| peer.in_contact == Some(true));
@@ -207,9 +209,12 @@ impl Health {
         }
         let conditions: Vec<&Name> =
             self.conditions.keys().filter(|code| !OF_WORK.contains(&&***code)).collect();
+        let mut new_disks = self.conditions.get("disk_not_admitted").into_iter().flatten();
+        let awaits_admission = new_disks.any(|node| !self.missing.contains(node));
         Some(match (self.silent_for, self.status) {
             _ if self.conditions.contains_key("disk_admission_impossible") => return None,
             (_, Status::Degraded) if !self.missing.is_empty() => format!("bring {} back: until then the group tolerates fewer failures.", list(&self.missing)),
+            (_, Status::Leaderless) if !self.missing.is_empty() && awaits_admission => format!("bring {} back: a disk has no vote until a leader admits it.", list(&self.missing)),
             (_, Status::Leaderless) => return None,
             (Some(_), _) => "run `hustings status`: if this evidence is current, every member is down or has stopped recording.".to_owned(),
             (_, Status::Unknown) => "run `hustings status`: the evidence does not show whether all members run.".to_owned(),

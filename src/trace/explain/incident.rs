@@ -46,11 +46,15 @@ pub enum IncidentKind {
 impl Incident {
     /// Ranks significance, from 0 for a cold start and 1 for a planned change to 4 for an outage.
     pub(super) fn weight(&self, history: &History) -> u8 {
-        let era = |at: &usize| &history.eras()[*at];
+        let is_planned = |era: &Era| {
+            // A leader also steps down cleanly when a copy of its data directory has started.
+            let process = history.members.process(&era.leader, era.since);
+            era.ended_as_planned() && !process.is_some_and(|it| it.is_outlived && it.is_duplicate)
+        };
         match &self.kind {
             IncidentKind::Change { after: None, .. } if !history.is_stopped() => 4,
             IncidentKind::Change { .. } if self.is_start(history) => 0,
-            IncidentKind::Change { before: Some(at), .. } if era(at).ended_as_planned() => 1,
+            IncidentKind::Change { before: Some(at), .. } if is_planned(&history.eras()[*at]) => 1,
             IncidentKind::Change { .. } if self.is_runoff(history) => 1,
             IncidentKind::Change { .. } | IncidentKind::Apart(_) => 3,
             IncidentKind::Member(node) => match history.members.process_at(node, self.from) {

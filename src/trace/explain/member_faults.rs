@@ -78,8 +78,8 @@ impl<'h> IncidentContext<'h> {
         );
         let mut finding = self.finding(Cause::Misconfigured, &[node], text);
         finding.advice = format!(
-            "run {node} once, at the address that the other members have for it. Never start a copy \
-             of a data directory."
+            "stop every process of {node}, and start one at the address that the other members \
+             have for it. Never start a copy of a data directory."
         );
         (both_ran || is_elsewhere).then_some((finding, both_ran))
     }

@@ -257,6 +257,13 @@ impl Members {
         self.process_at(node, at).0
     }
 
+    /// Returns the process that recorded `event`. Two overlap if a data directory was copied.
+    pub(super) fn process_of(&self, event: &Event) -> Option<&Process> {
+        let (who, at) = (&event.record.who, event.at);
+        let is_author = |it: &&Process| at <= it.last && it.incarnation == who.incarnation;
+        self.former(&who.node, at).filter(is_author).or_else(|| self.process(&who.node, at))
+    }
+
     /// Returns the process before the one that ran at `at`.
     pub(super) fn former(&self, node: &Name, at: Moment) -> Option<&Process> {
         let processes = self.processes(node);
