@@ -140,7 +140,8 @@ fn leftovers_of_an_environment_file_are_refused_unless_the_path_exists() {
         ("HUSTINGS_CLUSTER", "prod # keep", "Remove the #"),
         ("HUSTINGS_DRAIN_LIMIT", "7s\t# one job", "Remove the #"),
     ] {
-        let mut member = cluster.member(Command::new(HUSTINGS), "a");
+        let mut member = Command::new(HUSTINGS);
+        member.current_dir(cluster.path("")).args(["run", "--single"]);
         let output = member.env(variable, value).args(["--", "true"]).output().expect("it runs");
         let said = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(2));
