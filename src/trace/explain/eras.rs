@@ -420,7 +420,7 @@ impl EraBuilder<'_> {
         era.runs.apply(era.since, at, fact);
         match fact {
             Fact::Elected { .. } => {
-                (era.since, era.is_told, era.has_own_beginning) = (at, true, true)
+                (era.since, era.is_told, era.has_own_beginning) = (at, true, true);
             }
             Fact::Established { .. } => era.established = era.established.or(Some(at)),
             Fact::Exclusive { .. } => era.exclusive = era.exclusive.or(Some(at)),
