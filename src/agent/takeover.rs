@@ -16,7 +16,7 @@ impl Task {
     /// | before the former leader was lost | yes | the time without a leader |
     /// | while there was no leader | no | from the announcement |
     /// | after this leadership's work began, or before the group's first leader | no | no |
-    /// | before all members restarted | yes | no: the time is unknown |
+    /// | before its work began, if this member has heard no leader since it restarted | yes | no: the time is unknown |
     /// | at an unknown time | if there was a former leader | no, and a warning says so once |
     ///
     /// A task is announced when `Task::announce` creates it, and serde preserves that time. After

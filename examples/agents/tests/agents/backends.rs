@@ -31,7 +31,7 @@ fn read(answer: &[u8]) -> Vec<Act> {
 /// A request that another leader went on with, and of which nothing is missing.
 fn is_whole_and_resumed(request: &Request) -> bool {
     let has = |kind| request.acts.iter().any(|act| act.kind == kind);
-    request.resumed > 0 && has(Kind::Announced) && has(Kind::Reported)
+    request.resumed > 0 && has(Kind::Announced) && has(Kind::Worked) && has(Kind::Reported)
 }
 
 /// One trace has what two leaders had done, and who waited; and it leads back to their elections.
@@ -133,9 +133,10 @@ fn the_collector_keeps_every_request_that_met_a_change_of_leader() {
         let kept = requests(&acts);
         kept.iter().any(is_whole_and_resumed).then_some(kept)
     });
-    let met = |request: &&Request| {
-        request.acts.iter().any(|act| act.kind == Kind::Waited || act.error.is_some())
-    };
+    // A killed leader that restarts and wins again resumes its tasks without recording a wait.
+    let matches_policy =
+        |act: &Act| matches!(act.kind, Kind::Resumed | Kind::Waited) || act.error.is_some();
+    let met = |request: &&Request| request.acts.iter().any(matches_policy);
     // The collector keeps whole traces, and a batch of tasks shares one.
     let traces: BTreeSet<u128> = kept.iter().filter(met).map(|request| request.trace).collect();
     let others = kept.iter().filter(|request| !traces.contains(&request.trace));
