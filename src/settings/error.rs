@@ -57,6 +57,9 @@ impl SettingsError {
 
     pub(super) fn unknown(name: &str, origin: &Source) -> SettingsError {
         let text = match Key::nearest(name) {
+            Some(key) if is_boolean(key.example) => {
+                format!("unknown setting; did you mean {}?", origin.name_of(key))
+            }
             Some(key) => {
                 let (name, example) = (origin.name_of(key), origin.setting(key, key.example));
                 format!("unknown setting; did you mean {name}? For example: {example}")
@@ -73,6 +76,10 @@ impl SettingsError {
         // The text quotes the wrong value. An example could reverse what stands before its comment.
         if matches!(self.origin, Source::Variable(_)) && self.text.contains('#') {
             self.text += ". Remove the # and the text after it";
+            return self;
+        }
+        if is_boolean(value) {
+            self.text += ". Set it to true or false";
             return self;
         }
         let key = self.key.clone();
@@ -123,6 +130,11 @@ impl Source {
             _ => in_file,
         }
     }
+}
+
+/// A mistyped boolean setting gets no example, which could be the opposite of what the user meant.
+fn is_boolean(example: &str) -> bool {
+    example == "true"
 }
 
 /// Escapes control characters, which a terminal would obey.

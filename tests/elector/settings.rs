@@ -157,6 +157,23 @@ fn a_wrong_document_names_the_key_and_a_remedy() {
 }
 
 #[test]
+fn the_error_for_a_mistyped_boolean_does_not_suggest_turning_it_on() {
+    for (name, value, ending) in [
+        ("insecure", "flase", "Set it to true or false"),
+        ("volatile", "n", "Set it to true or false"),
+        ("trust_connection_refused", "never", "Set it to true or false"),
+        ("insecur", "false", "?"),
+    ] {
+        let variable = [(format!("HUSTINGS_{}", name.to_uppercase()), value)];
+        let said = Settings::default().with_variables(variable).expect_err(name).to_string();
+        assert!(said.ends_with(ending), "{said}");
+        let document = serde_json::from_value::<Settings>(json!({name: value}));
+        let said = document.expect_err(name).to_string();
+        assert!(said.ends_with(ending), "{said}");
+    }
+}
+
+#[test]
 fn variables_tolerate_quotes_whitespace_and_unrelated_names() {
     let clean = from_variables("ID=a;HEARTBEAT=1s;JOIN=true;PEERS=b=b:1,c=c:1");
     let untidy = "ID=\"a\"\r;HEARTBEAT= '1s' ;JOIN=TRUE\r;PEERS=b=b:1, c=c:1,;TLS=;DATA=\"\"";
@@ -212,7 +229,7 @@ fn a_wrong_setting_names_its_key_its_source_and_a_value_that_works() {
         ("VOLATILE=true", "VOLATILE", "contradicts data"),
         ("OPERATORS=admin", "OPERATORS", "needs tls"),
         ("TLS=missing", "TLS", "HUSTINGS_"),
-        ("WITNESS=maybe", "WITNESS", "Try"),
+        ("WITNESS=maybe", "WITNESS", "Set it to true or false"),
         ("START_WHEN=now", "START_WHEN", "Try"),
         ("FENCE_FLOOR=9999999999", "FENCE_FLOOR", "Try"),
         ("JOURNAL=missing/journal", "JOURNAL", "cannot use the directory"),
