@@ -56,20 +56,22 @@ impl IncidentContext<'_> {
         let mut stops =
             self.history.processes().filter(|it| it.is_stopped && during.contains(&it.last));
         let early = stops.find_map(|stop| {
-            let others = self.voters().iter().filter(|node| **node != stop.node);
-            let new =
-                others.filter_map(|node| self.members.process(node, stop.last)).find(|it| {
-                    let runs_on = it.last > stop.last.after(self.timeout / 2);
-                    it.has_start
-                        && it.incarnation > 1
-                        && runs_on
-                        && stop.last.since(it.first) < self.timeout
-                })?;
-            Some(format!("{} stopped before {} was ready again", stop.node, new.node))
+            let mut others = self.voters().iter().filter(|node| **node != stop.node);
+            let unready = others.find(|node| self.has_just_restarted(node, stop.last))?;
+            Some(format!("{} stopped before {unready} was ready again", stop.node))
         });
         let Some(text) = early else { return finding };
         let advice = "wait until a restarted member is ready before you stop the next.".to_owned();
         Finding { advice, ..finding.and(text) }
+    }
+
+    /// Whether `node` restarted within an election timeout before `at`, and did not stop then too.
+    fn has_just_restarted(&self, node: &Name, at: Moment) -> bool {
+        self.members.process(node, at).is_some_and(|process| {
+            let is_restart = process.has_start && process.incarnation > 1;
+            let keeps_running = process.last > at.after(self.timeout / 2);
+            is_restart && keeps_running && at.since(process.first) < self.timeout
+        })
     }
 
     fn faults(&self) -> Vec<Finding> {
