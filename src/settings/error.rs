@@ -58,7 +58,8 @@ impl SettingsError {
     pub(super) fn unknown(name: &str, origin: &Source) -> SettingsError {
         let text = match Key::nearest(name) {
             Some(key) if is_boolean(key.example) => {
-                format!("unknown setting; did you mean {}?", origin.name_of(key))
+                let (name, meaning) = (origin.name_of(key), key.meaning);
+                format!("unknown setting; did you mean {name}? If true, it means: {meaning}")
             }
             Some(key) => {
                 let (name, example) = (origin.name_of(key), origin.setting(key, key.example));

@@ -104,6 +104,7 @@ const GUESSES: &[(&str, &[&str])] = &[
     ("data", &["dir", "directory", "path", "storage", "state_dir"]),
     ("expect_members", &["size", "cluster_size", "replicas", "bootstrap_expect"]),
     ("single", &["standalone"]),
+    ("tls", &["secure"]),
     ("journal_bytes_max", &["no_journal", "journal_size"]),
     ("stop_signal", &["kill_signal", "stopsignal"]),
     ("stop_target", &["kill_mode", "stopasgroup"]),

@@ -128,6 +128,7 @@ fn a_wrong_document_names_the_key_and_a_remedy() {
     for (document, words) in [
         (r#"{"peer": []}"#, "peer: unknown setting; did you mean peers?"),
         (r#"{"members": []}"#, "did you mean peers?"),
+        (r#"{"secure": true}"#, "did you mean tls?"),
         (r#"{"hartbeat": "1s"}"#, "did you mean heartbeat?"),
         (r#"{"listen_address": ""}"#, "did you mean listen?"),
         (r#"{"promise": "1s"}"#, "did you mean timing.promise?"),
@@ -162,7 +163,8 @@ fn the_error_for_a_mistyped_boolean_does_not_suggest_turning_it_on() {
         ("insecure", "flase", "Set it to true or false"),
         ("volatile", "n", "Set it to true or false"),
         ("trust_connection_refused", "never", "Set it to true or false"),
-        ("insecur", "false", "?"),
+        ("insecur", "false", "anyone who reaches the port can vote"),
+        ("nonvolatile", "true", "a restart forgets them"),
     ] {
         let variable = [(format!("HUSTINGS_{}", name.to_uppercase()), value)];
         let said = Settings::default().with_variables(variable).expect_err(name).to_string();
