@@ -250,6 +250,14 @@ fn a_failure_that_rotation_removed_is_not_called_planned() {
     assert_eq!(findings(&review), ["work_failed n1 n2 n3"], "{review}");
 }
 
+/// The command had failed nine times, and journals of 8 KiB kept only the last election.
+#[test]
+fn a_crash_loop_that_rotation_removed_is_still_reported() {
+    let brief = whole("rotated_in_crash_loop.journal").1.brief();
+    assert!(brief.contains("n1 reported that the work keeps failing"), "{brief}");
+    assert!(brief.contains("possible causes: planned, work failed"), "{brief}");
+}
+
 /// The members were restarted 1.3 s apart, and the command wrote nothing for 9.4 s.
 #[test]
 fn restarts_that_do_not_wait_for_readiness_are_an_incident() {

@@ -180,11 +180,24 @@ impl IncidentContext<'_> {
                 ..finding.one_of(&HANDOVER_CAUSES, "to find out, read its log")
             };
         }
-        let text = "no member recorded a fault in the time that the evidence covers".to_owned();
-        let candidates =
-            [Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::ColdStart];
-        let decides = "to find out, add the journals of all members, from a few seconds earlier";
-        self.finding(Cause::Unknown, &[], text).one_of(&candidates, decides)
+        let text = "no record shows why the group had no leader".to_owned();
+        let others = [Cause::Crash, Cause::Paused, Cause::Cut, Cause::ColdStart];
+        let decides = "to find out, add the journals of all members from a few seconds earlier, or \
+                       read their logs if the journals have rotated";
+        self.finding(Cause::Unknown, &[], text)
+            .and(self.failing_work_report())
+            .one_of(&[&HANDOVER_CAUSES[..], &others].concat(), decides)
+    }
+
+    /// Describes the first status report with `work_failing`, up to one interval after the incident.
+    fn failing_work_report(&self) -> Option<String> {
+        let (events, end) = (&self.history.events, self.until.after(self.members.interval()?));
+        let later = &events[events.partition_point(|event| event.at < self.from)..];
+        later.iter().take_while(|event| event.at <= end).find_map(|event| {
+            let Fact::Alive(sign) = &event.record.fact else { return None };
+            let is_failing = sign.conditions.iter().any(|code| *code == "work_failing");
+            is_failing.then(|| format!("{} reported that the work keeps failing", event.node()))
+        })
     }
 
     /// Finds a loss of quorum during which at least one voter ran.

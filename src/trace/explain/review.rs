@@ -61,7 +61,7 @@ pub struct Review {
 pub fn explain(history: &History, wanted: Wanted) -> Result<Explanation, String> {
     review(history, wanted)?.explanation.ok_or_else(|| {
         let History { cluster, group, .. } = history;
-        format!("{cluster}/{group}: no election and no member fault in the evidence")
+        format!("{cluster}/{group}: no election or member fault begins in the evidence")
     })
 }
 
@@ -358,7 +358,7 @@ impl Review {
             actions.extend(self.state.work.advice());
         }
         if actions.is_empty() && self.state.status != Status::Healthy {
-            actions.push("run `hustings status`, and start the members that are down.".to_owned());
+            actions.push("check `hustings status`. If a member is down, start it.".to_owned());
         }
         if actions.is_empty() {
             actions.extend(self.missing_evidence.clone());
@@ -391,7 +391,9 @@ impl Review {
             format!("{cluster}/{group} at the end of the evidence, {} UTC\n{state}\n", state.at);
         let Some(explanation) = &self.explanation else {
             let advice = self.advice();
-            return format!("{head}No election and no member fault in the evidence.\nDo: {advice}");
+            return format!(
+                "{head}No election or member fault begins in the evidence.\nDo: {advice}"
+            );
         };
         let is_routine = self.causes.iter().chain(&self.also).all(Finding::is_routine)
             && self.dropped.is_empty();
