@@ -196,17 +196,23 @@ async fn apply_to_all(all: &[Elector], change: Change<'_>) -> Result<String, Str
     outcome.unwrap_or(Ok(String::new())).map(|done| done + &suffix).map_err(|error| error + &suffix)
 }
 
-/// Applies a change to one group, and retries while a new leader is not yet exclusive.
+/// Applies a change to one group. Retries while a new leader is not yet exclusive, or may still get
+/// its first replies from the voters that a removal needs.
 async fn apply(elector: &Elector, change: Change<'_>) -> Result<Applied, MembershipError> {
     let clock = &elector.shared.clock;
     let until = clock.now() + EXCLUSIVE_WAIT;
     loop {
         let done = try_apply(elector, change).await;
-        let is_early = matches!(
-            done,
-            Err(MembershipError::NotLeader { .. }
-                | MembershipError::Refused(MembershipRefused::NotExclusive))
-        );
+        let is_early = match done {
+            Err(
+                MembershipError::NotLeader { .. }
+                | MembershipError::Refused(MembershipRefused::NotExclusive),
+            ) => true,
+            Err(MembershipError::Refused(MembershipRefused::WouldLoseQuorum)) => {
+                is_in_first_lease(elector).await
+            }
+            _ => false,
+        };
         if !is_early || elector.view().role != Role::Leader {
             return done;
         }
@@ -218,6 +224,12 @@ async fn apply(elector: &Elector, change: Change<'_>) -> Result<Applied, Members
         }
         clock.sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Whether this leader was elected less than one lease grant ago.
+async fn is_in_first_lease(elector: &Elector) -> bool {
+    let state = elector.collective_state().await.zip(elector.view().leader_since);
+    state.is_some_and(|(state, since)| state.at.since(since) < state.promise)
 }
 
 async fn try_apply(elector: &Elector, change: Change<'_>) -> Result<Applied, MembershipError> {
@@ -237,4 +249,40 @@ async fn try_apply(elector: &Elector, change: Change<'_>) -> Result<Applied, Mem
 fn group_names<'a>(electors: impl IntoIterator<Item = &'a Elector>) -> String {
     let names: Vec<&str> = electors.into_iter().map(|elector| elector.group().as_str()).collect();
     names.join(", ")
+}
+
+#[cfg(feature = "testing")]
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Leadership;
+    use crate::testing::TestCluster;
+
+    /// Hands over and removes the former leader, while the third member's replies take `delay`.
+    async fn remove_leader(delay: Duration) -> Result<String, String> {
+        let work = |lead: Leadership| async move {
+            lead.lost().await;
+            Ok(())
+        };
+        let builder = TestCluster::builder(3)
+            .configure(|_, builder| builder.tolerate_pauses(Duration::from_secs(2)));
+        let cluster = builder.start(work).await.expect("it starts");
+        let old = cluster.leader().await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        let others: Vec<_> = cluster.members().into_iter().filter(|node| *node != old).collect();
+        cluster.network().shape(&others[1], &others[0], |link| link.delay = delay..2 * delay);
+        let handover = Order::Transfer { to: Some(others[0].clone()) };
+        execute(&cluster.elector(&old), true, &[], handover).await.expect("it hands over");
+        let successor = cluster.elector(&others[0]);
+        let removal = execute(&successor, true, &[], Order::RemoveMember { node: old });
+        cluster.within(Duration::from_secs(3), removal).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_leader_waits_one_lease_for_the_voters_that_a_removal_needs() {
+        let slow = remove_leader(Duration::from_millis(200)).await;
+        assert!(slow.as_ref().is_ok_and(|done| done.ends_with("no longer a member")), "{slow:?}");
+        let silent = remove_leader(Duration::from_secs(60)).await;
+        assert_eq!(silent, Err(MembershipRefused::WouldLoseQuorum.to_string()));
+    }
 }
