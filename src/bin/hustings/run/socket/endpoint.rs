@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::fs::{FlockOperation, OFlags, flock};
-use tokio::net::UnixListener;
+use tokio::net::{UnixListener, UnixSocket};
 
 use crate::run::deadline::Timestamp;
 
@@ -77,10 +77,13 @@ impl Drop for Endpoint {
 }
 
 fn bind(path: &Path, mode: u32) -> io::Result<(UnixListener, u64)> {
+    const BACKLOG: u32 = 4096;
     let _ = fs::remove_file(path);
-    let listener = UnixListener::bind(path)?;
+    let socket = UnixSocket::new_stream()?;
+    socket.bind(path)?;
+    // Set the mode before listening, or the umask would decide who can connect in between.
     fs::set_permissions(path, Permissions::from_mode(mode))?;
-    Ok((listener, fs::symlink_metadata(path)?.ino()))
+    Ok((socket.listen(BACKLOG)?, fs::symlink_metadata(path)?.ino()))
 }
 
 impl LockFile {
