@@ -517,7 +517,8 @@ described_codes! {
     Unverified "unverified" "record unverified",
     /// `TimeoutNow` to a node that cannot start work, because work from an earlier term still runs.
     WorkRunning "work_running" "work running",
-    /// `TimeoutNow` to a node with a stalled write.
+    /// `TimeoutNow` to a node with a stalled write, or a pre-vote to one whose last vote is slow to
+    /// reach its disk.
     StorageStalled "storage_stalled" "storage stalled",
 }
 

@@ -13,6 +13,7 @@
 //! | the order and timing of campaigns | `succession` |
 //! | what a leader does | `leader` and the files beside it |
 //! | what must be on disk before it counts | `persistence` |
+//! | elections on slow disks | `candidate`, `slow_vote` |
 //! | message validation | `admission`, `claims` (unknown senders), `starts` (copied disks) |
 //! | bootstrap and disk admission | `bootstrap`, `disks` |
 //! | replication of the record | `log`, `leader/commit` |
@@ -40,6 +41,7 @@ mod refused;
 mod reply;
 mod request;
 mod role;
+mod slow_vote;
 mod starts;
 mod storage;
 mod succession;
@@ -255,10 +257,10 @@ impl Node {
         }
         self.common.reset_storage_if_due();
         if self.common.detect_stall() {
-            // A stalled disk can persist neither this node's vote nor its records.
             let next = match &mut self.role {
                 Role::Leader(leader) => leader.yield_if_needed(&mut self.common),
-                Role::Follower(_) => Next::Stay,
+                // A candidate may be the only member that can win. If not, the others time out.
+                Role::Follower(_) | Role::Candidate(_) => Next::Stay,
                 role => role.give_up(&mut self.common, LeadershipEnd::StorageStalled),
             };
             self.enter(next);
@@ -291,6 +293,7 @@ impl Node {
                 Next::Vote(campaign) => Role::Candidate(Candidate::new(campaign, common)),
                 Next::Lead(victory) => {
                     common.use_own_timing();
+                    common.vote_write = None;
                     Role::Leader(Box::new(Leader::new(&victory, common)))
                 }
                 Next::StepDown => return self.step_down(),

@@ -191,10 +191,13 @@ async fn serve(
     if recovered.send(states).is_err() || failed {
         return;
     }
+    // Groups with a file of their own are synced one after another.
+    let syncs = u32::try_from(configs.len().min(SEPARATE_GROUPS_MAX)).unwrap_or(1);
+    let sync_max = configs.iter().map(|config| config.storage_stall).fold(HANG_MAX, Duration::max);
     // The write of the recovery has no id, so 0 stands for it.
     let mut latest = LatestWrites {
         writes: Arc::new((0..configs.len()).map(|group| (group, WriteId(0))).collect()),
-        hang_max: configs.iter().map(|config| config.storage_stall).fold(HANG_MAX, Duration::max),
+        hang_max: sync_max.saturating_mul(syncs),
     };
     latest.check(|| storage.settle(), SETTLE, mail, clock).await;
     let mut waiting = next_job(&mut *storage, &mut queue, &latest, mail, clock).await;
@@ -291,7 +294,7 @@ const VERIFY: &str = "the periodic storage check failed";
 #[derive(Clone)]
 struct LatestWrites {
     writes: Arc<BTreeMap<usize, WriteId>>,
-    /// [`HANG_MAX`], or more where longer pauses are tolerated.
+    /// [`HANG_MAX`] for each sync, or more where longer pauses are tolerated.
     hang_max: Duration,
 }
 

@@ -185,11 +185,17 @@ impl Campaign {
 
     /// Repeats the request to voters whose call failed. After the attempt timeout it also asks
     /// those that have answered, since one of them may know a leader by now (V6).
+    ///
+    /// A repeated request keeps a voter without work from campaigning. So a candidate that has no
+    /// work either does not repeat a granted one.
     pub(super) fn ask_again(&mut self, common: &mut Common, term: Term) {
         let is_old = common.now.since(self.votes_requested) >= common.attempt_timeout();
         let mut voters = Vec::new();
         for (voter, answer) in &mut self.round.answers {
             let is_other = *voter != common.config.node;
+            if answer.is_granted() && !common.wants_to_lead.is_willing() {
+                continue;
+            }
             if answer.has_failed() {
                 *answer = Answer::Awaited;
                 voters.push(voter.clone());
@@ -202,7 +208,7 @@ impl Campaign {
         }
     }
 
-    fn ask(&self, common: &mut Common, voter: &NodeId, term: Term) {
+    pub(super) fn ask(&self, common: &mut Common, voter: &NodeId, term: Term) {
         let last = common.hard.last();
         let body = match self.round.ballot {
             Ballot::PreVote => RequestBody::PreVote { last },

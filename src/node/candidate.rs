@@ -1,24 +1,37 @@
 //! The candidate role: requests votes in a new term (paper §5.2). A voter that acknowledges a
 //! leader gives it a *lease grant* (`promise`): it elects no other for a limited time. Ids such as
 //! E3 name rules in `src/properties.md`.
+//!
+//! A vote waits for the voter's disk, so a late vote may come from a slow voter or a dead one. The
+//! candidate tells them apart with a *probe*, a pre-vote without a record, which is answered from
+//! memory. It stays in its term while the voters that answer can still make a quorum (V1).
+
+use std::time::Duration;
 
 use super::campaign::{Answer, Campaign};
 use super::common::Common;
 use super::next::{Next, Victory};
 use crate::event::{Ballot, Outcome, PersistCause, RoundOutcome};
-use crate::message::{CallError, Reply, RequestId};
+use crate::message::{CallError, Reason, Reply, RequestBody, RequestId, Verdict};
 use crate::quorum::{Tally, within};
 use crate::types::{NodeId, Time};
+
+/// The number of probes in each extension of the deadline, so that one lost probe costs no term.
+const PROBES_PER_EXTENSION: u32 = 3;
 
 #[derive(Debug)]
 pub(super) struct Candidate {
     campaign: Campaign,
-    /// The deadline of the candidacy: at most an election timeout, unless the disk is slow.
+    /// The deadline of the candidacy. It is extended while votes are being written.
     until: Time,
     /// An earlier deadline, set when the reachable voters cannot make a quorum.
     give_up_at: Time,
     /// When to repeat the requests whose calls failed.
     ask_again_at: Time,
+    /// When to probe the voters whose votes are missing.
+    probe_at: Time,
+    /// The voters that have answered a probe since the deadline was set.
+    alive: Vec<NodeId>,
 }
 
 impl Candidate {
@@ -32,6 +45,7 @@ impl Candidate {
         // E3: work can outlive this process until its lease ends, so a restart must wait that long.
         common.hard.promise_max = common.hard.promise_max.max(common.config.timing.promise_max);
         common.storage.changed(PersistCause::OwnVote);
+        common.time_vote();
         campaign.votes_requested = common.now;
         let (timing, min) = (&common.timing, common.attempt_timeout());
         let is_short = min < timing.election_timeout_min;
@@ -39,14 +53,16 @@ impl Candidate {
         let drawn = common.draw(min, max);
         Candidate {
             campaign,
-            until: common.now + common.write_timeout(drawn),
+            until: common.now + drawn,
             give_up_at: Time::NEVER,
             ask_again_at: Time::NEVER,
+            probe_at: common.now + min / 2,
+            alive: Vec::new(),
         }
     }
 
     pub(super) fn deadline(&self) -> Time {
-        self.until.min(self.give_up_at).min(self.ask_again_at)
+        self.until.min(self.give_up_at).min(self.ask_again_at).min(self.probe_at)
     }
 
     /// Sends the requests, which need not wait for the write of this node's own vote (S3).
@@ -69,6 +85,25 @@ impl Candidate {
         self.campaign.record_reachable(node);
     }
 
+    /// Whether this request was sent during the candidacy.
+    pub(super) fn has_sent(&self, id: RequestId) -> bool {
+        self.campaign.round.contains(id)
+    }
+
+    pub(super) fn receive_probe_reply(&mut self, common: &mut Common, reply: &Reply) {
+        let voter = &reply.from.node;
+        let is_open = self.campaign.round.answer_of(voter).is_some_and(|answer| answer.is_open());
+        if !is_open || self.alive.contains(voter) {
+            return;
+        }
+        self.alive.push(voter.clone());
+
+        // Unless the voter says that it is writing, the request or its reply may have been lost.
+        if reply.verdict != Verdict::Refused(Reason::StorageStalled) {
+            self.campaign.ask(common, voter, common.hard.term);
+        }
+    }
+
     pub(super) fn receive_call_failed(
         &mut self,
         common: &mut Common,
@@ -76,7 +111,11 @@ impl Candidate {
         to: &NodeId,
         error: CallError,
     ) {
-        if self.campaign.record_failure(common, id, to, error) {
+        // A slow voter needs an open call to answer on. In a long wait, other failed calls are
+        // repeated only with the probes, or a dead voter would flood the journal.
+        let is_urgent =
+            error == CallError::Timeout || self.waited(common) < common.attempt_timeout();
+        if self.campaign.record_failure(common, id, to, error) && is_urgent {
             let soon = common.now + common.timing.round_timeout() / 8;
             self.ask_again_at = self.ask_again_at.min(soon);
         }
@@ -145,6 +184,11 @@ impl Candidate {
     }
 
     pub(super) fn tick(&mut self, common: &mut Common) -> Next {
+        if common.now >= self.until && self.awaits_disks(common) {
+            self.until = common.now + self.extension(common);
+            self.alive.clear();
+        }
+
         let gives_up = common.now >= self.give_up_at && self.cannot_win(common);
         if common.now >= self.until || gives_up {
             // A node that gave up has waited already.
@@ -155,11 +199,47 @@ impl Candidate {
             // A late pre-vote reply has made a quorum possible again.
             self.give_up_at = Time::NEVER;
         }
+
+        if common.now >= self.probe_at {
+            self.probe(common);
+            self.ask_again_at = common.now;
+        }
         if common.now >= self.ask_again_at {
             self.ask_again_at = Time::NEVER;
             self.campaign.ask_again(common, common.hard.term);
         }
         Next::Stay
+    }
+
+    fn probe(&mut self, common: &mut Common) {
+        self.probe_at = common.now + self.extension(common) / PROBES_PER_EXTENSION;
+        for (voter, answer) in self.campaign.round.answers() {
+            if answer.is_open() && *voter != common.config.node {
+                common.send(voter.clone(), common.hard.term, RequestBody::PreVote { last: None });
+            }
+        }
+    }
+
+    /// Whether the votes that live members are still writing would complete a quorum.
+    fn awaits_disks(&self, common: &Common) -> bool {
+        let round = &self.campaign.round;
+        let open = round.answers().filter(|(_, answer)| answer.is_open());
+        let writing = open
+            .filter(|(voter, _)| **voter == common.config.node || self.alive.contains(voter))
+            .count();
+
+        round.granted() + writing >= common.quorum()
+            && self.waited(common) < common.slow_disk_timeout()
+    }
+
+    /// The longer the votes have taken, the more a new term would cost, and the longer a silent
+    /// voter is waited for.
+    fn extension(&self, common: &Common) -> Duration {
+        self.waited(common).clamp(common.attempt_timeout(), common.timing.election_timeout_min)
+    }
+
+    fn waited(&self, common: &Common) -> Duration {
+        common.now.since(self.campaign.votes_requested)
     }
 
     fn lose(&mut self, common: &mut Common, retry_at: Time) -> Next {

@@ -10,6 +10,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::io::Output;
+use super::slow_vote::VoteWrite;
 use super::storage::Storage;
 use crate::config::{Config, Timing};
 use crate::event::{Alarm, Event, EventKind, LostLeader, PersistCause, Role};
@@ -23,9 +24,6 @@ use crate::types::{NodeId, StartId, Term, Time, nanos};
 
 /// The number of raised alarms that are remembered to suppress repeats.
 const ALARMS_MAX: usize = 16;
-
-/// The largest factor by which a slow disk extends a timeout.
-const SLOW_DISK_FACTOR_MAX: u32 = 16;
 
 #[derive(Debug)]
 pub(super) struct Common {
@@ -47,6 +45,7 @@ pub(super) struct Common {
     pub(super) promises: Promises,
     /// The candidate process that got this term's vote; `None` if the vote predates a restart.
     pub(super) voted_instance: Option<Instance>,
+    pub(super) vote_write: Option<VoteWrite>,
     /// Evidence of a crash, which permits a vote before the lease grant has ended (E2).
     pub(super) evidence: Option<CrashEvidence>,
     /// The leader that this node follows, or itself. Every event carries it, and the role.
@@ -166,6 +165,7 @@ impl Common {
             committed: None,
             promises: Promises::after_start(now, longest),
             voted_instance: None,
+            vote_write: None,
             evidence: None,
             leader: None,
             role: Role::Follower,
@@ -300,12 +300,6 @@ impl Common {
                 .cloned()
                 .collect(),
         }
-    }
-
-    /// The timeout for an operation that writes to this disk and to those of peers: `usual`,
-    /// extended if the last local write was slow. The peers' disks are assumed to be no faster.
-    pub(super) fn write_timeout(&self, usual: Duration) -> Duration {
-        (self.storage.last_write_time * 3).clamp(usual, usual * SLOW_DISK_FACTOR_MAX)
     }
 
     /// A random duration between the bounds. It is in nanoseconds, as coarser values would collide.

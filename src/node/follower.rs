@@ -300,6 +300,7 @@ impl Follower {
         });
         common.leader = Some(leader.node.clone());
         common.leader_hint = None;
+        common.vote_write = None;
         common.history.attempts = 0;
         common.history.evidence_retries = 0;
         common.emit(EventKind::LeaderChanged {

@@ -58,6 +58,8 @@ pub(super) struct Leader {
     /// When a voter first acknowledged this leader.
     first_accepted: Option<Time>,
     exclusive_announced: bool,
+    /// A stalled write, here or on a voter, has delayed the no-op.
+    has_seen_stall: bool,
     idleness: Idleness,
     /// The member to hand over to if the work fails, once that work has ended.
     pub(super) successor_after_failure: Option<NodeId>,
@@ -123,6 +125,7 @@ impl Leader {
             change: None,
             first_accepted: None,
             exclusive_announced: false,
+            has_seen_stall: false,
             idleness: Idleness::since(now),
             successor_after_failure: None,
             missing: Vec::new(),
@@ -163,6 +166,9 @@ impl Leader {
 
     pub(super) fn tick(&mut self, common: &mut Common) -> Next {
         // E8: user code waits for the no-op, so its commit has a deadline.
+        if !self.is_established() {
+            self.has_seen_stall |= common.storage.is_stalled() || self.followers.any_stalled();
+        }
         if common.now >= self.established_by(common) {
             return self.step_down(common, LeadershipEnd::NotEstablished);
         }
@@ -209,7 +215,14 @@ impl Leader {
         if self.is_established() {
             return Time::NEVER;
         }
-        self.election.won_at + common.write_timeout(common.timing.election_timeout_min)
+        if self.has_seen_stall {
+            return self.election.won_at + common.slow_disk_timeout();
+        }
+
+        // The no-op may queue behind one other write, and neither has to last long enough to stall.
+        let writes = common.config.storage_stall.saturating_mul(2);
+        let timeout = common.timing.election_timeout_min.saturating_add(writes);
+        self.election.won_at + timeout.min(common.slow_disk_timeout())
     }
 }
 
@@ -297,6 +310,7 @@ impl Leader {
         if !follower.record_reply(reply, willingness, sender, common.now) {
             return;
         }
+        follower.time_writes(durable, common.hard.last(), common.now);
         follower.acknowledge(sent, promised, durable, &common.timing);
         if let Some(sent) = sent.filter(|_| promised > Duration::ZERO && promised < self.promise) {
             // The follower has not yet stored a larger `promise_max`: renew its short grant early.

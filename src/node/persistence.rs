@@ -81,7 +81,6 @@ impl Common {
         let done = self.storage.in_flight.take_if(|in_flight| in_flight.write <= write)?;
         self.storage.durable = done.contents;
         let took = self.now.since(done.since);
-        self.storage.last_write_time = took;
         self.emit(EventKind::PersistEnded { write: done.write, took });
         // A write that began before the disk id changed stored the old id, so it ends no reset.
         let recovered = self.storage.durable.disk == self.hard.disk && self.finish_reset();

@@ -203,7 +203,7 @@ impl Node {
         self.enter(next);
     }
 
-    /// Handles a pre-vote reply, which may also answer a probe from `bootstrap` or `claims`.
+    /// Handles a pre-vote reply, which may also answer a probe.
     fn receive_pre_vote_reply(&mut self, reply: &Reply) {
         let common = &mut self.common;
         common.remember_leader_hint(reply);
@@ -223,6 +223,9 @@ impl Node {
                 return self.bootstrap.receive_reply(common, reply);
             }
             Role::PreCandidate(pre_candidate) => pre_candidate.receive_reply(common, reply),
+            Role::Candidate(candidate) if candidate.has_sent(reply.id) => {
+                return candidate.receive_probe_reply(common, reply);
+            }
             _ => return common.announce_reply(reply, Counted::No),
         };
         self.enter(next);
@@ -306,6 +309,11 @@ impl Node {
         // `refresh_identity` returns true if this write admitted the disk, which may now vote.
         if self.common.refresh_identity() && self.common.is_leaderless() {
             let wait = self.common.first_campaign();
+            self.enter(Next::Wait(wait));
+        }
+        if let Some(wait) = self.common.finish_slow_vote()
+            && self.common.is_leaderless()
+        {
             self.enter(Next::Wait(wait));
         }
         self.common.release_answers();

@@ -25,8 +25,6 @@ pub(super) struct Storage {
     /// The id of the newest write that was started.
     pub(super) started: WriteId,
     pub(super) in_flight: Option<InFlight>,
-    /// How long the last successful write took.
-    pub(super) last_write_time: Duration,
     /// The write in flight has exceeded `Config::storage_stall`.
     pub(super) stalled: bool,
     /// The changes since the newest write was started.
@@ -85,7 +83,6 @@ impl Storage {
             durable: Durable::of(hard),
             started: WriteId(0),
             in_flight: None,
-            last_write_time: Duration::ZERO,
             stalled: false,
             changes: Vec::new(),
             held: Vec::new(),

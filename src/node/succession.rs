@@ -63,6 +63,7 @@ impl Common {
         match self.willingness() {
             Willingness::WorkRunning => Some(Reason::WorkRunning),
             Willingness::StorageStalled => Some(Reason::StorageStalled),
+            _ if self.is_writing_slow_vote() => Some(Reason::StorageStalled),
             _ => None,
         }
     }

@@ -13,6 +13,9 @@ use super::common::Common;
 use crate::config::Timing;
 use crate::event::PersistCause;
 
+/// The longest wait for disks that are known to be slow, unless the timing is slower still.
+const SLOW_DISK_WAIT: Duration = Duration::from_secs(60);
+
 impl Common {
     /// Adopts the leader's timing, and returns whether the timing changed. `has_same` is whether
     /// both nodes are configured with the same timing. `received` is `None` if the leader knows
@@ -52,11 +55,17 @@ impl Common {
     }
 
     /// The timeout for the votes of this attempt. It doubles with each attempt, up to an election
-    /// timeout, to allow for slow disks and links.
+    /// timeout, to allow for slow links.
     pub(super) fn attempt_timeout(&self) -> Duration {
         let earlier = u32::try_from(self.history.attempts.saturating_sub(1)).unwrap_or(u32::MAX);
         let doubled = self.timing.round_timeout().saturating_mul(2_u32.saturating_pow(earlier));
         doubled.min(self.timing.election_timeout_min)
+    }
+
+    /// The longest wait for the votes, and for the no-op. A disk that hangs for good looks like a
+    /// slow one, and another term may succeed without it.
+    pub(super) fn slow_disk_timeout(&self) -> Duration {
+        SLOW_DISK_WAIT.max(self.config.timing.election_timeout_min * 16)
     }
 
     /// The timeout of each handover step. It covers disk writes, so it uses the configured timing.

@@ -71,12 +71,6 @@ impl Node {
         self.common.storage.durable.last
     }
 
-    /// The duration of the newest write. A slow one extends the timeouts that include writes.
-    #[cfg(feature = "sim")]
-    pub(crate) fn newest_write_took(&self) -> std::time::Duration {
-        self.common.storage.last_write_time
-    }
-
     /// Returns the newest membership record known to be committed; `None` at first after a restart.
     #[must_use]
     pub fn committed(&self) -> Option<&Record> {

@@ -1,5 +1,5 @@
-//! Decides votes. One check serves both pre-votes and votes, so that a pre-vote is refused exactly
-//! when the vote would be. The *record* is the single replicated log entry, which holds the
+//! Decides votes. One check serves both pre-votes and votes, so that a pre-vote is refused
+//! whenever the vote would be. The *record* is the single replicated log entry, which holds the
 //! membership. A *promise* is a lease grant, and a *start* is one run of a process on a disk. Ids
 //! such as S9 name rules in `src/properties.md`.
 
@@ -145,6 +145,12 @@ impl Common {
 impl Node {
     /// Dissertation §9.6: replies with the verdict that a vote would get.
     pub(super) fn receive_pre_vote(&mut self, request: &PendingRequest, last: Option<RecordId>) {
+        // The candidate probes a voter whose vote is late.
+        if last.is_none() && self.common.is_writing_vote_for(request) {
+            return self.refuse_vote(request, &Reason::StorageStalled.into());
+        }
+
+        let is_deferred = last.is_some() && self.common.defers_pre_vote(request);
         let candidacy = Candidacy {
             candidate: &request.sender(),
             amnesiac: request.from.amnesiac,
@@ -153,6 +159,7 @@ impl Node {
             transfer: None,
         };
         match self.common.check_vote(&candidacy, self.role.leads_until(self.common.now)) {
+            Ok(()) if is_deferred => self.refuse_vote(request, &Reason::StorageStalled.into()),
             Ok(()) => self.common.grant(request, Duration::ZERO),
             Err(refusal) => self.refuse_vote(request, &refusal),
         }
@@ -206,11 +213,16 @@ impl Node {
             common.hard.voted_for = Some(candidate.node.clone());
             common.voted_instance = Some(candidate);
             common.storage.changed(PersistCause::Vote { call: request.call });
+            common.time_vote();
         }
         // V1: once the vote is durable, repeated requests do not reset the election timeout.
-        // Otherwise one candidate could keep all others from leading.
+        // Otherwise one candidate could keep all others from leading. A node without work is the
+        // exception: if it won, it would only hand over to the same slow candidate again.
         let durable = &common.storage.durable;
-        if (durable.term, &durable.voted_for) != (common.hard.term, &common.hard.voted_for) {
+        let is_durable =
+            durable.term == common.hard.term && durable.voted_for == common.hard.voted_for;
+        let stands_back = common.is_leaderless() && !common.wants_to_lead.is_willing();
+        if !is_durable || stands_back {
             let next = self.role.grant_vote(common);
             self.enter(next);
         }

@@ -31,6 +31,10 @@ pub(crate) struct Progress {
     newest_reply: RequestId,
     /// The newest record on the follower's disk, if that disk is admitted.
     pub(super) durable: Option<RecordId>,
+    /// When the follower was first seen to lack a record, after it had stored `durable`.
+    writing_since: Time,
+    /// How long the follower was seen to lack `durable`.
+    write_time: Duration,
     /// The unanswered request that carries a record, and when it was sent.
     pub(super) append: Option<(RequestId, Time)>,
     /// The follower has replied, and is configured with the leader's timing.
@@ -67,6 +71,8 @@ impl Progress {
             awaited: false,
             newest_reply: RequestId(0),
             durable: None,
+            writing_since: Time::NEVER,
+            write_time: Duration::ZERO,
             append: None,
             has_same_timing: false,
             amnesiac: false,
@@ -117,6 +123,30 @@ impl Progress {
     fn last_contact(&self) -> LastContact {
         let at = (self.contact > Time::ZERO).then_some(self.contact);
         LastContact { voter: self.node.clone(), at }
+    }
+
+    /// Times the follower's disk, to within a heartbeat interval. Call before `acknowledge`.
+    pub(super) fn time_writes(
+        &mut self,
+        durable: Option<RecordId>,
+        last: Option<RecordId>,
+        now: Time,
+    ) {
+        if self.durable == last {
+            return;
+        }
+        if durable > self.durable {
+            self.write_time = now.since(self.writing_since);
+            self.writing_since = Time::NEVER;
+        }
+        if durable < last {
+            self.writing_since = self.writing_since.min(now);
+        }
+    }
+
+    /// Whether the follower's last write, and its current one, have taken less than `limit`.
+    pub(super) fn writes_within(&self, limit: Duration, now: Time) -> bool {
+        self.write_time.max(now.since(self.writing_since)) < limit
     }
 
     /// Counts an acknowledgement. `sent` is the request's send time; `None` if no longer known.
@@ -259,6 +289,10 @@ impl Followers {
         let quorum_contact = self.quorum_contact(Time::NEVER);
         let voters = self.0.iter().filter(|progress| progress.voter);
         voters.filter(|voter| voter.contact <= quorum_contact).map(Progress::last_contact).collect()
+    }
+
+    pub(super) fn any_stalled(&self) -> bool {
+        self.0.iter().any(|follower| follower.willingness == Willingness::StorageStalled)
     }
 
     /// The voters whose disks do not hold the record yet.

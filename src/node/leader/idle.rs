@@ -41,7 +41,7 @@ impl Leader {
     }
 
     /// Hands over if this leader is idle or unfit and another member is willing. Resigns if its
-    /// disk is stalled and another voter could lead.
+    /// disk is stalled and a healthy member can take over.
     ///
     /// A handover needs both conditions to last for [`idle_delay`], so that two nodes never pass
     /// leadership back and forth.
@@ -53,9 +53,7 @@ impl Leader {
         let is_useful = match willingness {
             Willingness::Willing | Willingness::WorkFailed => true,
             Willingness::StorageStalled => {
-                let has_successor =
-                    self.followers.iter().any(|f| f.is_reachable(now) && !f.amnesiac);
-                if has_successor {
+                if self.has_healthy_successor(common) {
                     return self.revoke(common, Revocation::StorageStalled);
                 }
                 true
@@ -90,6 +88,19 @@ impl Leader {
             return self.transfer(common, successor.as_ref(), cause);
         }
         Next::Stay
+    }
+
+    /// Whether a willing member with a healthy disk can be elected by healthy members alone. An
+    /// election that needs a stalled disk would stop the work for as long as the stall lasts.
+    fn has_healthy_successor(&self, common: &Common) -> bool {
+        // A write may queue behind another, so a slower disk would stall under the new leader too.
+        let limit = common.config.storage_stall / 2;
+        let mut healthy = self.followers.iter().filter(|follower| {
+            follower.is_ready(None, common.now) && follower.writes_within(limit, common.now)
+        });
+
+        healthy.clone().count() >= common.quorum()
+            && healthy.any(|follower| follower.willingness == Willingness::Willing)
     }
 
     fn announce_idle(&mut self, common: &mut Common, willingness: Willingness, since: Time) {

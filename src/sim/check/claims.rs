@@ -4,6 +4,7 @@
 //! checks the lease through a *guard*, which the leader revokes when it gives up.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use super::arithmetic::{lease_end, reached_by_majority};
 use super::{CheckResult, Step, hold};
@@ -299,7 +300,8 @@ fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> CheckResu
     Ok(())
 }
 
-/// The most election timeouts that a leader may take to commit its no-op, after slow writes.
+/// A leader must commit its no-op within this time or this many election timeouts, if longer.
+const ESTABLISH_TIME_MAX: Duration = Duration::from_secs(60);
 const ESTABLISH_TIMEOUTS_MAX: u32 = 16;
 
 /// E8: a leader whose no-op is not committed in time resigns.
@@ -308,8 +310,8 @@ fn check_established(step: &Step<'_>, leadership: &Leadership) -> CheckResult {
         return Ok(());
     }
     let committed = step.node.committed().is_some_and(|record| record.id.term == leadership.term);
-    let longest = step.node.timing().election_timeout_min * ESTABLISH_TIMEOUTS_MAX;
-    let late = step.now > leadership.elected_at + longest;
+    let longest = step.node.config().timing.election_timeout_min * ESTABLISH_TIMEOUTS_MAX;
+    let late = step.now > leadership.elected_at + longest.max(ESTABLISH_TIME_MAX);
     let stays = step.node.lease().is_some_and(|lease| !lease.revoked);
     let ticked = matches!(step.input, Input::Tick);
     hold!(

@@ -15,8 +15,6 @@ use crate::types::{NodeId, Term};
 /// V10: the limit of a process's state, in characters of its `Debug` text. It is many times the
 /// size in an idle cluster of seven.
 const STATE_SIZE_MAX: usize = 256 * 1024;
-/// The extra time for an election after a slow write, as a multiple of the limit.
-const SLOW_DISK_FACTOR: u32 = 4;
 
 impl Engine {
     pub(super) fn require(&mut self, require: Require) {
@@ -57,11 +55,7 @@ impl Engine {
         let applies = self.can_elect() && self.is_calm();
         let since = self.cluster.now();
         let is_led = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
-        let was_slow = (0..self.cluster.len()).any(|at| self.had_slow_disk(at));
-        let mut found = self.cluster.run_until(limit, is_led);
-        if !found && was_slow {
-            found = self.cluster.run_until(limit * SLOW_DISK_FACTOR, is_led);
-        }
+        let found = self.cluster.run_until(limit, is_led);
         let took = self.cluster.now().since(since);
         if !self.has_violation() {
             self.cluster.run_for(limit.saturating_sub(took));
@@ -85,12 +79,6 @@ impl Engine {
         } else {
             self.figures.settled = self.figures.settled.or(figure);
         }
-    }
-
-    /// Whether the node's last write was slower than the premises allow. Such a node waits longer
-    /// for its peers' disks, even if they are fast by now.
-    fn had_slow_disk(&self, at: usize) -> bool {
-        self.cluster.node(at).is_some_and(|node| node.newest_write_took() > self.et / 10)
     }
 
     /// V2, V3 and V8: the leader stays, and its lease does not lapse, for `length`.
@@ -184,13 +172,8 @@ impl Engine {
             };
             nodes.clone().any(|other| informs(&other))
         };
-        let uninformed = |at: &usize| {
-            member(*at)
-                && self.may_vote(*at)
-                && !self.had_slow_disk(*at)
-                && !knows(*at)
-                && !has_hint(*at)
-        };
+        let uninformed =
+            |at: &usize| member(*at) && self.may_vote(*at) && !knows(*at) && !has_hint(*at);
         if let Some(at) = nodes.clone().find(|at| uninformed(at) && reaches_informed(at)) {
             let text =
                 format!("{} does not know of {name}: {}", self.cluster.name(at), self.roles());

@@ -1,0 +1,88 @@
+//! Keeps an election alive while this node's vote waits for a slow disk (V1 in
+//! `src/properties.md`).
+//!
+//! Each term needs a write. If rivals start terms faster than the disk writes, no vote arrives in
+//! time. So a node with a slow vote helps nobody into a later term: it refuses pre-votes, and does
+//! not campaign. A quorum that can do without this node is not held up.
+
+use super::common::Common;
+use super::request::PendingRequest;
+use super::succession::Wait;
+use crate::event::{Trigger, WriteId};
+use crate::types::Time;
+
+/// The write of this node's newest vote. It is forgotten once a leader is known.
+#[derive(Debug)]
+pub(super) struct VoteWrite {
+    write: WriteId,
+    /// When the write counts as slow, unless it has finished.
+    slow_at: Time,
+    finished_at: Option<Time>,
+    /// The candidate has stopped waiting for this vote.
+    is_abandoned: bool,
+}
+
+impl Common {
+    /// Starts to time the vote that was just cast.
+    pub(super) fn time_vote(&mut self) {
+        // A vote that queues behind an earlier one has been waiting as long as that one.
+        let slow_at = match self.unfinished_vote() {
+            Some(earlier) => earlier.slow_at,
+            None => self.now + self.timing.round_timeout(),
+        };
+        let write = self.storage.covering_write();
+        self.vote_write =
+            Some(VoteWrite { write, slow_at, finished_at: None, is_abandoned: false });
+    }
+
+    pub(super) fn is_writing_slow_vote(&self) -> bool {
+        self.unfinished_vote().is_some_and(|vote| self.now >= vote.slow_at)
+    }
+
+    /// Whether this node is still writing its vote for the sender, in the term of the request.
+    pub(super) fn is_writing_vote_for(&self, request: &PendingRequest) -> bool {
+        self.unfinished_vote().is_some()
+            && request.term == self.hard.term
+            && self.hard.voted_for.as_ref() == Some(&request.from.node)
+    }
+
+    /// Returns whether a slow vote forbids this pre-vote. Notes if it comes from the candidate of
+    /// that vote, which has then given up.
+    pub(super) fn defers_pre_vote(&mut self, request: &PendingRequest) -> bool {
+        let Some(vote) = &mut self.vote_write else { return false };
+        if request.term <= self.hard.term {
+            return false;
+        }
+        vote.is_abandoned |= self.hard.voted_for.as_ref() == Some(&request.from.node);
+
+        match vote.finished_at {
+            None => self.now >= vote.slow_at,
+            // The vote must reach the candidate, and its first heartbeat must come back.
+            Some(at) => self.now < at + self.timing.round_timeout(),
+        }
+    }
+
+    /// Handles a finished write. If it held a slow vote, returns when a follower should campaign.
+    pub(super) fn finish_slow_vote(&mut self) -> Option<Wait> {
+        let vote = self.vote_write.as_mut()?;
+        if vote.finished_at.is_some() || vote.write > self.storage.newest_finished() {
+            return None;
+        }
+        if self.now < vote.slow_at {
+            self.vote_write = None;
+            return None;
+        }
+        vote.finished_at = Some(self.now);
+
+        // A candidate of release 0.1.1 never waits for a slow vote, so this node must go first.
+        let is_own = self.hard.voted_for.as_ref() == Some(&self.config.node);
+        if vote.is_abandoned || is_own {
+            return Some(Wait::until(Trigger::ElectionTimeout, self.now + self.random_slot()));
+        }
+        Some(self.election_timeout(Trigger::ElectionTimeout))
+    }
+
+    fn unfinished_vote(&self) -> Option<&VoteWrite> {
+        self.vote_write.as_ref().filter(|vote| vote.finished_at.is_none())
+    }
+}
