@@ -39,6 +39,8 @@ pub(super) struct Leader {
     /// The lease, from which the driver publishes the user's guard.
     pub(super) lease: Lease,
     phase: Phase,
+    /// In `Phase::Draining`: since when no work has been running.
+    drained_at: Option<Time>,
     /// The deadline for a new leader to reach a quorum. It never extends the lease.
     grace_until: Time,
     /// The length of the lease grant requested from followers.
@@ -113,6 +115,7 @@ impl Leader {
             },
             lease,
             phase: Phase::Leading,
+            drained_at: None,
             grace_until: promises_from + timing.promise,
             promise: timing.promise,
             next_heartbeat: now + timing.heartbeat,
@@ -174,7 +177,10 @@ impl Leader {
         }
         self.check_transfer_deadline(common);
         self.check_change_deadline(common);
-        let next = self.yield_if_needed(common);
+        let next = match self.drained_at {
+            Some(_) => self.finish_drain(common),
+            None => self.yield_if_needed(common),
+        };
         if let Next::Stay = next {
             self.send_due_heartbeats(common);
         }
@@ -191,6 +197,7 @@ impl Leader {
         };
         let transfer = match &self.phase {
             Phase::Preparing { deadline, .. } => *deadline,
+            Phase::Draining(then) => self.last_record_deadline(common, then).max(common.now),
             _ => Time::NEVER,
         };
         let change = self.change.as_ref().map_or(Time::NEVER, |change| change.deadline);
@@ -275,7 +282,7 @@ impl Leader {
     pub(super) fn receive_persisted(&mut self, common: &mut Common) -> Next {
         self.advance_commit(common);
         self.notify_admitted_disks(common);
-        Next::Stay
+        if self.drained_at.is_some() { self.finish_drain(common) } else { Next::Stay }
     }
 
     /// Advances everything that a reply may have unblocked.
@@ -284,7 +291,10 @@ impl Leader {
         self.notify_admitted_disks(common);
         self.replace_lost_disk(common);
         self.proceed_change(common);
-        let next = self.proceed_transfer(common);
+        let next = match self.drained_at {
+            Some(_) => self.finish_drain(common),
+            None => self.proceed_transfer(common),
+        };
         self.announce_exclusive(common);
         next
     }

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::{GroupMut, HasLeft};
 use crate::driver::caller::Caller;
 use crate::driver::command::{Command, Transfer};
@@ -21,17 +23,7 @@ impl GroupMut<'_> {
         match command {
             Command::Lead { when, caller } => self.lead(Waiter::Lead { when, caller }),
             Command::Verify { term, caller } => self.verify(term, caller),
-            Command::Proclaim { value, mut caller } => match self.group.lease_in(None) {
-                None => {
-                    let leader = self.group.other_leader();
-                    caller.answer(Err(ProclaimError::NotLeader { leader }));
-                    Ok(())
-                }
-                Some(lease) => {
-                    self.group.wait(Waiter::Proclaim { lease, index: None, caller });
-                    self.receive(Input::Proclaim(value))
-                }
-            },
+            Command::Proclaim { value, caller } => self.proclaim(value, caller),
             Command::Resign { term, caller } => self.resign(term, caller),
             Command::Transfer(transfer) => self.transfer(transfer),
             Command::ChangeMembers(change) => self.change_members(change),
@@ -123,6 +115,29 @@ impl GroupMut<'_> {
         let since = self.io.clock.now();
         self.group.wait(Waiter::Verify { since, lease, caller });
         self.receive(Input::Heartbeat)
+    }
+
+    fn proclaim(
+        &mut self,
+        value: Bytes,
+        mut caller: Caller<Result<(), ProclaimError>>,
+    ) -> Result<(), HasLeft> {
+        self.revoke_lapsed()?;
+        let lease = match self.group.lease_in(None) {
+            // After `TimeoutNow` the successor may be elected without the value.
+            Some(lease) if !self.group.node.is_handing_over() => lease,
+            _ => {
+                caller.answer(Err(ProclaimError::NotLeader { leader: self.group.other_leader() }));
+                return Ok(());
+            }
+        };
+        if let Some(cause) = lease.loss() {
+            caller.answer(Err(ProclaimError::Lost(cause)));
+            return Ok(());
+        }
+
+        self.group.wait(Waiter::Proclaim { lease, index: None, caller });
+        self.receive(Input::Proclaim(value))
     }
 
     fn resign(

@@ -95,9 +95,10 @@ impl Leader {
     }
 
     /// Replaces the proclaimed value. While a record is in flight the newest proposal waits for it.
+    /// Work that was asked to stop may still proclaim, to leave a checkpoint for its successor.
     pub(crate) fn proclaim(&mut self, common: &mut Common, value: Bytes) {
         let Some(record) = &common.hard.record else { return };
-        if value.len() > PROCLAIMED_LEN_MAX || self.phase != Phase::Leading {
+        if value.len() > PROCLAIMED_LEN_MAX || self.has_handed_over() {
             return;
         }
         if self.committed != Some(record.id) {

@@ -5,6 +5,7 @@
 //! then are the followers' lease grants released (E5 in `src/properties.md`).
 
 use super::Leader;
+use super::followers::Progress;
 use super::state::{AfterDrain, Phase};
 use crate::event::{
     ChangeOutcome, EventKind, LastContact, LeadershipEnd, Outcome, Revocation, TransferCause,
@@ -14,7 +15,7 @@ use crate::message::Willingness;
 use crate::node::common::Common;
 use crate::node::next::Next;
 use crate::node::refused::TransferRefused;
-use crate::types::NodeId;
+use crate::types::{NodeId, Time};
 
 impl Leader {
     pub(crate) fn can_transfer(
@@ -63,18 +64,16 @@ impl Leader {
     ) -> Next {
         let Ok(to) = self.can_transfer(common, to) else { return Next::Stay };
         let deadline = common.now + common.handover_timeout();
-        self.phase = Phase::Preparing { to: to.clone(), deadline };
+        self.phase = Phase::Preparing { to: to.clone(), record: common.hard.last(), deadline };
         common.emit(EventKind::TransferStarted { to, cause });
         self.proceed_transfer(common)
     }
 
-    /// Hands over if the successor is up to date, and nothing is in flight.
+    /// Asks the work to stop, once the successor has shown that it keeps up with the records.
     pub(super) fn proceed_transfer(&mut self, common: &mut Common) -> Next {
-        let Phase::Preparing { to, .. } = &self.phase else { return Next::Stay };
-        let last = common.hard.last();
-        let committed = common.committed.as_ref().map(|record| record.id);
-        let settled = committed == last && common.storage.durable.last == last;
-        let successor = self.followers.get(to).filter(|to| to.is_ready(last, common.now));
+        let Phase::Preparing { to, record, .. } = &self.phase else { return Next::Stay };
+        let settled = self.committed >= *record && common.storage.durable.last >= *record;
+        let successor = self.followers.get(to).filter(|to| to.is_ready(*record, common.now));
         if !settled || successor.is_none() {
             return Next::Stay;
         }
@@ -146,9 +145,15 @@ impl Leader {
         if work_running { Next::Stay } else { self.finish_drain(common) }
     }
 
-    /// Hands over or steps down, now that the user's work has ended.
+    /// Hands over or steps down, now that the user's work has ended. If that has to wait for the
+    /// last record, it is called again after each reply, write and tick.
     pub(crate) fn finish_drain(&mut self, common: &mut Common) -> Next {
         let Phase::Draining(then) = &self.phase else { return Next::Stay };
+        self.drained_at.get_or_insert(common.now);
+        if common.now < self.last_record_deadline(common, then) {
+            return Next::Stay;
+        }
+
         let end = then.end();
         let (last, now) = (common.hard.last(), common.now);
         let successor = match then {
@@ -177,6 +182,42 @@ impl Leader {
         self.phase = Phase::HandedOver;
         common.hand_over(successor);
         Next::Stay
+    }
+
+    /// Until when a leader whose work has ended waits for its last record to be committed, and to
+    /// reach the successor. A successor without that record would lose its place to any member that
+    /// has it, even to a witness. `NEVER` while the work runs.
+    pub(super) fn last_record_deadline(&self, common: &Common, then: &AfterDrain) -> Time {
+        let Some(drained_at) = self.drained_at else { return Time::NEVER };
+        if !self.is_established() || then.revocation() == Revocation::LeaseLapsed {
+            return drained_at;
+        }
+
+        let last = common.hard.last();
+        let longest = drained_at + common.handover_timeout();
+        if self.committed != last {
+            return longest;
+        }
+
+        let chosen = match then {
+            AfterDrain::Transfer(to) => Some(to),
+            AfterDrain::Resign(_) => self.successor_after_failure.as_ref(),
+            AfterDrain::Shutdown => None,
+        };
+        let successor = match chosen {
+            Some(chosen) => self.followers.get(chosen),
+            None => self.followers.successor(None, common.now),
+        };
+        if successor.is_none_or(|to| to.durable >= last || !to.is_reachable(common.now)) {
+            return drained_at;
+        }
+
+        // The successor may have died. If another member can run the work, wait only briefly.
+        let substitute = self.followers.successor(last, common.now);
+        if !self.is_transferring() && substitute.is_some_and(Progress::is_willing) {
+            return longest.min(drained_at + common.timing.round_timeout());
+        }
+        longest
     }
 
     /// Steps down after the drain limit. E5: the work may act until the lease ends, so no lease

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::event::{Change, LeadershipEnd, Revocation};
 use crate::message::{RequestId, Willingness};
+use crate::record::RecordId;
 use crate::types::{NodeId, Time};
 
 /// The phases of a leadership, from normal operation to handover.
@@ -15,9 +16,12 @@ pub(super) enum Phase {
     /// The leader brings its successor up to date. The transfer can still be cancelled.
     Preparing {
         to: NodeId,
+        /// The newest record when the transfer began. The work may keep appending later ones.
+        record: Option<RecordId>,
         deadline: Time,
     },
-    /// The guard is revoked, irreversibly. Heartbeats continue while the user's work ends.
+    /// The guard is revoked, irreversibly. Heartbeats continue while the user's work ends, and
+    /// until the successor has the last record.
     Draining(AfterDrain),
     /// `TimeoutNow` was sent: the lease is given up for the rest of the term.
     HandedOver,
