@@ -254,6 +254,11 @@ impl Request {
         }
     }
 
+    /// Whether a follower that is shutting down asks its leader if the quorum can do without it.
+    pub(crate) fn asks_to_leave(&self) -> bool {
+        matches!(self.body, RequestBody::PreVote { last: None }) && self.term == Term(0)
+    }
+
     /// Whether this is a heartbeat: an `AppendEntries` without a log entry (record).
     #[must_use]
     pub fn is_heartbeat(&self) -> bool {
@@ -516,6 +521,7 @@ described_codes! {
     /// with this reason.
     Unverified "unverified" "record unverified",
     /// `TimeoutNow` to a node that cannot start work, because work from an earlier term still runs.
+    /// Also a leader's answer to a stopping follower that must stay until the work has ended.
     WorkRunning "work_running" "work running",
     /// `TimeoutNow` to a node with a stalled write, or a pre-vote to one whose last vote is slow to
     /// reach its disk.

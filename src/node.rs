@@ -14,6 +14,7 @@
 //! | what a leader does | `leader` and the files beside it |
 //! | what must be on disk before it counts | `persistence` |
 //! | elections on slow disks | `candidate`, `slow_vote` |
+//! | a follower's shutdown | `linger`, `leader/leaving` |
 //! | message validation | `admission`, `claims` (unknown senders), `starts` (copied disks) |
 //! | bootstrap and disk admission | `bootstrap`, `disks` |
 //! | replication of the record | `log`, `leader/commit` |
@@ -31,6 +32,7 @@ mod handover;
 mod hint;
 mod io;
 mod leader;
+mod linger;
 mod log;
 mod next;
 mod outcome;
@@ -167,6 +169,7 @@ impl Node {
             .min(storage.stalls_at(self.common.config.storage_stall))
             .min(self.common.handover_deadline())
             .min(self.common.newer_start_deadline())
+            .min(self.linger_deadline())
     }
 }
 
@@ -433,12 +436,16 @@ impl Node {
         self.enter(next);
     }
 
-    /// Completes a requested shutdown once no leadership, work, handover or write is pending.
+    /// Completes a requested shutdown once no leadership, work, handover or write is pending, and
+    /// the leader can do without this node.
     fn finish_shutdown(&mut self) {
-        let common = &self.common;
+        let common = &mut self.common;
+        if !common.stopping || !matches!(self.role, Role::Follower(_)) || common.keep_lingering() {
+            return;
+        }
+
         let busy = common.working.is_some() || common.handover.is_some();
-        let is_follower = matches!(self.role, Role::Follower(_));
-        if common.stopping && is_follower && !busy && common.storage.is_settled() {
+        if !busy && common.storage.is_settled() {
             self.stop(StopCause::Shutdown);
         }
     }

@@ -107,6 +107,8 @@ impl Calls {
             let error = CallError::Unreachable("too many calls to it are under way".into());
             return pending.settle(Err(error));
         };
+        // `finish` waits for the tokens, and a silent leader must not delay the exit further.
+        let token = (!request.asks_to_leave()).then_some(token);
         let ends_leadership = matches!(request.body, RequestBody::Resign | RequestBody::TimeoutNow);
         let resignation_guard = ends_leadership.then(|| self.resignation_guard(group));
         let poll = Ballot::of(request.body.kind()).map(|_| self.poll(group));

@@ -374,7 +374,9 @@ impl Group {
     }
 
     /// Sets the shutdown deadline: the drain limit for the work, plus time for the handover.
-    pub(super) fn begin_shutdown(&mut self, now: Time) {
+    pub(super) fn begin_shutdown(&mut self, now: Time, signalled_at: Time) {
+        self.node.linger_at_shutdown(signalled_at, now + self.drain_limit);
+
         let limit = self.drain_limit.saturating_add(self.slowest_timing().election_timeout_max * 2);
         self.is_leaving = true;
         self.shutdown_deadline = self.shutdown_deadline.min(now + limit);

@@ -1,7 +1,9 @@
 //! The I/O handles and the state that all groups of a driver share.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::calls::Calls;
 use super::deadlines::Deadlines;
@@ -16,6 +18,9 @@ use crate::node::Output;
 use crate::observer::DriverGauges;
 use crate::transport::{Health, Inbox, Responder};
 use crate::types::{NodeId, Time};
+
+/// Groups that are told to stop within this time of each other belong to one shutdown.
+const STOP_REQUEST_GAP_MAX: Duration = Duration::from_secs(1);
 
 pub(super) struct Io {
     pub(super) clock: Clock,
@@ -35,6 +40,8 @@ pub(super) struct Io {
     next_call: CallId,
     /// Groups that have not begun to shut down.
     active_groups: BTreeSet<usize>,
+    /// From the first to the newest request of the latest shutdown.
+    stop_requests: Option<Range<Time>>,
     /// Groups whose newest write failed.
     storage_failed: BTreeSet<usize>,
     /// A pause was detected, and the messages that arrived during it have not been read yet.
@@ -81,6 +88,7 @@ impl Io {
             open_requests: BTreeMap::new(),
             next_call: CallId(0),
             active_groups: (0..groups).collect(),
+            stop_requests: None,
             storage_failed: BTreeSet::new(),
             has_paused: false,
             out: Output::default(),
@@ -93,6 +101,17 @@ impl Io {
         self.next_call = CallId(call.0.wrapping_add(1));
         self.open_requests.insert(call, request);
         call
+    }
+
+    /// Records that a group is told to stop, and returns when the shutdown began. An application
+    /// may stop its groups one by one, and each must not wait anew for its leader to stop too.
+    pub(super) fn note_stop_request(&mut self, now: Time) -> Time {
+        let began = match &self.stop_requests {
+            Some(earlier) if now.since(earlier.end) < STOP_REQUEST_GAP_MAX => earlier.start,
+            _ => now,
+        };
+        self.stop_requests = Some(began..now);
+        began
     }
 
     /// Records that a group is shutting down. The member is `Stopping` once all of them are.

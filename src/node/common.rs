@@ -10,6 +10,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::io::Output;
+use super::linger::Linger;
 use super::slow_vote::VoteWrite;
 use super::storage::Storage;
 use crate::config::{Config, Timing};
@@ -62,6 +63,7 @@ pub(super) struct Common {
     /// The willingness that the user last set. [`Common::willingness`] is the effective one.
     pub(super) wants_to_lead: Willingness,
     pub(super) stopping: bool,
+    pub(super) linger: Option<Linger>,
     pub(super) now: Time,
     pub(super) next_request: RequestId,
     /// The first request that carried the cluster's hash, if this node joined since its start.
@@ -177,6 +179,7 @@ impl Common {
             handover: None,
             wants_to_lead: Willingness::Willing,
             stopping: false,
+            linger: None,
             now,
             next_request: RequestId(1),
             joined_at: RequestId(0),

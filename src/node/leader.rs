@@ -10,6 +10,7 @@ mod ending;
 mod followers;
 mod heartbeats;
 mod idle;
+mod leaving;
 mod membership;
 mod state;
 

@@ -45,6 +45,12 @@ impl Node {
         if let Some(newer_start) = &request.newer_start {
             self.common.verify_newer_start(&request.from.node, newer_start);
         }
+        if request.asks_to_leave()
+            && let Role::Leader(leader) = &mut self.role
+            && let Some(reason) = leader.receive_leave_request(&mut self.common, &request.from)
+        {
+            return self.common.refuse(&open, reason);
+        }
         match request.body {
             // This node may not form a cluster yet, and the usual reply would say that it may.
             RequestBody::PreVote { last: None } if self.bootstrap.lacks_consent(&self.common) => {
@@ -217,6 +223,9 @@ impl Node {
         }
         if self.claims.is_answer(common, reply) {
             return self.receive_verification(reply);
+        }
+        if common.receive_leave_reply(reply) {
+            return;
         }
         let next = match &mut self.role {
             Role::Follower(_) if common.hard.record.is_none() => {

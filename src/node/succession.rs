@@ -52,6 +52,7 @@ impl Common {
         match (self.working, self.wants_to_lead) {
             (Some(term), _) if !self.leads(term) => Willingness::WorkRunning,
             (_, standby @ (Willingness::Drained | Willingness::Witness)) => standby,
+            _ if self.stopping && self.role != Role::Leader => Willingness::Idle,
             _ if is_quarantined && self.role != Role::Leader => Willingness::Quarantined,
             (_, wanted) => wanted,
         }

@@ -189,7 +189,7 @@ impl GroupMut<'_> {
     /// Begins the shutdown. If a member's new disk is being admitted to vote, that completes first.
     fn shut_down(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
-        self.group.begin_shutdown(now);
+        self.group.begin_shutdown(now, self.io.note_stop_request(now));
         let waits = self.group.shutdown_must_wait(now);
         self.io.note_leaving(self.group.index);
         if waits { Ok(()) } else { self.receive(Input::Shutdown) }

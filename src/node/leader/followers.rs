@@ -11,7 +11,7 @@ use crate::message::{Reply, RequestId, Willingness};
 use crate::promise::lease_end;
 use crate::quorum::reached;
 use crate::record::{MEMBERS_MAX, Member, Record, RecordId};
-use crate::types::{DiskId, NodeId, Time};
+use crate::types::{DiskId, Incarnation, NodeId, Time};
 
 /// One follower, or a node that is about to become a member.
 #[derive(Debug)]
@@ -49,6 +49,14 @@ pub(crate) struct Progress {
     /// Since when the follower has been continuously willing to lead.
     pub(super) willing_since: Time,
     priority: u8,
+    pub(super) leaving: Option<Leaving>,
+}
+
+/// A follower's shutdown. It still grants leases for a while, but cannot lead.
+#[derive(Debug)]
+pub(super) struct Leaving {
+    pub(super) since: Time,
+    pub(super) incarnation: Incarnation,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,6 +89,7 @@ impl Progress {
             willingness: Willingness::Willing,
             willing_since: Time::NEVER,
             priority: 100,
+            leaving: None,
         }
     }
 
@@ -104,6 +113,8 @@ impl Progress {
             self.newest_reply = reply.id;
             self.record_willingness(willingness, now);
             self.priority = from.priority;
+            self.leaving
+                .take_if(|leaving| leaving.incarnation != from.incarnation || from.amnesiac);
             self.amnesiac = from.amnesiac;
             let is_new = !sender.same_disk && (from.amnesiac || !sender.member);
             self.new_disk = is_new.then_some(from.disk);
@@ -284,6 +295,14 @@ impl Followers {
         self.reached_by_quorum(now, |progress| progress.contact)
     }
 
+    /// Like [`Followers::quorum_contact`], without the voters that are shutting down.
+    pub(super) fn contact_with_staying_quorum(&self) -> Time {
+        self.reached_by_quorum(Time::NEVER, |progress| match progress.leaving {
+            Some(_) => Time::ZERO,
+            None => progress.contact,
+        })
+    }
+
     /// The voters whose last contact is no later than the quorum contact.
     pub(super) fn silent(&self) -> Vec<LastContact> {
         let quorum_contact = self.quorum_contact(Time::NEVER);
@@ -355,7 +374,8 @@ impl Progress {
 
     /// Whether the follower is a voter that is in contact, and could lead once up to date.
     pub(super) fn is_reachable(&self, now: Time) -> bool {
-        self.voter && self.willingness.can_campaign() && self.promised_until > now
+        let can_campaign = self.willingness.can_campaign() && self.leaving.is_none();
+        self.voter && can_campaign && self.promised_until > now
     }
 }
 

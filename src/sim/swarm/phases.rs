@@ -184,6 +184,9 @@ impl Swarm {
         ];
         let body = bodies[rng.index(bodies.len())].clone();
         let term = Term(rng.below(term.0.max(1)));
+        // A pre-vote is for its sender's next term.
+        let term =
+            if matches!(body, RequestBody::PreVote { .. }) { Term(term.0 + 1) } else { term };
         let (from, to) = if rng.chance(0.5) { (from, to) } else { (to, from) };
         Command::Inject(Inject::new((from, to), body, term))
     }

@@ -1,11 +1,13 @@
 //! `hustings run --standby`: runs the command on every member, leader or not, and restarts it if it
 //! fails. The command asks for leadership on a socket. Its parent process is called the *guard*.
 
+use std::future::pending;
 use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
-use hustings::elector::{Elector, WorkFailure};
+use hustings::elector::{Elector, WorkFailure, WorkState};
+use hustings::event::Role;
 use hustings::types::Time;
 use rustix::process::{Pid, Signal};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -55,9 +57,29 @@ impl RestartBackoff {
     }
 }
 
+/// Begins the elector's shutdown, and returns once no socket client here can have work to finish.
+async fn hand_over(elector: &Elector) {
+    // A follower may stay up for the leader's work. Its own command need not wait for that.
+    let follows_without_work = async {
+        let has_work = matches!(
+            elector.work_state(),
+            WorkState::Running | WorkState::Stalled | WorkState::Stopping
+        );
+        if has_work || elector.view().role != Role::Follower {
+            pending::<()>().await;
+        }
+    };
+
+    tokio::select! {
+        biased;
+        () = elector.shutdown() => {}
+        () = follows_without_work => {}
+    }
+}
+
 impl Runner {
     /// Runs the command once, and returns when its processes are gone. After a stop signal or
-    /// `until`, the command is stopped only once the elector has shut down, so that the socket
+    /// `until`, the command is stopped only once this member has handed over, so that the socket
     /// client that leads can finish its work.
     pub(super) async fn run_standby(
         &mut self,
@@ -100,7 +122,7 @@ impl Runner {
         })?;
         let (mut until, mut recovery) = (pin!(until), pin!(sleep(STABLE_PERIOD)));
         let mut has_recovered = false;
-        let mut handed_over = pin!(elector.shutdown());
+        let mut handed_over = pin!(hand_over(elector));
         let (mut signal, mut stopped) = (self.stop.signal, None);
         loop {
             while let Some(report) = guard.receive()? {
