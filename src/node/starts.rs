@@ -122,7 +122,8 @@ impl Common {
                 return NewerStartAction::Stop;
             }
         };
-        if self.newer_start.known_since.is_some() {
+        // While a new disk id is being written, a late report is about the old one.
+        if self.newer_start.known_since.is_some() || self.hard.disk != self.identity.disk {
             return NewerStartAction::Continue;
         }
         self.alarm(Alarm::Outlived, Some(self.config.node.clone()));
