@@ -523,8 +523,8 @@ described_codes! {
     /// `TimeoutNow` to a node that cannot start work, because work from an earlier term still runs.
     /// Also a leader's answer to a stopping follower that must stay until the work has ended.
     WorkRunning "work_running" "work running",
-    /// `TimeoutNow` to a node with a stalled write, or a pre-vote to one whose last vote is slow to
-    /// reach its disk.
+    /// `TimeoutNow` to a node with a stalled write, or a pre-vote to one whose disk is slow to
+    /// store its last vote or record.
     StorageStalled "storage_stalled" "storage stalled",
 }
 

@@ -7,6 +7,8 @@ mod elector {
     mod blocked_log;
     mod bootstrap;
     mod cancel;
+    #[cfg(all(feature = "sim", feature = "grpc"))]
+    mod checkpoints;
     mod clocks;
     mod conditions;
     mod contention;
@@ -15,6 +17,8 @@ mod elector {
     mod draining;
     mod elections;
     mod endings;
+    #[cfg(all(feature = "sim", feature = "grpc"))]
+    mod every_call;
     mod groups;
     mod handle;
     mod healing;
@@ -25,8 +29,14 @@ mod elector {
     mod membership;
     mod readiness;
     mod rollouts;
+    #[cfg(all(feature = "sim", feature = "grpc"))]
+    mod service;
     mod settings;
+    #[cfg(all(feature = "sim", feature = "grpc"))]
+    mod slow_disks;
     mod statefulset;
+    #[cfg(all(feature = "sim", feature = "grpc"))]
+    mod stopping_together;
     mod tolerance;
     mod undisturbed;
     mod work;

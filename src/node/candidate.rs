@@ -6,6 +6,7 @@
 //! candidate tells them apart with a *probe*, a pre-vote without a record, which is answered from
 //! memory. It stays in its term while the voters that answer can still make a quorum (V1).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::campaign::{Answer, Campaign};
@@ -30,6 +31,8 @@ pub(super) struct Candidate {
     ask_again_at: Time,
     /// When to probe the voters whose votes are missing.
     probe_at: Time,
+    /// The probes in flight.
+    probes: BTreeSet<RequestId>,
     /// The voters that have answered a probe since the deadline was set.
     alive: Vec<NodeId>,
 }
@@ -57,6 +60,7 @@ impl Candidate {
             give_up_at: Time::NEVER,
             ask_again_at: Time::NEVER,
             probe_at: common.now + min / 2,
+            probes: BTreeSet::new(),
             alive: Vec::new(),
         }
     }
@@ -85,12 +89,13 @@ impl Candidate {
         self.campaign.record_reachable(node);
     }
 
-    /// Whether this request was sent during the candidacy.
-    pub(super) fn has_sent(&self, id: RequestId) -> bool {
-        self.campaign.round.contains(id)
+    pub(super) fn awaits_probe(&self, id: RequestId) -> bool {
+        self.probes.contains(&id)
     }
 
     pub(super) fn receive_probe_reply(&mut self, common: &mut Common, reply: &Reply) {
+        self.probes.remove(&reply.id);
+
         let voter = &reply.from.node;
         let is_open = self.campaign.round.answer_of(voter).is_some_and(|answer| answer.is_open());
         if !is_open || self.alive.contains(voter) {
@@ -111,6 +116,10 @@ impl Candidate {
         to: &NodeId,
         error: CallError,
     ) {
+        if self.probes.remove(&id) {
+            return;
+        }
+
         // A slow voter needs an open call to answer on. In a long wait, other failed calls are
         // repeated only with the probes, or a dead voter would flood the journal.
         let is_urgent =
@@ -215,7 +224,8 @@ impl Candidate {
         self.probe_at = common.now + self.extension(common) / PROBES_PER_EXTENSION;
         for (voter, answer) in self.campaign.round.answers() {
             if answer.is_open() && *voter != common.config.node {
-                common.send(voter.clone(), common.hard.term, RequestBody::PreVote { last: None });
+                let probe = RequestBody::PreVote { last: None };
+                self.probes.insert(common.send(voter.clone(), common.hard.term, probe));
             }
         }
     }

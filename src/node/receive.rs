@@ -232,7 +232,7 @@ impl Node {
                 return self.bootstrap.receive_reply(common, reply);
             }
             Role::PreCandidate(pre_candidate) => pre_candidate.receive_reply(common, reply),
-            Role::Candidate(candidate) if candidate.has_sent(reply.id) => {
+            Role::Candidate(candidate) if candidate.awaits_probe(reply.id) => {
                 return candidate.receive_probe_reply(common, reply);
             }
             _ => return common.announce_reply(reply, Counted::No),

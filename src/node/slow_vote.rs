@@ -11,14 +11,15 @@ use super::succession::Wait;
 use crate::event::{Trigger, WriteId};
 use crate::types::Time;
 
-/// The write of this node's newest vote. It is forgotten once a leader is known.
+/// The write of this node's newest vote, or of a record behind which a vote would queue. It is
+/// forgotten once a leader is known.
 #[derive(Debug)]
 pub(super) struct VoteWrite {
     write: WriteId,
     /// When the write counts as slow, unless it has finished.
     slow_at: Time,
     finished_at: Option<Time>,
-    /// The candidate has stopped waiting for this vote.
+    /// No candidate is waiting for this write.
     is_abandoned: bool,
 }
 
@@ -49,6 +50,7 @@ impl Common {
     /// Returns whether a slow vote forbids this pre-vote. Notes if it comes from the candidate of
     /// that vote, which has then given up.
     pub(super) fn defers_pre_vote(&mut self, request: &PendingRequest) -> bool {
+        self.time_pending_record();
         let Some(vote) = &mut self.vote_write else { return false };
         if request.term <= self.hard.term {
             return false;
@@ -80,6 +82,23 @@ impl Common {
             return Some(Wait::until(Trigger::ElectionTimeout, self.now + self.random_slot()));
         }
         Some(self.election_timeout(Trigger::ElectionTimeout))
+    }
+
+    /// Treats the write of a record like that of a vote, on a node that wants to lead. The node
+    /// cannot campaign during that write, and a witness that won meanwhile would have to hand over,
+    /// which costs two more writes.
+    fn time_pending_record(&mut self) {
+        let Some(in_flight) = &self.storage.in_flight else { return };
+        let is_contender = self.leader.is_none() && self.wants_to_lead.is_willing();
+        let writes_record = self.storage.durable.last != self.hard.last();
+        if is_contender && writes_record && self.unfinished_vote().is_none() {
+            self.vote_write = Some(VoteWrite {
+                write: self.storage.covering_write(),
+                slow_at: in_flight.since + self.timing.round_timeout(),
+                finished_at: None,
+                is_abandoned: true,
+            });
+        }
     }
 
     fn unfinished_vote(&self) -> Option<&VoteWrite> {

@@ -27,7 +27,7 @@ pub(crate) mod keys;
 mod parse;
 mod premises;
 pub(crate) mod print;
-mod require;
+pub(crate) mod require;
 mod runner;
 
 pub use self::parse::ParseError;

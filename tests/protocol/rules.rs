@@ -13,5 +13,6 @@ mod lives;
 mod membership;
 mod promises;
 mod replication;
+mod slow_votes;
 mod strangers;
 mod timing;

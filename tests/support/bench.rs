@@ -463,6 +463,16 @@ impl Bench {
         votes
     }
 
+    /// Lets a candidacy time out, and returns the output of its last step.
+    pub(crate) fn time_out(&mut self) -> Output {
+        loop {
+            let out = self.tick();
+            if self.role() != Role::Candidate {
+                return out;
+            }
+        }
+    }
+
     /// Wins its election: the no-op that it sends.
     pub(crate) fn become_leader(&mut self) -> Vec<Request> {
         let asked = self.become_candidate();

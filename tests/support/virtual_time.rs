@@ -13,7 +13,7 @@ use hustings::transport::memory::MemoryNetwork;
 use super::electors;
 
 #[cfg(all(feature = "sim", feature = "grpc"))]
-mod machine;
+pub(crate) mod machine;
 #[cfg(all(feature = "sim", feature = "grpc"))]
 pub(crate) use machine::apply;
 

@@ -244,13 +244,14 @@ who works under it: b");
 #[test]
 fn the_trace_shows_a_slow_disk_of_the_last_voter() {
     let story = led("disk c 400ms\ncrash a\nrun 3s");
-    assert_reads(&story, "raft.election.votes_late", "\
+    assert_reads(&story, "raft.election.won", "\
 who asked whom: b asked a and c
-who answered what: a connection_refused, c unanswered
-what took the time: raft.vote 211 ms, disk of c 400 ms
+who answered what: a connection_refused, c ok
+what took the time: raft.establish 402 ms, disk of c 400 ms
 what triggered it: connection_lost
-what it leads to: previous_election raft.election.won of a, triggered_by raft.transition of b
-in one sentence: T2: leader a of T1 silent for 5ms, connection closed; b asked; a unreachable (connection refused), c answered the pre-vote only; votes too late after 213.291ms, retry in 38.115ms");
+what it leads to: leaderless raft.leaderless.failover of b, previous_election raft.election.won of a, triggered_by raft.transition of b
+in one sentence: T2: leader a of T1 silent for 5ms, connection closed; b asked; a unreachable (connection refused), c granted; won 2 of 3 in 806ms
+who works under it: b");
 }
 
 #[test]

@@ -32,6 +32,7 @@ use crate::event::Event;
 use crate::sim::clock::Clock;
 use crate::sim::log::Detail;
 use crate::sim::rng::Rng;
+use crate::sim::story::require::WRITE_MAX;
 use crate::transport::memory::MemoryNetwork;
 use crate::types::{GroupId, NodeId, Time};
 
@@ -147,7 +148,7 @@ impl Simulation {
         });
         let disk_options = DiskOptions {
             hangs: options.disk_hangs,
-            hang: timing.election_timeout_min * 8,
+            hang: if seed.is_multiple_of(4) { WRITE_MAX } else { timing.election_timeout_min * 8 },
             fails: options.disk_fails,
             panics: options.disk_panics,
             ..DiskOptions::healthy()

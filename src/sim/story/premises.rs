@@ -19,6 +19,19 @@ impl Engine {
     /// Whether there are no faults but cut links: delays and writes take less than a tenth of an
     /// election timeout, and clocks are within their bound.
     pub(super) fn is_calm(&mut self) -> bool {
+        self.slowest_write().is_none() && self.is_calm_except_for_slow_disks()
+    }
+
+    /// The longest time that a write may take, if that exceeds a tenth of an election timeout.
+    pub(super) fn slowest_write(&self) -> Option<Duration> {
+        let longest = self.cluster.hosts.iter().map(|host| {
+            let disk = &host.disk.options;
+            if disk.slow > 0.0 { disk.write.1 + disk.slow_max } else { disk.write.1 }
+        });
+        longest.max().filter(|longest| *longest > self.et / 10)
+    }
+
+    pub(super) fn is_calm_except_for_slow_disks(&mut self) -> bool {
         let (tenth, drift) = (self.et / 10, self.cluster.timing.drift_ppm);
         let cluster = &mut self.cluster;
         let quiet = *cluster.faults() == FaultOptions::default();
@@ -30,12 +43,12 @@ impl Engine {
                 });
                 let host = &cluster.hosts[at];
                 let disk = &host.disk.options;
-                let quick = disk.write.1 <= tenth && disk.slow + disk.fail + disk.full == 0.0;
+                let writes = disk.fail + disk.full == 0.0;
                 let clock_ok = host.clock.ppm().unsigned_abs() <= drift;
                 let disk_ok = !host.failed || host.process.is_none();
                 let healthy =
                     disk_ok && host.version.is_none() && host.user.options.length.is_none();
-                links && quick && clock_ok && healthy && !cluster.is_paused(at)
+                links && writes && clock_ok && healthy && !cluster.is_paused(at)
             })
     }
 

@@ -16,6 +16,10 @@ use crate::types::{NodeId, Term};
 /// size in an idle cluster of seven.
 const STATE_SIZE_MAX: usize = 256 * 1024;
 
+/// V1: the slowest write that the rule covers, and how many such writes may delay an election.
+pub(crate) const WRITE_MAX: Duration = Duration::from_secs(8);
+const WRITES_PER_ELECTION: u32 = 5;
+
 impl Engine {
     pub(super) fn require(&mut self, require: Require) {
         match require {
@@ -50,12 +54,15 @@ impl Engine {
         starting || self.quorum_connected(&|a, b| self.cluster.is_open(a, b)).is_some()
     }
 
-    /// V1 and V11: an exclusive leader emerges within `limit`.
+    /// V1 and V11: an exclusive leader emerges within `limit`, plus five writes on slow disks.
     fn require_leader(&mut self, property: &'static str, limit: Duration) {
-        let applies = self.can_elect() && self.is_calm();
+        let write = self.slowest_write().unwrap_or_default();
+        let applies =
+            self.can_elect() && self.is_calm_except_for_slow_disks() && write <= WRITE_MAX;
+        let longest = if applies { limit + write * WRITES_PER_ELECTION } else { limit };
         let since = self.cluster.now();
         let is_led = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
-        let found = self.cluster.run_until(limit, is_led);
+        let found = self.cluster.run_until(longest, is_led);
         let took = self.cluster.now().since(since);
         if !self.has_violation() {
             self.cluster.run_for(limit.saturating_sub(took));
@@ -68,10 +75,13 @@ impl Engine {
             self.settled = false;
             return;
         }
-        self.settled = found;
+        self.settled = found && write.is_zero();
         if !found {
-            let text = format!("no exclusive leader within {limit:?}: {}", self.roles());
+            let text = format!("no exclusive leader within {longest:?}: {}", self.roles());
             return self.report(property, text);
+        }
+        if !self.settled {
+            return;
         }
         let figure = Some(self.in_timeouts(took));
         if property == "V11" {

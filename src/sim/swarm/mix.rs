@@ -112,7 +112,7 @@ fn disk(et: Duration, bias: Bias, rng: &mut Rng) -> DiskOptions {
     DiskOptions {
         write: (Duration::ZERO, high),
         slow: sometimes(rng, 0.4, 0.2),
-        slow_max: et * [1, 3, 10][rng.index(3)],
+        slow_max: et * [1, 3, 10, 60][rng.index(4)],
         fail: if fails { sometimes(rng, 0.15, 0.05) } else { 0.0 },
         full: if fails { sometimes(rng, 0.1, 0.05) } else { 0.0 },
         rot: sometimes(rng, 0.3, 0.5),

@@ -15,6 +15,7 @@ use crate::sim::rng::Rng;
 use crate::sim::story::command::{
     Command, DiskChange, Inject, LinkChange, Require, all_edges, micros,
 };
+use crate::sim::story::require::WRITE_MAX;
 use crate::types::Term;
 
 impl Swarm {
@@ -27,7 +28,8 @@ impl Swarm {
             self.isolate_all()?;
         }
         self.heal()?;
-        self.disturb_lightly()
+        self.disturb_lightly()?;
+        self.fail_over_on_slow_disks()
     }
 
     pub(super) fn chaos_and_heal(&mut self, setup: Vec<Command>) -> Result<(), Violated> {
@@ -164,6 +166,34 @@ impl Swarm {
         self.execute(Command::Start(vec![other]))?;
         self.require_same_leader(8)?;
         self.execute(Command::Require(Require::DisksAdmitted(self.engine.et * 12)))
+    }
+
+    /// V1: the leader dies while some disks are slow, and perhaps while they write a record.
+    fn fail_over_on_slow_disks(&mut self) -> Result<(), Violated> {
+        let mut rng = Rng::stream(self.setting.seed, "slow disks");
+        let Some((leader, _)) = self.engine.leaders().first().copied() else { return Ok(()) };
+        let et = self.engine.et;
+
+        let longest = WRITE_MAX.min(et * [1, 3, 3, 10, 60][rng.index(5)]);
+        for at in 0..self.engine.cluster.len() {
+            let disk = match rng.below(4) {
+                0 => continue,
+                1 => DiskOptions::steady(longest),
+                2 => DiskOptions::steady(micros(rng.between((Duration::ZERO, longest)))),
+                _ => {
+                    DiskOptions { write: (Duration::ZERO, longest), ..DiskOptions::steady(longest) }
+                }
+            };
+            self.execute(Command::Disk(vec![at], DiskChange::Options(disk)))?;
+        }
+
+        if rng.chance(0.5) {
+            self.execute(Command::Input(leader, Input::Proclaim(Bytes::from_static(b"last"))))?;
+            self.run_for(micros(rng.between((Duration::ZERO, et / 10))))?;
+        }
+        let death = if rng.chance(0.5) { Death::Killed } else { Death::Vanished };
+        self.execute(Command::Kill(vec![leader], death))?;
+        self.execute(Command::Require(Require::LeaderElected("V1", et * 4)))
     }
 
     /// V3: after `timeouts` election timeouts, the leader is the same as at the last `Mark`.

@@ -197,7 +197,7 @@ fn an_undecided_candidate_times_out_and_campaigns_again() {
     let mut a = abc().start();
     a.become_candidate();
     let asked_at = a.now;
-    let out = a.tick();
+    let out = a.time_out();
     assert!(
         (ET_MIN..=ET_MAX).contains(&a.now.since(asked_at)),
         "a candidacy lasts an election timeout"
@@ -234,8 +234,9 @@ fn every_election_draws_a_new_timeout() {
     let mut drawn = BTreeSet::new();
     for _ in 0..20 {
         a.become_candidate();
-        drawn.insert(a.node.deadline().since(a.now));
-        a.tick();
+        let asked_at = a.now;
+        a.time_out();
+        drawn.insert(a.now.since(asked_at));
     }
     assert_eq!(drawn.len(), 20);
 }
@@ -269,7 +270,7 @@ fn a_pre_candidate_that_grants_a_vote_becomes_a_follower() {
 fn a_vote_of_an_earlier_round_does_not_count() {
     let mut a = abc().start();
     let old = a.become_candidate();
-    a.tick();
+    a.time_out();
     a.become_candidate();
     assert_eq!((a.role(), a.term()), (Role::Candidate, 3));
     a.grant(&old[0]);

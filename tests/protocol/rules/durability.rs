@@ -372,7 +372,7 @@ fn the_same_inputs_give_the_same_outputs() {
         let mut told = format!("{:?}", a.started);
         for _ in 0..3 {
             let asked = a.become_candidate();
-            told += &format!("{asked:?}{:?}", a.tick());
+            told += &format!("{asked:?}{:?}", a.time_out());
         }
         told += &format!("{:?}", a.lead());
         told

@@ -206,9 +206,15 @@ fn asked_to_resign(out: &Output) -> Vec<String> {
     requests(out, RequestKind::Resign).iter().map(|request| request.to.to_string()).collect()
 }
 
-/// E8: a leader that is not established within an election timeout resigns, quorum or not.
+/// E8: a leader that is not established in time resigns, quorum or not. A disk that is known to
+/// be stalled gets a minute.
 #[test]
 fn a_leader_that_is_not_established_resigns() {
+    resigns_unestablished(Willingness::Willing, ET_MIN + 2_000 * MS);
+    resigns_unestablished(Willingness::StorageStalled, 60_000 * MS);
+}
+
+fn resigns_unestablished(willingness: Willingness, after: std::time::Duration) {
     let mut a = abc().start();
     a.become_leader();
     let elected_at = a.now;
@@ -218,7 +224,7 @@ fn a_leader_that_is_not_established_resigns() {
             let body = ReplyBody::Append {
                 promised: PROMISE,
                 durable: Some(id(1, 1)),
-                willingness: Willingness::Willing,
+                willingness,
                 clock: None,
                 status: None,
             };
@@ -229,7 +235,7 @@ fn a_leader_that_is_not_established_resigns() {
     }
     assert_eq!(
         (ended(&out), a.now.since(elected_at)),
-        (Some(LeadershipEnd::NotEstablished), ET_MIN)
+        (Some(LeadershipEnd::NotEstablished), after)
     );
     assert_eq!(asked_to_resign(&out), ["b", "c"]);
 }

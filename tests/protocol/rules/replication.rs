@@ -147,10 +147,11 @@ fn a_leader_that_is_not_established_reports_the_voters_that_lack_its_no_op() {
         a.grant(&votes[0]);
         let appends = a.grant(&votes[1]).requests;
         a.ack(&appends[0]);
-        a.pass(HEARTBEAT);
-        let round = a.round();
-        ack_all(&mut a, &round);
-        let out = a.wait(ET_MIN - HEARTBEAT);
+        let mut out = a.tick();
+        while ending(&out).is_none() {
+            ack_all(&mut a, &out.requests);
+            out = a.tick();
+        }
         assert_eq!(ending(&out), Some((LeadershipEnd::NotEstablished, missing)));
     }
 }

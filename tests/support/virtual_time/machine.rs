@@ -29,13 +29,18 @@ thread_local! {
 
 /// Puts a member in virtual time, and pauses the runtime's clock if it still runs.
 pub(crate) fn apply(builder: ElectorBuilder) -> ElectorBuilder {
+    apply_with_disk(builder, Duration::ZERO)
+}
+
+/// Like [`apply`], with a disk on which every call takes this long.
+pub(crate) fn apply_with_disk(builder: ElectorBuilder, disk_takes: Duration) -> ElectorBuilder {
     let boot = &*BOOT;
     if !is_clock_paused() {
         tokio::time::pause();
     }
     let _boot = boot.enter();
     let (seed, sockets) = (STARTS.replace(STARTS.get() + 1), Arc::new(MemorySockets));
-    Machine { seed, clock_ppm: 0, disk_takes: Duration::ZERO, sockets }.carry(builder)
+    Machine { seed, clock_ppm: 0, disk_takes, sockets }.carry(builder)
 }
 
 /// Connects the members of this thread's test. It resolves no names.

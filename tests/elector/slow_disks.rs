@@ -1,0 +1,125 @@
+//! V1: a slow disk delays an election, and never prevents it.
+
+use tokio::time::{Instant, sleep};
+
+use super::service::Member::{self, Witness, Worker};
+use super::service::{SECOND, Service, ms, run_case, timing};
+use crate::support::electors::node;
+use crate::support::waiting::patiently;
+
+#[derive(Debug, Clone, Copy)]
+enum Loss {
+    Crash,
+    Silence,
+    SilenceDuringWrite,
+}
+
+async fn fail_over(members: &[Member], sync: u64, loss: Loss) {
+    let (mut service, job) = Service::start(members).await;
+    match loss {
+        Loss::Crash => service.network.kill(&node(0)),
+        Loss::Silence => service.isolate(0),
+        Loss::SilenceDuringWrite => {
+            let leader = service.electors[0].clone();
+            tokio::spawn(async move { leader.proclaim("last").await });
+            sleep(ms(10)).await;
+            service.isolate(0);
+        }
+    }
+
+    let lost_at = Instant::now();
+    let next = service.next_job().await;
+    let took = lost_at.elapsed();
+    let terms = next.lead.fence().get() - job.lead.fence().get();
+    let case = format!("{members:?}, {loss:?}: {took:?}, {terms} terms");
+    assert!(took <= timing().promise + ms(sync) * 5 && terms <= 3, "{case}");
+
+    sleep(ms(sync) * 3).await;
+    assert!(next.lead.is_valid(), "{case}: the job was interrupted");
+}
+
+fn fail_over_with_syncs_of(sync: u64) {
+    let fast = Worker(1);
+    let slow = Worker(sync);
+    let clusters: [&[Member]; 9] = [
+        &[fast, slow, fast],
+        &[fast, fast, slow],
+        &[slow, slow, slow],
+        &[fast, slow, Worker(sync / 3)],
+        &[fast, Witness(1), slow],
+        &[fast, Witness(sync), fast],
+        &[fast, Witness(sync), slow],
+        &[fast, fast, fast, slow, slow],
+        &[fast, slow, Witness(1), Witness(1), Witness(1)],
+    ];
+    for members in clusters {
+        for loss in [Loss::Crash, Loss::Silence, Loss::SilenceDuringWrite] {
+            run_case(fail_over(members, sync, loss));
+        }
+    }
+}
+
+#[test]
+fn work_resumes_with_syncs_of_one_second() {
+    fail_over_with_syncs_of(1_000);
+}
+
+#[test]
+fn work_resumes_with_syncs_of_three_seconds() {
+    fail_over_with_syncs_of(3_000);
+}
+
+#[test]
+fn work_resumes_with_syncs_of_eight_seconds() {
+    fail_over_with_syncs_of(8_000);
+}
+
+#[test]
+fn a_slow_or_dead_voter_does_not_delay_an_election_that_can_do_without_it() {
+    for is_dead in [false, true] {
+        run_case(async {
+            let members = [Worker(1), Worker(1), Worker(1), Worker(1), Worker(8_000)];
+            let (mut service, _job) = Service::start(&members).await;
+            if is_dead {
+                service.isolate(4);
+            }
+
+            service.isolate(0);
+            let lost_at = Instant::now();
+            service.next_job().await;
+            assert!(lost_at.elapsed() < timing().promise + ms(50), "{:?}", lost_at.elapsed());
+        });
+    }
+}
+
+#[test]
+fn a_stalled_leader_stays_unless_healthy_members_can_take_over_the_work() {
+    let slow = Worker(3_000);
+    let clusters = [
+        [slow, slow, slow],
+        [slow, Witness(1), Witness(1)],
+        [slow, slow, Witness(1)],
+        [slow, Worker(1), slow],
+    ];
+    for members in clusters {
+        run_case(async {
+            let (service, job) = Service::start(&members).await;
+            for pause in 0..6 {
+                service.electors[0].proclaim("checkpoint").await.expect("the value commits");
+                sleep(pause * SECOND).await;
+                assert!(job.lead.is_valid(), "{members:?}");
+            }
+        });
+    }
+}
+
+#[tokio::test]
+async fn a_stalled_leader_yields_to_a_healthy_worker() {
+    let (mut service, job) = Service::start(&[Worker(8_000), Witness(1), Worker(1)]).await;
+
+    service.electors[0].proclaim("checkpoint").await.expect("the followers commit it");
+    patiently(job.lead.lost()).await;
+    job.finish.cancel();
+
+    assert_eq!(service.next_job().await.at, 2);
+}
