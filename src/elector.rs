@@ -104,8 +104,11 @@ use crate::types::{GroupId, NodeId, Term, TraceContext};
 /// |---|---|
 /// | [`campaign`](Elector::campaign), [`while_leader`](Elector::while_leader) | when this node has been elected, and the work has ended |
 /// | [`resign`](Elector::resign), [`transfer_to`](Elector::transfer_to) | two election timeouts after the work has ended, or the drain limit has passed |
-/// | [`proclaim`](Elector::proclaim), [`remove_member`](Elector::remove_member) | when a quorum has it on disk, or leadership has ended |
+/// | [`drain`](Elector::drain), [`undrain`](Elector::undrain) | after a disk write and up to three waits of two leases (at least 2 s) each; a drain also waits for the work |
+/// | [`proclaim`](Elector::proclaim) | when a quorum has it on disk, when leadership has ended, or after a minute |
+/// | [`remove_member`](Elector::remove_member) | when a quorum has it on disk, or leadership has ended |
 /// | [`add_member`](Elector::add_member) | the same, once the newcomer has caught up, for which it has ten election timeouts |
+/// | [`status`](Elector::status), [`collective_state`](Elector::collective_state) | at once |
 /// | [`Leadership::verify`] | after a round trip, or when leadership is lost |
 /// | [`shutdown`](Elector::shutdown) | five seconds after the drain limit and two election timeouts |
 ///
@@ -241,6 +244,9 @@ impl Elector {
 
     /// Stops this member: asks its leader-only code (the work) to end, waits for that while still
     /// sending heartbeats, hands over, closes the port, releases the storage, and then returns.
+    ///
+    /// A follower that the quorum needs stays while the leader's work is stopping, for at most its
+    /// own drain limit. If that work is not asked to stop too, it leaves within a second.
     ///
     /// Keep polling the work meanwhile, or this call waits until the drain limit and logs why. A
     /// `select!` that calls `shutdown` in one branch no longer polls `while_leader` in the other:

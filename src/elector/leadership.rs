@@ -57,7 +57,7 @@ impl CancelToken {
 /// | [`lease_lost`](Self::lease_lost) | waits | waits | returns |
 ///
 /// `is_exclusive`, `valid_until`, `verify` and `Elector::leadership` follow `is_valid`. `fence`,
-/// `carrier`, `inject` and `link` work in every state.
+/// `carrier`, `inject` and `link` work in every state. `Elector::proclaim` follows `holds_lease`.
 ///
 /// ```no_run
 /// # use hustings::elector::{BoxError, Fence, Leadership};

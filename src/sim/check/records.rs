@@ -150,7 +150,9 @@ impl Records {
 
     fn commit(&mut self, step: &Step<'_>, id: RecordId) -> CheckResult {
         let newest = self.committed.last().copied();
-        if step.node.role() != Role::Leader {
+        // A leader may commit its last record and step down in one step.
+        let has_led = step.before.lease.is_some() && step.before.state.term == step.node.term();
+        if step.node.role() != Role::Leader && !has_led {
             let known = id == FIRST || self.committed.contains(&id);
             hold!(known, "L5", "treats {id} as committed, but no leader committed it");
             self.committed.insert(id);
