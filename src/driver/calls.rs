@@ -107,11 +107,11 @@ impl Calls {
             let error = CallError::Unreachable("too many calls to it are under way".into());
             return pending.settle(Err(error));
         };
-        // `finish` waits for the tokens, and a silent leader must not delay the exit further.
-        let token = (!request.asks_to_leave()).then_some(token);
         let ends_leadership = matches!(request.body, RequestBody::Resign | RequestBody::TimeoutNow);
         let resignation_guard = ends_leadership.then(|| self.resignation_guard(group));
         let poll = Ballot::of(request.body.kind()).map(|_| self.poll(group));
+        // `finish` waits for the tokens, and a silent leader must not delay the exit further.
+        let token = (!request.asks_to_leave()).then_some(token);
         let (transport, clock) = (self.transport.clone(), self.clock.clone());
         let timer = matches!(request.body, RequestBody::PreVote { .. }).then(|| {
             let (mail, to, since) = (self.mail.clone(), request.to.clone(), self.clock.now());
