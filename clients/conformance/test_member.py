@@ -217,6 +217,15 @@ def test_after_a_crash_the_next_member_waits_out_the_granted_lease(lab):
     assert now() > lease_end
 
 
+def test_the_lease_in_a_released_lock_file_is_waited_out(lab):
+    fixture = Path(__file__).parents[2] / "tests/storage/formats/socket-lock-v1/a.sock.lock"
+    (lab.directory / fixture.name).write_bytes(fixture.read_bytes())
+    lease_end = now() + int(fixture.read_text()) / 1000
+
+    lead(lab.member())
+    assert now() > lease_end
+
+
 @pytest.fixture
 def members(lab):
     members = [member.start() for member in lab.cluster(SHORT_LEASE)]

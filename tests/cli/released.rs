@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use hustings::Elector;
 use hustings::agent::conventions;
+use hustings::settings::Key;
 use hustings::telemetry::registry;
 use serde_json::Value;
 
@@ -20,6 +21,12 @@ fn commands_flags_and_their_values_are_kept() {
     let mut names = Names::new();
     add_flags(&[], &mut names);
     assert_kept("flags.txt", &names);
+}
+
+#[test]
+fn settings_and_their_variables_are_kept() {
+    let names = Key::all().iter().flat_map(|key| [key.name.to_owned(), key.variable()]);
+    assert_kept("settings.txt", &names.collect());
 }
 
 #[test]
@@ -81,6 +88,11 @@ fn json_fields_of_reports_are_kept() {
         report(&["explain", "--term", "2"], &files);
         report(&["stats", "--slo", &slo], &files);
     }
+    for command in ["request", "costs", "graph"] {
+        report(&[command], &[samples::path("delegation.json.gz")]);
+    }
+    report(&["who", "--term", "3"], &[samples::path("otlp.jsonl.gz")]);
+    report(&["why"], &[samples::path("incidents/stalled_until_drain_limit.journal.gz")]);
     report(&["state", "--diff", "2026-12-20T19:26:05Z"], &[file("deadlock.jsonl")]);
     // One journal proves too little, and one whose term falls shows a violation.
     let forged = tempfile::NamedTempFile::new().expect("a file");

@@ -13,8 +13,8 @@ use serde_json::Value;
 
 use crate::support::bench::node;
 
-const JOURNALS: [(&str, u64); 3] =
-    [("journal-v1", 1), ("journal-v2", 2), ("journal-v2-reports", 2)];
+const JOURNALS: [(&str, u64); 4] =
+    [("journal-v1", 1), ("journal-v2", 2), ("journal-v2-reports", 2), ("journal-v2-work", 2)];
 
 #[test]
 fn a_state_file_of_version_1_opens() {
@@ -93,6 +93,43 @@ fn the_cli_explains_each_journal_version() {
                 "{format}: {output:?}"
             );
         }
+    }
+}
+
+#[cfg(feature = "cli")]
+#[test]
+fn the_cli_reads_the_reports_about_work() {
+    let mut cli = std::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
+    let output = cli.args(["why", "--json"]).args(journals("journal-v2-work")).output();
+    let report = String::from_utf8(output.expect("it starts").stdout).expect("UTF-8");
+    for code in ["work_failed", "work_stalled", "work_finished", "drain_limit"] {
+        assert!(report.contains(&format!("\"{code}\"")), "{code}: {report}");
+    }
+}
+
+#[cfg(feature = "agent")]
+#[tokio::test]
+async fn a_stored_task_keeps_its_fields_and_its_failed_attempts() {
+    use hustings::agent::{Attempt, Retry, Task};
+
+    let settings = hustings::Settings::default().with_variables([("HUSTINGS_SINGLE", "1")]);
+    let builder = settings.expect("valid").builder().expect("valid");
+    let elector = builder.start().await.expect("it starts");
+    let lead = elector.campaign().await.expect("it leads");
+
+    for (format, has_failed_twice) in [("task-v1", false), ("task-v1-attempts", true)] {
+        let text = std::fs::read_to_string(fixture(format).join("task.json")).expect("a fixture");
+        let task: Task = serde_json::from_str(&text).expect("it loads");
+
+        let stored: Value = serde_json::from_str(&text).expect("JSON");
+        let saved = serde_json::to_value(&task).expect("it saves");
+        for (field, value) in stored.as_object().expect("an object") {
+            assert_eq!(&saved[field], value, "{format}");
+        }
+
+        let attempt = task.attempt(&lead, "book", Retry::times(1), async |_| Ok(())).await;
+        let gave_up = matches!(attempt.expect("it still leads"), Attempt::GaveUp { .. });
+        assert_eq!(gave_up, has_failed_twice, "{format}");
     }
 }
 
