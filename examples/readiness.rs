@@ -38,6 +38,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     for ((name, address), port) in peers.iter().zip(reserved) {
         drop(port);
         let builder = Elector::builder().cluster("readiness").node(*name).listen(address.as_str());
+        let builder = builder.tolerate_pauses(Duration::from_secs(2));
         let elector = builder.peers(peers.clone()).volatile().start().await?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         pages.push(listener.local_addr()?);

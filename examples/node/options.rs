@@ -12,10 +12,10 @@ pub(crate) const USAGE: &str = "usage: node --id ID --listen HOST:PORT --peer ID
   --data DIR           the directory for its term and vote; created if missing
   --join               never bootstrap a cluster; wait for `hustings add-member`. --peer lists the present members
   --cluster NAME       the cluster's name (default: demo)
-  --tolerate-pauses MS  keep the leader through pauses of up to this length (recommended: 2000); give all members the same
+  --tolerate-pauses MS  keep the leader through pauses of up to this length (default: 2000, unless a heartbeat is given); give all members the same
   --start-when WHEN    exclusive (default): work waits for the former leader's lease; elected: it starts at once, for fenced work only
-  --heartbeat MS       a fixed interval between heartbeats; timeouts follow; give all members the same (default: 50, adaptive)
-  --fastest-heartbeat MS  the shortest adaptive heartbeat interval (default: 10; off with --heartbeat or --tolerate-pauses)
+  --heartbeat MS       a fixed interval between heartbeats; timeouts follow; give all members the same
+  --fastest-heartbeat MS  the shortest adaptive heartbeat interval; 10 gives the fastest failover, and tolerates no pause
   --trust-connection-refused  a refused connection proves that a leader is dead: its successor need not wait
   --journal FILE       append every event as a JSON line
   --clock-ahead MS     shift the timestamps of its traces forward, to demonstrate clock skew
@@ -105,6 +105,9 @@ impl Options {
         options.data = data.ok_or_else(|| missing("--data"))?;
         if !options.operators.is_empty() && options.tls.is_none() {
             return Err("--operator names a certificate, so it needs --tls DIR".to_owned());
+        }
+        if options.heartbeat_ms.is_none() && options.fastest_heartbeat_ms.is_none() {
+            options.tolerance_ms.get_or_insert(2000);
         }
         Ok(Some(options))
     }

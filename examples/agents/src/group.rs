@@ -56,6 +56,9 @@ impl Plan {
             .node(name)
             .listen(&self.members[name])
             .peers(self.members.clone())
+            // These programs kill leaders in quick succession, and need the fastest failover.
+            // A service should set `.tolerate_pauses(Duration::from_secs(2))` instead.
+            .fastest_heartbeat(std::time::Duration::from_millis(10))
             .data_dir(folder.join(name));
         if let Some(exporter) = exporter {
             elector = elector.telemetry(exporter.spans_for("agents", name).build());

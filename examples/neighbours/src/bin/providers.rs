@@ -64,6 +64,7 @@ async fn run() -> Result<(), BoxError> {
         .listen("127.0.0.1:0")
         .peers([("planner-0", "127.0.0.1:0")])
         .data_dir(data.path())
+        .tolerate_pauses(std::time::Duration::from_secs(2))
         .start()
         .await?;
     elector.while_leader(work).await?;
