@@ -14,7 +14,7 @@ pub use timing::Timing;
 pub(crate) use timing::margin_of;
 #[cfg(feature = "grpc")]
 pub(crate) use tolerance::RECONNECT_BACKOFF;
-pub(crate) use tolerance::tolerance_for;
+pub(crate) use tolerance::{TOLERANCE_RECOMMENDED, tolerance_for};
 
 /// The longest time by which a timer is expected to fire late. A leader's lease must allow for it.
 pub const LATENESS_MAX: Duration = Duration::from_millis(5);

@@ -26,7 +26,7 @@ use self::value::Value;
 use crate::elector::StartWhen;
 
 /// The longest pause that a leader survives by default: see [`Settings::tolerate_pauses`].
-pub const TOLERATE_PAUSES: Duration = Duration::from_secs(2);
+pub const TOLERATE_PAUSES: Duration = crate::config::TOLERANCE_RECOMMENDED;
 
 /// The settings of one member. `None` stands for the default.
 ///

@@ -3,6 +3,8 @@
 mod support;
 
 mod testing {
+    #[cfg(feature = "trace")]
+    mod advice;
     mod failures;
     mod faults;
     mod jobs;

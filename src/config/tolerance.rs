@@ -4,9 +4,11 @@
 use std::time::Duration;
 
 use super::timing::{MILLION, Timing, margin_of, scaled};
-use super::{ConfigError, LATENESS_MAX, TOLERANCE_MAX, TOLERANCE_MIN};
-use crate::types::{Millis, nanos, whole_millis};
+use super::{ConfigError, TOLERANCE_MAX, TOLERANCE_MIN};
+use crate::types::{Millis, whole_millis};
 
+/// The tolerance that suits most services.
+pub(crate) const TOLERANCE_RECOMMENDED: Duration = Duration::from_secs(2);
 /// The longest derived heartbeat interval: a longer one saves little CPU, and lengthens the lease.
 const HEARTBEAT_MAX: Duration = Duration::from_millis(250);
 /// The lower bound of [`Timing::round_timeout`], and its value with the default timing.
@@ -102,11 +104,11 @@ impl Timing {
     }
 }
 
-/// Returns a tolerance that covers `pause`, in 100 ms steps; `None` above [`TOLERANCE_MAX`].
+/// Returns a tolerance above `pause`, in whole seconds; `None` above [`TOLERANCE_MAX`]. It is at
+/// least the recommended one, because the next pause of a busy host may well be longer.
 pub(crate) fn tolerance_for(pause: Duration) -> Option<Duration> {
-    const STEP: Duration = Duration::from_millis(100);
-    let steps = u32::try_from(nanos(pause.saturating_add(LATENESS_MAX)).div_ceil(nanos(STEP)));
-    steps.ok().map(|steps| STEP * steps).filter(|tolerance| *tolerance <= TOLERANCE_MAX)
+    let above = Duration::from_secs(pause.as_secs().saturating_add(1));
+    (above <= TOLERANCE_MAX).then_some(above.max(TOLERANCE_RECOMMENDED))
 }
 
 fn check_range(pause: Duration) -> Result<(), ConfigError> {

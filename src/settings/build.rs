@@ -139,7 +139,11 @@ impl Settings {
             let bytes_max = self.journal_bytes_max.unwrap_or(IN_DATA_DIR_BYTES_MAX);
             builder = builder.journal_in_data_dir(directory, bytes_max);
         }
-        builder = optional(builder, self.tolerance(), ElectorBuilder::tolerate_pauses);
+        builder = match self.tolerance() {
+            Some(pause) => builder.tolerate_pauses(pause),
+            // Settings have a tolerance unless the user has turned it off.
+            None => builder.accept_default_timing(),
+        };
         builder = optional(builder.volatile(), self.data.clone(), ElectorBuilder::data_dir);
         if let Some(limit) = self.work_timeout.filter(|limit| !limit.is_zero()) {
             builder = builder.work_timeout(limit, OnStall::HandOver);

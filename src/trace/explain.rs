@@ -41,6 +41,7 @@ mod links;
 mod member_faults;
 mod members;
 mod moment;
+mod pauses;
 mod phases;
 mod review;
 mod runs;

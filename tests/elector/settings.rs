@@ -5,7 +5,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use hustings::config::Timing;
+use hustings::message::{CallError, Reply, Request};
 use hustings::settings::{Key, Source};
+use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
+use hustings::transport::{Inbox, Transport, TransportError};
+use hustings::types::TraceContext;
 use hustings::{Elector, ElectorBuilder, NodeId, Settings};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -399,4 +403,60 @@ async fn risky_member_lists_are_warned_of() {
     let forgetful = single("SINGLE=1").start().await.expect("it starts");
     assert_eq!(fence(&forgetful).await, 1);
     assert_eq!(logged(), [1; 4], "{}", log::all());
+}
+
+#[tokio::test]
+async fn a_networked_member_without_a_timing_warns_once() {
+    if process::passed_in_child() {
+        return;
+    }
+    log::start();
+    let warnings = || log::all().matches("no timing was chosen").count();
+    let three = || listing(&["a", "b", "c"]);
+    let in_memory = || MemoryNetwork::new(1).transport(&NodeId::new("a").expect("a name"));
+    let peers = ["a", "b", "c"].map(|name| format!("{name}={}", ports::free())).join(",");
+    let off = format!("CLUSTER=t;ID=a;PEERS={peers};VOLATILE=1;TOLERATE_PAUSES=off");
+
+    for quiet in [
+        three().tolerate_pauses(Duration::from_secs(2)),
+        three().timing(Timing::default()),
+        three().fastest_heartbeat(Duration::from_millis(10)),
+        three().transport(in_memory()),
+        listing(&["a"]),
+        from_variables(&off).builder().expect("valid"),
+    ] {
+        quiet.start().await.expect("it starts").shutdown().await;
+    }
+    assert_eq!(warnings(), 0, "{}", log::all());
+
+    three().start().await.expect("it starts").shutdown().await;
+    assert_eq!(warnings(), 1);
+
+    three().transport(Custom(in_memory())).start().await.expect("it starts").shutdown().await;
+    assert_eq!(warnings(), 2);
+
+    let _groups = three().start_groups(["x", "y", "z"]).await.expect("they start");
+    assert_eq!(warnings(), 3);
+}
+
+/// An application's own transport.
+struct Custom(MemoryTransport);
+
+impl Transport for Custom {
+    async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
+        self.0.start(inbox).await
+    }
+
+    async fn call(
+        &self,
+        request: Request,
+        context: TraceContext,
+        deadline: Duration,
+    ) -> Result<Reply, CallError> {
+        self.0.call(request, context, deadline).await
+    }
+
+    async fn stop(&self) {
+        self.0.stop().await;
+    }
 }

@@ -1,8 +1,9 @@
 //! Logs the length of a stall that cost a lease, and the pause tolerance that would cover it.
+//! `trace/explain/pauses.rs` derives the same tolerance for `why` and `stats`.
 
 use std::time::Duration;
 
-use crate::config::tolerance_for;
+use crate::config::{Timing, tolerance_for};
 use crate::event::{Event, EventKind, LeadershipEnd, Revocation};
 use crate::node::Node;
 use crate::types::{Millis, Term, Time};
@@ -58,26 +59,35 @@ impl Stalls {
         if self.lapsed.replace(term) == Some(term) {
             return None;
         }
-        let timing = node.timing();
-        let Some((_, late)) = self.resumed.filter(|(at, _)| now.since(*at) < timing.heartbeat)
-        else {
-            self.silent_since = Some(now.before(timing.promise));
+
+        // Journals have the election timeout, but not each adaptive change of it, nor the rest of
+        // the timing. Bounds that need no more than that are the same in `why` and `stats`.
+        let timeout =
+            node.timing().election_timeout_min.max(Timing::default().election_timeout_min);
+        let interval = timeout / 3;
+        let Some((_, late)) = self.resumed.filter(|(at, _)| now.since(*at) < interval) else {
+            self.silent_since = Some(now.before(timeout));
             return None;
         };
-        // The stall began up to one interval before the deadline that it missed.
-        let longest = late + timing.heartbeat;
+
+        // The stall began up to one heartbeat interval before the deadline that it missed.
+        let longest = late + interval;
         let (from, to) = (rounded(late), rounded(longest));
         Some((format!("this process stalled for {from} to {to}"), longest))
     }
 }
 
-fn remedy(stall: Duration) -> String {
-    match tolerance_for(stall).map(|tolerance| tolerance.as_millis()) {
-        Some(ms) => format!(
-            ".tolerate_pauses(Duration::from_millis({ms})) on all members would have tolerated a pause of that length"
-        ),
-        None => "no value of tolerate_pauses covers a pause of that length".to_owned(),
-    }
+/// Returns the advice for a pause of this length.
+pub(super) fn remedy(pause: Duration) -> String {
+    let Some(tolerance) = tolerance_for(pause) else {
+        return "no value of `tolerate_pauses` covers such a pause".to_owned();
+    };
+    format!(
+        "to keep the leader through such a pause, set `tolerate_pauses` to {}s on all members, \
+         in Rust with .tolerate_pauses(Duration::from_millis({}))",
+        tolerance.as_secs(),
+        tolerance.as_millis()
+    )
 }
 
 fn rounded(duration: Duration) -> Millis {

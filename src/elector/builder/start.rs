@@ -104,6 +104,9 @@ impl ElectorBuilder {
         let (addresses, rule) = (self.addresses(), self.address_rule());
         let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
         let (clock, work_timeout) = (self.clock.clone(), self.tolerant_work_timeout());
+        if self.lacks_timing() {
+            warnings::no_timing(&configs[0]);
+        }
         let setup = Setup {
             configs,
             storage,

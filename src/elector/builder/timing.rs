@@ -18,6 +18,10 @@ impl ElectorBuilder {
     /// A timing that you give is kept: heartbeats speed up only if you also set
     /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat). To survive pauses, use
     /// [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) instead.
+    ///
+    /// A member with peers on a network warns at start if you call none of these three methods,
+    /// because a busy host then restarts its work. `.timing(Timing::default())` chooses the fast
+    /// timing on purpose.
     pub fn timing(mut self, timing: Timing) -> Self {
         self.timing = Some(timing);
         self
@@ -61,6 +65,22 @@ impl ElectorBuilder {
     pub fn tolerate_pauses(mut self, longest: Duration) -> Self {
         self.tolerance = Some(longest);
         self
+    }
+
+    /// Marks the default timing as chosen, without fixing its heartbeat interval as `timing` does.
+    pub(crate) fn accept_default_timing(mut self) -> Self {
+        self.accepts_default_timing = true;
+        self
+    }
+
+    /// Whether this member depends on others across a network, with a timing that nobody chose.
+    pub(super) fn lacks_timing(&self) -> bool {
+        let has_chosen = self.timing.is_some()
+            || self.tolerance.is_some()
+            || self.fastest_heartbeat.is_some()
+            || self.accepts_default_timing;
+        let expects_peers = self.peers.len() > 1 || self.join_existing;
+        expects_peers && !self.is_in_memory && !has_chosen
     }
 
     pub(super) fn apply_timing(&self, configs: &mut [Config]) -> Result<(), ConfigError> {

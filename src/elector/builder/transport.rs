@@ -1,5 +1,6 @@
 //! The builder's network and security settings, and the built-in transport.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use super::{ElectorBuilder, StartError};
@@ -8,6 +9,7 @@ use crate::config::Config;
 use crate::elector::Elector;
 #[cfg(feature = "grpc")]
 use crate::transport::grpc::{GrpcConfig, GrpcTransport, Security};
+use crate::transport::memory::MemoryTransport;
 use crate::transport::{AnyTransport, Transport};
 
 impl ElectorBuilder {
@@ -19,6 +21,7 @@ impl ElectorBuilder {
 
     /// Sends and receives messages by a custom transport.
     pub fn transport(mut self, transport: impl Transport) -> Self {
+        self.is_in_memory = (&transport as &dyn Any).is::<MemoryTransport>();
         self.transport = Some(Arc::new(transport));
         self
     }

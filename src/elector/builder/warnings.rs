@@ -1,6 +1,6 @@
 //! Logs warnings at start about settings that weaken a guarantee.
 
-use crate::config::Config;
+use crate::config::{Config, TOLERANCE_RECOMMENDED};
 
 pub(super) fn risky_settings(config: &Config) {
     if config.trust_connection_refused {
@@ -17,6 +17,26 @@ pub(super) fn risky_settings(config: &Config) {
              restarts. Add a third member, which may be a witness"
         );
     }
+}
+
+pub(super) fn no_timing(config: &Config) {
+    // The suggested call keeps the timing that the member has now.
+    let keep = match config.fastest_heartbeat {
+        Some(fastest) => {
+            format!(".fastest_heartbeat(Duration::from_millis({}))", fastest.as_millis())
+        }
+        None => format!(
+            ".timing(Timing::of(Duration::from_millis({})))",
+            config.timing.heartbeat.as_millis()
+        ),
+    };
+    tracing::warn!(
+        target: "hustings::election", node = %config.node,
+        "no timing was chosen: with the default, a brief pause on a busy host ends the leadership and restarts the \
+         work. Set .tolerate_pauses(Duration::from_secs({})) on all members. To keep the fastest failover on hosts \
+         with dedicated CPU, set {keep} instead",
+        TOLERANCE_RECOMMENDED.as_secs()
+    );
 }
 
 pub(super) fn single_member(config: &Config) {

@@ -39,6 +39,10 @@ impl DroppedWork {
         Some(DroppedWork { node, term, at, cause, drain_limit, has_stalled, gap })
     }
 
+    pub(super) fn has_lost_lease(&self) -> bool {
+        self.cause != "drain_limit"
+    }
+
     pub(super) fn advice(&self) -> &'static str {
         match self.cause == "drain_limit" {
             true if self.has_stalled => {

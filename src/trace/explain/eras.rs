@@ -53,6 +53,8 @@ pub struct Era {
     has_own_beginning: bool,
     /// The time and cause of its guard's revocation: `transferring`.
     pub(super) revoked: Option<(Moment, Name)>,
+    /// The time at which the leader noticed that its lease had lapsed.
+    pub(super) lapsed: Option<Moment>,
     /// The time and cause of dropping its work, and the drain limit.
     pub(super) dropped: Option<(Moment, Name, Duration)>,
     /// The target and cause of its leadership transfer.
@@ -86,6 +88,7 @@ impl Era {
             has_beginning: false,
             has_own_beginning: false,
             revoked: None,
+            lapsed: None,
             dropped: None,
             transfer: None,
             missing: Box::default(),
@@ -418,6 +421,12 @@ impl EraBuilder<'_> {
     fn apply_own(&mut self, at: Moment, fact: &Fact) {
         let era = &mut self.era;
         era.runs.apply(era.since, at, fact);
+        if let Fact::GuardRevoked { cause, .. } | Fact::LeadershipEnded { cause, .. } = fact
+            && matches!(&**cause, "lease_lapsed" | "paused")
+        {
+            era.lapsed.get_or_insert(at);
+        }
+
         match fact {
             Fact::Elected { .. } => {
                 (era.since, era.is_told, era.has_own_beginning) = (at, true, true);

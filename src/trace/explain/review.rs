@@ -19,6 +19,7 @@ use super::incident::{self, NEAR};
 use super::intervals::Outage;
 use super::member_faults::REPEATED;
 use super::moment::{Moment, iso, spoken};
+use super::pauses;
 use super::subject::Subject;
 use super::work::{Gap, Work};
 
@@ -46,6 +47,8 @@ pub struct Review {
     /// The cause, followed by the trigger if there is one.
     causes: Vec<Finding>,
     dropped: Vec<DroppedWork>,
+    /// The longest stall that cost a lease, in this incident or one near it.
+    pause: Option<Duration>,
     gap: Option<Gap>,
     maintenance: Vec<(Moment, String)>,
     is_newest: bool,
@@ -94,6 +97,7 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
         also: Vec::new(),
         causes: Vec::new(),
         dropped: Vec::new(),
+        pause: None,
         gap: subject.gap.cloned(),
         maintenance: Vec::new(),
         is_newest: wanted == Wanted::Newest,
@@ -162,6 +166,7 @@ impl Review {
         let others = near.filter(|other| gap.is_none_or(|gap| gap.from != other.from));
         self.also
             .splice(..0, others.filter_map(|other| history.work_finding(other)).take(NEAR_MAX));
+        self.pause = pauses::costly(history, from.before(NEAR), until.after(NEAR)).max();
         self.consolidate();
         let end = if self.is_newest { history.span().1 } else { until.after(NEAR) };
         self.maintenance = history.members.maintenance(from.before(NEAR), end);
@@ -346,10 +351,15 @@ impl Review {
         };
         let due = self.causes.iter().chain(&self.also).filter(is_due);
         let mut actions: Vec<String> = due.map(|finding| finding.advice.clone()).take(2).collect();
+        actions.extend(self.pause.map(|pause| pauses::advice(pause) + "."));
         let is_vague = self.state.status == Status::Unknown && self.state.silent_for.is_none();
         actions.extend(self.state.advice().filter(|_| actions.is_empty() || !is_vague));
         actions.dedup();
-        for advice in self.dropped.iter().map(|work| work.advice().to_owned()) {
+
+        // A measured pause has already given the advice for a lost lease, with a value.
+        let dropped =
+            self.dropped.iter().filter(|work| self.pause.is_none() || !work.has_lost_lease());
+        for advice in dropped.map(|work| work.advice().to_owned()) {
             if !actions.contains(&advice) {
                 actions.push(advice);
             }

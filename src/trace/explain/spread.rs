@@ -29,6 +29,8 @@ pub(super) struct Uncertainty {
     pub(super) workless: Option<Duration>,
     /// Whether the records end right after the first election.
     pub(super) is_start_only: bool,
+    /// The upper bound of each stall that cost a leader its lease.
+    pub(super) pauses: Vec<Duration>,
 }
 
 impl<T> Default for Spread<T> {

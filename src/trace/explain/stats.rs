@@ -14,7 +14,7 @@ use super::intervals::{Interval, IntervalKind};
 use super::moment::{Moment, iso, spoken};
 use super::spread::{Spread, Uncertainty};
 use super::work::{Stretch, Work};
-use super::{Ballot, Fact, Name};
+use super::{Ballot, Fact, Name, pauses};
 use crate::trace::agents::TaskStats;
 
 /// The statistics of one group.
@@ -175,6 +175,7 @@ impl Stats {
         let mut bounds = Uncertainty {
             unobserved: of(IntervalKind::Unobserved).sum(),
             perhaps_led: of(IntervalKind::Unobserved).map(perhaps_led).sum(),
+            pauses: pauses::costly(history, self.from, self.until).collect(),
             ..Uncertainty::default()
         };
         for incident in history.incidents() {
@@ -267,31 +268,12 @@ impl Stats {
         nodes.into_iter().map(middle).max_by_key(|(_, took)| *took)
     }
 
-    /// Returns sentences on whether the election timeout suits the measured round trips.
+    /// Returns sentences on whether the timing suits the measured stalls and round trips.
     #[must_use]
     pub fn advice(&self) -> Vec<String> {
-        const ENOUGH: usize = 20;
-        let all = self.latency.values().flat_map(|spread| spread.0.iter().copied());
-        let all: Spread = all.collect();
-        let (Some(trip), Some(timeout)) = (all.percentile(99), self.timeout) else {
-            return vec!["too few measurements to assess the election timeout".to_owned()];
-        };
-        let ms = |took: Duration| (took.as_secs_f64() * 1000.0).ceil();
-        // A heartbeat interval allows for round trips of two fifths of it, and three make a timeout.
-        let heartbeat = (ms(trip) * 0.25).ceil().max(1.0) * 10.0;
-        let measured = format!("99 % of {} round trips took up to {}", all.len(), spoken(trip));
-        let timeout = ms(timeout);
-        let fits = format!("the election timeout of {timeout} ms is long enough");
-        let mut advice = vec![if heartbeat * 3.0 > timeout {
-            format!(
-                "{measured}: too long for an election timeout of {timeout} ms. \
-                 Use a heartbeat interval of {heartbeat} ms (`Timing::of`)"
-            )
-        } else if all.len() >= ENOUGH {
-            format!("{measured}: {fits}, and so is {} ms", heartbeat * 3.0)
-        } else {
-            format!("{measured}: {fits}")
-        }];
+        // Stalls lengthen round trips too, which then say nothing about the network.
+        let mut advice =
+            vec![self.advice_on_stalls().unwrap_or_else(|| self.advice_on_round_trips())];
         if let (Some(gap), true) = (self.gaps.percentile(100), self.false_elections > 0) {
             advice.push(format!(
                 "leaders replaced while still running: {}; the longest heartbeat gap was {}",
@@ -300,6 +282,40 @@ impl Stats {
             ));
         }
         advice
+    }
+
+    fn advice_on_stalls(&self) -> Option<String> {
+        let stalls = &self.leaderless.1.as_ref()?.pauses;
+        let longest = *stalls.iter().max()?;
+        Some(format!(
+            "leases lost to stalls: {}, the longest of up to {}; {}",
+            stalls.len(),
+            spoken(longest),
+            pauses::advice(longest)
+        ))
+    }
+
+    fn advice_on_round_trips(&self) -> String {
+        let all: Spread = self.latency.values().flat_map(|link| link.0.iter().copied()).collect();
+        let (Some(trip), Some(timeout)) = (all.percentile(99), self.timeout) else {
+            return "too few measurements to assess the election timeout".to_owned();
+        };
+        let measured = format!("99 % of {} round trips took up to {}", all.len(), spoken(trip));
+        let timeout_ms = timeout.as_micros().div_ceil(1000);
+
+        // Distance slows most round trips of a link. If only a few are slow, they met a pause.
+        let mut medians = self.latency.values().filter_map(|link| link.percentile(50));
+        if medians.any(|median| heartbeat_ms_for(median.min(trip)) * 3 > timeout_ms) {
+            format!(
+                "{measured}: too long for an election timeout of {timeout_ms} ms. \
+                 Use a heartbeat interval of {} ms (`Timing::of`)",
+                heartbeat_ms_for(trip)
+            )
+        } else if trip > timeout * 3 / 4 {
+            format!("{measured}, but most were quick; {}", pauses::advice(trip))
+        } else {
+            format!("{measured}: the election timeout of {timeout_ms} ms is long enough")
+        }
     }
 
     /// Returns the JSON representation.
@@ -343,4 +359,10 @@ impl Stats {
             "tasks": self.tasks.to_json(),
         })
     }
+}
+
+/// Returns the heartbeat interval, in steps of 10 ms, of which `round_trip` is two fifths. Three
+/// intervals make an election timeout.
+fn heartbeat_ms_for(round_trip: Duration) -> u128 {
+    round_trip.as_micros().div_ceil(4000).max(1) * 10
 }

@@ -7,6 +7,7 @@ use super::anomalies::Anomalies;
 use super::conditions::Finding;
 use super::readiness::is_listed;
 use crate::config::Timing;
+use crate::driver::monitor::stalls;
 use crate::driver::peers::Peers;
 use crate::driver::policy::addresses::LISTEN_TIME_WITH_RULE;
 use crate::driver::policy::standby::NoWork;
@@ -16,8 +17,13 @@ use crate::observer::WorkFailure;
 use crate::observer::condition::{ConditionKind, PeerCause, PeerState};
 use crate::types::{NodeId, Time};
 
+/// For this long after a stall of this process, late replies are put down to a busy host.
+const STALL_MEMORY: Duration = Duration::from_secs(60);
+
 #[derive(Debug, Default)]
 pub(super) struct Symptoms {
+    /// When this process last resumed after a stall, within [`STALL_MEMORY`].
+    stalled_at: Option<Time>,
     quorum_unreachable: bool,
     disk_admission_impossible: bool,
     terms_exhausted: bool,
@@ -43,6 +49,7 @@ impl Symptoms {
             EventKind::ElectionEnded { outcome: Outcome::QuorumUnreachable, .. } => {
                 self.quorum_unreachable = true;
             }
+            EventKind::Paused { .. } => self.stalled_at = Some(event.at),
             EventKind::PersistEnded { took, .. } => self.writes = [self.writes[1], *took],
             EventKind::PersistFailed { error, .. } => self.storage_error = Some(error.clone()),
             EventKind::StorageHealed { .. } => self.storage_error = None,
@@ -56,6 +63,7 @@ impl Symptoms {
     }
 
     pub(super) fn record_step(&mut self, now: Time, node: &Node) {
+        self.stalled_at.take_if(|at| now.since(*at) > STALL_MEMORY);
         if node.leader().is_some() {
             (self.quorum_unreachable, self.disk_admission_impossible, self.campaigns) =
                 (false, false, 0);
@@ -102,7 +110,7 @@ impl Symptoms {
         );
         findings.extend(self.slowness(node));
         findings.extend(self.leaderlessness(node, peers));
-        findings.extend(distance(node, peers));
+        findings.extend(distance(node, peers, self.stalled_at.is_some()));
         findings.extend(
             self.disk_admission_impossible
                 .then(|| Finding::new(ConditionKind::DiskAdmissionImpossible)),
@@ -212,14 +220,23 @@ impl Symptoms {
 }
 
 /// Returns `TooFar` if no leader could renew its lease in time, with a timing that would work.
-fn distance(node: &Node, peers: &Peers) -> Option<Finding> {
+fn distance(node: &Node, peers: &Peers, has_stalled: bool) -> Option<Finding> {
     let far = peers.too_far(node);
     let round_trips = far.iter().filter_map(|peer| match peer.cause {
         PeerCause::Far { round_trip, .. } => Some(round_trip),
         _ => None,
     });
-    let heartbeat = Timing::heartbeat_for(round_trips.max()?).as_millis();
-    let advice =
-        format!("all members need .timing(Timing::of(Duration::from_millis({heartbeat})))");
+    let round_trip = round_trips.max()?;
+
+    // Stalls lengthen round trips too, and a member knows only of its own.
+    let advice = if has_stalled {
+        format!("this process has stalled, which delays replies; {}", stalls::remedy(round_trip))
+    } else {
+        let heartbeat = Timing::heartbeat_for(round_trip).as_millis();
+        format!(
+            "if those members stall, set `tolerate_pauses` as `hustings why` advises; if the network \
+             is that slow, all members need .timing(Timing::of(Duration::from_millis({heartbeat})))"
+        )
+    };
     Some(Finding::new(ConditionKind::TooFar).about(far).with_detail(advice))
 }
