@@ -182,11 +182,26 @@ impl<'h> IncidentContext<'h> {
         let mut took: BTreeMap<(&Name, &Name), Duration> = BTreeMap::new();
         for event in self.events {
             event.round_trips(&mut sent, |peer, both| {
+                if self.has_met_stall(event, peer, both) {
+                    return;
+                }
                 let known = took.entry((event.node(), peer)).or_insert(both / 2);
                 *known = (both / 2).min(*known);
             });
         }
         (took.len() >= 2).then(|| took.into_values().min()).flatten()
+    }
+
+    /// Whether a stall at either end explains a round trip that `event` completes or reports.
+    fn has_met_stall(&self, event: &Event, peer: &Name, round_trip: Duration) -> bool {
+        // A sign of life reports the round trips of its whole interval.
+        let age = match &event.record.fact {
+            Fact::Alive(sign) => sign.interval + round_trip,
+            _ => round_trip,
+        };
+        let stalls_of = |node| self.members.stalls(node, event.at.before(age), event.at);
+        let mut stalls = [event.node(), peer].into_iter().flat_map(stalls_of);
+        stalls.any(|stall| stall.is_exact && stall.lag >= round_trip / 2)
     }
 
     pub(super) fn slow_writes(&self) -> BTreeMap<&'h Name, Duration> {
