@@ -12,6 +12,7 @@
 //!     .peers([("planner-0", "planner-0:7300"), ("planner-1", "planner-1:7300"), ("planner-2", "planner-2:7300")])
 //!     .insecure()
 //!     .data_dir("/var/lib/planner")
+//!     .tolerate_pauses(std::time::Duration::from_secs(2))
 //!     .start()
 //!     .await?;
 //!

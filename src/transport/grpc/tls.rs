@@ -17,6 +17,7 @@
 //!     .peers((0..3).map(|n| (format!("planner-{n}"), format!("planner-{n}.planner:7300"))))
 //!     .data_dir("/var/lib/planner")
 //!     .tls(Tls::from_directory("/etc/planner/tls")?)
+//!     .tolerate_pauses(std::time::Duration::from_secs(2))
 //!     .start()
 //!     .await?;
 //! # drop(elector); Ok(()) }
