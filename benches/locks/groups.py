@@ -27,6 +27,7 @@ class Group:
     log: Log
     jobs: list[int]
     servers: list[Server]
+    ports: list[int]
     # Whether each job has one of the servers on its host.
     has_members: bool
 
@@ -56,7 +57,7 @@ class Groups:
     def start(self, system: str, name: str, needs_own_servers: bool) -> Group:
         contenders: list[Contend]
         if system == "hustings":
-            servers, sockets = self._servers.hustings()
+            servers, ports, sockets = self._servers.hustings()
             contenders = [partial(under_hustings, socket) for socket in sockets]
         else:
             servers, ports = self._lock_servers(system == "etcd", needs_own_servers)
@@ -65,7 +66,7 @@ class Groups:
         log = Log()
         self._servers.callback(log.close)
         jobs = [self._fork(contend, Work(log, at)) for at, contend in enumerate(contenders)]
-        return Group(log, jobs, servers, has_members=system == "hustings")
+        return Group(log, jobs, servers, ports, has_members=system == "hustings")
 
     def _lock_servers(self, is_etcd: bool, are_own: bool) -> tuple[list[Server], list[int]]:
         start = self._servers.etcd if is_etcd else self._servers.postgres

@@ -66,10 +66,11 @@ class Servers(contextlib.ExitStack):
         super().__init__()
         self._program, self._template = program, template
 
-    def hustings(self) -> tuple[list[Server], list[str]]:
-        """Returns three members, and their sockets."""
+    def hustings(self) -> tuple[list[Server], list[int], list[str]]:
+        """Returns three members, their ports and their sockets."""
         folder = self._folder()
-        peers = [f"--peer={name}=127.0.0.1:{free_port()}" for name in NAMES]
+        ports = [free_port() for _ in NAMES]
+        peers = [f"--peer={name}=127.0.0.1:{port}" for name, port in zip(NAMES, ports)]
         members = [
             self._start(
                 folder,
@@ -78,7 +79,7 @@ class Servers(contextlib.ExitStack):
             )
             for name in NAMES
         ]
-        return members, [str(folder / f"{name}.sock") for name in NAMES]
+        return members, ports, [str(folder / f"{name}.sock") for name in NAMES]
 
     def etcd(self) -> tuple[list[Server], list[int]]:
         """Returns three servers, and their client ports."""
