@@ -9,6 +9,8 @@ mod transport {
     mod http;
     mod journal;
     #[cfg(feature = "_test-deps")]
+    mod redial;
+    #[cfg(feature = "_test-deps")]
     mod tls;
     mod wire;
 }

@@ -30,14 +30,17 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
+use self::backoff::Pacing;
 use self::net::{Listener, Net};
 use self::peers::{PeerContext, Peers};
 use super::{AddressRule, Inbox, PendingHeartbeat, Transport, TransportError};
+use crate::config::Config;
 use crate::message::{CallError, Reply, Request};
 use crate::types::{NodeId, TraceContext};
 
 mod activity;
 pub(crate) mod address;
+mod backoff;
 pub(crate) mod codec;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
@@ -90,6 +93,9 @@ pub struct GrpcConfig {
     pub security: Security,
     /// The maximum delay between connection attempts. Keep it below half an election timeout, so
     /// that a restarted peer gets a heartbeat before it campaigns.
+    ///
+    /// It applies however long a peer is down. The transport that an `ElectorBuilder` creates by
+    /// itself knows the member's timing, and backs off further when that is safe.
     pub backoff_max: Duration,
 }
 
@@ -100,6 +106,7 @@ pub struct GrpcConfig {
 pub struct GrpcTransport {
     config: GrpcConfig,
     rule: Option<AddressRule>,
+    pacing: Option<Pacing>,
     net: Net,
     listener: Mutex<Option<std::net::TcpListener>>,
     running: Mutex<Option<Running>>,
@@ -122,12 +129,19 @@ impl GrpcTransport {
     /// Like [`GrpcTransport::new`], on a network that may be simulated.
     pub(crate) fn with_net(net: Net, config: GrpcConfig) -> GrpcTransport {
         let (listener, running) = (Mutex::new(None), Mutex::new(None));
-        GrpcTransport { config, rule: None, net, listener, running }
+        GrpcTransport { config, rule: None, pacing: None, net, listener, running }
     }
 
     /// Sets the rule that finds the addresses of unlisted peers.
     pub(crate) fn with_rule(mut self, rule: Option<AddressRule>) -> GrpcTransport {
         self.rule = rule;
+        self
+    }
+
+    /// Allows pauses beyond `backoff_max` where the member's timing does not depend on it.
+    /// `listen_time` is how long a member with an empty disk waits for contact.
+    pub(crate) fn with_pacing(mut self, config: &Config, listen_time: Duration) -> GrpcTransport {
+        self.pacing = Some(Pacing::new(config, listen_time));
         self
     }
 
@@ -154,6 +168,7 @@ impl GrpcTransport {
             node: self.config.node.clone(),
             security: self.config.security.clone(),
             backoff_max: self.config.backoff_max,
+            pacing: self.pacing,
             rule: self.rule.clone(),
             net: self.net.clone(),
             inbox,

@@ -214,6 +214,15 @@ impl Inbox {
         (!text.is_empty()).then(|| text.clone())
     }
 
+    /// Whether those addresses include one of `node`. They include this member's own only if it was
+    /// added or moved.
+    #[cfg(feature = "grpc")]
+    pub(super) fn has_address_of(&self, node: &NodeId) -> bool {
+        let Some(text) = self.addresses() else { return false };
+        let prefix = format!("{node}=");
+        text.split(|byte| *byte == b',').any(|entry| entry.starts_with(prefix.as_bytes()))
+    }
+
     /// Sets the handover reason to send with requests that end the leadership of `term`.
     pub(crate) fn set_handover(&self, group: GroupId, term: Term, note: HandoverNote) {
         self.handovers.lock().unwrap_or_else(PoisonError::into_inner).insert(group, (term, note));

@@ -57,6 +57,10 @@ impl Activity {
         self.has_received.load(Ordering::Relaxed)
     }
 
+    pub(super) fn has_requested(&self) -> bool {
+        self.first_request.get().is_some()
+    }
+
     /// The time for which a request has been outstanding without any byte arriving.
     pub(super) fn silence(&self, now: Instant) -> Duration {
         match self.unanswered_since.load(Ordering::Relaxed) {

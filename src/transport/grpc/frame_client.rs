@@ -89,6 +89,24 @@ impl FrameClient {
         outcome.await.unwrap_or(Err(CallError::Closed))
     }
 
+    /// Sends an empty message, and waits for its rejection or for the end of the connection.
+    pub(super) async fn ping(&self) {
+        let (sender, outcome) = oneshot::channel();
+        let _guard = {
+            let mut calls = self.lock();
+            if calls.is_closed {
+                return;
+            }
+            calls.last_call += 1;
+            let call = calls.last_call;
+            Header { call, ..Header::of(Kind::MESSAGE) }.write(&[], &mut calls.send_buffer);
+            calls.wake_writer();
+            calls.waiters.insert(call, sender);
+            CallGuard { client: self, call }
+        };
+        let _ = outcome.await;
+    }
+
     pub(super) fn send_heartbeat(
         &self,
         heartbeat: PendingHeartbeat,

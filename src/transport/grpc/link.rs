@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::client::Grpc;
-use tonic::codegen::{Service, http};
+use tonic::codegen::{Service, http, tokio_stream};
 use tonic::metadata::{Ascii, MetadataValue};
 
 use super::activity::Activity;
@@ -30,7 +30,7 @@ use super::frames::{ACCEPT, Framed, OFFER};
 use super::metered::MeteredStream;
 use super::net::Net;
 use super::security::Security;
-use super::service::path_of;
+use super::service::{PING_PATH, path_of};
 use super::tasks::ConnectionTasks;
 use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
 use crate::message::{CallError, Reply, Request};
@@ -92,6 +92,24 @@ impl Protocol {
                 Box::pin(call_by_grpc(*client, request, context, added_peers, handover)).await
             }
         }
+    }
+
+    /// Waits for one round trip, or for the end of the connection. A ping is an empty request,
+    /// which the transport of every release rejects at once, without involving its member.
+    pub(super) async fn ping(&self) {
+        match self {
+            Protocol::Frames(frame_client) => frame_client.ping().await,
+            Protocol::Grpc(client) => Box::pin(ping_by_grpc(Grpc::clone(client))).await,
+        }
+    }
+}
+
+async fn ping_by_grpc(mut client: Grpc<Channel>) {
+    let path = http::uri::PathAndQuery::from_static(PING_PATH);
+    let request = tonic::Request::new(tokio_stream::empty::<Request>());
+    if client.ready().await.is_ok() {
+        let _: Result<tonic::Response<Reply>, Status> =
+            client.client_streaming(request, path, ElectionCodec::default()).await;
     }
 }
 

@@ -14,18 +14,18 @@ use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataValue};
 
 use super::activity::Activity;
+use super::backoff::{Backoff, PAUSE_MAX, PAUSE_MIN, Pacing};
 use super::error::connect_error;
 use super::link::{Connection, Link, Protocol, Route, Target};
+use super::peers::PeerContext;
 use super::race;
 use super::resolver::Resolver;
-use crate::message::{CallError, Reply, Request};
+use crate::message::{CallError, Reply, Request, RequestKind};
 use crate::observer::Traffic;
 use crate::transport::{Inbox, PendingHeartbeat};
-use crate::types::TraceContext;
+use crate::types::{NodeId, TraceContext};
 
-/// The first delay between connection attempts. It doubles up to `backoff_max`.
-const BACKOFF_MIN: Duration = Duration::from_millis(2);
-/// The cap on that delay, even if `backoff_max` is higher: a peer that restarts without its disk
+/// The cap on `backoff_max` as a pause between attempts: a peer that restarts without its disk
 /// waits only a second for contact before it bootstraps a cluster.
 const DIAL_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The timeout of a connection attempt, in multiples of `backoff_max`.
@@ -37,26 +37,33 @@ const ATTEMPTS_MAX: usize = ATTEMPT_PAUSES as usize + 6;
 const LONG_ATTEMPT_FACTOR: u32 = 8;
 /// A connection that ends sooner than this is a flap.
 const FLAP: Duration = Duration::from_millis(20);
+/// The same for a connection without requests. It is short, because a follower detects its
+/// leader's crash through such a connection.
+const IDLE_FLAP: Duration = Duration::from_millis(100);
 /// After more consecutive flaps the address is avoided and dialling pauses, so that a server that
 /// accepts and closes is not flooded.
 const FLAPS_MAX: u32 = 3;
 
 /// A request still unanswered after its deadline divided by this makes the connection suspect.
 const OVERDUE_DIVISOR: u32 = 4;
-
-/// The maximum delay before dialling again after a wrong peer was found.
-const WRONG_PEER_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The cap on that time, so that a long deadline does not hide a dead connection.
+const OVERDUE_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Peer {
+    from: NodeId,
     to: Arc<Target>,
     resolver: Resolver,
     backoff_max: Duration,
+    /// `None` if the application has set `backoff_max`, which then always applies.
+    pacing: Option<Pacing>,
+    /// The time at which this member last had a heartbeat for the peer.
+    heartbeat_at: Mutex<Option<Instant>>,
     inbox: Inbox,
     state: Mutex<State>,
     /// The IP address at which the peer was last reached.
     address: Mutex<Option<IpAddr>>,
-    /// Notified when the peer sends a request while our connection is down, to dial at once.
+    /// Notified when the peer connects or sends a request while our connection is down.
     alive: Notify,
     /// Notified when a reply is overdue, invalid or from a wrong peer, to check the connection.
     suspect: Notify,
@@ -76,12 +83,15 @@ impl State {
 }
 
 impl Peer {
-    pub(super) fn new(to: Target, resolver: Resolver, backoff_max: Duration, inbox: Inbox) -> Peer {
+    pub(super) fn new(to: Target, resolver: Resolver, context: &PeerContext) -> Peer {
         Peer {
+            from: context.node.clone(),
             to: Arc::new(to),
             resolver,
-            backoff_max: backoff_max.max(BACKOFF_MIN),
-            inbox,
+            backoff_max: context.backoff_max.max(PAUSE_MIN),
+            pacing: context.pacing,
+            heartbeat_at: Mutex::default(),
+            inbox: context.inbox.clone(),
             state: Mutex::new(State::untried()),
             address: Mutex::default(),
             alive: Notify::new(),
@@ -96,51 +106,100 @@ impl Peer {
     /// Keeps a connection to the peer open, reconnecting as needed. Never returns.
     pub(super) async fn maintain(self: Arc<Self>) {
         let inbox = &self.inbox;
-        let (mut flaps, mut wrong_peers) = (0, 0);
+        let mut backoff = Backoff::new(&self.from, &self.to.node);
+        let mut flaps = 0;
+        let mut link = self.dial(&mut backoff).await;
         loop {
-            let mut link = self.dial(inbox.traffic()).await;
-            loop {
-                let (lifetime, was_closed) = self.use_link(&mut link, inbox).await;
-                let (route, activity) = (link.route, link.connection.activity.clone());
-                drop(link);
-                if activity.is_verified() {
-                    self.resolver.remember(route.address);
-                }
-                flaps = if lifetime < FLAP { flaps + 1 } else { 0 };
-                if activity.is_wrong_peer() || flaps > FLAPS_MAX {
-                    self.avoid_address(route, wrong_peers).await;
-                    wrong_peers += 1;
-                    break;
-                }
-                wrong_peers = 0;
-                match self.reconnect(route, inbox.traffic()).await {
-                    Ok(again) => link = again,
-                    Err(error) => {
-                        self.set(State::Down(connect_error(&error)));
-                        if suggests_crash(&error, was_closed) {
-                            let refused = error.kind() == io::ErrorKind::ConnectionRefused;
-                            inbox.peer_lost(self.to.node.clone(), refused).await;
-                        }
-                        // An immediate retry would fail too, and compete with the election.
-                        tokio::time::sleep(BACKOFF_MIN).await;
-                        break;
-                    }
-                }
+            let (lifetime, was_closed) = self.use_link(&mut link, inbox).await;
+            let (route, activity) = (link.route, link.connection.activity.clone());
+            drop(link);
+            if activity.is_verified() {
+                self.resolver.remember(route.address);
             }
+
+            if is_flap(lifetime, &activity) {
+                flaps += 1;
+            } else {
+                flaps = 0;
+                backoff.reset();
+            }
+
+            if activity.is_wrong_peer() || flaps > FLAPS_MAX {
+                self.avoid_address(route, &mut backoff).await;
+                link = self.dial(&mut backoff).await;
+                continue;
+            }
+
+            let began = Instant::now();
+            link = match self.reconnect(route, inbox.traffic()).await {
+                Ok(again) => again,
+                Err(error) => {
+                    self.set(State::Down(connect_error(&error)));
+                    if suggests_crash(&error, was_closed) {
+                        let refused = error.kind() == io::ErrorKind::ConnectionRefused;
+                        inbox.peer_lost(self.to.node.clone(), refused).await;
+
+                        // The peer was short-lived, not the link. Its next crash must be seen too.
+                        if lifetime >= FLAP {
+                            flaps = 0;
+                            backoff.reset();
+                        }
+                    }
+
+                    // A path that is slow to fail may be overloaded, and a burst would add to that.
+                    backoff.raise_to(began.elapsed());
+                    // An immediate retry would fail too, and compete with the election.
+                    tokio::time::sleep(PAUSE_MIN).await;
+                    self.dial(&mut backoff).await
+                }
+            };
         }
     }
 
     /// Backs off from an address at which another node answers (DNS may be stale) or connections
-    /// flap. `earlier` is the number of consecutive previous backoffs.
-    async fn avoid_address(&self, route: Route, earlier: u32) {
+    /// flap.
+    async fn avoid_address(&self, route: Route, backoff: &mut Backoff) {
         self.resolver.avoid(route.address);
         self.set(State::untried());
-        let pause = self.backoff_max.saturating_mul(2_u32.saturating_pow(earlier));
-        tokio::select! {
-            biased;
-            () = self.alive.notified() => self.resolver.clear_cache(),
-            () = tokio::time::sleep(pause.min(WRONG_PEER_PAUSE_MAX)) => {}
+
+        backoff.raise_to(self.backoff_max);
+        let limit = if self.is_lease_at_stake(backoff) { self.backoff_max } else { PAUSE_MAX };
+        self.pause(backoff, limit).await;
+    }
+
+    async fn pause(&self, backoff: &mut Backoff, limit: Duration) {
+        let is_alive = backoff.wait(limit, &self.alive).await;
+        if is_alive {
+            self.resolver.clear_cache();
         }
+    }
+
+    /// Returns the longest pause that may follow a connection attempt now.
+    fn pause_limit(&self, backoff: &Backoff) -> Duration {
+        let short = self.backoff_max.min(DIAL_PAUSE_MAX);
+        let Some(pacing) = self.pacing else { return short };
+
+        if self.is_lease_at_stake(backoff) {
+            short
+        } else if pacing.has_joined || self.inbox.has_address_of(&self.from) {
+            // The peer's list may lack this member. After losing its disk it would not connect
+            // here, but bootstrap a second cluster.
+            short.max(pacing.bootstrap_pause)
+        } else {
+            PAUSE_MAX
+        }
+    }
+
+    /// Whether this member leads, and a reconnect may still be in time to renew its lease. The
+    /// pause tolerance leaves only `backoff_max` for that.
+    fn is_lease_at_stake(&self, backoff: &Backoff) -> bool {
+        let Some(Pacing { lease, .. }) = self.pacing else { return false };
+        let heartbeat_at = *self.heartbeat_at.lock().unwrap_or_else(PoisonError::into_inner);
+        backoff.outage() < lease && heartbeat_at.is_some_and(|at| at.elapsed() < lease)
+    }
+
+    fn record_heartbeat(&self, now: Instant) {
+        *self.heartbeat_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(now);
     }
 
     /// Sends a request and waits for the reply. Fails at once if there is no connection.
@@ -151,6 +210,10 @@ impl Peer {
         added_peers: Option<MetadataValue<Ascii>>,
         deadline: Duration,
     ) -> Result<Reply, CallError> {
+        if request.body.kind() == RequestKind::AppendEntries {
+            self.record_heartbeat(Instant::now());
+        }
+
         let Connection { protocol, activity } = self.connection()?;
         let sender = request.from.clone();
         let handover = self.inbox.handover_of(&request);
@@ -181,13 +244,15 @@ impl Peer {
         added_peers: Option<&MetadataValue<Ascii>>,
         deadline: Duration,
     ) {
+        let now = Instant::now();
+        self.record_heartbeat(now);
+
         let state = self.lock();
         let Connection { protocol, activity } = match &*state {
             State::Up(connection) => connection,
             State::Down(error) => return heartbeat.end(Err(error.clone())),
         };
         let Protocol::Frames(frame_client) = protocol else { return };
-        let now = Instant::now();
         activity.record_request(now);
         frame_client.send_heartbeat(heartbeat, added_peers, now, deadline);
         // No task waits for a heartbeat, so each one checks whether earlier ones are overdue.
@@ -202,21 +267,25 @@ impl Peer {
         activity: &Activity,
         deadline: Duration,
     ) -> Result<Reply, CallError> {
-        activity.record_request(Instant::now());
         // A vanished machine sends no end of file, and its replacement may have another address. So
         // check the connection early: the deadline may outlast the reply's usefulness.
-        let wait_max = deadline / OVERDUE_DIVISOR;
-        let answer = match tokio::time::timeout(wait_max, call.as_mut()).await {
-            Ok(answer) => answer,
-            Err(_) => {
+        let interval = (deadline / OVERDUE_DIVISOR).min(OVERDUE_MAX);
+        let began = Instant::now();
+        let answer = loop {
+            activity.record_request(Instant::now());
+            let wait = interval.min(deadline.saturating_sub(began.elapsed()));
+            if let Ok(answer) = tokio::time::timeout(wait, call.as_mut()).await {
+                break answer;
+            }
+
+            if activity.silence(Instant::now()) >= interval {
                 self.suspect.notify_one();
-                let rest = deadline - wait_max;
-                tokio::time::timeout(rest, call).await.map_err(|_| {
-                    self.suspect.notify_one();
-                    CallError::Timeout
-                })?
+            }
+            if wait.is_zero() || began.elapsed() >= deadline {
+                return Err(CallError::Timeout);
             }
         };
+
         if let Err(CallError::Malformed(_)) = answer {
             activity.record_invalid_reply();
             self.suspect.notify_one();
@@ -231,7 +300,7 @@ impl Peer {
         }
     }
 
-    /// Reports an inbound request from the peer. If the connection is down, this triggers a dial.
+    /// Reports a sign of life from the peer. If the connection is down, this prompts a dial.
     pub(super) fn notify_alive(&self) {
         if matches!(*self.lock(), State::Down(_)) {
             self.alive.notify_one();
@@ -249,17 +318,8 @@ impl Peer {
         }
         self.set(State::Up(link.connection.clone()));
         inbox.peer_connected(self.to.node.clone()).await;
-        let activity = link.connection.activity.clone();
-        let connect_time = link.route.connect_time;
-        let unusable = async {
-            loop {
-                self.suspect.notified().await;
-                let wait_max = (self.backoff_max * 2).max(activity.latency_allowance(connect_time));
-                if activity.is_wrong_peer() || activity.silence(Instant::now()) > wait_max {
-                    break;
-                }
-            }
-        };
+
+        let unusable = self.until_unusable(link.connection.clone(), link.route.connect_time);
         let was_closed = tokio::select! {
             biased;
             () = link.ended() => true,
@@ -270,20 +330,52 @@ impl Peer {
         (since.elapsed(), was_closed)
     }
 
+    /// Returns when a wrong peer has answered, or a request and then a ping have gone unanswered.
+    async fn until_unusable(&self, connection: Connection, connect_time: Duration) {
+        let Connection { protocol, activity } = connection;
+        loop {
+            self.suspect.notified().await;
+            if activity.is_wrong_peer() {
+                return;
+            }
+            let silence = activity.silence(Instant::now());
+            if silence.is_zero() {
+                continue;
+            }
+
+            // The reply may be waiting for the peer's disk, but the answer to a ping does not. A
+            // caller that was patient with the reply is patient with the ping too.
+            let silence_max = (self.backoff_max * 2).max(activity.latency_allowance(connect_time));
+            let ping_time = silence_max.max(silence.min(OVERDUE_MAX)) / 2;
+            let wait = ping_time.max(silence_max.saturating_sub(silence));
+            let is_answered = tokio::time::timeout(wait, protocol.ping()).await.is_ok();
+
+            // Any other bytes prove as much as the answer.
+            let is_dead = !is_answered && activity.silence(Instant::now()) >= silence + wait;
+            if is_dead || activity.is_wrong_peer() {
+                return;
+            }
+
+            // Discards the suspicions that were raised meanwhile, which this check has settled.
+            pin!(self.suspect.notified()).enable();
+        }
+    }
+
     /// Reconnects at once, to distinguish a dead peer from a broken connection. Uses the same
     /// address, since a refusal at another one says nothing about the peer. Retries an attempt that
     /// is cut off, because a dying process closes its sockets one by one.
     async fn reconnect(&self, route: Route, traffic: &Arc<Traffic>) -> io::Result<Link> {
         let wait_max = self.backoff_max.max(Duration::from_millis(50)).max(route.connect_time * 2);
         let limit = Instant::now() + wait_max;
-        let mut was_cut = false;
+        let mut pause = Duration::ZERO;
         loop {
             match Link::connect(&self.to, route.address, wait_max, traffic.clone()).await {
                 Err(error) if is_cut_off(&error) && Instant::now() < limit => {
                     // Usually the listener has just closed, and the next attempt is refused.
-                    if std::mem::replace(&mut was_cut, true) {
-                        tokio::time::sleep(BACKOFF_MIN).await;
+                    if !pause.is_zero() {
+                        tokio::time::sleep_until(limit.min(Instant::now() + pause)).await;
                     }
+                    pause = (pause * 4).max(PAUSE_MIN);
                 }
                 done => return done,
             }
@@ -292,13 +384,12 @@ impl Peer {
 
     /// Tries until the peer is reached. Attempts overlap, so that one that hangs does not delay the
     /// next.
-    async fn dial(self: &Arc<Self>, traffic: &Arc<Traffic>) -> Link {
+    async fn dial(self: &Arc<Self>, backoff: &mut Backoff) -> Link {
         let mut attempts = JoinSet::new();
-        let mut pause = BACKOFF_MIN;
         let mut long_attempt: Option<AbortHandle> = None;
         loop {
             if attempts.len() < ATTEMPTS_MAX {
-                let (peer, traffic) = (self.clone(), traffic.clone());
+                let (peer, traffic) = (self.clone(), self.inbox.traffic().clone());
                 let is_long = long_attempt.as_ref().is_none_or(AbortHandle::is_finished);
                 let factor = if is_long { LONG_ATTEMPT_FACTOR } else { 1 };
                 let attempt = attempts.spawn(async move { peer.attempt(&traffic, factor).await });
@@ -306,8 +397,9 @@ impl Peer {
                     long_attempt = Some(attempt);
                 }
             }
-            let next = Instant::now() + pause;
-            pause = (pause * 2).min(self.backoff_max).min(DIAL_PAUSE_MAX);
+
+            let limit = self.pause_limit(backoff);
+            let mut pause = pin!(self.pause(backoff, limit));
             loop {
                 tokio::select! {
                     biased;
@@ -316,13 +408,7 @@ impl Peer {
                         Ok(Err(error)) => self.set(State::Down(connect_error(&error))),
                         Err(_) => {}
                     },
-                    () = tokio::time::sleep_until(next) => break,
-                    () = self.alive.notified() => {
-                        self.resolver.clear_cache();
-                        pause = BACKOFF_MIN;
-                        tokio::time::sleep(pause).await;
-                        break;
-                    }
+                    () = &mut pause => break,
                 }
             }
         }
@@ -355,6 +441,18 @@ impl Peer {
 
     fn lock(&self) -> std::sync::MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether a connection ended too soon to show that the link works.
+fn is_flap(lifetime: Duration, activity: &Activity) -> bool {
+    if activity.is_verified() {
+        lifetime < FLAP
+    } else if activity.has_requested() {
+        // The peer never replied, so this was no better than a failed attempt.
+        lifetime < PAUSE_MAX
+    } else {
+        lifetime < IDLE_FLAP
     }
 }
 

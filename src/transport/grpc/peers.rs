@@ -10,6 +10,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tonic::metadata::{Ascii, MetadataValue};
 
 use super::Security;
+use super::backoff::Pacing;
 use super::link::Target;
 use super::net::Net;
 use super::peer::Peer;
@@ -24,6 +25,7 @@ pub(super) struct PeerContext {
     pub(super) node: NodeId,
     pub(super) security: Security,
     pub(super) backoff_max: Duration,
+    pub(super) pacing: Option<Pacing>,
     pub(super) rule: Option<AddressRule>,
     pub(super) net: Net,
     pub(super) inbox: Inbox,
@@ -109,6 +111,16 @@ impl Peers {
         caller.is_one_of(self.table().entries.keys())
     }
 
+    /// Reports that a member has connected. Without TLS it has no name until its first request,
+    /// which a follower may never send, so it may be any peer.
+    pub(super) fn notify_connected(&self, caller: &Caller) {
+        for (node, entry) in &self.table().entries {
+            if caller.is_one_of(std::iter::once(node)) != Some(false) {
+                entry.peer.notify_alive();
+            }
+        }
+    }
+
     /// Sets a node's address and connects to it. Fails if the address is unusable.
     pub(super) fn reach(&self, node: &NodeId, text: &str) -> Result<(), TransportError> {
         let peer = self.context.peer(node, text)?;
@@ -164,7 +176,7 @@ impl PeerContext {
         let (node, net, security) = (node.clone(), self.net.clone(), self.security.clone());
         let resolver = Resolver::new(address.clone(), net.clone());
         let to = Target { node, address, net, security };
-        Ok(Arc::new(Peer::new(to, resolver, self.backoff_max, self.inbox.clone())))
+        Ok(Arc::new(Peer::new(to, resolver, self)))
     }
 }
 
@@ -181,6 +193,7 @@ mod tests {
             node: name(node),
             security: Security::Loopback,
             backoff_max: Duration::from_secs(1),
+            pacing: None,
             rule: Some(AddressRule::new(|node| {
                 node.as_str().starts_with("pod").then(|| "127.0.0.1:5".to_owned())
             })),

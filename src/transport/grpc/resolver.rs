@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use super::address::Address;
 use super::net::{LookupResult, Net};
 
-/// The time for which a DNS result is reused. A peer that is down is dialled many times a second.
+/// The time for which a DNS result is reused. A peer that is down may be dialled in quick succession.
 const CACHE_TTL: Duration = Duration::from_millis(200);
 /// The time after which an unanswered lookup is retried; doubles with each retry. The system
 /// resends a lost query after five seconds at best.

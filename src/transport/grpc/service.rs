@@ -6,6 +6,8 @@
 use crate::message::RequestKind::{self, AppendEntries, PreVote, RequestVote, Resign, TimeoutNow};
 
 pub(super) const SERVICE_NAME: &str = "hustings.v1.Election";
+/// The path of a ping. No such method exists, so a member answers `UNIMPLEMENTED`.
+pub(super) const PING_PATH: &str = "/hustings.v1.Election/Ping";
 
 /// Returns the HTTP path of the method for a request.
 pub(super) fn path_of(kind: RequestKind) -> &'static str {

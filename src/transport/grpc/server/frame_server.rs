@@ -34,6 +34,9 @@ const DELAYED_MAX: usize = 256;
 
 /// Accepts an offer of frames, and serves until the connection ends.
 pub(super) async fn serve(mut framed: Framed, session: Session, client: Arc<Client>) {
+    // Only members offer frames: probes and the CLI use HTTP.
+    session.peers.notify_connected(&session.caller);
+
     framed.outgoing.extend(ACCEPT);
     let (responder, answers) = mpsc::unbounded_channel();
     let mut server = FrameServer {

@@ -1,0 +1,210 @@
+//! Sockets in memory, on tokio's paused clock. Each connection passes through one shared proxy.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use hustings::sim::sockets::{Answer, Connection, Listening, Sockets};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+const BUFFER_LEN: usize = 4096;
+
+/// The ports of the member that dials and of the member that listens.
+pub(super) type Path = (u16, u16);
+
+/// The fate of a new connection.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Fault {
+    Refused,
+    /// TCP's handshake gets no answer. Established connections fall silent.
+    Dropped,
+    /// Accepted, and never answered. Established connections fall silent.
+    Silent,
+    /// Accepted, and closed at once.
+    Closed,
+    /// Answered with these bytes, and closed after this time.
+    Answered(&'static [u8], Duration),
+    /// The member accepts the connection, but its bytes are lost.
+    RepliesLost,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Network {
+    state: Arc<Mutex<State>>,
+    /// Locked while the proxy sets up a connection, during which it forwards nothing.
+    proxy: Arc<tokio::sync::Mutex<()>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    listeners: BTreeMap<u16, mpsc::UnboundedSender<DuplexStream>>,
+    faults: BTreeMap<Path, Fault>,
+    relays: BTreeMap<Path, JoinSet<io::Result<()>>>,
+    dials: BTreeMap<Path, u32>,
+    connection_cost: Duration,
+    last_seed: u64,
+}
+
+impl Network {
+    pub(super) fn sockets(&self, port: u16) -> Arc<dyn Sockets> {
+        Arc::new(Host { network: self.clone(), port })
+    }
+
+    /// Returns a seed for a member, so that each start has a disk id of its own.
+    pub(super) fn next_seed(&self) -> u64 {
+        let mut state = self.state();
+        state.last_seed += 1;
+        state.last_seed
+    }
+
+    pub(super) fn cut(&self, path: Path, fault: Fault) {
+        let mut state = self.state();
+        state.faults.insert(path, fault);
+        if !matches!(fault, Fault::Dropped | Fault::Silent) {
+            state.relays.remove(&path);
+        }
+    }
+
+    /// Lets new connections pass. A connection that has lost bytes stays silent.
+    pub(super) fn heal(&self) {
+        self.state().faults.clear();
+    }
+
+    pub(super) fn set_connection_cost(&self, cost: Duration) {
+        self.state().connection_cost = cost;
+    }
+
+    /// Waits for `span`, and returns the number of connections that each path began meanwhile.
+    pub(super) async fn count_dials(&self, span: Duration) -> BTreeMap<Path, u32> {
+        self.state().dials.clear();
+        sleep(span).await;
+        self.state().dials.clone()
+    }
+
+    async fn connect(&self, path: Path) -> io::Result<Box<dyn Connection>> {
+        *self.state().dials.entry(path).or_default() += 1;
+        let fault = self.state().faults.get(&path).copied();
+        match fault {
+            Some(Fault::Refused) => return Err(io::ErrorKind::ConnectionRefused.into()),
+            Some(Fault::Dropped) => return pending().await,
+            _ => {}
+        }
+
+        let mut state = self.state();
+        if state.listeners.get(&path.1).is_none_or(mpsc::UnboundedSender::is_closed) {
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
+        let (client, near) = tokio::io::duplex(BUFFER_LEN);
+        state.relays.entry(path).or_default().spawn(self.clone().relay(path, near, fault));
+        Ok(Box::new(client))
+    }
+
+    async fn relay(
+        self,
+        path: Path,
+        mut near: DuplexStream,
+        fault: Option<Fault>,
+    ) -> io::Result<()> {
+        let cost = self.state().connection_cost;
+        if !cost.is_zero() {
+            let _busy = self.proxy.lock().await;
+            sleep(cost).await;
+        }
+
+        match fault {
+            Some(Fault::Silent) => return pending().await,
+            Some(Fault::Closed) => return Ok(()),
+            Some(Fault::Answered(bytes, lifetime)) => {
+                near.write_all(bytes).await?;
+                sleep(lifetime).await;
+                return Ok(());
+            }
+            _ => {}
+        }
+
+        let (mut far, server) = tokio::io::duplex(BUFFER_LEN);
+        self.state().listeners[&path.1].send(server).map_err(io::Error::other)?;
+        if fault == Some(Fault::RepliesLost) {
+            return tokio::io::copy(&mut near, &mut far).await.map(drop);
+        }
+        let (from_client, to_client) = tokio::io::split(near);
+        let (from_server, to_server) = tokio::io::split(far);
+        tokio::select! {
+            biased;
+            ended = self.forward(path, from_client, to_server) => ended,
+            ended = self.forward(path, from_server, to_client) => ended,
+        }
+    }
+
+    async fn forward(
+        &self,
+        path: Path,
+        mut from: impl AsyncRead + Unpin,
+        mut to: impl AsyncWrite + Unpin,
+    ) -> io::Result<()> {
+        let mut bytes = vec![0; BUFFER_LEN];
+        while let len @ 1.. = from.read(&mut bytes).await? {
+            if self.state().faults.contains_key(&path) {
+                return pending().await;
+            }
+            drop(self.proxy.lock().await);
+            to.write_all(&bytes[..len]).await?;
+        }
+        Ok(())
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no task has panicked")
+    }
+}
+
+#[derive(Debug)]
+struct Host {
+    network: Network,
+    port: u16,
+}
+
+impl Sockets for Host {
+    fn lookup<'a>(&'a self, _: &'a str, port: u16) -> Answer<'a, Vec<SocketAddr>> {
+        Box::pin(async move { Ok(vec![address(port)]) })
+    }
+
+    fn connect(&self, to: SocketAddr) -> Answer<'_, Box<dyn Connection>> {
+        Box::pin(self.network.connect((self.port, to.port())))
+    }
+
+    fn listen<'a>(&'a self, _: &'a str, port: u16) -> Answer<'a, Box<dyn Listening>> {
+        let (sender, backlog) = mpsc::unbounded_channel();
+        self.network.state().listeners.insert(port, sender);
+        let listener: Box<dyn Listening> = Box::new(Listener { port, backlog: backlog.into() });
+        Box::pin(async { Ok(listener) })
+    }
+}
+
+struct Listener {
+    port: u16,
+    backlog: tokio::sync::Mutex<mpsc::UnboundedReceiver<DuplexStream>>,
+}
+
+impl Listening for Listener {
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        Ok(address(self.port))
+    }
+
+    fn accept(&self) -> Answer<'_, Box<dyn Connection>> {
+        Box::pin(async {
+            let stream = self.backlog.lock().await.recv().await.ok_or(io::ErrorKind::AddrInUse)?;
+            Ok(Box::new(stream) as Box<dyn Connection>)
+        })
+    }
+}
+
+pub(super) fn address(port: u16) -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], port))
+}
