@@ -68,6 +68,8 @@ pub(crate) use lease::watchdog::until;
 use mailbox::{Mail, MailSender};
 pub use monitor::view::{Cause, Events, View, ViewWatch};
 pub(crate) use policy::applicants::Applicant;
+#[cfg(feature = "grpc")]
+pub(crate) use policy::bootstrap::Bootstrap;
 pub use policy::lifecycle::{RETRY_MAX, RETRY_MIN};
 pub(crate) use policy::maintenance::Failback;
 pub(crate) use policy::standby::Standby;

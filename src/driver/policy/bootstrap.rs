@@ -13,7 +13,7 @@ use crate::node::{Consent, Node};
 use crate::record::Record;
 use crate::types::{NodeId, Time};
 
-/// The longest time to listen. A running member redials within 0.4 election timeouts and 0.5 s.
+/// The longest time to listen. An added member redials often enough to be heard within it.
 const LISTEN_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// The bootstrap state that all groups of a member share.
@@ -45,17 +45,21 @@ struct Sibling {
 impl Bootstrap {
     /// Starts the listening period. Call when the transport has started.
     pub(crate) fn new(now: Time, timing: &Timing, has_rule: bool) -> Bootstrap {
-        let listening = match has_rule {
-            true => LISTEN_TIME_WITH_RULE,
-            false => timing.election_timeout_min.min(LISTEN_TIME_MAX),
-        };
         Bootstrap {
-            listen_until: now + listening,
+            listen_until: now + Bootstrap::listen_time(timing, has_rule),
             has_rule,
             sibling: None,
             has_holder: false,
             is_open: true,
             is_stale: true,
+        }
+    }
+
+    /// Returns the length of the listening period.
+    pub(crate) fn listen_time(timing: &Timing, has_rule: bool) -> Duration {
+        match has_rule {
+            true => LISTEN_TIME_WITH_RULE,
+            false => timing.election_timeout_min.min(LISTEN_TIME_MAX),
         }
     }
 

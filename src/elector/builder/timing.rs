@@ -115,8 +115,8 @@ impl ElectorBuilder {
         limit.saturating_add(self.tolerance.unwrap_or_default())
     }
 
-    /// Returns the longest reconnect backoff. It is below half an election timeout, so that a
-    /// returning peer hears from the leader before it campaigns.
+    /// Returns the longest reconnect backoff while a lease is at stake. It is below half an election
+    /// timeout, so that a returning peer hears from the leader before it campaigns.
     #[cfg(feature = "grpc")]
     pub(super) fn backoff_max(&self, timing: &Timing) -> Duration {
         let backoff = timing.round_timeout() * 2 / 5;

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use super::{ElectorBuilder, StartError};
 use crate::config::Config;
+#[cfg(feature = "grpc")]
+use crate::driver::Bootstrap;
 #[cfg(doc)]
 use crate::elector::Elector;
 #[cfg(feature = "grpc")]
@@ -85,7 +87,11 @@ impl ElectorBuilder {
             security: self.security(config),
             backoff_max: self.backoff_max(&config.timing),
         };
-        Ok(Arc::new(GrpcTransport::with_net(self.net.clone(), grpc).with_rule(self.address_rule())))
+
+        let rule = self.address_rule();
+        let listen_time = Bootstrap::listen_time(&config.timing, rule.is_some());
+        let transport = GrpcTransport::with_net(self.net.clone(), grpc).with_rule(rule);
+        Ok(Arc::new(transport.with_pacing(config, listen_time)))
     }
 
     #[cfg(feature = "grpc")]
