@@ -9,6 +9,7 @@ use super::context::IncidentContext;
 use super::incident::IncidentKind;
 use super::members::REFUSED;
 use super::moment::{Moment, spoken};
+use super::phases::{ESTABLISHMENT, VOTES_ON_DISK, phases};
 use super::{Event, Fact, Name};
 
 #[derive(Debug)]
@@ -284,6 +285,7 @@ impl IncidentContext<'_> {
         if let Some((node, took)) = slow.into_iter().max_by_key(|(_, took)| *took)
             && first.is_none_or(|first| first.cause() != Cause::SlowDisk)
             && (failed == 0 && took * 2 >= whole
+                || self.has_waited_for_writes(took, whole)
                 || is_prolonged && count(["votes_late", "not_established"]) > 0)
         {
             let took = spoken(took);
@@ -334,6 +336,17 @@ impl IncidentContext<'_> {
         let wins = |event: &&Event| self.after.is_some_and(|era| era.leader == *event.node());
         let won = events.iter().filter(campaigns).rfind(wins);
         (began, won.map_or(self.until, |event| event.at).since(began))
+    }
+
+    /// Whether the winner's votes and no-op took half of the incident, and writes of this length
+    /// account for that. Each of the two may queue behind another write.
+    fn has_waited_for_writes(&self, write: Duration, whole: Duration) -> bool {
+        let waited: Duration = phases(self.history, self.incident)
+            .into_iter()
+            .filter(|(phase, _)| [VOTES_ON_DISK, ESTABLISHMENT].contains(phase))
+            .map(|(_, took)| took)
+            .sum();
+        waited * 2 >= whole && write * 4 >= waited
     }
 }
 

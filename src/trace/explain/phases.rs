@@ -9,6 +9,8 @@ use super::intervals::IntervalKind;
 use super::moment::Moment;
 use super::{Ballot, Fact, Name};
 
+pub(super) const VOTES_ON_DISK: &str = "votes on disk";
+pub(super) const ESTABLISHMENT: &str = "establishment";
 pub(super) const FORMER_LEASE: &str = "former lease";
 
 /// The parts of the time without a leader, in their order. Unobserved time is in no other part.
@@ -42,23 +44,36 @@ pub(in crate::trace) fn phases(
         ("detection", observed(incident.from, first)),
         ("failed elections", observed(first, campaigned)),
         ("pre-vote", observed(campaigned, voted)),
-        ("votes on disk", disk),
+        (VOTES_ON_DISK, disk),
         ("votes under way", voting - disk),
-        ("establishment", observed(era.since, established)),
+        (ESTABLISHMENT, observed(era.since, established)),
         (FORMER_LEASE, era.exclusive.map_or(Duration::ZERO, |at| at.since(established))),
     ];
     phases.into_iter().filter(|(_, took)| took.as_micros() >= 5).collect()
 }
 
-/// The longest write that the decisive votes waited for.
+/// The longest time that a decisive vote waited for its disk.
 fn disk(history: &History, winner: &Name, from: Moment, until: Moment) -> Duration {
-    let events = history.during(from, until).iter();
-    let took = events.filter(|event| event.node() == winner).filter_map(|event| {
-        match &event.record.fact {
-            Fact::PersistEnded { took, .. } => Some(*took),
-            Fact::VoteCounted { peer_took, granted: true, .. } => *peer_took,
-            _ => None,
+    let events = history.during(from, until);
+    let mut writers = vec![winner];
+    let mut longest = Duration::ZERO;
+    for event in events.iter().filter(|event| event.node() == winner) {
+        if let Fact::VoteCounted { ballot: Ballot::Vote, voter, peer_took, granted: true, .. } =
+            &event.record.fact
+        {
+            writers.push(voter);
+            longest = longest.max(peer_took.unwrap_or_default());
         }
-    });
-    took.max().unwrap_or_default()
+    }
+
+    // A slow voter is asked more than once, and its reply times only the last request.
+    for writer in writers {
+        let own = events.iter().filter(|event| event.node() == writer);
+        let writes = own.filter_map(|event| match event.record.fact {
+            Fact::PersistEnded { took, .. } => Some(took),
+            _ => None,
+        });
+        longest = longest.max(writes.sum());
+    }
+    longest
 }
