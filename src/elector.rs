@@ -104,7 +104,7 @@ use crate::types::{GroupId, NodeId, Term, TraceContext};
 /// | call | returns at the latest |
 /// |---|---|
 /// | [`campaign`](Elector::campaign), [`while_leader`](Elector::while_leader) | when this node has been elected, and the work has ended |
-/// | [`resign`](Elector::resign), [`transfer_to`](Elector::transfer_to) | two election timeouts after the work has ended, or the drain limit has passed |
+/// | [`resign`](Elector::resign), [`transfer_to`](Elector::transfer_to) | two election timeouts after the work has ended, or the drain limit has passed; a transfer also waits for slow votes, for at most a minute |
 /// | [`drain`](Elector::drain), [`undrain`](Elector::undrain) | after a disk write and up to three waits of two leases (at least 2 s) each; a drain also waits for the work |
 /// | [`proclaim`](Elector::proclaim) | when a quorum has it on disk, when leadership has ended, or after a minute |
 /// | [`remove_member`](Elector::remove_member) | when a quorum has it on disk, or leadership has ended |

@@ -4,7 +4,7 @@
 
 use super::common::{Common, Handover};
 use crate::event::{EventKind, TransferOutcome};
-use crate::message::RequestBody;
+use crate::message::{Request, RequestBody};
 use crate::types::{NodeId, Term, Time};
 
 impl Common {
@@ -24,9 +24,29 @@ impl Common {
         }
     }
 
-    /// Completes the pending handover, if any, because a new leader is known.
+    /// Extends the handover if this request shows that the successor is still waiting for votes,
+    /// as on slow disks. A shutdown does not wait for that.
+    pub(super) fn extend_handover(&mut self, request: &Request) {
+        let deadline = self.now + self.handover_timeout();
+        let is_candidacy = request.term == self.hard.term
+            && self.hard.voted_for.as_ref() == Some(&request.from.node);
+        if let Some(handover) = &mut self.handover
+            && handover.to == request.from.node
+            && is_candidacy
+            && !self.stopping
+        {
+            handover.deadline = deadline;
+        }
+    }
+
+    /// Ends the pending handover, if any, because a new leader is known.
     pub(super) fn complete_handover(&mut self) {
-        self.end_handover(TransferOutcome::Completed);
+        let Some(handover) = &self.handover else { return };
+        if self.leader.as_ref() == Some(&handover.to) {
+            self.end_handover(TransferOutcome::Completed);
+        } else {
+            self.end_handover(TransferOutcome::Failed);
+        }
     }
 
     pub(super) fn end_handover(&mut self, outcome: TransferOutcome) {

@@ -124,6 +124,28 @@ async fn a_stalled_leader_yields_to_a_healthy_worker() {
     assert_eq!(service.next_job().await.at, 2);
 }
 
+/// In the last cluster, the two healthy members outrun the slow successor.
+#[test]
+fn a_slow_transfer_reports_its_true_outcome() {
+    let slow = Worker(8_000);
+    let clusters = [
+        ([slow, slow, slow], true),
+        ([slow, Worker(1), slow], true),
+        ([Worker(1), slow, Worker(1)], false),
+    ];
+    for (members, succeeds) in clusters {
+        run_case(async {
+            let (mut service, job) = Service::start(&members).await;
+            let transfer = job.lead.transfer_to(Some(node(1)));
+            patiently(job.lead.lost()).await;
+            job.finish.cancel();
+
+            assert_eq!(transfer.await.is_ok(), succeeds, "{members:?}");
+            assert_eq!(service.next_job().await.at == 1, succeeds, "{members:?}");
+        });
+    }
+}
+
 #[cfg(feature = "trace")]
 #[tokio::test]
 async fn why_blames_the_slow_voter_and_not_the_network() {
