@@ -309,15 +309,24 @@ impl IncidentContext<'_> {
             take(found, blocks)
                 .or(is_split.then(|| Finding::new(Cause::SplitVote, &[], began, text)))
         };
-        is_prolonged.then(|| obstacle().or_else(|| self.hidden_obstacle(began, lost))).flatten()
+        if is_prolonged {
+            let text = format!("elections failed for {}", spoken(lost));
+            return obstacle().or_else(|| self.hidden_obstacle(began, text));
+        }
+
+        // On a slow disk no election fails, but the one that is won takes long.
+        let won_in = self.after?.established?.since(began.after(lost));
+        if won_in < self.timeout || won_in * 2 < whole {
+            return None;
+        }
+        self.hidden_obstacle(began, format!("the election took {}", spoken(won_in)))
     }
 
-    /// Reports an unknown cause if elections failed and a participating voter has no records.
-    fn hidden_obstacle(&self, began: Moment, lost: Duration) -> Option<Finding> {
+    /// Reports an unknown cause for a prolonged election, if a participating voter has no records.
+    fn hidden_obstacle(&self, began: Moment, text: String) -> Option<Finding> {
         let silent = self.history.silent();
         self.after.filter(|_| !self.is_prompt_start())?;
         silent.iter().find(|node| !self.is_refusing(node))?;
-        let text = format!("elections failed for {}", spoken(lost));
         let candidates = [Cause::SlowDisk, Cause::Paused, Cause::Cut, Cause::SplitVote];
         let decides = format!("to find out, add the journal of {}", list(&silent));
         Some(Finding::new(Cause::Unknown, &[], began, text).one_of(&candidates, &decides))
