@@ -196,3 +196,40 @@ async fn a_loopback_address_is_refused_while_a_peer_is_on_another_host() {
     }
     assert!(!site.disk(0).join("addresses.json").exists());
 }
+
+#[tokio::test]
+async fn a_namesake_of_a_live_leader_or_follower_is_refused() {
+    for at in [0, 1] {
+        let mut site = Site::in_virtual_time();
+        let all = site.three().await;
+        let fences = lead(&all[0]).await;
+        let real = std::mem::replace(&mut site.addresses[at], ports::free());
+        let namesake = site.member(at, &[0, 1, 2]).data_dir(site.disk(3)).join_existing();
+        let _namesake = start_one(namesake).await;
+
+        let add = async || all[0].add_member(node(at), &site.addresses[at]).await;
+        let refused = exclusively(add).await;
+
+        assert!(
+            matches!(&refused, Err(MembershipError::Address(why)) if why.contains("still runs")),
+            "n{at}: {refused:?}"
+        );
+        assert_eq!(address_of(&all[2], at).await, Some(real));
+        assert_eq!(fences.lock().expect("unpoisoned").len(), 1);
+    }
+}
+
+#[tokio::test]
+async fn a_stopped_member_is_replaced_under_its_name_on_a_new_host_and_disk() {
+    let mut site = Site::in_virtual_time();
+    let all = site.three().await;
+    lead(&all[0]).await;
+    stop([&all[2]]).await;
+    site.wipe(2);
+    site.addresses[2] = ports::free();
+
+    let _replacement = site.add(&all[0], 2, &[0, 1]).await;
+
+    stop([&all[1]]).await;
+    all[0].proclaim("needs the replacement").await.expect("a quorum answers");
+}

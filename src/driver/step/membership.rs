@@ -6,7 +6,7 @@ use crate::driver::error::MembershipError;
 use crate::driver::lease::waiter::Waiter;
 use crate::driver::mailbox::Mail;
 use crate::event::Change;
-use crate::message::{CallError, Identity, Reply};
+use crate::message::{CallError, Identity, Instance, Reply, Request};
 use crate::node::{Input, MembershipRefused};
 use crate::observer::PeerCause;
 use crate::types::NodeId;
@@ -66,33 +66,48 @@ impl GroupMut<'_> {
         self.io.inbox.admission().is_listed(&request.node) && (is_new || is_unannounced)
     }
 
-    /// Probes the new address, and resubmits the request if that member replies. A mistyped address
-    /// must not cut off a working member.
+    /// Probes the new address, and resubmits the request if that member replies. Neither a mistyped
+    /// address nor a second process of the same name must cut off a working member.
     fn check_address(&mut self, mut request: MemberChange) {
         let (Some(address), Some(probe)) =
             (request.address.clone(), self.probe_request(&request.node))
         else {
             return request.caller.answer(Err(MembershipError::Stopped));
         };
-        let (me, limit) =
-            (probe.from.clone(), self.group.node.config().timing.election_timeout_max * 4);
+        let me = probe.from.clone();
+        let incumbent = self.find_incumbent(probe.clone());
+        let limit = self.group.node.config().timing.election_timeout_max * 4;
         let call = self.io.calls.call_at(address.clone(), probe, limit);
+
         let (mail, group) = (self.io.mail.clone(), self.group.index);
         self.io.clock.spawn(async move {
-            request.check = match call.await.map(|answer| failure(&me, &request.node, answer)) {
-                None => AddressCheck::Impossible,
-                Some(None) => AddressCheck::Passed,
-                Some(Some(failure)) => {
-                    let node = &request.node;
-                    let why = format!(
-                        "{node} was not found at {}: {failure}. Start it there first",
-                        address.escape_debug()
-                    );
+            request.check = AddressCheck::Impossible;
+            if let Some(answer) = call.await {
+                let found = responder(&me, &request.node, answer);
+                if let Err(why) = check_found(&request.node, &address, found, incumbent).await {
                     return request.caller.answer(Err(MembershipError::Address(why)));
                 }
-            };
+                request.check = AddressCheck::Passed;
+            }
             mail.send(Mail::Command(group, Command::ChangeMembers(request)));
         });
+    }
+
+    /// Finds the process that now runs as the probe's receiver, if any. It is asked, since its last
+    /// heartbeat does not tell a live member from one that has just moved.
+    fn find_incumbent(&self, probe: Request) -> impl Future<Output = Option<Instance>> + use<> {
+        let me = probe.from.clone();
+        let node = probe.to.clone();
+        let limit = self.group.node.config().timing.election_timeout_min;
+        let address = self.io.addresses.of(&node);
+        let call = address.map(|address| self.io.calls.call_at(address, probe, limit));
+
+        async move {
+            if node == me.node {
+                return Some(me.instance());
+            }
+            responder(&me, &node, call?.await?).ok()
+        }
     }
 
     fn set_address(&mut self, request: &MemberChange) -> Result<(), MembershipError> {
@@ -107,10 +122,36 @@ impl GroupMut<'_> {
     }
 }
 
-/// Returns why the result is not a reply from `node`, or `None` if it is.
-fn failure(me: &Identity, node: &NodeId, answer: Result<Reply, CallError>) -> Option<PeerCause> {
-    match answer {
-        Ok(reply) => PeerCause::of_wrong_identity(me, node, &reply.from),
-        Err(error) => Some(PeerCause::of(&error)),
+/// Checks that `node` was found at its new address, and that no other process runs under its name.
+async fn check_found(
+    node: &NodeId,
+    address: &str,
+    found: Result<Instance, PeerCause>,
+    incumbent: impl Future<Output = Option<Instance>>,
+) -> Result<(), String> {
+    let address = address.escape_debug();
+    let found = found.map_err(|cause| {
+        format!("{node} was not found at {address}: {cause}. Start it there first")
+    })?;
+
+    match incumbent.await {
+        Some(incumbent) if !incumbent.is(&found) => Err(format!(
+            "the member {node} still runs, and the process at {address} is another one with the same name. Give the \
+             new member a name of its own, or stop {node} before you move or replace it"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the process that has replied as `node`, or why the result is no reply from `node`.
+fn responder(
+    me: &Identity,
+    node: &NodeId,
+    answer: Result<Reply, CallError>,
+) -> Result<Instance, PeerCause> {
+    let reply = answer.map_err(|error| PeerCause::of(&error))?;
+    match PeerCause::of_wrong_identity(me, node, &reply.from) {
+        Some(cause) => Err(cause),
+        None => Ok(reply.from.instance()),
     }
 }
