@@ -67,12 +67,14 @@ pub(crate) use lease::takeover;
 pub(crate) use lease::watchdog::until;
 use mailbox::{Mail, MailSender};
 pub use monitor::view::{Cause, Events, View, ViewWatch};
+pub(crate) use peers::PeerHistory;
 pub(crate) use policy::applicants::Applicant;
+pub use policy::backoff::{RETRY_MAX, RETRY_MIN};
 #[cfg(feature = "grpc")]
 pub(crate) use policy::bootstrap::Bootstrap;
-pub use policy::lifecycle::{RETRY_MAX, RETRY_MIN};
 pub(crate) use policy::maintenance::Failback;
 pub(crate) use policy::standby::Standby;
+pub(crate) use policy::target::{self, Obstacle};
 
 use crate::clock::Clock;
 use crate::config::Config;

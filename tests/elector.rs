@@ -27,11 +27,13 @@ mod elector {
     mod leaving;
     mod maintenance;
     mod membership;
+    mod moves;
     mod readiness;
     mod rollouts;
     #[cfg(all(feature = "sim", feature = "grpc"))]
     mod service;
     mod settings;
+    mod short_work;
     #[cfg(all(feature = "sim", feature = "grpc"))]
     mod slow_disks;
     mod statefulset;

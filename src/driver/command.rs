@@ -12,6 +12,7 @@ use super::error::{
     LossCause, MembershipError, ProclaimError, ResignError, StatusError, TransferError,
 };
 use super::lease::guard::{Delivery, Guard};
+use super::peers::PeerHistory;
 use super::policy::applicants::Applicant;
 use crate::event::Change;
 use crate::observer::{CollectiveState, HandoverReason, STATUS_LEN_MAX, WorkFailure};
@@ -107,7 +108,7 @@ pub(crate) enum Command {
         term: Term,
         caller: Caller<Result<(), LossCause>>,
     },
-    /// Give up leadership. If `term` is set, only in that term.
+    /// Give up leadership. If the work asks, `term` is set, and it applies only to that term.
     Resign {
         term: Option<Term>,
         caller: Option<Caller<Result<(), ResignError>>>,
@@ -127,6 +128,10 @@ pub(crate) enum Command {
     /// Return this node's view of all members.
     CollectiveState {
         caller: Caller<CollectiveState>,
+    },
+    /// Return the failures and restarts that this node has seen of the other members.
+    PeerHistories {
+        caller: Caller<Vec<PeerHistory>>,
     },
     /// Set whether the application is fit to lead, and if not, why.
     SetFit {

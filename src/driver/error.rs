@@ -323,8 +323,11 @@ pub enum TransferError {
     /// The successor is not a voter, or is this node. Nothing was changed.
     #[error("the successor leads already, or is not a voter")]
     NotAVoter,
-    /// No successor is in contact. Nothing was changed.
-    #[error("no successor is in contact")]
+    /// No successor is in contact that can run the work. The log names each member's obstacle.
+    /// Nothing was changed.
+    #[error(
+        "no successor is in contact that can run the work: start, undrain or repair one. The leader's log names each member's obstacle"
+    )]
     NoSuccessor,
     /// The successor still runs work of an earlier term, so it cannot start new work. Nothing was
     /// changed.
@@ -346,8 +349,11 @@ pub enum TransferError {
     /// accepted: leadership ends when the work returns.
     #[error("request accepted: leadership ends when the calling work returns")]
     AfterThisWork,
-    /// The successor runs no work: an operator drained it, or it is a witness. Nothing was changed.
-    #[error("the successor is drained or is a witness, and runs no work")]
+    /// The successor cannot run the work: it is drained, a witness, idle or unfit, or its work has
+    /// failed in the last ten minutes. The log says which. Nothing was changed.
+    #[error(
+        "the successor is drained, a witness, idle or unfit, or its work has failed recently: choose another member, or see the leader's log for the cause and its remedy"
+    )]
     RunsNoWork,
 }
 

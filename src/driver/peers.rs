@@ -9,7 +9,7 @@
 //! | `contact` | a reply, also from a non-member | readiness, conditions |
 //! | `reach` | a reply, or a request of the current leader | reports of lost peers |
 //! | `gauges` | a reply to `AppendEntries`, while this node leads | metrics |
-//! | `streak` | an acknowledgement from a member that is willing to lead | failback |
+//! | `streak` | an acknowledgement from a member that can run the work | failback |
 
 mod contact;
 mod followers;
@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) use reach::ROUND_TRIPS_MAX;
+pub(crate) use state::PeerHistory;
 
 use crate::message::RequestId;
 use crate::node::Node;
@@ -42,6 +43,8 @@ pub(super) struct Peers {
     contact_changed: bool,
     /// A peer may have been lost or regained since the last [`Peers::review`].
     needs_review: bool,
+    /// The last request that the core has sent. Their ids rise.
+    newest_request: RequestId,
 }
 
 #[derive(Debug)]

@@ -4,11 +4,14 @@
 pub(super) mod addresses;
 pub(super) mod advertisement;
 pub(super) mod applicants;
+pub(super) mod backoff;
 pub(super) mod bootstrap;
 pub(super) mod lifecycle;
 pub(super) mod maintenance;
 pub(super) mod pace;
 pub(super) mod reconnect;
+pub(super) mod short_terms;
 pub(super) mod standby;
 pub(super) mod succession;
+pub(crate) mod target;
 pub(super) mod willingness;

@@ -6,6 +6,7 @@ mod drive;
 mod maintenance;
 mod membership;
 mod record;
+mod transfer;
 mod work;
 
 use super::group::Group;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{DrainDone, DrainError, Elector, MembershipError, TransferError};
-use crate::driver::Standby;
+use crate::driver::{Obstacle, Standby, target};
 use crate::event::Role;
 use crate::node::MembershipRefused;
 use crate::observer::HandoverReason;
@@ -54,7 +54,13 @@ pub(super) async fn execute(
         }
         Order::Drain { force, .. } => match elector.drain_with(*force).await {
             Ok(done) => Ok(drain_message(me, &done)),
-            Err(error @ DrainError::LastMember { .. }) => Err(format!("{error} (--force)")),
+            Err(ref error @ DrainError::LastMember { ref group }) => {
+                let refusing = all.iter().find(|one| one.group() == group).unwrap_or(elector);
+                Err(match describe_obstacles(refusing, None).await {
+                    Some(causes) => format!("{error} (--force). {causes}"),
+                    None => format!("{error} (--force)"),
+                })
+            }
             Err(error) => Err(error.to_string()),
         },
         Order::Undrain { .. } => {
@@ -66,7 +72,7 @@ pub(super) async fn execute(
     }
 }
 
-/// Hands leadership over. The error names the possible successors that are drained or witnesses.
+/// Hands leadership over. A refusal names the obstacle of each possible successor.
 async fn transfer(
     elector: &Elector,
     to: Option<&NodeId>,
@@ -76,27 +82,27 @@ async fn transfer(
         Ok(done) => return Ok(format!("{} leads", done.to)),
         Err(error) => error,
     };
-    let state = elector.collective_state().await;
-    let members = state.iter().flat_map(|state| &state.members);
-    let targets = members.filter(|member| to.is_none_or(|to| *to == member.node));
-    let reasons: Vec<String> = targets
-        .filter_map(|member| Some(standby_message(&member.node, Standby::of(member)?)))
-        .collect();
-    Err(match (&error, to) {
-        (TransferError::NoSuccessor, None) if !reasons.is_empty() => {
-            format!("no member can take over: {}", reasons.join("; "))
-        }
-        (TransferError::NotLeader { .. } | TransferError::Stopped, _) => error.to_string(),
-        (_, Some(_)) if !reasons.is_empty() => reasons.concat(),
-        _ => error.to_string(),
+    let is_about_the_target = matches!(
+        error,
+        TransferError::NoSuccessor | TransferError::RunsNoWork | TransferError::WorkRunning
+    );
+    if !is_about_the_target {
+        return Err(error.to_string());
+    }
+
+    Err(match (describe_obstacles(elector, to).await, to) {
+        (Some(causes), None) => format!("no member can take over: {causes}"),
+        (Some(cause), Some(_)) => format!("{cause}. Nothing was changed"),
+        (None, _) => error.to_string(),
     })
 }
 
+async fn describe_obstacles(elector: &Elector, to: Option<&NodeId>) -> Option<String> {
+    target::describe_obstacles(&elector.collective_state().await?, to)
+}
+
 fn standby_message(node: &NodeId, standby: Standby) -> String {
-    match standby {
-        Standby::Drained => format!("{node} is drained, and runs no work until `hustings undrain`"),
-        Standby::Witness => format!("{node} is a witness, and never runs work"),
-    }
+    Obstacle::Standby(standby).describe(node)
 }
 
 /// Describes a completed drain: `a is drained; b leads`, followed by any caveats.

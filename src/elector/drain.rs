@@ -5,9 +5,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::{CollectiveState, DiskState, Elector, MemberState, Willingness, current_work};
+use super::{CollectiveState, Elector, MemberState, Willingness, current_work};
 use crate::codes::codes;
-use crate::driver::{Command, DrainChange, Handle, Standby};
+use crate::driver::{Command, DrainChange, Handle, Obstacle, target};
 use crate::types::{GroupId, NodeId, Time};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -30,10 +30,11 @@ pub struct DrainDone {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DrainError {
-    /// No other member is known that can run the work of this group. Nothing was changed.
+    /// No other member is known that [can run the work](crate::guide::work#planned-moves) of this
+    /// group. Nothing was changed.
     #[error(
-        "no other member that can run the work of group {group} is in contact. Nothing was changed: start or \
-         undrain another member first, or force the drain to stop the work"
+        "no other member that can run the work of group {group} is in contact. Nothing was changed: start, \
+         undrain or repair another member first, or force the drain, which may stop the work"
     )]
     LastMember {
         /// The first such group.
@@ -84,7 +85,8 @@ impl Elector {
     }
 
     /// Stops this member from running leader-only code, like [`Elector::drain`], but proceeds even
-    /// if no other member can take over. That code then runs nowhere.
+    /// if no other member can take over. That code then runs on a member that is unfit or has failed
+    /// recently, or else nowhere.
     ///
     /// # Errors
     /// [`DrainError`]; each variant documents whether the member is drained.
@@ -119,12 +121,13 @@ impl Elector {
     }
 
     pub(super) async fn drain_with(&self, force: bool) -> Result<DrainDone, DrainError> {
-        let work_continues =
-            |state: &_, since| is_following(state, since) || has_successor(state, since);
+        let may_refuse = !force && !self.is_drained() && !self.is_witness();
+        let work_continues = |state: &_, since| {
+            is_following(state, since) || has_successor(state, since, may_refuse)
+        };
         let without_work = self.wait_in_each_group(work_continues, Duration::ZERO).await;
         let without_work: Vec<_> = without_work.iter().map(group).collect();
-        let stops_work = !self.is_drained() && !self.is_witness();
-        if let Some(group) = without_work.first().filter(|_| stops_work && !force) {
+        if let Some(group) = without_work.first().filter(|_| may_refuse) {
             return Err(DrainError::LastMember { group: group.clone() });
         }
         let is_durable = self.set_drained(true).await?;
@@ -202,20 +205,16 @@ fn is_following(state: &CollectiveState, since: Time) -> bool {
 }
 
 /// Whether this member leads, and another voter has reported after `since` that it can run the
-/// work. If this member is idle too, any voter that is neither drained nor a witness counts.
-fn has_successor(state: &CollectiveState, since: Time) -> bool {
-    let me = &state.who.node;
-    let needs_worker =
-        state.member(me).is_none_or(|own| own.willingness != Some(Willingness::Idle));
-    let can_work = |other: &MemberState| match other.willingness {
-        Some(Willingness::Willing | Willingness::WorkFailed | Willingness::Unfit) => true,
-        Some(Willingness::Idle) => !needs_worker && Standby::of(other).is_none(),
-        _ => false,
-    };
-    let mut others = state.members.iter().filter(|other| other.node != *me && other.voter);
+/// work.
+fn has_successor(state: &CollectiveState, since: Time, may_refuse: bool) -> bool {
+    let mut heard =
+        target::candidates(state, None).filter(|other| heard_since(state, other, since));
     is_leader(state)
-        && others.any(|other| {
-            other.disk == DiskState::Good && heard_since(state, other, since) && can_work(other)
+        && heard.any(|other| match Obstacle::of(state, other) {
+            None => true,
+            // Such a member does try the work, if the drain happens anyway.
+            Some(Obstacle::Unfit | Obstacle::Failed) => !may_refuse,
+            Some(_) => false,
         })
 }
 

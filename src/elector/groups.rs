@@ -1,11 +1,12 @@
 //! Scales the timing with the number of groups (independent elections), and balances their leaders.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::Elector;
+use super::{CollectiveState, Elector, Willingness};
 use crate::config::{Config, ConfigError, Timing};
-use crate::types::NodeId;
+use crate::driver::{Command, Obstacle, PeerHistory, target};
+use crate::types::{NodeId, Time};
 
 /// The most groups that keep the default heartbeat interval. Their heartbeats cost three members a
 /// seventh of a slow CPU core.
@@ -73,37 +74,100 @@ pub(super) fn spread_priorities(configs: &mut [Config]) {
 /// member, for example after a rolling restart, which leaves most groups with the member that
 /// restarted first. It ends when no other member leads at least two groups fewer than this one, or
 /// when those that do cannot take over.
+///
+/// A group goes only to a member that [can run its work](crate::guide::work#planned-moves). A
+/// member whose work has failed recently in any group gets none, unless that group's work has
+/// failed here too.
 pub async fn balance(electors: &[Elector]) -> usize {
-    let mut handed_over = 0;
-    let mut failed_targets: Vec<NodeId> = Vec::new();
-    while let Some((elector, to)) = next_to_hand_over(electors, &failed_targets) {
-        match elector.transfer_to(Some(to.clone())).await {
-            Ok(_) => handed_over += 1,
-            Err(_) => failed_targets.push(to),
+    let mut groups = Vec::new();
+    for elector in electors {
+        groups.extend(Surveyed::of(elector).await);
+    }
+
+    let mut excluded = recently_failed(&groups);
+    let mut handed_over: Vec<(&Elector, NodeId)> = Vec::new();
+    while let Some((elector, to)) = next_to_hand_over(&groups, &excluded) {
+        if elector.transfer_to(Some(to.clone())).await.is_ok() {
+            handed_over.push((elector, to));
+        } else {
+            excluded.insert(to);
+        }
+
+        // A member that has not kept a group would not keep the next one either.
+        for (elector, to) in &handed_over {
+            if elector.view().leader.as_ref() != Some(to) {
+                excluded.insert(to.clone());
+            }
         }
     }
-    handed_over
+    handed_over.len()
+}
+
+/// One group's view of the members, at the start of [`balance`].
+struct Surveyed<'a> {
+    elector: &'a Elector,
+    state: CollectiveState,
+    histories: Vec<PeerHistory>,
+}
+
+impl Surveyed<'_> {
+    /// Returns `None` if the group has stopped.
+    async fn of(elector: &Elector) -> Option<Surveyed<'_>> {
+        let state = elector.collective_state().await?;
+        let histories = elector.shared.handle.ask(|caller| Command::PeerHistories { caller });
+        Some(Surveyed { elector, state, histories: histories.await? })
+    }
+
+    fn reports_failure(&self, node: &NodeId) -> bool {
+        let member = self.state.member(node);
+        member.is_some_and(|member| member.willingness == Some(Willingness::WorkFailed))
+    }
+}
+
+/// Returns the members whose work has failed recently in any group. Otherwise a broken member
+/// would be tried with each group in turn.
+fn recently_failed(groups: &[Surveyed<'_>]) -> BTreeSet<NodeId> {
+    // Followers do not hear from each other, so only some groups see a restart.
+    let mut restarts: BTreeMap<&NodeId, Option<Time>> = BTreeMap::new();
+    for peer in groups.iter().flat_map(|group| &group.histories) {
+        let latest = restarts.entry(&peer.node).or_default();
+        *latest = peer.restarted_at.max(*latest);
+    }
+
+    // Work that fails here too says nothing about the other member.
+    let mut failed = BTreeSet::new();
+    for group in groups.iter().filter(|group| !group.reports_failure(&group.state.who.node)) {
+        for peer in &group.histories {
+            if group.reports_failure(&peer.node) || peer.failed_at > restarts[&peer.node] {
+                failed.insert(peer.node.clone());
+            }
+        }
+    }
+    failed
 }
 
 fn next_to_hand_over<'a>(
-    electors: &'a [Elector],
-    failed_targets: &[NodeId],
+    groups: &[Surveyed<'a>],
+    excluded: &BTreeSet<NodeId>,
 ) -> Option<(&'a Elector, NodeId)> {
     let mut groups_led: BTreeMap<NodeId, usize> = BTreeMap::new();
-    for leader in electors.iter().filter_map(|elector| elector.view().leader) {
+    for leader in groups.iter().filter_map(|group| group.elector.view().leader) {
         *groups_led.entry(leader).or_default() += 1;
     }
     let load = |node: &NodeId| groups_led.get(node).copied().unwrap_or(0);
-    electors.iter().find_map(|elector| {
-        let me = &elector.shared.handle.node;
+
+    groups.iter().find_map(|Surveyed { elector, state, .. }| {
+        let me = &state.who.node;
         if elector.view().leader.as_ref() != Some(me) {
             return None;
         }
-        let others = elector.members().into_iter().filter(|member| member.voter);
-        let to = others
-            .map(|member| member.node)
-            .filter(|node| node != me && !failed_targets.contains(node))
+
+        // The transfer waits for a member that is starting, and checks it then.
+        let to = target::candidates(state, None)
+            .filter(|member| matches!(Obstacle::of(state, member), None | Some(Obstacle::Starting)))
+            .map(|member| member.node.clone())
+            .filter(|node| !excluded.contains(node))
             .min_by_key(load)?;
-        (load(me) > load(&to) + 1).then_some((elector, to))
+        (load(me) > load(&to) + 1).then_some((*elector, to))
     })
 }

@@ -26,8 +26,10 @@ impl Elector {
     /// [`ResignError::AfterThisWork`] inside the work, which should return now.
     pub async fn resign(&self) -> Result<(), ResignError> {
         let (caller, outcome) = Caller::new();
-        self.shared.handle.send(Command::Resign { term: None, caller: Some(caller) });
-        match current_work::await_reply(current_work::of(&self.shared.handle), outcome).await {
+        let work = current_work::of(&self.shared.handle);
+        let term = work.as_ref().map(|work| work.lease.term);
+        self.shared.handle.send(Command::Resign { term, caller: Some(caller) });
+        match current_work::await_reply(work, outcome).await {
             None => Err(ResignError::AfterThisWork),
             Some(Ok(resigned)) => {
                 resigned?;
@@ -44,8 +46,9 @@ impl Elector {
     ///
     /// # Errors
     /// [`TransferError::NotLeader`] at once if this node does not lead;
-    /// [`TransferError::RunsNoWork`] if `to` is a witness or is out of service
-    /// ([`Elector::drain`]); [`TransferError::AfterThisWork`] at once inside the work of
+    /// [`TransferError::RunsNoWork`] or [`TransferError::NoSuccessor`] if the successor
+    /// [cannot run the work](crate::guide::work#planned-moves), which then goes on here;
+    /// [`TransferError::AfterThisWork`] at once inside the work of
     /// [`Elector::while_leader`]. The other variants document whether this node still leads.
     pub async fn transfer_to(&self, to: Option<NodeId>) -> Result<TransferDone, TransferError> {
         self.transfer_for(to, HandoverReason::Request).await

@@ -51,7 +51,8 @@ impl Elector {
     /// lead again, unless the result is the error [`GiveUp`].
     ///
     /// **After this has returned, the member is not willing to lead:** it votes, campaigns last,
-    /// and hands leadership to any member that is willing. Call this again, or shut down.
+    /// and hands leadership to any member that is willing. Call this again, or shut down. Short
+    /// work that is run again and again [backs off](crate::guide::work#short-work-in-a-loop).
     ///
     /// Shutting down, resigning and transferring all wait for the work, which runs only while this
     /// future is polled. So await [`Elector::shutdown`] concurrently (`join!`, or another task).

@@ -42,7 +42,14 @@ async fn two_replicas_and_a_witness_are_drained_restarted_and_undrained() {
     ready(&all).await;
     [0, 2].into_iter().for_each(|at| work(&all[at]));
     works(&all[0]).await;
+    let term = all[0].view().term;
+    refused(&["drain", n0], "n1 is idle");
+    refused(&["transfer", n0, "--to-member", "n1"], "start the application");
+    all[1].set_fit(false, "warming up").expect("it runs");
     work(&all[1]);
+    refused(&["transfer", n0], "no member can take over: n1 is unfit");
+    assert_eq!(all[0].view().term, term, "a refusal leaves the work alone");
+    all[1].set_fit(true, "").expect("it runs");
 
     for _ in 0..2 {
         assert_eq!(done(&["drain", n2, "n0"]), "n0 is drained; n1 leads\n");

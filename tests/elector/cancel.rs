@@ -210,7 +210,7 @@ async fn calls_from_inside_the_work_do_not_wait_for_its_end() {
                 async move {
                     loop {
                         match order(call, &inside, &lead).await {
-                            // Its followers may not have been heard.
+                            // No follower may be waiting to lead yet.
                             "no_successor" | "called_off" => {
                                 tokio::time::sleep(Duration::from_millis(5)).await;
                             }
@@ -222,6 +222,11 @@ async fn calls_from_inside_the_work_do_not_wait_for_its_end() {
             };
             elector.while_leader(work).await
         });
+        if call.ends_with("transfer") {
+            until("its work runs", || electors[0].leadership().is_some()).await;
+            let successor = electors[1].clone();
+            tokio::spawn(async move { successor.campaign().await });
+        }
         assert_eq!(patiently(hears.recv()).await, Some(expected), "{call}");
         task.abort();
     }

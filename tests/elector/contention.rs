@@ -95,13 +95,7 @@ async fn transfers_skip_a_member_whose_work_failed() {
         assert_ne!(done.to, node(0), "not to the one where nobody waits");
         last = until("the other works", || last_worker(&works).filter(|now| *now != last)).await;
     }
-    // By name it goes there all the same, and comes back by itself.
-    handed_over(&electors[last], Some(node(0))).await;
-    let begun = works.lock().expect("no panic").len();
-    until("somebody works again", || {
-        works.lock().ok().filter(|works| works.len() > begun).map(|_| ())
-    })
-    .await;
+    assert_eq!(electors[last].transfer_to(Some(node(0))).await, Err(TransferError::RunsNoWork));
     assert_eq!(electors[0].view().willingness, Willingness::Idle);
 }
 

@@ -11,7 +11,7 @@ use hustings::transport::memory::MemoryNetwork;
 use hustings::types::Time;
 use tokio::sync::Notify;
 
-use crate::support::electors::{node, steady};
+use crate::support::electors::{node, offer_successor, steady};
 use crate::support::virtual_time::{members, members_with};
 use crate::support::waiting::{patiently, until, until_told};
 use crate::support::{log, process};
@@ -59,6 +59,7 @@ async fn a_transfer_that_was_ordered_before_a_resignation_comes_first() {
     .await;
     let lead = patiently(electors[0].campaign()).await.expect("it leads");
     until("all take part", || electors.iter().all(|member| member.readiness().is_ready())).await;
+    offer_successor(&electors[0], &electors[2]).await;
     // The leader refuses a successor until it has a reply from after that member became ready.
     patiently(electors[0].proclaim("x")).await.expect("it leads");
     until_told("the successor has replied", async || {
@@ -78,10 +79,12 @@ async fn work_that_gives_up_leadership_and_returns_has_not_finished() {
         let network = MemoryNetwork::new(1);
         let electors = members_with(&network, 3, |_, builder| builder.on_current_runtime()).await;
         let (elector, mut runs) = (&electors[0], 0);
+        let successor = &electors[1];
         let work = |lead: Leadership| {
             runs += 1;
             let way = (runs == 1).then_some(way);
             async move {
+                offer_successor(elector, successor).await;
                 match way {
                     Some(0) => lead.resign(),
                     Some(1) => drop(elector.resign().await),

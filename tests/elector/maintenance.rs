@@ -346,11 +346,15 @@ async fn no_failback_by_default_between_equals_or_to_a_witness() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn failback_to_a_member_whose_work_fails_backs_off() {
+async fn failback_passes_over_a_member_whose_work_has_failed_until_it_restarts() {
     let scenario = Scenario::with_failback().await;
     scenario.move_to(B).await;
     scenario.fails_on_a.store(true, Ordering::Relaxed);
-    // The waits are 1, 2, 4 and 8 periods.
     sleep(12 * STABLE).await;
-    assert_eq!(scenario.take().iter().filter(|line| **line == format!("-{B}")).count(), 3);
+    assert_eq!(scenario.take(), [format!("-{B}"), format!("+{A}"), format!("+{B}")]);
+
+    scenario.fails_on_a.store(false, Ordering::Relaxed);
+    scenario.cluster.kill(A).await;
+    scenario.cluster.restart(A).await.expect("it starts");
+    assert_eq!(scenario.cluster.leader_other_than(B).await, name(A));
 }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hustings::config::Timing;
-use hustings::elector::{Elector, ElectorBuilder, Leadership};
+use hustings::elector::{Elector, ElectorBuilder, Leadership, Willingness};
 use hustings::event::Role;
 use hustings::message::{Identity, PROTOCOL_VERSION, Request, RequestBody, RequestId};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{ClusterHash, DiskId, GroupId, Incarnation, NodeId, StartId, Term};
 
-use super::waiting::{patiently, until};
+use super::waiting::{patiently, until, until_told};
 
 pub(crate) fn node(at: usize) -> NodeId {
     NodeId::new(format!("n{at}")).expect("a name")
@@ -81,6 +81,20 @@ pub(crate) async fn first_to_lead_among(all: &[Elector], among: &[usize]) -> (us
         campaigns.spawn(async move { (at, elector.campaign().await.expect("it runs")) });
     }
     patiently(campaigns.join_next()).await.expect("a member").expect("no panic")
+}
+
+/// Makes `successor` ask for one leadership, which it gives up at once. Returns when `leader` knows
+/// that it can take over.
+pub(crate) async fn offer_successor(leader: &Elector, successor: &Elector) {
+    let name = successor.status().await.node;
+    let successor = successor.clone();
+    tokio::spawn(async move { drop(successor.campaign().await) });
+
+    until_told("the leader hears of a successor", async || {
+        let state = leader.collective_state().await.expect("it runs");
+        state.member(&name).is_some_and(|member| member.willingness == Some(Willingness::Willing))
+    })
+    .await;
 }
 
 /// A pre-vote request with a made-up sender.

@@ -23,7 +23,7 @@ use tracing_subscriber::layer::{Layer, SubscriberExt};
 use super::logs::{Listener, listen, logged_by};
 use super::stage::*;
 use crate::support::cluster::Cluster;
-use crate::support::electors::{node as member, steady};
+use crate::support::electors::{node as member, offer_successor, steady};
 use crate::support::virtual_time::single;
 use crate::support::waiting::{patiently, until};
 
@@ -365,6 +365,8 @@ pub(crate) async fn a_transfer_links_to_its_caller() {
     // With one, by the holder of the leadership.
     let _bridge = traced.bridge();
     let lead = traced.lead().await;
+    let at = traced.leader().await;
+    offer_successor(&traced.electors[at], &traced.electors[(at + 1) % 3]).await;
     let ordering = tracing::info_span!("operator.orders");
     let handing_over = ordering.in_scope(|| lead.transfer_to(None));
     drop((lead, ordering));

@@ -334,7 +334,7 @@ async fn the_only_worker_is_started_again_through_a_witness() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transfer_to_a_member_that_failed_once_is_not_passed_back() {
+async fn a_transfer_to_a_member_that_failed_is_refused_for_ten_minutes() {
     let scenario = Scenario::plain(3).await;
     scenario.cluster.elector(name(0)).transfer_to(Some(name(2))).await.unwrap();
     sleep(SECOND).await;
@@ -342,13 +342,16 @@ async fn a_transfer_to_a_member_that_failed_once_is_not_passed_back() {
     scenario.cluster.elector(name(2)).transfer_to(Some(name(0))).await.unwrap();
     sleep(SECOND).await;
     scenario.set([0], Job::Works);
-    scenario.cluster.elector(name(1)).transfer_to(Some(name(0))).await.unwrap();
+    let leader = scenario.cluster.elector(name(1));
+    assert_eq!(leader.transfer_to(Some(name(0))).await, Err(TransferError::RunsNoWork));
+    sleep(10 * MINUTE).await;
+    leader.transfer_to(Some(name(0))).await.unwrap();
     sleep(SECOND).await;
     assert_eq!(scenario.take_starts(), [2, 0, 1, 0]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transfer_from_a_leader_that_has_lasted_skips_the_backoff() {
+async fn a_handover_from_a_leader_that_has_lasted_skips_the_backoff() {
     let scenario = Scenario::plain(3).await;
     scenario.set(0..3, Job::FailsAfter(Duration::ZERO));
     sleep(MINUTE).await;
@@ -360,7 +363,7 @@ async fn a_transfer_from_a_leader_that_has_lasted_skips_the_backoff() {
     let worker = scenario.take_starts()[0];
     sleep(6 * SECOND).await;
     assert_eq!(scenario.failing().len(), 3);
-    scenario.cluster.elector(name(worker)).transfer_to(None).await.unwrap();
+    scenario.cluster.stop(name(worker)).await.unwrap();
     sleep(100 * MS).await;
     assert_eq!(scenario.take_starts().len(), 1);
 }

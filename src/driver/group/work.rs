@@ -60,7 +60,8 @@ impl Group {
         established + self.node.timing().round_timeout()
     }
 
-    /// When work may start, failed work is handed over, or a failure is forgotten.
+    /// When work may start, failed work is handed over, a failure is forgotten, or a requested
+    /// transfer must be decided.
     pub(super) fn work_due(&self, now: Time) -> Time {
         let mut due = self.lifecycle.expires_at();
         let Some(lease) = self.node.lease() else { return due };
@@ -68,6 +69,9 @@ impl Group {
         if self.waiters.iter().any(|waiter| matches!(waiter, Waiter::Lead { .. })) {
             consider(lease.begin());
             consider(self.work_starts_at());
+        }
+        if let Some(requested) = &self.maintenance.requested {
+            consider(requested.deadline);
         }
         if self.has_unhandled_failure() || self.maintenance.standby().is_some() {
             consider(self.replies_due_at());

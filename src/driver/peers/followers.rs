@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use super::{Peers, is_member, members};
+use crate::driver::policy::target::Obstacle;
 use crate::event::{Event, EventKind, Role};
 use crate::message::{Reply, ReplyBody, Request};
 use crate::node::{Node, Output};
 use crate::observer::{ClockOffset, Gauges};
 use crate::types::{Incarnation, NodeId, Term, Time};
 
-/// An unbroken run of acknowledgements from a follower that is willing to lead.
+/// An unbroken run of acknowledgements from a follower that can run the work.
 #[derive(Debug)]
 pub(crate) struct Streak {
     term: Term,
@@ -36,7 +37,7 @@ impl Peers {
     pub(crate) fn record_streak(&mut self, now: Time, node: &Node, reply: &Reply) {
         let ReplyBody::Append { willingness, .. } = reply.body else { return };
         let from = &reply.from;
-        let is_fit = willingness.is_willing() && !from.amnesiac;
+        let is_fit = Obstacle::reported_as(willingness).is_none() && !from.amnesiac;
         if !is_fit || !reply.verdict.is_granted() || !is_member(node, &from.node) {
             self.row_mut(&from.node).into_iter().for_each(|peer| peer.streak = None);
             return;

@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Peers, is_member, other_members};
+use crate::driver::policy::backoff::RECENT;
 use crate::event::Role;
 use crate::message::{
-    Identity, Reason, Reply, ReplyBody, Request, RequestBody, RequestKind, Verdict, Willingness,
+    Identity, Reason, Reply, ReplyBody, Request, RequestBody, RequestId, RequestKind, Verdict,
+    Willingness,
 };
 use crate::node::{Input, Node};
 use crate::observer::DiskState;
@@ -27,9 +29,51 @@ pub(crate) struct LastState {
     pub(crate) disk: DiskState,
     pub(crate) disk_latency: Option<Duration>,
     pub(crate) status: Option<Arc<str>>,
+    /// The `AppendEntries` that the member replied to last.
+    replied_to: Option<RequestId>,
+    failed_at: Option<Time>,
+    restarted_at: Option<Time>,
+}
+
+/// The events that show whether a member's work has failed recently. Unlike the member's
+/// willingness, they are known to followers too.
+#[derive(Debug)]
+pub(crate) struct PeerHistory {
+    pub(crate) node: NodeId,
+    /// When it gave up its leadership after a failure, if that was recently.
+    pub(crate) failed_at: Option<Time>,
+    /// When this node last saw that it had restarted, which clears its failures.
+    pub(crate) restarted_at: Option<Time>,
 }
 
 impl Peers {
+    pub(crate) fn histories(&self, now: Time) -> Vec<PeerHistory> {
+        let known = self.rows.iter().filter_map(|peer| Some((&peer.node, peer.state.as_ref()?)));
+        known
+            .map(|(node, state)| PeerHistory {
+                node: node.clone(),
+                failed_at: state.failed_at.filter(|at| now.since(*at) < RECENT),
+                restarted_at: state.restarted_at,
+            })
+            .collect()
+    }
+
+    /// Records that a leader hands over because its work has failed.
+    pub(crate) fn record_failed_work(&mut self, now: Time, name: &NodeId) {
+        if let Some(state) = self.row_mut(name).and_then(|peer| peer.state.as_mut()) {
+            state.failed_at = Some(now);
+        }
+    }
+
+    pub(crate) fn newest_request(&self) -> RequestId {
+        self.newest_request
+    }
+
+    /// Whether the member has replied to an `AppendEntries` that was sent after that request.
+    pub(crate) fn has_replied_after(&self, name: &NodeId, request: RequestId) -> bool {
+        self.last_state(name).is_some_and(|state| state.replied_to > Some(request))
+    }
+
     pub(crate) fn last_state(&self, name: &NodeId) -> Option<&LastState> {
         self.row(name)?.state.as_ref()
     }
@@ -98,6 +142,9 @@ impl Peers {
                 state.status = Some(status.clone()).filter(|status| !status.is_empty());
             }
         }
+        if reply.kind == RequestKind::AppendEntries {
+            state.replied_to = Some(reply.id);
+        }
         if append.is_some() {
             state.disk_latency = Some(reply.processing_time);
         }
@@ -133,6 +180,9 @@ impl Peers {
             disk: DiskState::Unknown,
             disk_latency: None,
             status: None,
+            replied_to: None,
+            failed_at: None,
+            restarted_at: None,
         });
         // Only a grant or a restart shows that a failed disk has recovered.
         let failed = state.disk == DiskState::Failed && state.incarnation == from.incarnation;
@@ -143,15 +193,17 @@ impl Peers {
         };
         if state.incarnation != from.incarnation {
             state.status = None;
+            state.restarted_at = Some(now);
         }
         (state.received_at, state.priority) = (now, from.priority);
         state.incarnation = from.incarnation;
         Some(state)
     }
 
-    /// Records the outgoing requests that carry a record.
+    /// Records the newest outgoing request, and those that carry a record.
     pub(crate) fn record_appends(&mut self, requests: &[Request]) {
         for request in requests {
+            self.newest_request = request.id;
             if let RequestBody::AppendEntries { record: Some(_), .. } = request.body {
                 if self.rows.iter().filter_map(|peer| peer.pending_append).count() > MEMBERS_MAX {
                     // Left by members that were removed before they replied.

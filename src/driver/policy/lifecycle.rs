@@ -6,21 +6,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::backoff::{FULL_RUN, RECENT, RETRY_MAX, backoff};
+use super::short_terms::ShortTerms;
 use crate::driver::command::{EndedRun, WorkEnd};
 use crate::observer::{FailedRun, RunningWork, WorkFailure, WorkState, WorkSummary};
 use crate::types::{Term, Time};
 
-/// The delay before leader-only code is retried after its first failure. The delay doubles with
-/// each further failure in the group, and the duration of the failed run is subtracted from it.
-pub const RETRY_MIN: Duration = Duration::from_millis(100);
-/// The longest delay before failed leader-only code is retried: the cap of the exponential backoff.
-pub const RETRY_MAX: Duration = Duration::from_secs(5);
-/// For this long, a failure ranks a member behind the others, and makes the next one a repeat.
-const RECENT: Duration = Duration::from_secs(600);
 /// The lower bound of a streak's `recovery`.
 const RECOVERY_MIN: Duration = Duration::from_secs(15);
-/// Work that finishes after this long is run again without a backoff.
-const FULL_RUN: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Lifecycle {
@@ -30,8 +23,9 @@ pub(crate) struct Lifecycle {
     /// Until then the last failure counts as recent: see `RECENT`.
     failed_until: Option<Time>,
     streak: Option<Streak>,
-    /// Consecutive short runs that finished and were to run again.
+    /// Consecutive short runs that finished and were to run again in the same term.
     short_runs: u32,
+    pub(crate) short_terms: ShortTerms,
 }
 
 #[derive(Debug)]
@@ -83,6 +77,7 @@ impl Lifecycle {
             failed_until: None,
             streak: None,
             short_runs: 0,
+            short_terms: ShortTerms::default(),
         }
     }
 
@@ -196,8 +191,10 @@ impl Lifecycle {
     pub(crate) fn starts_at(&self, term: Term, established: Time) -> Time {
         match (self.run_in(term), &self.streak) {
             (Some(run), _) => run.restart_at,
-            (None, Some(streak)) => established + streak.wait(),
-            (None, None) => Time::ZERO,
+            (None, Some(streak)) => {
+                self.short_terms.starts_at(term).max(established + streak.wait())
+            }
+            (None, None) => self.short_terms.starts_at(term),
         }
     }
 
@@ -244,10 +241,4 @@ impl Streak {
     fn ends_at(&self) -> Time {
         self.stable_since.map_or(Time::NEVER, |(_, since)| since + self.recovery)
     }
-}
-
-/// The wait after that many attempts, the last of which ran for `ran`.
-fn backoff(attempts: u32, ran: Duration) -> Duration {
-    let Some(doublings) = attempts.checked_sub(1) else { return Duration::ZERO };
-    RETRY_MIN.saturating_mul(2_u32.saturating_pow(doublings)).min(RETRY_MAX).saturating_sub(ran)
 }

@@ -5,8 +5,9 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::standby::Standby;
+use crate::driver::command::Transfer;
 use crate::driver::peers::{Peers, is_member, members};
-use crate::message::{ReplyBody, RequestBody, Willingness};
+use crate::message::{ReplyBody, RequestBody, RequestId, Willingness};
 use crate::node::{Input, Node};
 use crate::types::{NodeId, Term, Time};
 
@@ -26,8 +27,18 @@ pub(crate) struct Failback {
     pub(crate) is_spread: bool,
 }
 
+/// A transfer that waits for its target to report whether it can run the work.
+#[derive(Debug)]
+pub(crate) struct RequestedTransfer {
+    pub(crate) transfer: Transfer,
+    /// Only replies to later requests are fresh enough.
+    pub(crate) asked_after: RequestId,
+    pub(crate) deadline: Time,
+}
+
 #[derive(Debug)]
 pub(crate) struct Maintenance {
+    pub(crate) requested: Option<Box<RequestedTransfer>>,
     is_witness: bool,
     pub(crate) is_drained: bool,
     /// The term and the time at which this leader, on standby, last began a transfer.
@@ -46,6 +57,7 @@ pub(crate) struct Maintenance {
 impl Maintenance {
     pub(crate) fn new(is_witness: bool, failback: Option<Failback>) -> Maintenance {
         Maintenance {
+            requested: None,
             is_witness,
             is_drained: false,
             handed_over: None,

@@ -21,9 +21,18 @@ enum Suitability {
 
 /// Returns the most suitable successor. Among equals, the core's choice wins.
 pub(crate) fn best(node: &Node, peers: &Peers) -> Option<NodeId> {
+    best_of(node, peers, voters_in_rotation(node))
+}
+
+/// Like [`best`], among these voters.
+pub(crate) fn best_of<'a>(
+    node: &Node,
+    peers: &Peers,
+    voters: impl Iterator<Item = &'a NodeId>,
+) -> Option<NodeId> {
     let by_core = node.can_transfer(None).ok()?;
-    let able = voters_in_rotation(node)
-        .filter_map(|name| Some(((suitability(node, peers, name)?, *name == by_core), name)));
+    let able =
+        voters.filter_map(|name| Some(((suitability(node, peers, name)?, *name == by_core), name)));
     able.max().map(|(_, name)| name.clone())
 }
 
@@ -43,19 +52,11 @@ pub(crate) fn after_failure(node: &Node, peers: &Peers, is_first: bool) -> Optio
     able.max().map(|(_, name)| name).or_else(itself).cloned()
 }
 
-/// Returns a reachable voter that has restarted too recently to vote.
-pub(crate) fn quarantined(node: &Node) -> Option<NodeId> {
-    let is_quarantined = |name: &&NodeId| {
-        node.willingness_of(name) == Some(Willingness::Quarantined) && node.reaches(name)
-    };
-    voters_in_rotation(node).find(is_quarantined).cloned()
-}
-
 pub(crate) fn is_willing(node: &Node, peers: &Peers, name: &NodeId) -> bool {
     suitability(node, peers, name) == Some(Suitability::Willing)
 }
 
-pub(crate) fn is_on_standby(node: &Node, peers: &Peers, name: &NodeId) -> bool {
+fn is_on_standby(node: &Node, peers: &Peers, name: &NodeId) -> bool {
     let state = peers.last_state(name);
     state
         .and_then(|state| Standby::read(node.willingness_of(name), state.status.as_deref()))

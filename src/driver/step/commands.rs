@@ -6,8 +6,8 @@ use bytes::Bytes;
 
 use super::{GroupMut, HasLeft};
 use crate::driver::caller::Caller;
-use crate::driver::command::{Command, Transfer};
-use crate::driver::error::{LossCause, ProclaimError, ResignError, TransferError};
+use crate::driver::command::Command;
+use crate::driver::error::{LossCause, ProclaimError, ResignError};
 use crate::driver::lease::waiter::Waiter;
 use crate::node::Input;
 use crate::observer::{CollectiveState, UserCommand, UserCommandKind};
@@ -64,6 +64,10 @@ impl GroupMut<'_> {
             }
             Command::CollectiveState { mut caller } => {
                 caller.answer(self.collective_state());
+                Ok(())
+            }
+            Command::PeerHistories { mut caller } => {
+                caller.answer(self.group.peers.histories(self.io.clock.now()));
                 Ok(())
             }
             Command::AwaitResignation { mut caller } => {
@@ -145,6 +149,8 @@ impl GroupMut<'_> {
         term: Option<Term>,
         caller: Option<Caller<Result<(), ResignError>>>,
     ) -> Result<(), HasLeft> {
+        self.group.lifecycle.short_terms.record_resignation(term);
+        self.decide_transfer_now()?;
         let Some(lease) = self.group.lease_in(term) else {
             if let Some(mut caller) = caller {
                 caller.answer(Err(ResignError::NotLeader { leader: self.group.other_leader() }));
@@ -165,29 +171,9 @@ impl GroupMut<'_> {
         self.receive(Input::Campaign)
     }
 
-    fn transfer(&mut self, transfer: Transfer) -> Result<(), HasLeft> {
-        let Transfer { term, to, reason, context, mut caller } = transfer;
-        let leader = self.group.other_leader();
-        if term.is_some() && self.group.lease_in(term).is_none() {
-            caller.answer(Err(TransferError::NotLeader { leader }));
-            return Ok(());
-        }
-        match self.successor(to.as_ref()) {
-            Err(refused) => {
-                caller.answer(Err(refused));
-                Ok(())
-            }
-            Ok(successor) => {
-                self.push_command(UserCommandKind::Transfer, context);
-                let lease = self.group.lease_in(None);
-                self.group.wait(Waiter::Transfer { lease, caller });
-                self.step_for(Input::Transfer(Some(successor)), reason)
-            }
-        }
-    }
-
     /// Begins the shutdown. If a member's new disk is being admitted to vote, that completes first.
     fn shut_down(&mut self) -> Result<(), HasLeft> {
+        self.decide_transfer_now()?;
         let now = self.io.clock.now();
         self.group.begin_shutdown(now, self.io.note_stop_request(now));
         let waits = self.group.shutdown_must_wait(now);
@@ -195,7 +181,7 @@ impl GroupMut<'_> {
         if waits { Ok(()) } else { self.receive(Input::Shutdown) }
     }
 
-    fn push_command(&mut self, kind: UserCommandKind, context: TraceContext) {
+    pub(super) fn push_command(&mut self, kind: UserCommandKind, context: TraceContext) {
         let who = self.group.node.identity().clone();
         self.io.observers.push_command(UserCommand { who, kind, context });
     }

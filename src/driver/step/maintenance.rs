@@ -2,7 +2,7 @@
 //! priority (*failback*), and from a member on *standby* (drained or a witness: it runs no work).
 
 use super::{GroupMut, HasLeft};
-use crate::driver::error::{LossCause, TransferError};
+use crate::driver::error::LossCause;
 use crate::driver::group::Group;
 use crate::driver::policy::standby::Standby;
 use crate::driver::policy::succession::{self, all_are_reachable, voters_in_rotation};
@@ -24,6 +24,7 @@ impl GroupMut<'_> {
     }
 
     pub(super) fn drive_maintenance(&mut self) -> Result<(), HasLeft> {
+        self.drive_transfer()?;
         if self.group.has_unhandled_failure() {
             return self.hand_over_after_failure();
         }
@@ -118,22 +119,5 @@ impl GroupMut<'_> {
             tracing::info!(target: "hustings::election", %group, %node, "handing leadership to {successor}: {}", reason.code());
         });
         self.step_for(Input::Transfer(Some(to)), reason)
-    }
-
-    /// Returns the successor for a requested transfer: never a member on standby.
-    pub(super) fn successor(&self, to: Option<&NodeId>) -> Result<NodeId, TransferError> {
-        let Group { node, peers, .. } = &*self.group;
-        let refused = |refused| TransferError::refused(refused, self.group.other_leader());
-        let chosen = node.can_transfer(to).map_err(refused)?;
-        let is_on_standby = succession::is_on_standby(node, peers, &chosen);
-        match to {
-            Some(_) if is_on_standby => Err(TransferError::RunsNoWork),
-            Some(_) => Ok(chosen),
-            // A member in its restart quarantine is waited for, while the work goes on.
-            None => succession::best(node, peers)
-                .or_else(|| succession::quarantined(node))
-                .or_else(|| (!is_on_standby).then_some(chosen))
-                .ok_or(TransferError::NoSuccessor),
-        }
     }
 }

@@ -53,9 +53,10 @@ impl GroupMut<'_> {
             }
             _ => {}
         }
-        let Group { node, applicants, maintenance, pace, .. } = &mut *self.group;
+        let Group { node, applicants, maintenance, lifecycle, pace, .. } = &mut *self.group;
         applicants.record_input(now, node, input);
         maintenance.record_input(node, input);
+        lifecycle.short_terms.record_input(node, input);
         if let Some(pace) = pace {
             pace.record_input(now, input);
         }

@@ -9,6 +9,7 @@ use crate::driver::error::LossCause;
 use crate::driver::lease::guard::Guard;
 use crate::driver::monitor::diagnosis;
 use crate::driver::peers::other_members;
+use crate::driver::policy::backoff::RETRY_MAX;
 use crate::event::{Event, EventKind, Revocation};
 use crate::message::{Request, Willingness};
 use crate::node::Input;
@@ -18,6 +19,10 @@ use crate::types::{Millis, NodeId, Term};
 impl GroupMut<'_> {
     /// Records the end of one call's work. The leadership lasts until the last call's work ends.
     pub(super) fn end_run(&mut self, run: EndedRun) -> Result<(), HasLeft> {
+        // Work may ask for a transfer and return, without waiting for the outcome.
+        self.decide_transfer_now()?;
+        self.back_off_if_short(&run);
+
         let node = &self.group.node;
         let failed = other_members(node)
             .filter(|name| node.willingness_of(name) == Some(Willingness::WorkFailed));
@@ -32,6 +37,26 @@ impl GroupMut<'_> {
         self.log_failure(work_term, Millis(ran), failure.clone());
         self.report(ReportKind::WorkOutcome { work_term, ran, failure: Some(failure) });
         self.drive_willingness()
+    }
+
+    fn back_off_if_short(&mut self, run: &EndedRun) {
+        let was_asked_to_stop =
+            self.group.lease_in(Some(run.term)).is_none_or(|lease| lease.stop_cause().is_some());
+        let is_unprompted =
+            matches!(run.end, WorkEnd::Finished | WorkEnd::Stopped) && !was_asked_to_stop;
+
+        let now = self.io.clock.now();
+        if !self.group.lifecycle.short_terms.record_end(now, run.term, run.ran, is_unprompted) {
+            return;
+        }
+        let who = self.group.node.identity().clone();
+        self.io.observers.log(move || {
+            tracing::warn!(
+                target: "hustings::election", group = %who.group, node = %who.node,
+                "the work keeps ending within a second, and each run costs an election: it now waits up to \
+                 {RETRY_MAX:?} before it starts. Loop inside the work, and wait between jobs with `lead.sleep`"
+            );
+        });
     }
 
     fn log_failure(&mut self, term: Term, ran: Millis, failure: WorkFailure) {
@@ -152,6 +177,9 @@ impl GroupMut<'_> {
             // A successor passes the reason on with its vote requests.
             self.io.inbox.set_handover(self.group.id.clone(), term, note);
             let HandoverNote { reason, has_stalled } = note;
+            if reason == HandoverReason::Failure {
+                self.group.peers.record_failed_work(self.io.clock.now(), leader);
+            }
             self.report(ReportKind::HandoverReceived { from: leader.clone(), reason, has_stalled });
         }
     }

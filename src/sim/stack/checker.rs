@@ -154,7 +154,7 @@ impl Checker {
         // A leader whose own work has failed or stalled waits out its backoff.
         let backs_off =
             snapshot.watches_progress || snapshot.history.with(|entries| entries.has_failed[at]);
-        let backoff = if backs_off { RETRY_MAX } else { Duration::ZERO };
+        let backoff = if backs_off { RETRY_MAX } else { snapshot.history.short_work_backoff(at) };
         if drains && waiting > bound + snapshot.drain_limit {
             let calls: Vec<&str> = snapshot.history.with(|entries| {
                 entries.calls.values().filter(|call| call.at == at).map(|call| call.what).collect()

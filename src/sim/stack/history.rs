@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::executor::{Executor, LaneId, lock};
-use crate::elector::{CancelToken, Leadership, StartWhen};
+use crate::elector::{CancelToken, Leadership, RETRY_MAX, RETRY_MIN, StartWhen};
 use crate::event::{Event, EventKind};
 use crate::sim::check::Violation;
 use crate::sim::log::{Detail, Log};
@@ -182,6 +182,13 @@ impl History {
 
     pub(super) fn record_failure(&self, at: usize) {
         lock(&self.entries).has_failed[at] = true;
+    }
+
+    /// The longest backoff for short work, if each leadership of this process has been short.
+    pub(super) fn short_work_backoff(&self, at: usize) -> Duration {
+        let runs = lock(&self.entries).leaderships[at].len();
+        let Some(doublings) = runs.checked_sub(2) else { return Duration::ZERO };
+        RETRY_MAX.min(RETRY_MIN * (1 << doublings.min(16)))
     }
 
     pub(super) fn set_fit(&self, at: usize, fit: bool) {

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -65,7 +65,7 @@ fn start_sidecar(cluster: &mut Cluster, node: &str, flags: &[&str]) -> Client {
 #[test]
 fn leadership_goes_where_a_client_waits_and_each_fence_to_one_connection() {
     let mut cluster = Cluster::of(&["a", "b", "c"]);
-    let [mut a, mut b, _] = ["a", "b", "c"].map(|node| start_sidecar(&mut cluster, node, &[]));
+    let [mut a, mut b, mut c] = ["a", "b", "c"].map(|node| start_sidecar(&mut cluster, node, &[]));
     let first = b.lead();
     assert_eq!(cluster.get("b", "/leader").0, 200);
     assert_eq!(cluster.get("a", "/status").1["work"]["state"], "idle");
@@ -85,13 +85,47 @@ fn leadership_goes_where_a_client_waits_and_each_fence_to_one_connection() {
     assert!(Instant::now() < b.until, "a release hands over before the lease ends");
     assert_eq!(cluster.get("b", "/status").1["work"]["last_failure"]["message"], "no database");
 
+    a.ask("renew");
+    for (to, cause) in [("b", "b had work that failed"), ("c", "c is idle")] {
+        let mut transfer = cluster.admin("transfer", "a", &["--to-member", to]);
+        let output = transfer.stderr(Stdio::piped()).output().expect("it runs");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(cause), "{output:?}");
+        assert_eq!(output.status.code(), Some(1));
+        assert_eq!(a.ask("renew")["stop"], false);
+    }
+
+    c.send(r#"{"v":1,"op":"lead"}"#);
+    wait_for("c to wait", || cluster.get("c", "/status").1["work"]["state"] == "waiting");
     let mut transfer =
-        cluster.admin("transfer", "a", &["--to-member", "b"]).spawn().expect("it runs");
+        cluster.admin("transfer", "a", &["--to-member", "c"]).spawn().expect("it runs");
     wait_for("the stop", || a.ask("renew")["stop"] == true);
     assert_eq!(a.ask("renew")["state"], "leading", "the lease is renewed while the job finishes");
     assert_eq!(a.ask("release")["state"], "idle");
-    assert!(sibling.read()["fence"].as_u64() > Some(first + 1));
+    assert!(c.read()["fence"].as_u64() > Some(first + 1));
     assert!(transfer.wait().expect("it ends").success());
+
+    c.ask("release");
+    assert!(sibling.read()["fence"].as_u64() > Some(first + 2));
+}
+
+#[test]
+fn a_client_that_releases_at_once_in_a_loop_backs_off() {
+    for finished in [true, false] {
+        let mut cluster = Cluster::of(&[]);
+        let mut client = start_sidecar(&mut cluster, "a", &[]);
+        let release = json!({ "v": 1, "op": "release", "finished": finished }).to_string();
+        client.lead();
+
+        let began = Instant::now();
+        for _ in 0..5 {
+            client.send(&release);
+            client.read();
+            client.lead();
+        }
+
+        // The waits are 0, 100, 200, 400 and 800 ms.
+        assert!(began.elapsed() >= Duration::from_secs(1), "finished: {finished}");
+    }
 }
 
 #[test]

@@ -1,0 +1,130 @@
+//! The one rule for planned moves of leadership (a transfer, a drain, failback and `balance`): the
+//! target must be able to run the application's work.
+//!
+//! A leader that has to leave, as after a failure or a forced drain, is not bound by it. It takes
+//! the best successor that there is: see `succession`.
+
+use super::standby::Standby;
+use crate::event::Role;
+use crate::message::Willingness;
+use crate::observer::{CollectiveState, DiskState, MemberState};
+use crate::types::NodeId;
+
+/// Why a member is no target for a planned move.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    Standby(Standby),
+    Idle,
+    Unfit,
+    Failed,
+    /// It may not vote yet: it is in its restart quarantine, or its disk is new.
+    Starting,
+    Stopping,
+    Storage,
+    WorkRunning,
+    Silent,
+}
+
+impl Obstacle {
+    /// Applies the rule to a member of the leader's `state`.
+    pub(crate) fn of(state: &CollectiveState, member: &MemberState) -> Option<Obstacle> {
+        // Without work, leadership is all that moves, and any replica can hold it.
+        Obstacle::to_work(member)
+            .filter(|obstacle| !obstacle.is_in_application() || has_work(state))
+    }
+
+    /// Returns what keeps a member from running work, whether or not the cluster has any.
+    pub(crate) fn to_work(member: &MemberState) -> Option<Obstacle> {
+        if let Some(standby) = Standby::of(member) {
+            return Some(Obstacle::Standby(standby));
+        }
+        if member.in_contact != Some(true) {
+            return Some(Obstacle::Silent);
+        }
+        if member.role == Some(Role::Stopped) {
+            return Some(Obstacle::Stopping);
+        }
+
+        match (member.disk, member.willingness) {
+            (DiskState::Failed, _) => Some(Obstacle::Storage),
+            (DiskState::Amnesiac, _) => Some(Obstacle::Starting),
+            (_, None) => Some(Obstacle::Silent),
+            (_, Some(willingness)) => Obstacle::reported_as(willingness),
+        }
+    }
+
+    /// Returns the obstacle that a member reports in its reply to a heartbeat.
+    pub(crate) fn reported_as(willingness: Willingness) -> Option<Obstacle> {
+        Some(match willingness {
+            Willingness::Willing => return None,
+            Willingness::Idle => Obstacle::Idle,
+            Willingness::Unfit => Obstacle::Unfit,
+            Willingness::WorkFailed => Obstacle::Failed,
+            Willingness::Quarantined => Obstacle::Starting,
+            Willingness::StorageStalled => Obstacle::Storage,
+            Willingness::WorkRunning => Obstacle::WorkRunning,
+            Willingness::Drained => Obstacle::Standby(Standby::Drained),
+            Willingness::Witness => Obstacle::Standby(Standby::Witness),
+        })
+    }
+
+    /// Whether the member itself could lead, and only its application is not ready.
+    pub(crate) fn is_in_application(self) -> bool {
+        matches!(self, Obstacle::Idle | Obstacle::Unfit | Obstacle::Failed)
+    }
+
+    /// Names the cause and the remedy, for the operator.
+    pub(crate) fn describe(self, node: &NodeId) -> String {
+        let text = match self {
+            Obstacle::Standby(Standby::Drained) => {
+                "is drained, and runs no work until `hustings undrain`"
+            }
+            Obstacle::Standby(Standby::Witness) => "is a witness, and never runs work",
+            Obstacle::Idle => {
+                "is idle, because its application is down, is stopping or does not ask to lead: start the application"
+            }
+            Obstacle::Unfit => "is unfit: see its log for the reason, and wait until it is fit",
+            Obstacle::Failed => {
+                "had work that failed in the last ten minutes: fix the cause that `hustings status` shows, then restart the member or wait"
+            }
+            Obstacle::Starting => "has just started: wait until it is ready",
+            Obstacle::Stopping => "is stopping: start it again",
+            Obstacle::Storage => "has a disk that is stalled or has failed: check its storage",
+            Obstacle::WorkRunning => {
+                "still runs work from an earlier term: wait until that work has ended"
+            }
+            Obstacle::Silent => "is not in contact: check that it runs and can be reached",
+        };
+        format!("{node} {text}")
+    }
+}
+
+/// Whether the leader runs work, or a voter in contact waits to run it.
+pub(crate) fn has_work(state: &CollectiveState) -> bool {
+    state.members.iter().filter(|member| member.voter && member.in_contact == Some(true)).any(
+        |member| {
+            member.works == Some(true) || member.willingness.is_some_and(Willingness::is_willing)
+        },
+    )
+}
+
+/// Returns the voters that a move to `to` could go to. Without a name, those are all the others.
+pub(crate) fn candidates<'a>(
+    state: &'a CollectiveState,
+    to: Option<&'a NodeId>,
+) -> impl Iterator<Item = &'a MemberState> + Clone {
+    let others = state.members.iter().filter(|member| member.node != state.who.node);
+    others.filter(move |member| member.voter && to.is_none_or(|to| *to == member.node))
+}
+
+/// Describes each candidate's obstacle. Returns `None` if none has one, or if this is no leader.
+pub(crate) fn describe_obstacles(state: &CollectiveState, to: Option<&NodeId>) -> Option<String> {
+    if state.leader.as_ref() != Some(&state.who.node) {
+        return None;
+    }
+
+    let causes: Vec<String> = candidates(state, to)
+        .filter_map(|member| Some(Obstacle::of(state, member)?.describe(&member.node)))
+        .collect();
+    (!causes.is_empty()).then(|| causes.join("; "))
+}

@@ -1,0 +1,180 @@
+//! Decides a requested transfer, before the work is asked to stop.
+//!
+//! A member's last report may be a heartbeat old, or hidden by its restart quarantine. So the
+//! leader first sends a round of heartbeats, and applies the rule of `policy::target` to the replies.
+
+use super::{GroupMut, HasLeft};
+use crate::driver::command::Transfer;
+use crate::driver::error::TransferError;
+use crate::driver::group::Group;
+use crate::driver::lease::waiter::Waiter;
+use crate::driver::policy::maintenance::RequestedTransfer;
+use crate::driver::policy::succession;
+use crate::driver::policy::target::{self, Obstacle};
+use crate::message::RequestId;
+use crate::node::{Input, TransferRefused};
+use crate::observer::{CollectiveState, HandoverReason, MemberState, UserCommandKind};
+use crate::types::NodeId;
+
+impl GroupMut<'_> {
+    pub(super) fn transfer(&mut self, mut transfer: Transfer) -> Result<(), HasLeft> {
+        if self.group.maintenance.requested.is_some() {
+            transfer.caller.answer(Err(TransferError::InProgress));
+            return Ok(());
+        }
+
+        // The request must not outlive this leadership.
+        transfer.term.get_or_insert(self.group.node.term());
+        if self.check_transfer(&transfer).is_err() || !target::has_work(&self.member_states()) {
+            return self.decide_transfer(transfer, None);
+        }
+
+        let asked_after = self.group.peers.newest_request();
+        let deadline = self.io.clock.now() + self.group.slowest_timing().election_timeout_min / 2;
+        self.group.maintenance.requested =
+            Some(Box::new(RequestedTransfer { transfer, asked_after, deadline }));
+        self.receive(Input::Heartbeat)
+    }
+
+    /// Decides the requested transfer, unless a reply that could change the decision may yet come.
+    pub(super) fn drive_transfer(&mut self) -> Result<(), HasLeft> {
+        let Some(requested) = self.group.maintenance.requested.take() else { return Ok(()) };
+        if self.awaits_reply(&requested) {
+            self.group.maintenance.requested = Some(requested);
+            return Ok(());
+        }
+        self.decide_transfer(requested.transfer, Some(requested.asked_after))
+    }
+
+    /// Decides the requested transfer by the last reports, because the leadership is about to end.
+    pub(super) fn decide_transfer_now(&mut self) -> Result<(), HasLeft> {
+        match self.group.maintenance.requested.take() {
+            Some(requested) => self.decide_transfer(requested.transfer, None),
+            None => Ok(()),
+        }
+    }
+
+    fn awaits_reply(&self, requested: &RequestedTransfer) -> bool {
+        let RequestedTransfer { transfer, asked_after, deadline } = requested;
+        let now = self.io.clock.now();
+        if now >= *deadline || self.check_transfer(transfer).is_err() {
+            return false;
+        }
+
+        let state = self.member_states();
+        let to = transfer.to.as_ref();
+        if let Some(favourite) = self.best_target(&state, transfer, None) {
+            return !self.group.peers.has_replied_after(&favourite, *asked_after);
+        }
+
+        target::candidates(&state, to).any(|member| match Obstacle::of(&state, member) {
+            Some(Obstacle::Starting) => true,
+            // A new leader has not heard from every member yet.
+            Some(Obstacle::Silent) => now < self.group.replies_due_at(),
+            _ => !self.group.peers.has_replied_after(&member.node, *asked_after),
+        })
+    }
+
+    /// Begins or refuses a transfer. With `asked_after`, the successor must have replied since.
+    fn decide_transfer(
+        &mut self,
+        mut transfer: Transfer,
+        asked_after: Option<RequestId>,
+    ) -> Result<(), HasLeft> {
+        if let Err(error) = self.check_transfer(&transfer) {
+            transfer.caller.answer(Err(error));
+            return Ok(());
+        }
+
+        let state = self.member_states();
+        let successor = self
+            .best_target(&state, &transfer, asked_after)
+            .or_else(|| self.starting_target(&state, transfer.to.as_ref()));
+        let Transfer { to, reason, context, mut caller, .. } = transfer;
+        let Some(successor) = successor else {
+            self.log_refusal(&state, to.as_ref());
+            caller.answer(Err(refusal(&state, to.as_ref())));
+            return Ok(());
+        };
+
+        self.push_command(UserCommandKind::Transfer, context);
+        let lease = self.group.lease_in(None);
+        self.group.wait(Waiter::Transfer { lease, caller });
+        self.step_for(Input::Transfer(Some(successor)), reason)
+    }
+
+    /// Returns the refusals that do not depend on the state of the target.
+    fn check_transfer(&self, transfer: &Transfer) -> Result<(), TransferError> {
+        let leader = self.group.other_leader();
+        if self.group.lease_in(transfer.term).is_none() {
+            return Err(TransferError::NotLeader { leader });
+        }
+
+        match self.group.node.can_transfer(transfer.to.as_ref()) {
+            Ok(_) | Err(TransferRefused::NoSuccessor | TransferRefused::WorkRunning) => Ok(()),
+            Err(refused) => Err(TransferError::refused(refused, leader)),
+        }
+    }
+
+    fn best_target(
+        &self,
+        state: &CollectiveState,
+        transfer: &Transfer,
+        asked_after: Option<RequestId>,
+    ) -> Option<NodeId> {
+        // A leader that is being removed has to leave, so any replica will do.
+        let must_leave = transfer.reason == HandoverReason::Removal;
+
+        let Group { node, peers, .. } = &*self.group;
+        let targets = target::candidates(state, transfer.to.as_ref())
+            .filter(|member| {
+                Obstacle::of(state, member).is_none_or(|it| must_leave && it.is_in_application())
+            })
+            .map(|member| &member.node)
+            .filter(|name| asked_after.is_none_or(|id| peers.has_replied_after(name, id)));
+        succession::best_of(node, peers, targets)
+    }
+
+    /// In a cluster without work, returns a member that is starting. The core waits for it.
+    fn starting_target(&self, state: &CollectiveState, to: Option<&NodeId>) -> Option<NodeId> {
+        if target::has_work(state) {
+            return None;
+        }
+        target::candidates(state, to)
+            .find(|member| is_starting(member) && self.group.node.reaches(&member.node))
+            .map(|member| member.node.clone())
+    }
+
+    fn member_states(&self) -> CollectiveState {
+        self.group.members.state(self.io.clock.now(), &self.group.node, &self.group.peers)
+    }
+
+    fn log_refusal(&mut self, state: &CollectiveState, to: Option<&NodeId>) {
+        let causes = target::describe_obstacles(state, to)
+            .unwrap_or_else(|| "no successor answered in time".to_owned());
+        let who = state.who.clone();
+        self.io.observers.log(move || {
+            tracing::info!(target: "hustings::election", group = %who.group, node = %who.node, "refused a transfer: {causes}");
+        });
+    }
+}
+
+/// Returns the error for a transfer that has found no successor.
+fn refusal(state: &CollectiveState, to: Option<&NodeId>) -> TransferError {
+    if target::candidates(state, to).any(is_starting) {
+        return TransferError::CalledOff;
+    }
+
+    let named = to.and_then(|to| state.member(to));
+    match named.and_then(|member| Obstacle::of(state, member)) {
+        Some(Obstacle::Standby(_) | Obstacle::Idle | Obstacle::Unfit | Obstacle::Failed) => {
+            TransferError::RunsNoWork
+        }
+        Some(Obstacle::WorkRunning) => TransferError::WorkRunning,
+        _ => TransferError::NoSuccessor,
+    }
+}
+
+fn is_starting(member: &MemberState) -> bool {
+    Obstacle::to_work(member) == Some(Obstacle::Starting)
+}
