@@ -409,6 +409,10 @@ pub enum ProclaimError {
     /// The elector has stopped. The value may still be committed by a later leader.
     #[error("the elector has stopped")]
     Stopped,
+    /// No quorum has stored the value within a minute. This node still leads, and the value may
+    /// still be committed.
+    #[error("no quorum has stored the value within a minute: check the members' disks")]
+    TimedOut,
 }
 
 codes! {
@@ -417,6 +421,7 @@ codes! {
         TooLong => "too_long",
         Lost => "lost",
         Stopped => "stopped",
+        TimedOut => "timed_out",
     }
 }
 

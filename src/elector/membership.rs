@@ -59,6 +59,9 @@ impl Elector {
     /// Replaces the application's one replicated value, which every member stores, at most 64 KiB.
     /// Call it on the leader. Returns once a quorum has it on disk.
     ///
+    /// Work that was asked to stop may still call this while it holds the lease, to leave a
+    /// checkpoint for its successor.
+    ///
     /// If several values are proclaimed at once, only the newest is sure to be kept.
     ///
     /// # Errors

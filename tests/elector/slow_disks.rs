@@ -1,10 +1,12 @@
 //! V1: a slow disk delays an election, and never prevents it.
 
+use hustings::elector::ProclaimError;
 use tokio::time::{Instant, sleep};
 
 use super::service::Member::{self, Witness, Worker};
 use super::service::{SECOND, Service, ms, run_case, timing};
 use crate::support::electors::node;
+use crate::support::virtual_time::{self, machine::apply_with_disk};
 use crate::support::waiting::patiently;
 
 #[derive(Debug, Clone, Copy)]
@@ -122,6 +124,20 @@ async fn a_stalled_leader_yields_to_a_healthy_worker() {
     job.finish.cancel();
 
     assert_eq!(service.next_job().await.at, 2);
+}
+
+/// A second value queues behind the first, and so needs 80 s.
+#[tokio::test]
+async fn a_value_that_no_quorum_stores_times_out_and_the_work_goes_on() {
+    let elector = virtual_time::single(|builder| apply_with_disk(builder, 40 * SECOND)).await;
+    let lead = elector.campaign().await.expect("it leads");
+
+    let began = Instant::now();
+    let results = tokio::join!(biased; elector.proclaim("first"), elector.proclaim("second"));
+
+    assert_eq!(results, (Ok(()), Err(ProclaimError::TimedOut)));
+    assert_eq!(began.elapsed().as_secs(), 60);
+    assert!(lead.is_valid());
 }
 
 /// In the last cluster, the two healthy members outrun the slow successor.

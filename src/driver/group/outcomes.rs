@@ -1,6 +1,7 @@
 //! Derives the results of waiting API calls, such as `resign`, from a group's state and events.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::Group;
 use crate::driver::command::TransferDone;
@@ -10,6 +11,9 @@ use crate::driver::lease::waiter::Waiter;
 use crate::event::{Change, ChangeOutcome, Event, EventKind, RecordCause, TransferOutcome};
 use crate::node::{MembershipRefused, TransferRefused};
 use crate::types::{NodeId, Time};
+
+/// Hung disks do not end a leadership, since heartbeats need none. Those heartbeats check this.
+const PROCLAIM_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Waiter {
     /// Answers the call if the step has decided its outcome. Returns whether it has.
@@ -35,9 +39,11 @@ impl Waiter {
                     proclaim_outcome(group, lease, *index).map(|done| done.map_err(ended)),
                 )
             }
-            Waiter::Proclaim { lease, index, caller } => {
+            Waiter::Proclaim { lease, index, since, caller } => {
                 *index = index.or_else(|| proclaimed_at(events));
-                caller.answer_if_decided(proclaim_outcome(group, lease, *index))
+                let is_overdue = group.clock.now().since(*since) >= PROCLAIM_TIMEOUT;
+                let timed_out = is_overdue.then_some(Err(ProclaimError::TimedOut));
+                caller.answer_if_decided(proclaim_outcome(group, lease, *index).or(timed_out))
             }
         }
     }

@@ -47,6 +47,7 @@ pub(crate) enum Waiter {
         lease: Arc<LeaseCell>,
         /// The record that carries the value, once it was appended.
         index: Option<u64>,
+        since: Time,
         caller: Caller<Result<(), ProclaimError>>,
     },
 }

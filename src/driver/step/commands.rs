@@ -140,7 +140,8 @@ impl GroupMut<'_> {
             return Ok(());
         }
 
-        self.group.wait(Waiter::Proclaim { lease, index: None, caller });
+        let since = self.io.clock.now();
+        self.group.wait(Waiter::Proclaim { lease, index: None, since, caller });
         self.receive(Input::Proclaim(value))
     }
 
