@@ -228,7 +228,10 @@ class Run:
         self.await_successor()
 
     def transfer(self):
-        self.member.admin("transfer")
+        # A transfer is refused if the work has failed recently on both other members.
+        others = [each.member for each in self.replicas.values() if each.member is not self.member]
+        have_failed = all(other.get("/status")[1]["work"].get("last_failure") for other in others)
+        self.member.admin("resign" if have_failed else "transfer")
         self.await_successor()
 
     def rolling_deploy(self):

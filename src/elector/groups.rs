@@ -156,7 +156,8 @@ fn next_to_hand_over<'a>(
     }
     let load = |node: &NodeId| groups_led.get(node).copied().unwrap_or(0);
 
-    groups.iter().find_map(|Surveyed { elector, state, .. }| {
+    groups.iter().find_map(|group| {
+        let Surveyed { elector, state, .. } = group;
         let me = &state.who.node;
         if elector.view().leader.as_ref() != Some(me) {
             return None;
@@ -166,7 +167,7 @@ fn next_to_hand_over<'a>(
         let to = target::candidates(state, None)
             .filter(|member| matches!(Obstacle::of(state, member), None | Some(Obstacle::Starting)))
             .map(|member| member.node.clone())
-            .filter(|node| !excluded.contains(node))
+            .filter(|node| !excluded.contains(node) && !group.reports_failure(node))
             .min_by_key(load)?;
         (load(me) > load(&to) + 1).then_some((*elector, to))
     })

@@ -351,7 +351,7 @@ async fn a_transfer_to_a_member_that_failed_is_refused_for_ten_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_handover_from_a_leader_that_has_lasted_skips_the_backoff() {
+async fn a_transfer_from_a_leader_that_has_lasted_skips_the_backoff() {
     let scenario = Scenario::plain(3).await;
     scenario.set(0..3, Job::FailsAfter(Duration::ZERO));
     sleep(MINUTE).await;
@@ -363,7 +363,7 @@ async fn a_handover_from_a_leader_that_has_lasted_skips_the_backoff() {
     let worker = scenario.take_starts()[0];
     sleep(6 * SECOND).await;
     assert_eq!(scenario.failing().len(), 3);
-    scenario.cluster.stop(name(worker)).await.unwrap();
+    scenario.cluster.elector(name(worker)).transfer_to(None).await.unwrap();
     sleep(100 * MS).await;
     assert_eq!(scenario.take_starts().len(), 1);
 }

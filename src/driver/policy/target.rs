@@ -28,9 +28,19 @@ pub(crate) enum Obstacle {
 impl Obstacle {
     /// Applies the rule to a member of the leader's `state`.
     pub(crate) fn of(state: &CollectiveState, member: &MemberState) -> Option<Obstacle> {
+        let obstacle = Obstacle::to_work(member)?;
+
         // Without work, leadership is all that moves, and any replica can hold it.
-        Obstacle::to_work(member)
-            .filter(|obstacle| !obstacle.is_in_application() || has_work(state))
+        if obstacle.is_in_application() && !has_work(state) {
+            return None;
+        }
+
+        // If the leader's work has failed too, as in a database outage, the member is no worse.
+        let own = state.member(&state.who.node).and_then(|leader| leader.willingness);
+        if obstacle == Obstacle::Failed && own == Some(Willingness::WorkFailed) {
+            return None;
+        }
+        Some(obstacle)
     }
 
     /// Returns what keeps a member from running work, whether or not the cluster has any.

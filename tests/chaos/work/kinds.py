@@ -28,7 +28,7 @@ KINDS = [
     Kind("short_pause", "freeze L 1", "cold_start"),
     Kind("fails_once", "order L fail_once", "work_failed L", ways=ALL),
     Kind("fails_twice", "order L fail_once; moved; cast W; wait 2; order W fail_once; wait 12", "work_failed L W"),
-    Kind("fails_on_one", "order L fail; moved; wait 2; transfer L", "work_failed L; planned *"),
+    Kind("fails_on_one", "order L fail; moved; wait 2; transfer L", "work_failed L"),  # the transfer is refused
     Kind("fixed_on_one", "order * fail; wait 3; order G work; wait 16", "work_failed *"),
     Kind("fails_everywhere", "order * fail", "work_failed *", "failing", ALL),
     Kind("fails_every_3s", "order * fail_late; wait 6", "work_failed *", "failing"),
