@@ -4,7 +4,7 @@
 
 use super::common::{Common, Handover};
 use crate::event::{EventKind, TransferOutcome};
-use crate::message::{Request, RequestBody};
+use crate::message::RequestBody;
 use crate::types::{NodeId, Term, Time};
 
 impl Common {
@@ -24,15 +24,12 @@ impl Common {
         }
     }
 
-    /// Extends the handover if this request shows that the successor is still waiting for votes,
-    /// as on slow disks. A shutdown does not wait for that.
-    pub(super) fn extend_handover(&mut self, request: &Request) {
-        let deadline = self.now + self.handover_timeout();
-        let is_candidacy = request.term == self.hard.term
-            && self.hard.voted_for.as_ref() == Some(&request.from.node);
+    /// Extends the handover while the successor keeps asking for votes, as on slow disks. It asks
+    /// at least once per election timeout. A shutdown does not wait for that.
+    pub(super) fn extend_handover(&mut self, candidate: &NodeId) {
+        let deadline = self.now + self.config.timing.election_timeout_min + self.handover_timeout();
         if let Some(handover) = &mut self.handover
-            && handover.to == request.from.node
-            && is_candidacy
+            && handover.to == *candidate
             && !self.stopping
         {
             handover.deadline = deadline;

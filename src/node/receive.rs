@@ -45,9 +45,6 @@ impl Node {
         if let Some(newer_start) = &request.newer_start {
             self.common.verify_newer_start(&request.from.node, newer_start);
         }
-        if self.common.handover.is_some() {
-            self.common.extend_handover(request);
-        }
         if request.asks_to_leave()
             && let Role::Leader(leader) = &mut self.role
             && let Some(reason) = leader.receive_leave_request(&mut self.common, &request.from)

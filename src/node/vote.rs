@@ -208,6 +208,7 @@ impl Node {
         if let Some((leader, leader_term)) = transfer {
             common.promises.release(&leader, leader_term);
         }
+        common.extend_handover(&candidate.node);
         // S5: a repeated request gets the same vote.
         if common.hard.voted_for.is_none() {
             common.hard.voted_for = Some(candidate.node.clone());

@@ -67,6 +67,16 @@ fn the_term_rises_to_that_of_the_adopted_record() {
     assert_eq!((a.last(), a.term()), (id(6, 5), 6));
 }
 
+/// A1: the same holds for a record that the lost leader sent.
+#[test]
+fn a_campaign_waits_for_a_record_that_is_being_written() {
+    let mut a = abc().slow_disk().start();
+    a.append("b", 1, record_of("abc", 1, 2));
+
+    assert!(a.stand().is_empty());
+    assert_eq!(asked(&requests(&a.persisted(), RequestKind::PreVote)), ["b", "c"]);
+}
+
 /// A1: it is durable before the next message.
 #[test]
 fn an_adopted_record_is_durable_before_the_next_message() {

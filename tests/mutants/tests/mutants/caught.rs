@@ -188,7 +188,6 @@ seeds! {
     // Records
     a_commit_of_an_older_terms_record: OlderTermCommitted, None, 20, ["L4", "L6", "E8"];
     no_no_op: NoNoOp, None, 20, ["E8"];
-    a_learned_record_told_before_it_is_durable: AdoptedBeforeDurable, Disks, 400, ["A1"];
     a_record_adopted_that_is_not_ahead: AdoptNotAhead, None, 50, ["A1", "L2"];
     a_record_adopted_without_its_term: AdoptWithoutTerm, None, 100, ["S8", "A1"];
 }
@@ -254,6 +253,8 @@ tests! {
     a_floor_that_is_ignored: FenceFloorIgnored, "protocol::rules::disks::bootstrap_starts_above_the_term_floor";
     a_last_member_at_its_old_term: RecoveredAtOldTerm,
         "storage::lost::recovery_leaves_one_member_with_a_term_above_every_fence";
+    a_learned_record_told_before_it_is_durable: AdoptedBeforeDurable,
+        "protocol::rules::learning::a_campaign_waits_for_a_record_that_is_being_written";
     a_leader_that_adopts: LeaderAdopts, "protocol::rules::learning::only_a_pre_candidate_adopts";
     observers_on_the_loop: ObserversOnLoop, "blocked_observers_cost_no_lease";
     a_lease_on_what_a_lost_disk_promised: LostDiskPromiseCounted,
