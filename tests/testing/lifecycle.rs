@@ -351,6 +351,25 @@ async fn a_transfer_to_a_member_that_failed_is_refused_for_ten_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_member_whose_work_has_run_well_since_its_failure_is_a_target_again() {
+    let scenario = Scenario::plain(3).await;
+    scenario.set(0..3, Job::FailsAfter(Duration::ZERO));
+    sleep(10 * SECOND).await;
+    scenario.set(0..3, Job::Works);
+    sleep(30 * SECOND).await;
+
+    let proven = *scenario.take_starts().last().unwrap();
+    let canary = name((proven + 1) % 3);
+    scenario.cluster.stop(&canary).await.unwrap();
+    scenario.cluster.restart(&canary).await.unwrap();
+    sleep(5 * SECOND).await;
+    scenario.cluster.elector(name(proven)).transfer_to(Some(canary.clone())).await.unwrap();
+    sleep(SECOND).await;
+
+    scenario.cluster.elector(&canary).transfer_to(Some(name(proven))).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_transfer_from_a_leader_that_has_lasted_skips_the_backoff() {
     let scenario = Scenario::plain(3).await;
     scenario.set(0..3, Job::FailsAfter(Duration::ZERO));

@@ -22,6 +22,8 @@ pub(crate) struct Lifecycle {
     last_run: Option<LastRun>,
     /// Until then the last failure counts as recent: see `RECENT`.
     failed_until: Option<Time>,
+    /// Since the last failure, a run here has lasted until its streak was over.
+    has_recovered: bool,
     streak: Option<Streak>,
     /// Consecutive short runs that finished and were to run again in the same term.
     short_runs: u32,
@@ -75,6 +77,7 @@ impl Lifecycle {
             summary: WorkSummary::default(),
             last_run: None,
             failed_until: None,
+            has_recovered: false,
             streak: None,
             short_runs: 0,
             short_terms: ShortTerms::default(),
@@ -102,7 +105,10 @@ impl Lifecycle {
                 self.published.publish(self.summary.clone());
                 now
             }
-            WorkEnd::Finished | WorkEnd::Stopped => now,
+            WorkEnd::Finished | WorkEnd::Stopped => {
+                self.has_recovered |= self.streak.is_none() && ran >= RECOVERY_MIN;
+                now
+            }
         };
         self.last_run = Some(LastRun { term, ran, end, restart_at });
     }
@@ -124,6 +130,7 @@ impl Lifecycle {
         });
         self.summary.is_failing = is_repeated;
         self.failed_until = Some(failed.at + RECENT);
+        self.has_recovered = false;
         self.summary.failures += 1;
         self.summary.last_failure = Some(failed);
         self.published.publish(self.summary.clone());
@@ -209,7 +216,7 @@ impl Lifecycle {
     }
 
     pub(crate) fn has_failed_recently(&self) -> bool {
-        self.failed_until.is_some()
+        self.failed_until.is_some() && !self.has_recovered
     }
 
     /// While failures repeat: the last one, and how long a leader must last to end the streak.
