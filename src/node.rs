@@ -387,6 +387,13 @@ impl Node {
         }
     }
 
+    /// Sets whether the storage hangs in a call other than a write. That counts as a stalled write.
+    pub(crate) fn set_storage_blocked(&mut self, now: Time, is_blocked: bool) {
+        self.common.now = self.common.now.max(now);
+        self.common.storage.is_blocked = is_blocked;
+        self.campaign_after_obstacle();
+    }
+
     fn change_willingness(&mut self, willingness: Willingness, why: Option<String>) {
         let before = std::mem::replace(&mut self.common.wants_to_lead, willingness);
         if before == willingness {

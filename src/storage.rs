@@ -50,7 +50,8 @@ pub trait Storage: Send + 'static {
 
     /// Checks that a restart would still find the saved state, and that a `save` would succeed.
     /// Called every ten seconds while nothing is written. A call of this or of `settle` that takes
-    /// longer than ten seconds counts as failed. The default checks nothing.
+    /// longer than ten seconds raises `storage_failed` until it returns.
+    /// The default checks nothing.
     ///
     /// # Errors
     /// [`StorageError`]; as after a failed `save`, the node must stop relying on it.

@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 
 use super::command::{Command, DrainChange};
 use super::lease::guard::{Guard, Issuer};
+use super::writer::DiskCheck;
 use crate::clock::Timer;
 use crate::message::{Identity, Reply, Request};
 use crate::node::Input;
@@ -54,6 +55,7 @@ pub(crate) enum Mail {
     Forget(NodeId),
     /// The result of storing a drain or an undrain: whether it is durable, or the error.
     DrainSaved(DrainChange, Result<bool, String>),
+    DiskCheck(DiskCheck),
     /// A connection was made or lost: an input for the cores of all groups.
     Connection(Input),
     MemberRequest(InboundRequest),

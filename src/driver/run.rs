@@ -266,6 +266,11 @@ impl Driver {
             }),
             Mail::Forget(node) => self.forget(&node),
             Mail::DrainSaved(change, saved) => self.change_drained(change, saved),
+            Mail::DiskCheck(check) => {
+                for at in 0..self.groups.len() {
+                    self.with_group(at, |group| group.receive_disk_check(check));
+                }
+            }
             Mail::Connection(input) => {
                 for at in 0..self.groups.len() {
                     self.with_group(at, |group| {

@@ -9,13 +9,15 @@ mod record;
 mod transfer;
 mod work;
 
+use std::sync::Arc;
+
 use super::group::Group;
 use super::io::Io;
 use super::mailbox::Mail;
 use super::monitor::observers::begins_trace;
 use super::peers::members;
 use super::policy::advertisement::Advertisement;
-use super::writer::Job;
+use super::writer::{DiskCheck, Job};
 use crate::event::{Event, EventKind, Role};
 use crate::message::{ReplyBody, RequestBody};
 use crate::node::{Input, Output, Persist};
@@ -136,6 +138,33 @@ impl GroupMut<'_> {
         }
     }
 
+    /// A hung disk is reported like a failed one. But it has lost nothing, so the core treats it
+    /// as stalled: the member still grants leases, and as leader stays unless it can be replaced.
+    pub(super) fn receive_disk_check(&mut self, check: DiskCheck) -> Result<(), HasLeft> {
+        let Group { index, node, diagnosis, .. } = &mut *self.group;
+        diagnosis.record_disk_check(node, check);
+
+        match check {
+            DiskCheck::Took(_) => return Ok(()),
+            DiskCheck::Hangs(_) => {
+                node.set_storage_blocked(self.io.clock.now(), true);
+                self.io.note_storage_failed(*index);
+
+                // The other disks may hang too. A leader tests them by repeating its value.
+                if let Some(value) = node.newest_proposal().cloned() {
+                    self.step(Input::Proclaim(value))?;
+                }
+            }
+            DiskCheck::Resumed => {
+                node.set_storage_blocked(self.io.clock.now(), false);
+                if !node.has_failed_storage() {
+                    self.io.note_storage_healed(*index);
+                }
+            }
+        }
+        self.receive(Input::Tick)
+    }
+
     fn publish_health(&mut self, events: &[Event]) {
         for event in events {
             match event.kind {
@@ -183,6 +212,10 @@ impl GroupMut<'_> {
                 if self.group.heartbeats.take_clock_due(now) || request.is_traced {
                     *clock = self.io.clock.comparable_wall();
                 }
+            }
+            // The leader then prefers other successors, but can still choose this member.
+            if self.group.diagnosis.has_slow_disk(&self.group.node) {
+                Arc::make_mut(&mut reply.from).priority = 0;
             }
             request.reply.send(Ok(reply));
         }

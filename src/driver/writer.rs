@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -38,6 +39,17 @@ const HANG_MAX: Duration = Duration::from_secs(10);
 
 /// A shutdown waits this long for a write, and then abandons the thread.
 const FINISH_MAX: Duration = Duration::from_secs(2);
+
+/// News of a storage call that no core has requested. It concerns all groups.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum DiskCheck {
+    /// The periodic check took this long.
+    Took(Duration),
+    /// A call has not returned within this time.
+    Hangs(Duration),
+    /// The call that hung has returned.
+    Resumed,
+}
 
 #[derive(Debug)]
 pub(super) struct Job {
@@ -191,13 +203,10 @@ async fn serve(
     if recovered.send(states).is_err() || failed {
         return;
     }
-    // Groups with a file of their own are synced one after another.
-    let syncs = u32::try_from(configs.len().min(SEPARATE_GROUPS_MAX)).unwrap_or(1);
-    let sync_max = configs.iter().map(|config| config.storage_stall).fold(HANG_MAX, Duration::max);
     // The write of the recovery has no id, so 0 stands for it.
     let mut latest = LatestWrites {
-        writes: Arc::new((0..configs.len()).map(|group| (group, WriteId(0))).collect()),
-        hang_max: sync_max.saturating_mul(syncs),
+        writes: (0..configs.len()).map(|group| (group, WriteId(0))).collect(),
+        hang_max: configs.iter().map(|config| config.storage_stall).fold(HANG_MAX, Duration::max),
     };
     latest.check(|| storage.settle(), SETTLE, mail, clock).await;
     let mut waiting = next_job(&mut *storage, &mut queue, &latest, mail, clock).await;
@@ -207,8 +216,7 @@ async fn serve(
         let begun = clock.now();
         let saved = save(&mut *storage, std::iter::once(first).chain(others), clock).await;
         let took = clock.now().since(begun);
-        Arc::make_mut(&mut latest.writes)
-            .extend(saved.iter().map(|completion| (completion.group, completion.write)));
+        latest.writes.extend(saved.iter().map(|completion| (completion.group, completion.write)));
         if saved.len() > SEPARATE_GROUPS_MAX {
             clock.timeout_on_thread(BATCH_DELAY.saturating_sub(took), pending::<()>()).await;
         }
@@ -251,7 +259,9 @@ async fn next_job(
             Some(waiting) => return waiting,
             None => {
                 queue.save_drains(storage, mail);
+                let began = clock.now();
                 latest.check(|| storage.verify(), VERIFY, mail, clock).await;
+                mail.send(Mail::DiskCheck(DiskCheck::Took(clock.now().since(began))));
             }
         }
     }
@@ -291,10 +301,9 @@ const SETTLE: &str = "the second copy of the state could not be written";
 const VERIFY: &str = "the periodic storage check failed";
 
 /// The id of each group's latest write. A failed check is reported as a failure of those writes.
-#[derive(Clone)]
 struct LatestWrites {
-    writes: Arc<BTreeMap<usize, WriteId>>,
-    /// [`HANG_MAX`] for each sync, or more where longer pauses are tolerated.
+    writes: BTreeMap<usize, WriteId>,
+    /// [`HANG_MAX`], or more where longer pauses are tolerated.
     hang_max: Duration,
 }
 
@@ -308,8 +317,11 @@ impl LatestWrites {
         mail: &MailSender,
         clock: &Clock,
     ) {
-        let running =
-            Arc::new(RunningCheck { latest: self.clone(), operation, mail: mail.clone() });
+        let running = Arc::new(RunningCheck {
+            hang_max: self.hang_max,
+            has_hung: AtomicBool::new(false),
+            mail: mail.clone(),
+        });
         // A simulated call returns at once.
         if clock.is_real() {
             let watched: Weak<RunningCheck> = Arc::downgrade(&running);
@@ -318,31 +330,35 @@ impl LatestWrites {
         let error = catch_error(call);
         clock.after_blocking_call().await;
         if let Some(error) = error {
-            running.fail(&error);
+            for (group, write) in &self.writes {
+                let failed = Input::PersistFailed(*write, format!("{operation}: {error}"));
+                mail.send(Mail::Input(*group, failed));
+            }
         }
     }
 }
 
 /// A running [`LatestWrites::check`]. A hang blocks the thread, so the watchdog reports it.
 struct RunningCheck {
-    latest: LatestWrites,
-    operation: &'static str,
+    hang_max: Duration,
+    has_hung: AtomicBool,
     mail: MailSender,
-}
-
-impl RunningCheck {
-    fn fail(&self, error: &str) {
-        for (group, write) in self.latest.writes.iter() {
-            let failed = Input::PersistFailed(*write, format!("{}: {error}", self.operation));
-            self.mail.send(Mail::Input(*group, failed));
-        }
-    }
 }
 
 impl Watched for RunningCheck {
     fn check(&self, _: Time) -> Time {
-        self.fail(&format!("the disk has not answered for {:?}", self.latest.hang_max));
+        self.has_hung.store(true, Ordering::Relaxed);
+        self.mail.send(Mail::DiskCheck(DiskCheck::Hangs(self.hang_max)));
         Time::NEVER
+    }
+}
+
+/// The watchdog holds a reference while it reports the hang, so this cannot overtake that report.
+impl Drop for RunningCheck {
+    fn drop(&mut self) {
+        if *self.has_hung.get_mut() {
+            self.mail.send(Mail::DiskCheck(DiskCheck::Resumed));
+        }
     }
 }
 

@@ -27,6 +27,8 @@ pub(super) struct Storage {
     pub(super) in_flight: Option<InFlight>,
     /// The write in flight has exceeded `Config::storage_stall`.
     pub(super) stalled: bool,
+    /// A storage call that the driver made by itself hangs, and any write would queue behind it.
+    pub(super) is_blocked: bool,
     /// The changes since the newest write was started.
     pub(super) changes: Vec<PersistCause>,
     pub(super) held: Vec<HeldAnswer>,
@@ -84,6 +86,7 @@ impl Storage {
             started: WriteId(0),
             in_flight: None,
             stalled: false,
+            is_blocked: false,
             changes: Vec::new(),
             held: Vec::new(),
             failure: None,
@@ -103,7 +106,7 @@ impl Storage {
     }
 
     pub(super) fn is_stalled(&self) -> bool {
-        self.stalled
+        self.stalled || self.is_blocked
     }
 
     /// Whether no write or held reply is pending. Also true for a failed storage.

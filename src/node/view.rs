@@ -71,6 +71,10 @@ impl Node {
         self.common.storage.durable.last
     }
 
+    pub(crate) fn has_failed_storage(&self) -> bool {
+        self.common.storage.has_failed()
+    }
+
     /// Returns the newest membership record known to be committed; `None` at first after a restart.
     #[must_use]
     pub fn committed(&self) -> Option<&Record> {

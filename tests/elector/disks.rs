@@ -4,15 +4,16 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::support::electors::{steady, stop};
+use crate::support::electors::{self, steady, stop};
 use crate::support::fakes::{Call, Fault, Faults};
 use crate::support::virtual_time;
 use crate::support::waiting::{patiently, until};
-use hustings::config::FENCE_FLOOR_MAX;
+use hustings::config::{FENCE_FLOOR_MAX, Timing};
 use hustings::elector::{Condition, Elector, ElectorBuilder, Health};
 use hustings::event::{Event, EventKind};
 use hustings::storage::file::FileStorage;
 use hustings::storage::file::recovery::{read, recover};
+use hustings::storage::memory::VolatileStorage;
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::ClusterId;
 use tokio::sync::mpsc;
@@ -195,4 +196,40 @@ async fn an_idle_disk_that_hangs_is_noticed_on_leader_and_follower() {
     let real = || Machines { place: |builder| builder, ..Machines::new() };
     let hangs = |of| idle_disk(real(), Fault::Hangs, of, "has not answered");
     tokio::join!(hangs(0), hangs(1));
+}
+
+/// In real time, since the call blocks its thread.
+#[tokio::test]
+async fn a_leader_whose_idle_disk_hangs_yields_only_to_healthy_members() {
+    tokio::join!(leader_hangs(false), leader_hangs(true));
+}
+
+async fn leader_hangs(others_hang: bool) {
+    let disks: [Faults; 3] = Default::default();
+    let members = electors::members_with(&MemoryNetwork::new(1), 3, |at, builder| {
+        let timing = Timing::tolerating(Duration::from_secs(2)).expect("a valid tolerance");
+        builder.timing(timing).storage(disks[at].wrap(VolatileStorage::new()))
+    })
+    .await;
+    let lead = patiently(members[0].campaign()).await.expect("it leads");
+    electors::offer_successor(&members[0], &members[1]).await;
+
+    let mut events = members[0].events();
+    disks[0].set(&[Call::Verify], Fault::Hangs);
+    if others_hang {
+        disks[1..].iter().for_each(|disk| disk.set(&[Call::Save], Fault::Hangs));
+    }
+    while let Some(event) = patiently(events.next()).await {
+        if matches!(event.kind, EventKind::PersistStalled { .. }) {
+            break;
+        }
+    }
+
+    if others_hang {
+        assert_eq!(lead.verify().await, Ok(()));
+    } else {
+        patiently(lead.lost()).await;
+        assert!(lead.holds_lease(), "the job may finish");
+    }
+    disks.iter().for_each(Faults::clear);
 }

@@ -1,6 +1,7 @@
 //! V1: a slow disk delays an election, and never prevents it.
 
-use hustings::elector::ProclaimError;
+use hustings::elector::{ConditionKind, ProclaimError};
+use hustings::transport::memory::MemoryNetwork;
 use tokio::time::{Instant, sleep};
 
 use super::service::Member::{self, Witness, Worker};
@@ -124,6 +125,36 @@ async fn a_stalled_leader_yields_to_a_healthy_worker() {
     job.finish.cancel();
 
     assert_eq!(service.next_job().await.at, 2);
+}
+
+#[test]
+fn a_slow_follower_is_reported_and_succeeds_last() {
+    for is_planned in [true, false] {
+        run_case(async {
+            let (mut service, job) = Service::start(&[Worker(1), Worker(2_000), Worker(1)]).await;
+            let conditions = service.electors[1].conditions();
+            assert!(conditions.iter().any(|it| it.kind == ConditionKind::StorageSlow));
+
+            if is_planned {
+                service.stop_after(0, ms(0));
+                job.lead.lost().await;
+                job.finish.cancel();
+            } else {
+                service.network.kill(&node(0));
+            }
+            assert_eq!(service.next_job().await.at, 2, "planned: {is_planned}");
+        });
+    }
+}
+
+#[tokio::test]
+async fn a_slow_disk_is_reported_without_any_write() {
+    // Its peers never start, so this member only checks its disk.
+    let builder = virtual_time::builder(&MemoryNetwork::new(1), 3, 0);
+    let member = apply_with_disk(builder, 2 * SECOND).start().await.expect("it starts");
+
+    sleep(30 * SECOND).await;
+    assert!(member.conditions().iter().any(|it| it.kind == ConditionKind::StorageSlow));
 }
 
 /// A second value queues behind the first, and so needs 80 s.

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 
 use crate::driver::peers::Peers;
 use crate::driver::policy::standby::NoWork;
+use crate::driver::writer::DiskCheck;
 use crate::event::EventKind;
 use crate::message::{Reason, Reply, Verdict};
 use crate::node::{Input, Node, Output};
@@ -171,6 +172,15 @@ impl Diagnosis {
             self.readiness.record_step(node);
             self.symptoms.record_step(now, node);
         }
+    }
+
+    pub(crate) fn record_disk_check(&mut self, node: &Node, check: DiskCheck) {
+        self.symptoms.record_disk_check(node, check);
+        self.is_stale = true;
+    }
+
+    pub(crate) fn has_slow_disk(&self, node: &Node) -> bool {
+        self.symptoms.has_slow_disk(node)
     }
 
     pub(crate) fn record_work(&mut self, stalled_since: Option<Time>) {

@@ -53,7 +53,8 @@ impl Leader {
         let is_useful = match willingness {
             Willingness::Willing | Willingness::WorkFailed => true,
             Willingness::StorageStalled => {
-                if self.has_healthy_successor(common) {
+                // Only a record, whose write has stalled here, shows how healthy the others are.
+                if common.storage.stalled && self.has_healthy_successor(common) {
                     return self.revoke(common, Revocation::StorageStalled);
                 }
                 true

@@ -11,6 +11,7 @@ use crate::driver::monitor::stalls;
 use crate::driver::peers::Peers;
 use crate::driver::policy::addresses::LISTEN_TIME_WITH_RULE;
 use crate::driver::policy::standby::NoWork;
+use crate::driver::writer::DiskCheck;
 use crate::event::{Alarm, Event, EventKind, Outcome};
 use crate::node::Node;
 use crate::observer::WorkFailure;
@@ -32,6 +33,8 @@ pub(super) struct Symptoms {
     storage_error: Option<String>,
     /// The durations of the last two writes to the storage, the older one first.
     writes: [Duration; 2],
+    /// A check of the storage has not returned within this time, and still runs.
+    hang: Option<Duration>,
     leaderless_since: Option<Time>,
     /// Since when this node has led without running work, and why.
     idle: Option<(Time, NoWork)>,
@@ -77,6 +80,25 @@ impl Symptoms {
         }
     }
 
+    pub(super) fn record_disk_check(&mut self, node: &Node, check: DiskCheck) {
+        match check {
+            DiskCheck::Hangs(limit) => self.hang = Some(limit),
+            DiskCheck::Resumed => self.hang = None,
+            DiskCheck::Took(took) => {
+                // A check creates a file, and costs more than a write. So it stands for a write
+                // only if it is clearly fast or clearly slow.
+                let is_fast = took < node.timing().election_timeout_min / 2;
+                if is_fast || is_close_to_stalling(node, took) {
+                    self.writes = [self.writes[1], took];
+                }
+            }
+        }
+    }
+
+    pub(super) fn has_slow_disk(&self, node: &Node) -> bool {
+        is_close_to_stalling(node, self.writes[1])
+    }
+
     /// Returns whether work has become stalled, or is stalled no longer.
     pub(super) fn record_work(&mut self, stalled_since: Option<Time>) -> bool {
         let is_new = self.work_stalled_since.is_some() != stalled_since.is_some();
@@ -103,7 +125,8 @@ impl Symptoms {
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
         findings.extend(self.membership(node, peers, holders));
-        let storage_error = self.storage_error.clone();
+        let hang = self.hang.map(|limit| format!("the disk has not answered for {limit:?}"));
+        let storage_error = self.storage_error.clone().or(hang);
         findings.extend(
             storage_error
                 .map(|error| Finding::new(ConditionKind::StorageFailed).with_detail(error)),
@@ -217,6 +240,11 @@ impl Symptoms {
         let finding = Finding::new(kind).since(self.leaderless_since).after(grace);
         Some(finding.about(peers.unresponsive_or_all(node)).with_detail(campaigns))
     }
+}
+
+/// Whether such a write stalls if it queues behind another.
+fn is_close_to_stalling(node: &Node, write: Duration) -> bool {
+    write >= node.config().storage_stall / 2
 }
 
 /// Returns `TooFar` if no leader could renew its lease in time, with a timing that would work.
