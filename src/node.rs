@@ -389,8 +389,9 @@ impl Node {
 
     /// Sets whether the storage hangs in a call other than a write. That counts as a stalled write.
     pub(crate) fn set_storage_blocked(&mut self, now: Time, is_blocked: bool) {
-        self.common.now = self.common.now.max(now);
-        self.common.storage.is_blocked = is_blocked;
+        let common = &mut self.common;
+        common.now = common.now.max(now);
+        common.storage.is_blocked = is_blocked;
         self.campaign_after_obstacle();
     }
 
