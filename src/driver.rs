@@ -26,6 +26,7 @@ mod caller;
 mod calls;
 mod command;
 mod deadlines;
+mod disk_check;
 mod error;
 mod group;
 mod io;

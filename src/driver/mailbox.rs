@@ -17,8 +17,8 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::command::{Command, DrainChange};
+use super::disk_check::DiskCheck;
 use super::lease::guard::{Guard, Issuer};
-use super::writer::DiskCheck;
 use crate::clock::Timer;
 use crate::message::{Identity, Reply, Request};
 use crate::node::Input;

@@ -11,13 +11,14 @@ mod work;
 
 use std::sync::Arc;
 
+use super::disk_check::DiskCheck;
 use super::group::Group;
 use super::io::Io;
 use super::mailbox::Mail;
 use super::monitor::observers::begins_trace;
 use super::peers::members;
 use super::policy::advertisement::Advertisement;
-use super::writer::{DiskCheck, Job};
+use super::writer::Job;
 use crate::event::{Event, EventKind, Role};
 use crate::message::{ReplyBody, RequestBody};
 use crate::node::{Input, Output, Persist};

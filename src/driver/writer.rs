@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::command::DrainChange;
+use super::disk_check::DiskCheck;
 use super::lease::watchdog::{self, Watched};
 use super::mailbox::{Mail, MailSender};
 use crate::clock::Clock;
@@ -39,17 +40,6 @@ const HANG_MAX: Duration = Duration::from_secs(10);
 
 /// A shutdown waits this long for a write, and then abandons the thread.
 const FINISH_MAX: Duration = Duration::from_secs(2);
-
-/// News of a storage call that no core has requested. It concerns all groups.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum DiskCheck {
-    /// The periodic check took this long.
-    Took(Duration),
-    /// A call has not returned within this time.
-    Hangs(Duration),
-    /// The call that hung has returned.
-    Resumed,
-}
 
 #[derive(Debug)]
 pub(super) struct Job {

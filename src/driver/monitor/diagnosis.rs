@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::driver::disk_check::DiskCheck;
 use crate::driver::peers::Peers;
 use crate::driver::policy::standby::NoWork;
-use crate::driver::writer::DiskCheck;
 use crate::event::EventKind;
 use crate::message::{Reason, Reply, Verdict};
 use crate::node::{Input, Node, Output};
