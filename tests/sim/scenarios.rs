@@ -541,7 +541,11 @@ async fn scenario_35_a_subscriber_that_never_reads_sees_the_newest_state() {
     for _ in 0..FLAPS {
         let lead = patiently(elector.campaign()).await.expect("it leads");
         fences.push(lead.fence().get());
-        drop(lead);
+
+        // Work that gave up its leadership by itself would be backed off.
+        let work = async move { lead.lost().await };
+        let (resigned, _) = tokio::join!(elector.resign(), work);
+        resigned.expect("it led");
     }
     assert!(fences.is_sorted_by(|a, b| a < b), "each leadership has a fence of its own");
     let lead = patiently(elector.campaign()).await.expect("it leads");
