@@ -59,8 +59,11 @@ impl Node {
     pub(super) fn linger_deadline(&self) -> Time {
         let Some(linger) = &self.common.linger else { return Time::NEVER };
         let follows = matches!(self.role, Role::Follower(_)) && self.common.leader.is_some();
+        let is_needed = follows && self.common.is_member(&self.common.config.node);
         match linger.leave_at {
-            Some(leave_at) if follows && self.common.now < leave_at => leave_at.min(linger.ask_at),
+            Some(leave_at) if is_needed && self.common.now < leave_at => {
+                leave_at.min(linger.ask_at)
+            }
             _ => Time::NEVER,
         }
     }
@@ -69,6 +72,11 @@ impl Node {
 impl Common {
     /// Returns whether this stopping follower must stay for now, and asks its leader if that is due.
     pub(super) fn keep_lingering(&mut self) -> bool {
+        // No quorum needs a removed member, and the leader would report its question as a stranger's.
+        if !self.is_member(&self.config.node) {
+            return false;
+        }
+
         let (Some(linger), Some(leader)) = (&mut self.linger, &self.leader) else { return false };
         let unanswered_at = linger.signal_due_at.max(self.now) + ANSWER_TIMEOUT;
         let leave_at = *linger.leave_at.get_or_insert(unanswered_at.min(linger.limit));

@@ -5,6 +5,7 @@ use tokio::time::{Instant, sleep};
 
 use super::service::Member::{Witness, Worker};
 use super::service::{SECOND, Service, ms, run_case};
+use crate::support::electors::node;
 use crate::support::virtual_time;
 use crate::support::waiting::patiently;
 
@@ -118,4 +119,15 @@ async fn groups_that_stop_one_by_one_share_one_wait() {
         follower.shutdown().await;
     }
     assert!((ms(500)..SECOND).contains(&began.elapsed()), "{:?}", began.elapsed());
+}
+
+#[tokio::test]
+async fn a_removed_member_leaves_without_alarming_the_leader() {
+    let (service, _job) = Service::start(&[Worker(1); 3]).await;
+    service.electors[0].remove_member(node(2)).await.expect("it is removed");
+    service.stop_after(2, ms(50)).await.expect("no panic");
+
+    sleep(SECOND).await;
+    let conditions = service.electors[0].conditions();
+    assert!(conditions.is_empty(), "{conditions:?}");
 }
