@@ -16,6 +16,7 @@ use super::group::{Group, GroupSetup};
 use super::io::{Io, IoParts, OpenRequest};
 use super::mailbox::{Mail, Mailbox, Quota};
 use super::monitor::observers::Observers;
+use super::peers::is_member;
 use super::policy::addresses::{AddressStore, Addresses};
 use super::policy::bootstrap::Bootstrap;
 use super::policy::reconnect::Reconnect;
@@ -343,6 +344,11 @@ impl Driver {
     fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
         let InboundRequest { request, context, peer, extras, reply } = inbound;
         self.with_group(at, |group| {
+            // A member may stop before it hears of its removal. It is no stranger, and no applicant.
+            if request.asks_to_leave() && !is_member(&group.group.node, &request.from.node) {
+                return Ok(());
+            }
+
             if let Some(encoded) = &extras.addresses
                 && is_of_this_cluster(&group.group.node, &request.from)
             {

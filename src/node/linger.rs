@@ -72,7 +72,7 @@ impl Node {
 impl Common {
     /// Returns whether this stopping follower must stay for now, and asks its leader if that is due.
     pub(super) fn keep_lingering(&mut self) -> bool {
-        // No quorum needs a removed member, and the leader would report its question as a stranger's.
+        // No quorum needs a removed member, and the leader would not answer it.
         if !self.is_member(&self.config.node) {
             return false;
         }

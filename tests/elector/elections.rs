@@ -323,6 +323,10 @@ async fn a_slow_watcher_gets_the_newest_view_and_a_slow_stream_counts_drops() {
     for _ in 0..150 {
         let lead = patiently(elector.campaign()).await.expect("it leads");
         last = Some(lead.fence());
+
+        // Work that gave up its leadership by itself would be backed off.
+        let work = async move { lead.lost().await };
+        let _ = tokio::join!(elector.resign(), work);
     }
     let newest = last.expect("it led");
     let seen = patiently(watch.changed()).await.expect("it runs");

@@ -124,8 +124,12 @@ async fn groups_that_stop_one_by_one_share_one_wait() {
 #[tokio::test]
 async fn a_removed_member_leaves_without_alarming_the_leader() {
     let (service, _job) = Service::start(&[Worker(1); 3]).await;
+    service.network.shape(&node(0), &node(2), |link| link.delay = ms(20)..ms(21));
     service.electors[0].remove_member(node(2)).await.expect("it is removed");
-    service.stop_after(2, ms(50)).await.expect("no panic");
+
+    // It asks before it has heard of its removal.
+    let took = service.stop_after(2, ms(0)).await.expect("no panic");
+    assert!(took < ms(100), "{took:?}");
 
     sleep(SECOND).await;
     let conditions = service.electors[0].conditions();
