@@ -103,7 +103,7 @@ impl Io {
         call
     }
 
-    /// Records that a group is told to stop, and returns when the shutdown began. An application
+    /// Records a request to stop a group, and returns when the shutdown began. An application
     /// may stop its groups one by one, and each must not wait anew for its leader to stop too.
     pub(super) fn note_stop_request(&mut self, now: Time) -> Time {
         let began = match &self.stop_requests {

@@ -344,7 +344,7 @@ impl Driver {
     fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
         let InboundRequest { request, context, peer, extras, reply } = inbound;
         self.with_group(at, |group| {
-            // A member may stop before it hears of its removal. It is no stranger, and no applicant.
+            // A member may stop before it hears of its removal. That must not raise `unknown_node`.
             if request.asks_to_leave() && !is_member(&group.group.node, &request.from.node) {
                 return Ok(());
             }
