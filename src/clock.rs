@@ -50,6 +50,10 @@ pub(crate) trait Simulated: std::fmt::Debug + Send + Sync {
     fn now(&self) -> Time;
     /// Returns at `at` of this node's clock, or soon after.
     fn until(&self, at: Time) -> BoxedTask;
+    /// The date and time that schedules follow.
+    fn date(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + self.now().since(Time::ZERO)
+    }
     /// A random number derived from the simulation's seed.
     fn random(&self) -> u64;
     /// Spawns a task on the current simulated thread.
@@ -123,6 +127,15 @@ impl Clock {
             return simulated.now().since(Time::ZERO);
         }
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+    }
+
+    /// The date and time that schedules follow. It may step, and a test cluster can set it.
+    pub(crate) fn date(&self) -> SystemTime {
+        #[cfg(feature = "testing")]
+        if let Some(simulated) = &self.simulated {
+            return simulated.date();
+        }
+        SystemTime::now()
     }
 
     /// The wall clock, to compare with that of another member. A simulated node has none: its

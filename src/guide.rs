@@ -21,6 +21,10 @@ pub mod service {}
 pub mod jobs {}
 
 #[doc = include_str!("guide/links.md")]
+#[doc = include_str!("../docs/jobs.md")]
+pub mod schedules {}
+
+#[doc = include_str!("guide/links.md")]
 #[doc = include_str!("../docs/timing.md")]
 pub mod timing {}
 

@@ -144,6 +144,7 @@
 mod codes;
 pub mod config;
 pub mod event;
+mod job_table;
 pub mod message;
 #[doc(hidden)]
 pub mod promise;

@@ -11,7 +11,7 @@ mod service;
 use std::fmt;
 use std::future::Future;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crate::clock::{self, Simulated};
 use crate::elector::{BoxError, Elector, ElectorBuilder, LeadError, Leadership, StartError};
@@ -267,6 +267,13 @@ impl TestCluster {
     pub fn heal(&self) {
         self.check();
         self.network.heal_all();
+    }
+
+    /// Steps the date and time that [scheduled jobs](crate::guide::schedules) follow, on all members.
+    /// They notice it within a second. The date begins at 2026-01-01T00:00:00Z, and advances with
+    /// tokio's clock. Use this to skip the heartbeats between two nightly runs.
+    pub fn set_date(&self, date: SystemTime) {
+        *lock(&self.host.date) = clock::Anchor { wall: date, at: self.host.now() };
     }
 
     async fn start(&self, member: &Member) -> Result<(), StartError> {

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
@@ -15,8 +15,11 @@ use tokio::sync::SetOnce;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::clock::{self, BoxedTask, Clock, Simulated};
+use crate::clock::{self, Anchor, BoxedTask, Clock, Simulated};
 use crate::types::Time;
+
+/// 2026-01-01T00:00:00Z. A fixed date makes the due times of a test repeat.
+const FIRST_DATE: Duration = Duration::from_secs(1_767_225_600);
 
 /// The runtime, clock and random numbers that all processes of a cluster share.
 #[derive(Debug)]
@@ -25,6 +28,8 @@ pub(super) struct Host {
     /// Simultaneous readings of tokio's clock and the system's. Protocol time counts from here, so
     /// that spans and journals show the real start time plus the virtual time since.
     origin: (Instant, Time),
+    /// The date that schedules follow, at the time when it was last set.
+    pub(super) date: Mutex<Anchor>,
     random: Mutex<Xoshiro256PlusPlus>,
     /// The first panic in any process.
     pub(super) panic: SetOnce<String>,
@@ -32,9 +37,11 @@ pub(super) struct Host {
 
 impl Host {
     pub(super) fn new(seed: u64) -> Arc<Host> {
+        let origin = (Instant::now(), clock::now());
         Arc::new(Host {
             runtime: Handle::current(),
-            origin: (Instant::now(), clock::now()),
+            origin,
+            date: Mutex::new(Anchor { wall: SystemTime::UNIX_EPOCH + FIRST_DATE, at: origin.1 }),
             random: Mutex::new(Xoshiro256PlusPlus::seed_from_u64(seed)),
             panic: SetOnce::new(),
         })
@@ -139,6 +146,10 @@ impl Simulated for Process {
 
     fn until(&self, at: Time) -> BoxedTask {
         self.state.host.until(at)
+    }
+
+    fn date(&self) -> SystemTime {
+        lock(&self.state.host.date).wall(self.now())
     }
 
     fn random(&self) -> u64 {

@@ -19,7 +19,7 @@ const GENERATED: &str = "@generated";
 /// The layers of `docs/architecture.md`, from 1 upward. A module imports only from lower layers.
 const LAYERS: [&[&str]; 7] = [
     // 1: data types
-    &["codes", "types", "config", "quorum", "message", "event", "record", "promise"],
+    &["codes", "types", "config", "quorum", "message", "event", "record", "promise", "job_table"],
     // 2: core
     &["node"],
     // 3: I/O. `trace` imports nothing: see `CHECKER`.
@@ -29,7 +29,7 @@ const LAYERS: [&[&str]; 7] = [
     // 5: elector
     &["elector"],
     // 6: extensions
-    &["agent", "settings", "sim", "testing"],
+    &["agent", "jobs", "settings", "sim", "testing"],
     // 7: CLI. `guide` has no code.
     &["bin", "guide"],
 ];
