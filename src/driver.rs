@@ -62,6 +62,8 @@ pub use error::{
     StartError, StatusError, TransferError,
 };
 pub(crate) use lease::guard::{Delivery, Guard};
+#[cfg(feature = "jobs")]
+pub(crate) use lease::lease_cell::OnHandover;
 pub(crate) use lease::session::{OwnedSession, Session};
 #[cfg(feature = "agent")]
 pub(crate) use lease::takeover;

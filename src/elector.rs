@@ -49,7 +49,7 @@ mod readiness;
 mod statefulset;
 mod status;
 mod ticker;
-mod work;
+pub(crate) mod work;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};

@@ -172,6 +172,8 @@ pub mod elector;
 // Layer 6: extensions. Layer 7, the CLI, is `bin/hustings`.
 #[cfg(feature = "agent")]
 pub mod agent;
+#[cfg(feature = "jobs")]
+pub mod jobs;
 pub mod settings;
 #[cfg(feature = "sim")]
 pub mod sim;

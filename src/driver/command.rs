@@ -12,6 +12,7 @@ use super::error::{
     LossCause, MembershipError, ProclaimError, ResignError, StatusError, TransferError,
 };
 use super::lease::guard::{Delivery, Guard};
+use super::lease::lease_cell::OnHandover;
 use super::peers::PeerHistory;
 use super::policy::applicants::Applicant;
 use crate::event::Change;
@@ -106,6 +107,7 @@ pub(crate) enum Command {
     /// Ask a quorum whether this node still leads in this term.
     Verify {
         term: Term,
+        on_handover: OnHandover,
         caller: Caller<Result<(), LossCause>>,
     },
     /// Give up leadership. If the work asks, `term` is set, and it applies only to that term.
@@ -115,6 +117,14 @@ pub(crate) enum Command {
     },
     Transfer(Transfer),
     Proclaim {
+        value: Bytes,
+        caller: Caller<Result<(), ProclaimError>>,
+    },
+    /// Proclaim a job table, if this node leads in `term` and its newest value is `replaced`.
+    #[cfg(feature = "jobs")]
+    CommitJobs {
+        term: Term,
+        replaced: Bytes,
         value: Bytes,
         caller: Caller<Result<(), ProclaimError>>,
     },

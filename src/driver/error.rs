@@ -413,6 +413,13 @@ pub enum ProclaimError {
     /// still be committed.
     #[error("no quorum has stored the value within a minute: check the members' disks")]
     TimedOut,
+    /// The value holds the state of the group's [jobs](crate::guide::schedules#the-job-table).
+    /// Nothing was changed.
+    #[error(
+        "the proclaimed value holds this group's job table: use another group, or proclaim an empty \
+         value to discard the table"
+    )]
+    InUse,
 }
 
 codes! {
@@ -422,6 +429,7 @@ codes! {
         Lost => "lost",
         Stopped => "stopped",
         TimedOut => "timed_out",
+        InUse => "in_use",
     }
 }
 

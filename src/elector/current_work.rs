@@ -71,7 +71,7 @@ pub(super) async fn await_reply<T>(
     let answer = tokio::select! {
         biased;
         answer = outcome => Some(answer),
-        _cause = work.stop_requested() => None,
+        () = work.lease.stop_token().cancelled() => None,
     };
     work.lease.end_command();
     answer

@@ -85,14 +85,14 @@ impl CancelToken {
 /// after that as its task is polled.
 #[derive(Debug, Clone)]
 pub struct Leadership {
-    pub(super) session: Arc<Session>,
+    pub(crate) session: Arc<Session>,
     /// Keeps the leadership alive; `None` in a non-owning handle.
     _owner: Option<Arc<OwnedSession>>,
     when: StartWhen,
 }
 
 impl Leadership {
-    pub(super) fn non_owning(session: Arc<Session>, when: StartWhen) -> Leadership {
+    pub(crate) fn non_owning(session: Arc<Session>, when: StartWhen) -> Leadership {
         Leadership { session, _owner: None, when }
     }
 
@@ -191,7 +191,8 @@ impl Leadership {
     pub async fn verify(&self) -> Result<(), LossCause> {
         self.check()?;
         let (caller, answer) = Caller::new();
-        self.session.send(Command::Verify { term: self.session.lease.term, caller });
+        let on_handover = self.session.on_handover;
+        self.session.send(Command::Verify { term: self.session.lease.term, on_handover, caller });
         let verdict = tokio::select! {
             biased;
             cause = self.lost() => Err(cause),
@@ -230,6 +231,7 @@ impl Leadership {
 
     pub(super) async fn sleep_until(&self, at: Time) -> Result<(), LossCause> {
         self.check()?;
+        self.session.check_sleep(at);
         if at <= self.now() {
             // Yield, so that the task of a loop that never waits can see a signal or drop the work.
             tokio::task::yield_now().await;
@@ -386,8 +388,12 @@ pub(super) fn record_kill(session: &Session) -> LossCause {
     session.lease.tick(session.lease.now());
     let loss = session.lease.loss().unwrap_or(LossCause::LeaseLapsed);
     let cause = if loss == LossCause::DrainLimit { "drain_limit" } else { "lease_lost" };
-    #[cfg(feature = "telemetry")]
-    session.open_spans.for_each(|id, dispatch| crate::telemetry::mark_dropped(id, dispatch, cause));
+    session.mark_spans_dropped(cause);
+    if session.parent.is_some() {
+        // The work that schedules this attempt is dropped too, and is reported once.
+        return loss;
+    }
+
     let (work_term, drain_limit) = (session.lease.term, whole_millis(session.lease.drain_limit()));
     session.send(Command::Report(ReportKind::WorkDropped { work_term, cause, drain_limit }));
     loss

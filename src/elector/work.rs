@@ -17,7 +17,7 @@ use crate::observer::WorkFailure;
 use crate::quorum::quorum;
 use crate::types::{Millis, Term};
 
-enum Outcome {
+pub(crate) enum Outcome {
     Returned(Result<(), BoxError>),
     /// The work was dropped, because the lease was lost or the drain limit passed.
     Dropped(LossCause),
@@ -182,7 +182,7 @@ impl Elector {
     }
 }
 
-fn gives_up(error: &BoxError) -> bool {
+pub(crate) fn gives_up(error: &BoxError) -> bool {
     is_caused_by::<GiveUp>(error)
 }
 
@@ -192,7 +192,7 @@ fn is_caused_by<E: Error + 'static>(error: &BoxError) -> bool {
 }
 
 /// Polls the work until it returns or must have ended. The work is dropped before this returns.
-async fn drive(
+pub(crate) async fn drive(
     session: &Arc<Session>,
     work: impl Future<Output = Result<(), BoxError>>,
 ) -> Outcome {

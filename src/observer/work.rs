@@ -14,6 +14,8 @@ pub struct RunningWork {
     /// The number of stalled instances. Atomic, so that the heartbeat path takes no lock.
     stalled: AtomicUsize,
     summary: Mutex<WorkSummary>,
+    /// Why the scheduler on this leader cannot use the job table.
+    job_table_problem: Mutex<Option<String>>,
 }
 
 /// The lifecycle of a group's work, as the driver publishes it.
@@ -77,6 +79,11 @@ impl RunningWork {
             (None, state) => state,
         };
         summary
+    }
+
+    #[cfg(feature = "jobs")]
+    pub(crate) fn set_job_table_problem(&self, problem: Option<String>) {
+        *self.job_table_problem.lock().unwrap_or_else(PoisonError::into_inner) = problem;
     }
 
     pub(crate) fn count(&self) -> usize {

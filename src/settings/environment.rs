@@ -8,7 +8,7 @@ use super::{Key, Settings, SettingsError, Source};
 const PREFIX: &str = "HUSTINGS_";
 
 /// The variables that `hustings run` sets for its child, besides `NODE` and `CLUSTER`.
-const RUN_VARIABLES: &[&str] = &["ALIVE_FILE", "FENCE", "SOCKET", "TERM"];
+const RUN_VARIABLES: &[&str] = &["ALIVE_FILE", "ATTEMPT", "DUE", "FENCE", "SOCKET", "TERM"];
 /// The variables of this crate's tests and benchmarks, besides `TEST_*` and `OPERATOR=1`.
 const TEST_VARIABLES: &[&str] = &[
     "BIAS",

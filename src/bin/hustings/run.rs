@@ -57,6 +57,12 @@ pub(crate) struct Arguments {
     /// When to run the command again.
     #[arg(long, value_enum, value_name = "WHEN", default_value_t = Restart::OnFailure)]
     restart: Restart,
+    /// Run the command at these times: cron such as '30 2 * * *' or '@daily Europe/Berlin', or a period such as 15m.
+    #[arg(long, value_name = "WHEN")]
+    schedule: Option<String>,
+    /// Start a failed or interrupted scheduled run this often in all; 1 is at most once [default: 3]
+    #[arg(long, value_name = "N", requires = "schedule")]
+    attempts: Option<u32>,
     /// Run the command on every member; it asks for leadership on the socket $HUSTINGS_SOCKET.
     #[arg(long)]
     standby: bool,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Group;
 use crate::driver::command::TransferDone;
 use crate::driver::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
-use crate::driver::lease::lease_cell::LeaseCell;
+use crate::driver::lease::lease_cell::{LeaseCell, OnHandover};
 use crate::driver::lease::waiter::Waiter;
 use crate::event::{Change, ChangeOutcome, Event, EventKind, RecordCause, TransferOutcome};
 use crate::node::{MembershipRefused, TransferRefused};
@@ -21,8 +21,8 @@ impl Waiter {
         match self {
             // Answered when leadership is handed out.
             Waiter::Lead { .. } => false,
-            Waiter::Verify { since, lease, caller } => {
-                caller.answer_if_decided(verify_outcome(group, lease, *since))
+            Waiter::Verify { on_handover, since, lease, caller } => {
+                caller.answer_if_decided(verify_outcome(group, lease, *on_handover, *since))
             }
             Waiter::Resign { lease, caller } => {
                 caller.answer_if_decided((!group.holds_lease(lease)).then_some(Ok(())))
@@ -64,9 +64,10 @@ impl Waiter {
 fn verify_outcome(
     group: &Group,
     lease: &Arc<LeaseCell>,
+    on_handover: OnHandover,
     since: Time,
 ) -> Option<Result<(), LossCause>> {
-    if let Some(cause) = lease.stop_cause() {
+    if let Some(cause) = lease.stop_cause_for(on_handover) {
         return Some(Err(cause));
     }
     let contact = group.node.quorum_contact().filter(|_| group.holds_lease(lease));

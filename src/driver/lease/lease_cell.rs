@@ -36,11 +36,25 @@ pub(crate) enum Phase {
     Expired,
 }
 
+/// The effect on work when its leader begins to hand over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnHandover {
+    /// The work is asked to stop.
+    Stop,
+    /// It stays valid while the lease is held. A scheduled run that was asked to stop could return
+    /// half done, and would count as a success.
+    #[cfg_attr(not(feature = "jobs"), allow(dead_code))]
+    Finish,
+}
+
 /// Only the driver extends the lease. A reader, the watchdog or the driver may latch its end.
 #[derive(Debug)]
 pub(crate) struct LeaseCell {
     pub(crate) term: Term,
     pub(crate) takeover: Takeover,
+    /// Locked while a list of jobs runs, since the job table has one writer.
+    #[cfg(feature = "jobs")]
+    pub(crate) scheduler: std::sync::Arc<tokio::sync::Mutex<()>>,
     /// The trace context of the election, once the observers have supplied it.
     election: SetOnce<TraceContext>,
     clock: Clock,
@@ -82,6 +96,8 @@ impl LeaseCell {
         LeaseCell {
             term,
             takeover: Takeover::default(),
+            #[cfg(feature = "jobs")]
+            scheduler: std::sync::Arc::default(),
             election: SetOnce::new(),
             clock,
             margin: AtomicU64::new(nanos(timing.margin())),
@@ -179,6 +195,14 @@ impl LeaseCell {
         self.resigned.store(true, Ordering::Release);
         self.stop_token.cancel();
         self.advance(Phase::Cancelled);
+    }
+
+    /// Why such work must stop, once it must.
+    pub(crate) fn stop_cause_for(&self, on_handover: OnHandover) -> Option<LossCause> {
+        match on_handover {
+            OnHandover::Stop => self.stop_cause(),
+            OnHandover::Finish => self.loss(),
+        }
     }
 
     pub(crate) fn has_resigned(&self) -> bool {

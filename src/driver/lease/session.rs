@@ -9,6 +9,9 @@
 //! `stop_token` and `stop_requested`. It may then finish (*drain*) under a lease that is still
 //! renewed. Then the *lease is gone*: see `holds_lease`, `loss`, `loss_token` and `lease_lost`.
 
+#[cfg(feature = "jobs")]
+mod attempts;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
@@ -16,12 +19,11 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::guard::Guard;
-use super::lease_cell::{LeaseCell, Phase};
+use super::lease_cell::{LeaseCell, OnHandover, Phase};
 use super::watchdog::{self, Watched};
 use crate::driver::Handle;
 use crate::driver::command::{Command, EndedRun, OnStall, WorkEnd};
 use crate::driver::error::LossCause;
-use crate::driver::mailbox::{Mail, MailSender};
 use crate::message::Identity;
 use crate::observer::{Liveness, ReportKind, RunningWork, WorkFailure};
 use crate::types::{Millis, Time, whole_millis};
@@ -36,8 +38,10 @@ const STALL_POLL: Duration = Duration::from_secs(1);
 pub(crate) struct Session {
     pub(crate) who: Arc<Identity>,
     pub(crate) lease: Arc<LeaseCell>,
-    group: usize,
-    mail: MailSender,
+    pub(crate) handle: Handle,
+    /// For an attempt of a job, the session of the work that schedules it.
+    pub(crate) parent: Option<Arc<Session>>,
+    pub(crate) on_handover: OnHandover,
     /// `None` once the session has ended.
     guard: Mutex<Option<Arc<Guard>>>,
     over: AtomicBool,
@@ -59,7 +63,10 @@ pub(crate) struct Session {
     running_work: Arc<RunningWork>,
     liveness: Arc<Liveness>,
     /// The longest time that the work may report no progress, and the response to such a stall.
-    timeout: Option<(Duration, OnStall)>,
+    pub(crate) timeout: Option<(Duration, OnStall)>,
+    /// A longer sleep is logged, because it would count as a stall.
+    sleep_limit: Option<Duration>,
+    long_sleep_logged: AtomicBool,
     /// Set only for `campaign`: the owner, shared by `Leadership`s that the user might never drop.
     owner: Option<Weak<OwnedSession>>,
 }
@@ -129,8 +136,11 @@ impl Session {
             timeout,
             who: guard.who.clone(),
             lease: guard.lease.clone(),
-            group: handle.group,
-            mail: handle.mail.clone(),
+            handle: handle.clone(),
+            parent: None,
+            on_handover: OnHandover::Stop,
+            sleep_limit: timeout.map(|(limit, _)| limit),
+            long_sleep_logged: AtomicBool::new(false),
             stop_token: guard.lease.stop_token().child_token(),
             loss: OnceLock::new(),
             loss_token: guard.lease.loss_token().child_token(),
@@ -160,7 +170,10 @@ impl Session {
 
     /// Whether the session is open, the lease valid and no stop requested. `false` is final.
     pub(crate) fn holds(&self, now: Time) -> bool {
-        !self.over.load(Ordering::Acquire) && self.lease.holds(now)
+        match self.on_handover {
+            OnHandover::Stop => !self.over.load(Ordering::Acquire) && self.lease.holds(now),
+            OnHandover::Finish => self.holds_lease(),
+        }
     }
 
     /// Whether the session is open and the lease not gone, even if the work was asked to stop.
@@ -184,12 +197,18 @@ impl Session {
 
     /// The end of the lease, unless it is renewed; [`Time::ZERO`] once it is over.
     pub(crate) fn valid_until(&self) -> Time {
-        if self.over.load(Ordering::Acquire) { Time::ZERO } else { self.lease.valid_until() }
+        // Read the end first, so that it cannot come from a renewal after the loss.
+        let end = self.lease.end();
+        match self.on_handover {
+            OnHandover::Stop if !self.over.load(Ordering::Acquire) => self.lease.valid_until(),
+            OnHandover::Finish if self.holds_lease() => end,
+            _ => Time::ZERO,
+        }
     }
 
     /// Why the work was asked to stop or the session ended, once either has happened.
     pub(crate) fn stop_cause(&self) -> Option<LossCause> {
-        self.lease.stop_cause().or(self.stop_cause.get().copied())
+        self.lease.stop_cause_for(self.on_handover).or(self.stop_cause.get().copied())
     }
 
     pub(crate) fn stop_token(&self) -> &CancellationToken {
@@ -239,9 +258,43 @@ impl Session {
             holds: is_stalled,
         }));
         if is_stalled && on_stall == OnStall::HandOver {
-            self.set_work_end(WorkEnd::Failed(WorkFailure::Stalled));
-            self.lease.revoke(LossCause::WorkStalled);
+            self.hand_over_stalled(WorkFailure::Stalled);
         }
+    }
+
+    /// Gives up the leadership, and records that its work has failed.
+    pub(crate) fn hand_over_stalled(&self, failure: WorkFailure) {
+        self.parent.as_deref().unwrap_or(self).set_work_end(WorkEnd::Failed(failure));
+        self.lease.revoke(LossCause::WorkStalled);
+        self.send(Command::Recheck);
+    }
+
+    /// Warns, once, of a sleep until `at` that would count as a stall.
+    pub(crate) fn check_sleep(&self, at: Time) {
+        let Some(limit) = self.sleep_limit else { return };
+        let length = at.since(self.lease.now());
+        let is_too_long = length > limit && at != Time::NEVER;
+        if !is_too_long || self.long_sleep_logged.swap(true, Ordering::Relaxed) {
+            return;
+        }
+
+        let (who, term) = (self.who.clone(), self.lease.term.0);
+        crate::logging::defer(move || {
+            tracing::warn!(
+                target: "hustings::election", group = %who.group, node = %who.node, term,
+                "the work sleeps for {}, but counts as stalled after {} without progress. For periodic work, use \
+                 `Job::scheduled`; otherwise raise the work_timeout, or the job's timeout",
+                Millis(length), Millis(limit)
+            );
+        });
+    }
+
+    /// Gives the work's open spans an error status, because it is about to be dropped.
+    #[cfg_attr(not(feature = "telemetry"), allow(unused_variables))]
+    pub(crate) fn mark_spans_dropped(&self, cause: &str) {
+        #[cfg(feature = "telemetry")]
+        self.open_spans
+            .for_each(|id, dispatch| crate::telemetry::mark_dropped(id, dispatch, cause));
     }
 
     pub(crate) fn set_work_end(&self, end: WorkEnd) {
@@ -281,25 +334,29 @@ impl Session {
     }
 
     pub(crate) fn is_of(&self, handle: &Handle) -> bool {
-        self.group == handle.group && self.mail.is_same(&handle.mail)
+        self.handle.group == handle.group && self.handle.mail.is_same(&handle.mail)
     }
 
     pub(crate) fn send(&self, command: Command) -> bool {
-        self.mail.send(Mail::Command(self.group, command))
+        self.handle.send(command)
     }
 
-    /// Ends the session: it is invalid from now on, and its share of the guard is dropped.
-    fn end(&self, cause: LossCause) {
+    fn invalidate(&self, cause: LossCause) {
         let _ = self.stop_cause.set(cause);
         let _ = self.loss.set(self.lease.loss().unwrap_or(cause));
         self.over.store(true, Ordering::Release);
         self.stop_token.cancel();
         self.loss_token.cancel();
+    }
+
+    /// Ends the session: it is invalid from now on, and its share of the guard is dropped.
+    fn end(&self, cause: LossCause) {
+        self.invalidate(cause);
         if self.running_work.end(&self.liveness) {
             self.send(Command::Recheck);
         }
         let guard = self.guard.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if guard.is_some() {
+        if guard.is_some() && self.parent.is_none() {
             self.send(Command::RunEnded(self.ended_run()));
         }
         drop(guard);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::guard::Delivery;
-use super::lease_cell::LeaseCell;
+use super::lease_cell::{LeaseCell, OnHandover};
 use crate::driver::caller::Caller;
 use crate::driver::command::{StartWhen, TransferDone};
 use crate::driver::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
@@ -19,6 +19,7 @@ pub(crate) enum Waiter {
         caller: Caller<Delivery>,
     },
     Verify {
+        on_handover: OnHandover,
         since: Time,
         lease: Arc<LeaseCell>,
         caller: Caller<Result<(), LossCause>>,

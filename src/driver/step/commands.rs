@@ -8,7 +8,9 @@ use super::{GroupMut, HasLeft};
 use crate::driver::caller::Caller;
 use crate::driver::command::Command;
 use crate::driver::error::{LossCause, ProclaimError, ResignError};
+use crate::driver::lease::lease_cell::OnHandover;
 use crate::driver::lease::waiter::Waiter;
+use crate::job_table::is_table;
 use crate::node::Input;
 use crate::observer::{CollectiveState, UserCommand, UserCommandKind};
 use crate::types::{Term, TraceContext};
@@ -22,8 +24,12 @@ impl GroupMut<'_> {
         }
         match command {
             Command::Lead { when, caller } => self.lead(Waiter::Lead { when, caller }),
-            Command::Verify { term, caller } => self.verify(term, caller),
+            Command::Verify { term, on_handover, caller } => self.verify(term, on_handover, caller),
             Command::Proclaim { value, caller } => self.proclaim(value, caller),
+            #[cfg(feature = "jobs")]
+            Command::CommitJobs { term, replaced, value, caller } => {
+                self.replace_value(Some(term), value, caller, |newest| *newest == replaced)
+            }
             Command::Resign { term, caller } => self.resign(term, caller),
             Command::Transfer(transfer) => self.transfer(transfer),
             Command::ChangeMembers(change) => self.change_members(change),
@@ -110,6 +116,7 @@ impl GroupMut<'_> {
     fn verify(
         &mut self,
         term: Term,
+        on_handover: OnHandover,
         mut caller: Caller<Result<(), LossCause>>,
     ) -> Result<(), HasLeft> {
         let Some(lease) = self.group.lease_in(Some(term)) else {
@@ -117,17 +124,30 @@ impl GroupMut<'_> {
             return Ok(());
         };
         let since = self.io.clock.now();
-        self.group.wait(Waiter::Verify { since, lease, caller });
+        self.group.wait(Waiter::Verify { on_handover, since, lease, caller });
         self.receive(Input::Heartbeat)
     }
 
     fn proclaim(
         &mut self,
         value: Bytes,
+        caller: Caller<Result<(), ProclaimError>>,
+    ) -> Result<(), HasLeft> {
+        // An empty value is the way to discard a job table.
+        let clears = value.is_empty();
+        self.replace_value(None, value, caller, |newest| clears || !is_table(newest))
+    }
+
+    /// Proclaims `value` if this node leads, in `term` if that is set, and `may_replace` the newest.
+    fn replace_value(
+        &mut self,
+        term: Option<Term>,
+        value: Bytes,
         mut caller: Caller<Result<(), ProclaimError>>,
+        may_replace: impl FnOnce(&Bytes) -> bool,
     ) -> Result<(), HasLeft> {
         self.revoke_lapsed()?;
-        let lease = match self.group.lease_in(None) {
+        let lease = match self.group.lease_in(term) {
             // After `TimeoutNow` the successor may be elected without the value.
             Some(lease) if !self.group.node.is_handing_over() => lease,
             _ => {
@@ -137,6 +157,10 @@ impl GroupMut<'_> {
         };
         if let Some(cause) = lease.loss() {
             caller.answer(Err(ProclaimError::Lost(cause)));
+            return Ok(());
+        }
+        if !self.group.node.newest_proposal().is_none_or(may_replace) {
+            caller.answer(Err(ProclaimError::InUse));
             return Ok(());
         }
 

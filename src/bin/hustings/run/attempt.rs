@@ -20,6 +20,9 @@ use super::signals::{STOP_SIGNALS, Signals};
 
 /// The guard's time to report after the drain limit (the command's time to stop) has passed.
 pub(super) const REPORT_LIMIT: Duration = Duration::from_secs(1);
+/// A scheduled run may use the whole drain limit. It then gets the stop signal, and this time to
+/// clean up, by which the member's own limit is longer.
+pub(super) const RUN_CLEANUP: Duration = Duration::from_secs(1);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(40);
 
 /// Runs the command through the guard, and holds the state that persists between runs.
@@ -36,8 +39,18 @@ pub(super) struct Runner {
     pub(super) is_shutting_down: bool,
 }
 
+/// The reason for which the command runs.
+#[derive(Clone, Copy)]
+pub(super) enum Purpose<'a> {
+    /// It is the member's work, and is asked to stop as soon as the leader hands over.
+    Work,
+    /// It is a scheduled run with this leadership of its own. A handover waits for it.
+    Run(&'a Leadership),
+}
+
 struct Attempt<'a> {
     lead: &'a Leadership,
+    purpose: Purpose<'a>,
     /// The command's process group, once the guard has reported its start.
     group: Option<Pid>,
     lease_end: Time,
@@ -54,17 +67,26 @@ impl Runner {
         &mut self,
         elector: &Elector,
         lead: &Leadership,
+        purpose: Purpose<'_>,
         launch: Launch,
     ) -> Ending {
-        let Some(lease_end) = lead.lease_end().filter(|_| lead.is_valid()) else {
+        let is_valid = purpose.leadership(lead).is_valid();
+        let (Some(lease_end), true) = (lead.lease_end(), is_valid) else {
             return Ending::Stopped;
         };
         let Some(mut guard) = self.guard.take() else {
             return Ending::Error("there is no guard process".to_owned());
         };
         let sent = Deadline::of_lease(lease_end);
-        let mut attempt =
-            Attempt { lead, group: None, lease_end, sent, confirmed: sent, drain_deadline: None };
+        let mut attempt = Attempt {
+            lead,
+            purpose,
+            group: None,
+            lease_end,
+            sent,
+            confirmed: sent,
+            drain_deadline: None,
+        };
         let (ending, survivors) =
             match self.watch(elector, &mut guard.channel, &mut attempt, launch).await {
                 Ok(ended) => {
@@ -130,7 +152,8 @@ impl Runner {
         attempt: &mut Attempt<'_>,
         launch: Launch,
     ) -> io::Result<(Ending, bool)> {
-        let lead = attempt.lead;
+        let Attempt { lead, purpose, .. } = *attempt;
+        let mut must_stop = std::pin::pin!(purpose.must_stop(lead, self.stop.drain_limit));
         let mut progress_due = Timestamp::now().after(PROGRESS_INTERVAL);
         if let Some(Err(error)) = self.alive_file.as_mut().map(AliveFile::renew) {
             warn!(
@@ -148,19 +171,20 @@ impl Runner {
             if is_overdue && attempt.backstop().has_passed() {
                 return Err(io::ErrorKind::TimedOut.into());
             }
-            if let Some(end) = lead.lease_end().filter(|end| *end != attempt.lease_end) {
-                (attempt.lease_end, attempt.sent) = (end, Deadline::of_lease(end));
-                guard.send(&GuardCommand::Renew(attempt.sent))?;
-            }
+            attempt.renew(guard)?;
             if progress_due.has_passed() {
                 progress_due = Timestamp::now().after(PROGRESS_INTERVAL);
-                self.read_progress(lead);
+                self.read_progress(purpose.leadership(lead));
             }
             // Poll faster near the deadline, so that a renewal reaches the guard in time.
             let tick = (attempt.backstop().remaining() / 32).clamp(Duration::from_millis(1), TICK);
             tokio::select! {
                 biased;
                 signal = self.signals.next() => match self.is_stop_signal(signal) {
+                    true if matches!(purpose, Purpose::Run(_)) && !self.is_shutting_down => {
+                        info!("the member stops when this run has ended; a second signal interrupts the run");
+                        self.begin_shutdown(elector).await;
+                    }
                     true => {
                         self.begin_shutdown(elector).await;
                         let signal = if self.has_stop_signal { self.stop.signal } else { signal.as_raw() };
@@ -168,7 +192,7 @@ impl Runner {
                     }
                     false => guard.send(&GuardCommand::Forward(signal.as_raw()))?,
                 },
-                _ = lead.lost(), if attempt.drain_deadline.is_none() => {
+                () = &mut must_stop, if attempt.drain_deadline.is_none() => {
                     guard.send(&attempt.stop(self.stop.signal, self.stop))?;
                 }
                 () = guard.readable() => {}
@@ -181,6 +205,32 @@ impl Runner {
     fn read_progress(&mut self, lead: &Leadership) {
         if self.alive_file.as_mut().is_some_and(AliveFile::was_touched) {
             lead.alive();
+        }
+    }
+}
+
+impl<'a> Purpose<'a> {
+    /// The leadership under which the command runs, given that of the member.
+    fn leadership(self, member: &'a Leadership) -> &'a Leadership {
+        match self {
+            Purpose::Work => member,
+            Purpose::Run(own) => own,
+        }
+    }
+
+    /// Completes when the command is to get the stop signal.
+    async fn must_stop(self, member: &'a Leadership, drain_limit: Duration) {
+        let drained = async {
+            member.lost().await;
+            sleep(drain_limit).await;
+        };
+        tokio::select! {
+            biased;
+            _ = self.leadership(member).lost() => {}
+            () = drained => warn!(
+                "the run did not end within the drain_limit of {drain_limit:?}, and is stopped. Set drain_limit \
+                 above the longest run"
+            ),
         }
     }
 }
@@ -200,6 +250,24 @@ impl Attempt<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Sends the guard a new deadline, if the lease has changed.
+    fn renew(&mut self, guard: &mut Channel) -> io::Result<()> {
+        match (self.lead.lease_end(), self.purpose) {
+            (Some(end), _) if end != self.lease_end => {
+                self.lease_end = end;
+                self.sent = Deadline::of_lease(end);
+            }
+            // The guard counts the drain limit from the stop signal, which a run gets only at its end.
+            (None, Purpose::Run(_))
+                if self.drain_deadline.is_some() && !self.sent.kill.has_passed() =>
+            {
+                self.sent.kill = Timestamp::now();
+            }
+            _ => return Ok(()),
+        }
+        guard.send(&GuardCommand::Renew(self.sent))
     }
 
     fn stop(&mut self, signal: i32, policy: StopPolicy) -> GuardCommand {

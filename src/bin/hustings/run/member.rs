@@ -6,14 +6,16 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use hustings::Settings;
-use hustings::elector::{Cause, Elector, StartWhen, Unready};
+use hustings::elector::{Cause, DRAIN_LIMIT, Elector, StartWhen, Unready};
 use hustings::event::StopCause;
+use hustings::jobs::internal::Plan;
 use hustings::telemetry::{self, Exporter, Init};
 use tracing::warn;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::{FilterExt, filter_fn};
 use tracing_subscriber::prelude::*;
 
+use super::attempt::RUN_CLEANUP;
 use super::socket::{self, Server};
 use super::supervisor::Supervisor;
 use super::{Arguments, Restart, command, fail, stderr};
@@ -35,6 +37,11 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     let has_clients = arguments.standby || socket.is_some();
     if has_clients && settings.work_timeout.is_none_or(|limit| limit.is_zero()) {
         elector_settings.work_timeout = Some(socket::RENEWAL_TIMEOUT_DEFAULT);
+    }
+    let plan = plan(arguments, has_clients)?;
+    if plan.is_some() {
+        elector_settings.drain_limit =
+            Some(settings.drain_limit.unwrap_or(DRAIN_LIMIT).saturating_add(RUN_CLEANUP));
     }
     let builder =
         elector_settings.builder().map_err(|error| error.to_string())?.on_current_runtime();
@@ -65,7 +72,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     };
     match &mut server {
         Some(server) => serve(server, &mut supervisor, &elector, &settings, until_removed).await,
-        None => supervisor.run(&elector, until_removed).await,
+        None => supervisor.run(&elector, plan.as_ref(), until_removed).await,
     }
     elector.shutdown().await;
     let code = match elector.view().cause {
@@ -118,6 +125,27 @@ fn socket_path(arguments: &Arguments) -> Option<PathBuf> {
         .socket
         .clone()
         .or(std::env::var_os(socket::ENV_VAR).filter(is_sidecar).map(Into::into))
+}
+
+/// Returns the job that `--schedule` declares.
+fn plan(arguments: &Arguments, has_clients: bool) -> Result<Option<Plan>, String> {
+    let Some(schedule) = &arguments.schedule else { return Ok(None) };
+    if has_clients {
+        return Err(
+            "--schedule runs a command, so it cannot be combined with --standby or a socket. \
+                    A program that uses the socket declares its jobs itself, with hustings.Job"
+                .to_owned(),
+        );
+    }
+    if arguments.restart == Restart::Always {
+        return Err("--schedule decides when the command runs again. Remove --restart".to_owned());
+    }
+
+    // The name is fixed, because a deploy may change the command's path and arguments.
+    let mut plan = Plan::default();
+    plan.add("command", Some(schedule), None, arguments.attempts)
+        .map_err(|error| error.to_string())?;
+    Ok(Some(plan))
 }
 
 fn check_clients(
@@ -174,10 +202,10 @@ fn check(settings: &Settings, arguments: &Arguments, has_clients: bool) -> Resul
     Ok(())
 }
 
-/// Logs what `RUST_LOG` selects, or else warnings and the command's starts and ends. Admin commands
+/// Logs what `RUST_LOG` selects, or else warnings and the starts and ends of work. Admin commands
 /// are always logged.
 fn log_to_stderr() -> Result<(), String> {
-    const DEFAULT: &str = "warn,hustings::run=info";
+    const DEFAULT: &str = "warn,hustings::run=info,hustings::jobs=info";
     let chosen = std::env::var("RUST_LOG").ok().filter(|text| !text.trim().is_empty());
     let parsed = EnvFilter::try_new(chosen.as_deref().unwrap_or(DEFAULT));
     // An invalid `RUST_LOG` causes only a warning, since it may be meant for the command.

@@ -4,14 +4,17 @@
 mod connection;
 mod endpoint;
 mod holder;
+mod jobs;
 mod protocol;
 
+use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, Weak};
 use std::time::Duration;
 
 use hustings::Settings;
 use hustings::elector::{DRAIN_LIMIT, Elector, LossCause, WorkEnd, WorkFailure};
+use hustings::jobs::internal::Plan;
 use hustings::message::Willingness;
 use hustings::settings::TOLERATE_PAUSES;
 use hustings::types::NodeId;
@@ -59,14 +62,17 @@ struct Policy {
     group: String,
     drain_limit: Duration,
     single_lease: Duration,
-    /// The user has set a `work_timeout`, which only a renewal with `progress` resets.
-    needs_progress: bool,
+    /// The user's `work_timeout`, which only a renewal with `progress` resets.
+    work_timeout: Option<Duration>,
+    /// The names of the jobs of each client that waits or leads.
+    declared: std::sync::Mutex<Vec<Weak<BTreeSet<String>>>>,
 }
 
 #[derive(Debug)]
 struct Client {
     connection: Connection,
     process: Process,
+    plan: Plan,
 }
 
 impl Server {
@@ -96,7 +102,8 @@ impl Server {
             group: status.group.to_string(),
             drain_limit: settings.drain_limit.unwrap_or(DRAIN_LIMIT),
             single_lease: settings.tolerate_pauses.unwrap_or(TOLERATE_PAUSES) + SINGLE_SLACK,
-            needs_progress: settings.work_timeout.is_some_and(|limit| !limit.is_zero()),
+            work_timeout: settings.work_timeout.filter(|limit| !limit.is_zero()),
+            declared: std::sync::Mutex::default(),
         });
         let mut restore = interval(RESTORE_EVERY);
         loop {
@@ -123,8 +130,12 @@ impl Server {
                 format!("a member serves {CLIENTS_MAX} connections: open one in each process");
             Response::refused("too_many_clients", message)
         } else {
-            let client =
-                Client { process: Process::of(&stream), connection: Connection::new(stream) };
+            let mut plan = Plan::default();
+            if policy.work_timeout.is_none() {
+                plan.ignore_work_timeout();
+            }
+            let process = Process::of(&stream);
+            let client = Client { process, connection: Connection::new(stream), plan };
             self.clients.spawn(client.serve(elector.clone(), policy.clone(), self.slot.clone()));
             return;
         };
@@ -138,19 +149,49 @@ impl Server {
     }
 }
 
+impl Policy {
+    /// Warns if another client has other jobs. This one's count until the result is dropped.
+    fn compare_jobs(&self, plan: &Plan) -> Arc<BTreeSet<String>> {
+        let own = Arc::new(plan.names().map(str::to_owned).collect::<BTreeSet<_>>());
+        let mut declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
+        declared.retain(|names| names.strong_count() > 0);
+
+        if let Some(other) = declared.iter().filter_map(Weak::upgrade).find(|other| *other != own) {
+            warn!(
+                "two clients differ in the jobs {:?}, and only one client leads at a time. Declare all jobs in one \
+                 list, in every process",
+                own.symmetric_difference(&other).collect::<Vec<_>>()
+            );
+        }
+
+        declared.push(Arc::downgrade(&own));
+        own
+    }
+}
+
 impl Client {
     async fn serve(mut self, elector: Elector, policy: Arc<Policy>, slot: Arc<Mutex<LeaderSlot>>) {
         let mut next = self.connection.next().await;
         while let Some(request) = next {
             match request {
+                Ok(Request::Job { name, schedule, timeout_ms, attempts }) => {
+                    let timeout = timeout_ms.map(Duration::from_millis);
+                    let response =
+                        match self.plan.add(&name, schedule.as_deref(), timeout, attempts) {
+                            Ok(()) => Response::Idle,
+                            Err(error) => Response::refused("invalid_job", error.to_string()),
+                        };
+                    self.connection.send(&response);
+                }
                 Ok(Request::Lead {}) => {
+                    let _declared = policy.compare_jobs(&self.plan);
                     if let Some(interruption) = self.lead(&elector, &policy, &slot).await {
                         self.connection.send(&Response::Idle);
                         next = interruption;
                         continue;
                     }
                 }
-                Ok(Request::Renew { .. } | Request::Release { .. }) => {
+                Ok(Request::Renew(_) | Request::Release { .. }) => {
                     self.connection.send(&Response::Idle);
                 }
                 Err(refusal) => self.connection.send(&Response::Refused(refusal)),

@@ -2,6 +2,8 @@
 //! decides what follows: a handover, a backoff or another start. The command's parent is the
 //! *guard*, a child process that kills it before the lease ends, even if this process hangs.
 
+mod scheduled;
+
 use std::ffi::OsString;
 use std::future::pending;
 use std::io;
@@ -11,13 +13,14 @@ use std::time::Duration;
 
 use hustings::Settings;
 use hustings::elector::{DRAIN_LIMIT, Elector, Leadership, WorkEnd, WorkFailure};
+use hustings::jobs::internal::Plan;
 use hustings::types::TraceContext;
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
 use super::alive_file::AliveFile;
-use super::attempt::Runner;
+use super::attempt::{Purpose, Runner};
 use super::channel::{Ending, GuardReport, Launch, StopPolicy};
 use super::guard_handle::GuardHandle;
 use super::reaper::Reaper;
@@ -108,7 +111,12 @@ impl Supervisor {
 
     /// Campaigns and runs the command until a stop signal arrives, the elector stops, or `until`
     /// completes while no command runs. The command has ended on return.
-    pub(super) async fn run(&mut self, elector: &Elector, until: impl Future<Output = ()>) {
+    pub(super) async fn run(
+        &mut self,
+        elector: &Elector,
+        plan: Option<&Plan>,
+        until: impl Future<Output = ()>,
+    ) {
         let cluster = elector.status().await.cluster.to_string();
         let mut until = pin!(until);
         loop {
@@ -120,7 +128,14 @@ impl Supervisor {
                 }
             };
             let Some(Some(lead)) = self.idle(lead).await else { return };
-            let ending = self.runner.run(elector, &lead, self.launch(&cluster, &lead)).await;
+            if let Some(plan) = plan {
+                let end = self.run_schedule(elector, &cluster, &lead, plan).await;
+                lead.end(end);
+                continue;
+            }
+
+            let launch = self.launch(&cluster, &lead, lead.election_context());
+            let ending = self.runner.run(elector, &lead, Purpose::Work, launch).await;
             if let Ending::Signaled(signal) = ending {
                 self.notice_shared_signal(elector, signal).await;
             }
@@ -265,11 +280,10 @@ impl Supervisor {
         Ok(())
     }
 
-    fn launch(&self, cluster: &str, lead: &Leadership) -> Launch {
+    fn launch(&self, cluster: &str, lead: &Leadership, parent: TraceContext) -> Launch {
         // An election that is not traced gives the command a new trace, never an inherited one.
         let fresh = || TraceContext { trace_id: rand::random(), span_id: rand::random(), flags: 1 };
-        let traceparent =
-            lead.election_context().to_traceparent().or_else(|| fresh().to_traceparent());
+        let traceparent = parent.to_traceparent().or_else(|| fresh().to_traceparent());
         let fence = lead.fence();
         let variables = [
             ("HUSTINGS_FENCE", fence.get().to_string()),

@@ -1,16 +1,20 @@
 //! Serves the *holder*, the socket client of `hustings run` that has leadership: renews its lease,
 //! and determines when its *work* (what it does as leader) has ended.
 
+use std::future::pending;
 use std::time::Duration;
 
 use hustings::elector::{Leadership, LossCause, WorkEnd, WorkFailure};
+use hustings::jobs::internal::schedule;
 use hustings::types::Time;
+use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::sleep;
 
 use super::Policy;
 use super::connection::{Connection, Process};
 use super::endpoint::LockFile;
-use super::protocol::{Grant, Request, Response};
+use super::jobs::RemoteJobs;
+use super::protocol::{Grant, Renewal, Request, Response, millis};
 use crate::run::deadline::{Deadline, TICK, Timestamp};
 
 /// A renewal gets its response once the lease has grown by an eighth, or by this if that is less.
@@ -32,6 +36,8 @@ pub(super) struct Holder<'a> {
     has_renewed: bool,
     /// The reason to stop the work, and whether the client has been notified.
     stop: Option<(LossCause, bool)>,
+    /// `None` if the client has declared no job.
+    jobs: Option<RemoteJobs<'a>>,
 }
 
 /// Returns once the client's work or lease has ended. `requested_at`: when its `lead` arrived.
@@ -49,6 +55,7 @@ pub(super) async fn hold(
         node: lead.node().to_string(),
         traceparent: lead.election_context().to_traceparent(),
         drain_limit_ms: millis(policy.drain_limit),
+        work_timeout_ms: policy.work_timeout.map(millis),
     };
     let mut holder = Holder {
         lead,
@@ -60,15 +67,28 @@ pub(super) async fn hold(
         granted: None,
         has_renewed: false,
         stop: None,
+        jobs: None,
     };
-    let end = holder.run(&client.process).await;
-    if holder.requested_at.is_some() {
-        holder.connection.send(&Response::Idle);
+    if client.plan.names().next().is_none() {
+        return holder.serve(&client.process).await;
     }
-    end
+
+    let (sender, attempts) = unbounded_channel();
+    holder.jobs = Some(RemoteJobs::new(&client.plan, attempts));
+    let (end, result) =
+        tokio::join!(holder.serve(&client.process), schedule(lead, &client.plan, sender));
+    result.map_or_else(WorkEnd::Failed, |()| end)
 }
 
 impl Holder<'_> {
+    async fn serve(mut self, process: &Process) -> WorkEnd {
+        let end = self.run(process).await;
+        if self.requested_at.is_some() {
+            self.connection.send(&Response::Idle);
+        }
+        end
+    }
+
     async fn run(&mut self, process: &Process) -> WorkEnd {
         loop {
             if let Err(error) = self.respond(false) {
@@ -90,20 +110,21 @@ impl Holder<'_> {
                 cause = self.lead.lost(), if self.stop.is_none() => self.stop = Some((cause, false)),
                 request = self.connection.next(), if self.connection.is_open() => match request {
                     Some(Ok(Request::Release { error, finished })) => return self.release(error, finished),
-                    Some(Ok(Request::Renew { progress })) => self.renew(progress),
-                    Some(Ok(Request::Lead {})) => {
+                    Some(Ok(Request::Renew(renewal))) => self.renew(renewal),
+                    Some(Ok(Request::Lead {} | Request::Job { .. })) => {
                         self.refuse(&Response::refused("already_leading", "send release before the next lead"));
                     }
                     Some(Err(refusal)) => self.refuse(&Response::Refused(refusal)),
                     None => {}
                 },
                 () = process.ended() => return self.end_of_process(),
+                () = receive_attempts(self.jobs.as_mut()) => {}
                 () = sleep(tick) => {}
             }
         }
     }
 
-    /// Answers a pending request if the lease has grown or ended, a stop is due, or `is_forced`.
+    /// Answers a pending request if the lease has grown or ended, there is news, or `is_forced`.
     fn respond(&mut self, is_forced: bool) -> std::io::Result<()> {
         let Some(requested_at) = self.requested_at else { return Ok(()) };
         let end = self.lead.lease_end().map(|end| match end {
@@ -118,7 +139,8 @@ impl Holder<'_> {
         let step = (deadline.terminate.remaining() / 8).clamp(Duration::from_millis(1), STEP_MAX);
         let has_grown =
             self.granted.is_none_or(|old| old.terminate.after(step) <= deadline.terminate);
-        if !(is_forced || has_grown || matches!(self.stop, Some((_, false)))) {
+        let has_orders = self.jobs.as_ref().is_some_and(RemoteJobs::has_orders);
+        if !(is_forced || has_grown || has_orders || matches!(self.stop, Some((_, false)))) {
             return Ok(());
         }
         self.lock.record(deadline.kill.remaining())?;
@@ -131,6 +153,7 @@ impl Holder<'_> {
             )),
             stop: self.stop.is_some(),
             grant: self.grant.take(),
+            orders: self.jobs.as_mut().map(RemoteJobs::take_orders).unwrap_or_default(),
         });
         Ok(())
     }
@@ -143,11 +166,23 @@ impl Holder<'_> {
         self.requested_at = None;
     }
 
-    fn renew(&mut self, progress: bool) {
+    fn renew(&mut self, renewal: Renewal) {
         self.respond_to_previous();
         (self.requested_at, self.has_renewed) = (Some(Timestamp::now()), true);
-        if progress || !self.policy.needs_progress {
+
+        // Each attempt of a job is timed separately.
+        if renewal.progress || self.policy.work_timeout.is_none() || self.jobs.is_some() {
             self.lead.alive();
+        }
+        self.record(renewal);
+    }
+
+    fn record(&mut self, renewal: Renewal) {
+        if renewal.stop && self.lead.is_valid() {
+            self.lead.resign();
+        }
+        if let Some(jobs) = &mut self.jobs {
+            jobs.record(renewal.ended, &renewal.alive);
         }
     }
 
@@ -163,6 +198,8 @@ impl Holder<'_> {
         self.connection.send(&Response::Idle);
         match error {
             _ if !self.lead.is_valid() => WorkEnd::Stopped,
+            // All jobs have failed, which the scheduler reports.
+            _ if self.jobs.as_ref().is_some_and(RemoteJobs::is_done) => WorkEnd::Stopped,
             Some(error) => failed(&error),
             None if finished => WorkEnd::Finished,
             None => {
@@ -172,16 +209,17 @@ impl Holder<'_> {
         }
     }
 
-    /// The process may have sent a release just before it ended.
+    /// The process may have sent outcomes or a release just before it ended.
     fn end_of_process(&mut self) -> WorkEnd {
-        let release = self.connection.last_requests().find_map(|request| match request {
-            Request::Release { error, finished } => Some((error, finished)),
-            _ => None,
-        });
-        match release {
-            Some((error, finished)) => self.release(error, finished),
-            None => self.end_unreleased("the holder's process ended without a release"),
+        let requests: Vec<Request> = self.connection.last_requests().collect();
+        for request in requests {
+            match request {
+                Request::Release { error, finished } => return self.release(error, finished),
+                Request::Renew(renewal) => self.record(renewal),
+                Request::Lead {} | Request::Job { .. } => {}
+            }
         }
+        self.end_unreleased("the holder's process ended without a release")
     }
 
     fn end_unreleased(&self, reason: &str) -> WorkEnd {
@@ -213,10 +251,13 @@ impl Holder<'_> {
     }
 }
 
-fn failed(reason: &str) -> WorkEnd {
-    WorkEnd::Failed(WorkFailure::Error(reason.into()))
+async fn receive_attempts(jobs: Option<&mut RemoteJobs<'_>>) {
+    match jobs {
+        Some(jobs) => jobs.receive().await,
+        None => pending().await,
+    }
 }
 
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+fn failed(reason: &str) -> WorkEnd {
+    WorkEnd::Failed(WorkFailure::Error(reason.into()))
 }

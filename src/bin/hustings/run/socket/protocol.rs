@@ -1,5 +1,7 @@
 //! The JSON lines by which a local program gets, renews and releases leadership (`docs/socket.md`).
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 const VERSION: u64 = 1;
@@ -9,12 +11,15 @@ pub(super) const LINE_MAX: usize = 4096;
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Request {
-    Lead {},
-    Renew {
-        /// The work has made progress since the previous request.
-        #[serde(default)]
-        progress: bool,
+    /// Declares a job for this connection's leaderships.
+    Job {
+        name: String,
+        schedule: Option<String>,
+        timeout_ms: Option<u64>,
+        attempts: Option<u32>,
     },
+    Lead {},
+    Renew(Renewal),
     Release {
         /// The work has failed, for this reason.
         #[serde(default)]
@@ -23,6 +28,27 @@ pub(super) enum Request {
         #[serde(default)]
         finished: bool,
     },
+}
+
+#[derive(Debug, Default, PartialEq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Renewal {
+    /// The work has made progress since the previous request.
+    pub(super) progress: bool,
+    pub(super) ended: Vec<EndedAttempt>,
+    /// The ids of the attempts that have made progress.
+    pub(super) alive: Vec<u64>,
+    /// The client wants to leave once its work has ended.
+    pub(super) stop: bool,
+}
+
+#[derive(Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct EndedAttempt {
+    pub(super) id: u64,
+    pub(super) error: Option<String>,
+    #[serde(default)]
+    pub(super) interrupted: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -38,6 +64,8 @@ pub(super) enum Response {
         /// Only in the response to `lead`.
         #[serde(flatten)]
         grant: Option<Grant>,
+        #[serde(flatten)]
+        orders: JobOrders,
     },
     Refused(Refusal),
 }
@@ -50,6 +78,30 @@ pub(super) struct Grant {
     pub(super) node: String,
     pub(super) traceparent: Option<String>,
     pub(super) drain_limit_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) work_timeout_ms: Option<u64>,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct JobOrders {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) start: Vec<StartOrder>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) cancel: Vec<u64>,
+    /// All attempts have ended, and the client is to release.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) done: bool,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct StartOrder {
+    pub(super) id: u64,
+    pub(super) job: String,
+    pub(super) due_ms: Option<u64>,
+    pub(super) attempt: u32,
+    pub(super) traceparent: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) work_timeout_ms: Option<u64>,
 }
 
 #[derive(Debug, PartialEq, Serialize)]
@@ -94,4 +146,8 @@ impl Response {
         line.push(b'\n');
         line
     }
+}
+
+pub(super) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,0 +1,141 @@
+//! Passes the scheduler's attempts to the socket's holder, and the holder's reports back.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+
+use hustings::elector::WorkFailure;
+use hustings::jobs::internal::{Attempt, Ending, Plan};
+use tokio::sync::mpsc::UnboundedReceiver;
+
+use super::protocol::{EndedAttempt, JobOrders, StartOrder, millis};
+
+/// Keeps two unread responses within the connection's send buffer.
+const STARTS_MAX: usize = 24;
+
+pub(super) struct RemoteJobs<'a> {
+    plan: &'a Plan,
+    /// Closed once the scheduler has finished.
+    incoming: UnboundedReceiver<Attempt>,
+    attempts: BTreeMap<u64, (Attempt, Sent)>,
+    last_id: u64,
+    scheduler: SchedulerState,
+}
+
+/// The last order that the client was given for an attempt.
+#[derive(PartialEq)]
+enum Sent {
+    Nothing,
+    Start,
+    Cancel,
+}
+
+#[derive(PartialEq)]
+enum SchedulerState {
+    Running,
+    Finished,
+    FinishReported,
+}
+
+impl<'a> RemoteJobs<'a> {
+    pub(super) fn new(plan: &'a Plan, incoming: UnboundedReceiver<Attempt>) -> RemoteJobs<'a> {
+        let scheduler = SchedulerState::Running;
+        RemoteJobs { plan, incoming, attempts: BTreeMap::new(), last_id: 0, scheduler }
+    }
+
+    /// Waits for new attempts, or for the scheduler's end. Cancel safe.
+    pub(super) async fn receive(&mut self) {
+        if self.is_done() {
+            return pending().await;
+        }
+
+        let mut attempts = Vec::new();
+        if self.incoming.recv_many(&mut attempts, usize::MAX).await == 0 {
+            self.scheduler = SchedulerState::Finished;
+        }
+        for attempt in attempts {
+            self.last_id += 1;
+            self.attempts.insert(self.last_id, (attempt, Sent::Nothing));
+        }
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.scheduler != SchedulerState::Running
+    }
+
+    pub(super) fn has_orders(&self) -> bool {
+        let is_due = |(attempt, sent): &(Attempt, Sent)| match sent {
+            Sent::Nothing => true,
+            Sent::Start => !attempt.lead.holds_lease(),
+            Sent::Cancel => false,
+        };
+        self.scheduler == SchedulerState::Finished || self.attempts.values().any(is_due)
+    }
+
+    pub(super) fn take_orders(&mut self) -> JobOrders {
+        let mut orders = JobOrders { done: self.is_done(), ..JobOrders::default() };
+        if orders.done {
+            self.scheduler = SchedulerState::FinishReported;
+        }
+
+        for (id, (attempt, mut sent)) in std::mem::take(&mut self.attempts) {
+            match sent {
+                // The client was blocked for the whole timeout.
+                Sent::Nothing if !attempt.lead.holds_lease() => {
+                    attempt.end(Ending::NotStarted);
+                    continue;
+                }
+                Sent::Nothing if orders.start.len() < STARTS_MAX => {
+                    orders.start.push(self.start_order(id, &attempt));
+                    sent = Sent::Start;
+                }
+                Sent::Start if !attempt.lead.holds_lease() => {
+                    orders.cancel.push(id);
+                    sent = Sent::Cancel;
+                }
+                _ => {}
+            }
+            self.attempts.insert(id, (attempt, sent));
+        }
+        orders
+    }
+
+    fn start_order(&self, id: u64, attempt: &Attempt) -> StartOrder {
+        StartOrder {
+            id,
+            job: self.plan.names().nth(attempt.job).unwrap_or_default().to_owned(),
+            due_ms: attempt.due_ms(),
+            attempt: attempt.number,
+            traceparent: attempt.context.to_traceparent(),
+            work_timeout_ms: attempt.work_timeout.map(millis),
+        }
+    }
+
+    pub(super) fn record(&mut self, ended: Vec<EndedAttempt>, alive: &[u64]) {
+        for (attempt, _) in alive.iter().filter_map(|id| self.attempts.get(id)) {
+            attempt.lead.alive();
+        }
+
+        for EndedAttempt { id, error, interrupted } in ended {
+            let Some((attempt, _)) = self.attempts.remove(&id) else { continue };
+            attempt.end(match error {
+                Some(text) => Ending::Failed(WorkFailure::Error(text.into())),
+                None if interrupted => Ending::Interrupted,
+                None => Ending::Returned,
+            });
+        }
+    }
+}
+
+/// The attempts that the client was given are interrupted. The others do not count.
+impl Drop for RemoteJobs<'_> {
+    fn drop(&mut self) {
+        while let Ok(attempt) = self.incoming.try_recv() {
+            attempt.end(Ending::NotStarted);
+        }
+        for (attempt, sent) in std::mem::take(&mut self.attempts).into_values() {
+            if sent == Sent::Nothing {
+                attempt.end(Ending::NotStarted);
+            }
+        }
+    }
+}

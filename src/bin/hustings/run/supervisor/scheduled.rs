@@ -1,0 +1,101 @@
+//! `hustings run --schedule`: runs the command once for each attempt that the scheduler hands out.
+
+use std::time::Duration;
+
+use hustings::elector::{Elector, Leadership, WorkEnd, WorkFailure};
+use hustings::jobs::internal::{self as jobs, Attempt, Plan};
+use tokio::sync::mpsc::unbounded_channel;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::Supervisor;
+use crate::run::attempt::Purpose;
+use crate::run::channel::Ending;
+
+/// Several reports fit into the shortest useful `work_timeout`.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+
+impl Supervisor {
+    /// Runs the schedule under one leadership. The command has ended on return.
+    pub(super) async fn run_schedule(
+        &mut self,
+        elector: &Elector,
+        cluster: &str,
+        lead: &Leadership,
+        plan: &Plan,
+    ) -> WorkEnd {
+        info!(fence = lead.fence().get(), "this member leads, and runs the command when it is due");
+        let (sender, mut attempts) = unbounded_channel();
+
+        let run_attempts = async {
+            let mut end = WorkEnd::Stopped;
+            while let Some(Some(attempt)) = self.idle(attempts.recv()).await {
+                end = self.run_attempt(elector, cluster, lead, attempt).await;
+            }
+
+            if self.runner.is_shutting_down {
+                self.runner.begin_shutdown(elector).await;
+            }
+            attempts.close();
+            while let Some(attempt) = attempts.recv().await {
+                attempt.end(jobs::Ending::NotStarted);
+            }
+            end
+        };
+
+        // Waiting for a due time is no stall. Each attempt is timed separately.
+        let report_progress = async {
+            loop {
+                lead.alive();
+                sleep(PROGRESS_INTERVAL).await;
+            }
+        };
+
+        let (result, end) = tokio::select! {
+            ended = async { tokio::join!(jobs::schedule(lead, plan, sender), run_attempts) } => ended,
+            never = report_progress => never,
+        };
+        result.map_or_else(WorkEnd::Failed, |()| end)
+    }
+
+    /// Returns how the work has ended if this attempt is the leadership's last.
+    async fn run_attempt(
+        &mut self,
+        elector: &Elector,
+        cluster: &str,
+        lead: &Leadership,
+        attempt: Attempt,
+    ) -> WorkEnd {
+        let due = attempt.due_text().unwrap_or_default();
+        let mut launch = self.launch(cluster, lead, attempt.context);
+        launch.environment.push(("HUSTINGS_DUE".into(), due.as_str().into()));
+        launch.environment.push(("HUSTINGS_ATTEMPT".into(), attempt.number.to_string().into()));
+
+        let ending = self.runner.run(elector, lead, Purpose::Run(&attempt.lead), launch).await;
+        if let Ending::Signaled(signal) = ending {
+            self.notice_shared_signal(elector, signal).await;
+        }
+
+        let failure = match ending {
+            Ending::Exited(0) => None,
+            Ending::Exited(status) => Some(WorkFailure::Exit(status)),
+            Ending::Signaled(signal) if !self.runner.is_shutting_down => {
+                Some(WorkFailure::Signal(signal))
+            }
+            Ending::Error(text) => Some(WorkFailure::Error(text.into())),
+            Ending::Signaled(_) => {
+                warn!(
+                    due,
+                    "a signal ended the run while this member shut down. To let runs finish, signal only the \
+                     hustings process: under systemd, set KillMode=mixed"
+                );
+                return WorkEnd::Stopped;
+            }
+            Ending::Stopped | Ending::Killed | Ending::Lapsed => {
+                return self.work_end_of(lead, ending).await;
+            }
+        };
+        attempt.end(failure.map_or(jobs::Ending::Returned, jobs::Ending::Failed));
+        WorkEnd::Stopped
+    }
+}

@@ -1,0 +1,160 @@
+//! Named jobs, scheduled or continuous, that run under one leadership and survive its end.
+//!
+//! The [guide](crate::guide::schedules) has an example, the forms of a schedule, and the promise.
+
+mod attempt;
+mod capacity;
+mod due_times;
+mod log;
+mod machine;
+mod plan;
+mod schedule;
+mod scheduler;
+mod span;
+mod store;
+mod tasks;
+
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+pub use plan::JobError;
+
+use crate::elector::{BoxError, Leadership};
+use plan::Plan;
+
+/// The scheduler, for `hustings run`. Not part of the API.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::attempt::{Attempt, Ending};
+    pub use super::plan::Plan;
+    pub use super::scheduler::schedule;
+}
+
+type WorkFuture = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
+type Work = Arc<dyn Fn(Leadership, Run) -> WorkFuture + Send + Sync>;
+
+/// A named job. [`Jobs::new`] validates it.
+#[derive(Clone)]
+#[must_use]
+pub struct Job {
+    name: String,
+    schedule: Option<String>,
+    timeout: Option<Duration>,
+    attempts: Option<u32>,
+    work: Work,
+}
+
+/// The due time and the attempt for which a scheduled job is called.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Run {
+    /// The scheduled time, which all attempts of the run share. Key the run's writes on it.
+    pub due: SystemTime,
+    /// The number of this attempt, from 1.
+    pub attempt: u32,
+}
+
+/// A validated list of jobs. Clones share it.
+#[derive(Clone)]
+pub struct Jobs {
+    plan: Arc<Plan>,
+    work: Arc<[Work]>,
+}
+
+impl Job {
+    /// Returns a job that runs `work` once for each due time of the
+    /// [`schedule`](crate::guide::schedules#schedules), such as `30 2 * * *` or `15m`.
+    ///
+    /// A handover does not ask a run to stop: its [`Leadership`] stays valid until the drain limit.
+    /// An error or a panic is retried, except for the error [`GiveUp`](crate::GiveUp).
+    pub fn scheduled<F, Fut>(name: impl Into<String>, schedule: impl Into<String>, work: F) -> Job
+    where
+        F: Fn(Leadership, Run) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        let work: Work = Arc::new(move |lead, run| Box::pin(work(lead, run)));
+        let schedule = Some(schedule.into());
+        Job { name: name.into(), schedule, timeout: None, attempts: None, work }
+    }
+
+    /// Returns a job that runs `work` for as long as this member leads.
+    ///
+    /// If it ends before it is asked to stop, it has failed, and starts again after a backoff. The
+    /// error [`GiveUp`](crate::GiveUp) instead ends all jobs, and [`Jobs::run`] returns it.
+    pub fn continuous<F, Fut>(name: impl Into<String>, work: F) -> Job
+    where
+        F: Fn(Leadership) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        let work: Work = Arc::new(move |lead, _| Box::pin(work(lead)));
+        Job { name: name.into(), schedule: None, timeout: None, attempts: None, work }
+    }
+
+    /// Sets the longest attempt of a scheduled job, or the longest time between two calls of
+    /// [`Leadership::alive`] in a continuous one. Past it, the job's future is dropped, and the
+    /// attempt has failed. Without this, the member's `work_timeout` applies to the job.
+    pub fn timeout(mut self, limit: Duration) -> Job {
+        self.timeout = Some(limit);
+        self
+    }
+
+    /// Sets how often a scheduled run may start before it gives up. The default is 3, and 1 means
+    /// at most once.
+    pub fn attempts(mut self, attempts: u32) -> Job {
+        self.attempts = Some(attempts);
+        self
+    }
+}
+
+impl Jobs {
+    /// Validates a list of 1 to 128 jobs.
+    ///
+    /// # Errors
+    /// [`JobError`] for the first invalid job, such as one with an impossible schedule.
+    pub fn new(jobs: impl IntoIterator<Item = Job>) -> Result<Jobs, JobError> {
+        let mut plan = Plan::default();
+        let mut work = Vec::new();
+        for job in jobs {
+            plan.add(&job.name, job.schedule.as_deref(), job.timeout, job.attempts)?;
+            work.push(job.work);
+        }
+
+        if work.is_empty() {
+            return Err(JobError("the list of jobs is empty: declare at least one".to_owned()));
+        }
+        Ok(Jobs { plan: Arc::new(plan), work: work.into() })
+    }
+
+    /// Runs the jobs under one leadership. Pass `|lead| jobs.run(lead)` as the work of
+    /// [`Elector::while_leader_until`](crate::Elector::while_leader_until) or of a test cluster.
+    ///
+    /// Each attempt is a task of the current tokio runtime. This returns `Ok` when it was asked to
+    /// stop and all attempts have ended. Dropping the future cancels them.
+    ///
+    /// # Errors
+    /// The last failure once all jobs have failed, which moves leadership. Also an error if another
+    /// list of jobs runs under this leadership.
+    pub fn run(
+        &self,
+        lead: Leadership,
+    ) -> impl Future<Output = Result<(), BoxError>> + Send + use<> {
+        tasks::run(self.clone(), lead)
+    }
+}
+
+impl fmt::Debug for Job {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Job")
+            .field("name", &self.name)
+            .field("schedule", &self.schedule)
+            .finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Jobs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.plan.names()).finish()
+    }
+}

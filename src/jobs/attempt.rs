@@ -1,0 +1,228 @@
+//! One attempt of a job: the handle for whoever runs it, and the scheduler's record of it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use humantime::format_duration;
+use tokio::sync::mpsc::UnboundedSender;
+
+use super::machine::{End, Start};
+use super::plan::Plan;
+use super::span::AttemptSpan;
+use super::store::Claim;
+use crate::driver::{OnHandover, OnStall, OwnedSession, Session};
+use crate::elector::{Leadership, WorkFailure};
+use crate::job_table::{Outcome, WallTime};
+use crate::types::{Time, TraceContext};
+
+/// A cancelled attempt that takes longer to end cannot be stopped.
+const CANCEL_LIMIT: Duration = Duration::from_secs(10);
+
+/// The permission to run one attempt. The leadership lasts until it is ended or dropped.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Attempt {
+    /// The job's position in the plan.
+    pub job: usize,
+    /// The attempt's number, from 1.
+    pub number: u32,
+    /// Its leadership, which loses the lease when the attempt is cancelled.
+    pub lead: Leadership,
+    /// The context of its span.
+    pub context: TraceContext,
+    /// The longest time that it may show no progress.
+    pub work_timeout: Option<Duration>,
+    pub(super) due: Option<WallTime>,
+    pub(super) span: AttemptSpan,
+    ending: Ending,
+    endings: UnboundedSender<(usize, Ending)>,
+    owner: Option<(OwnedSession, Claim)>,
+}
+
+/// How the code of an attempt ended.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub enum Ending {
+    /// It returned without an error.
+    Returned,
+    /// It failed.
+    Failed(WorkFailure),
+    /// It failed, and asks for no retry.
+    GaveUp(WorkFailure),
+    /// It was ended from outside.
+    Interrupted,
+    /// It is certain that it never began.
+    NotStarted,
+}
+
+/// The scheduler's record of an attempt. Dropping it cancels the attempt.
+#[derive(Debug)]
+pub(super) struct Running {
+    pub(super) start: Start,
+    pub(super) span: AttemptSpan,
+    session: Arc<Session>,
+    limit: Option<Limit>,
+    pub(super) stage: Stage,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Limit {
+    Duration(Duration),
+    Silence(Duration),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(super) enum Stage {
+    Running {
+        since: Time,
+    },
+    Cancelled {
+        at: Time,
+    },
+    /// It has not ended although it was cancelled. Its outcome is recorded.
+    Stuck,
+}
+
+impl Attempt {
+    /// The due time in milliseconds since 1970; `None` for a continuous job.
+    #[must_use]
+    pub fn due_ms(&self) -> Option<u64> {
+        self.due.map(|due| due.0)
+    }
+
+    /// The due time in RFC 3339.
+    #[must_use]
+    pub fn due_text(&self) -> Option<String> {
+        self.due.map(|due| due.to_string())
+    }
+
+    /// Reports that the code has ended. Dropping the attempt reports [`Ending::Interrupted`].
+    pub fn end(mut self, ending: Ending) {
+        self.ending = ending;
+    }
+}
+
+impl Drop for Attempt {
+    fn drop(&mut self) {
+        // Its leadership is invalid before a retry can start.
+        self.owner = None;
+        let _ = self.endings.send((self.job, self.ending.clone()));
+    }
+}
+
+impl Running {
+    /// Begins an attempt under `lead`. Returns `None` if that leadership has ended.
+    pub(super) fn begin(
+        lead: &Leadership,
+        plan: &Plan,
+        start: Start,
+        span: &AttemptSpan,
+        claim: Claim,
+        endings: UnboundedSender<(usize, Ending)>,
+    ) -> Option<(Running, Attempt)> {
+        let work_timeout = if plan.ignores_work_timeout { None } else { lead.session.timeout };
+        let limit = match (plan.jobs[start.job].timeout, work_timeout) {
+            (Some(timeout), _) if start.due.is_some() => Some(Limit::Duration(timeout)),
+            (Some(timeout), _) | (None, Some((timeout, OnStall::HandOver))) => {
+                Some(Limit::Silence(timeout))
+            }
+            (None, _) => None,
+        };
+
+        // The watchdog thread moves leadership if the job blocks the scheduler's thread too.
+        let backstop = match limit {
+            Some(Limit::Duration(limit) | Limit::Silence(limit)) => {
+                Some((limit.saturating_add(cancel_limit(&lead.session)), OnStall::HandOver))
+            }
+            None => work_timeout,
+        };
+        let silence_limit = match limit {
+            Some(Limit::Silence(limit)) => Some(limit),
+            Some(Limit::Duration(_)) => None,
+            None => work_timeout.map(|(limit, _)| limit),
+        };
+
+        let on_handover = if start.due.is_some() { OnHandover::Finish } else { OnHandover::Stop };
+        let owner = OwnedSession::of_attempt(&lead.session, on_handover, backstop, silence_limit)?;
+        let session = owner.session().clone();
+        let attempt = Attempt {
+            job: start.job,
+            number: start.attempt,
+            lead: Leadership::non_owning(session.clone(), lead.started_when()),
+            context: span.context(),
+            work_timeout: silence_limit,
+            due: start.due,
+            span: span.clone(),
+            ending: Ending::Interrupted,
+            endings,
+            owner: Some((owner, claim)),
+        };
+        let stage = Stage::Running { since: session.lease.now() };
+        Some((Running { start, span: span.clone(), session, limit, stage }, attempt))
+    }
+
+    /// When the attempt moves on to the next stage, unless it ends or makes progress.
+    pub(super) fn deadline(&self) -> Time {
+        match (self.stage, self.limit) {
+            (Stage::Running { since }, Some(Limit::Duration(limit))) => since + limit,
+            (Stage::Running { .. }, Some(Limit::Silence(limit))) => self.session.alive_at() + limit,
+            (Stage::Cancelled { at }, _) => at + cancel_limit(&self.session),
+            _ => Time::NEVER,
+        }
+    }
+
+    pub(super) fn cancel(&mut self, now: Time) {
+        self.session.cancel();
+        self.stage = Stage::Cancelled { at: now };
+    }
+
+    /// Decides the outcome. Returns it with the failure, if it is one.
+    pub(super) fn judge(&self, ending: Ending) -> (End, Option<WorkFailure>) {
+        let lease = &self.session.lease;
+        let is_continuous = self.start.due.is_none();
+        let is_final = matches!(ending, Ending::GaveUp(_));
+
+        // Code that finds its leadership invalid may return early, so that is never a success.
+        let (outcome, failure) = match ending {
+            _ if !matches!(self.stage, Stage::Running { .. }) => {
+                (Outcome::TimedOut, Some(self.timeout_failure()))
+            }
+            _ if is_continuous && !lease.holds(lease.now()) => (Outcome::Stopped, None),
+            _ if !lease.is_held(lease.now()) => (Outcome::Interrupted, None),
+            Ending::Returned if is_continuous => {
+                let text = "it returned, but a continuous job must run until it is asked to stop";
+                (Outcome::Failed, Some(WorkFailure::of_error(text)))
+            }
+            Ending::Returned => (Outcome::Succeeded, None),
+            Ending::Failed(failure) | Ending::GaveUp(failure) => (Outcome::Failed, Some(failure)),
+            Ending::Interrupted | Ending::NotStarted => (Outcome::Interrupted, None),
+        };
+
+        let error = failure.as_ref().map(|failure| WorkFailure::of_error(failure).to_string());
+        (End { outcome, error, is_final }, failure)
+    }
+
+    fn timeout_failure(&self) -> WorkFailure {
+        let cause = match self.limit {
+            Some(Limit::Duration(limit)) => {
+                format!("it ran longer than {}", format_duration(limit))
+            }
+            Some(Limit::Silence(limit)) => {
+                format!("it showed no progress for {}", format_duration(limit))
+            }
+            None => "it was cancelled".to_owned(),
+        };
+        let stuck = if self.stage == Stage::Stuck { ", and cannot be stopped" } else { "" };
+        WorkFailure::of_error(cause + stuck)
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.session.cancel();
+    }
+}
+
+fn cancel_limit(session: &Session) -> Duration {
+    CANCEL_LIMIT.min(session.lease.drain_limit())
+}

@@ -1,0 +1,120 @@
+//! Chooses a job's due times so that none starts twice, whatever the leaders' clocks do.
+//!
+//! A leader cannot tell whether its clock is behind or its predecessor's was ahead. So the table
+//! keeps the ranges of due times that have started, and a leader only starts one outside them.
+
+use std::time::Duration;
+
+use super::schedule::Schedule;
+use crate::job_table::{DueRange, Entry, WallTime};
+
+/// A leader waits out a smaller difference between clocks, and reports a larger one.
+pub(super) const FAR: Duration = Duration::from_secs(60);
+/// A longer time without a scheduler is downtime, whose due times are not all made up.
+const HANDOVER_MAX: Duration = Duration::from_secs(5);
+/// A draining leader confirms this often that it still holds a job back.
+const HOLD_INTERVAL: Duration = Duration::from_secs(1);
+const RANGES_MAX: usize = 3;
+
+impl Entry {
+    /// Sets `next` for this leader's clock and schedule. A due time that has passed stays due.
+    pub(super) fn align(&mut self, schedule: &Schedule, now: WallTime) {
+        let mut next = match self.next {
+            Some(next) if next <= now => next,
+            _ => schedule.after(now),
+        };
+
+        for range in &self.ran {
+            if next <= range.last && range.first <= next.max(now + FAR) {
+                next = schedule.after(range.last);
+            }
+        }
+        self.next = Some(next);
+    }
+
+    /// Begins a run for the newest due time, or for the oldest if a handover held the job back.
+    /// `next` must have passed. Returns the number of due times that are missed.
+    pub(super) fn begin_run(
+        &mut self,
+        schedule: &Schedule,
+        now: WallTime,
+        term: u64,
+        count_limit: usize,
+    ) -> u64 {
+        let oldest = self.next.unwrap_or(now);
+        if !self.is_held(now) {
+            self.held = None;
+        }
+        let due = if self.held.is_some() { oldest } else { schedule.newest(now).max(oldest) };
+        let missed = schedule.count(oldest, due, count_limit);
+
+        let position = self.ran.partition_point(|range| range.last < due);
+        match self.ran[..position].last_mut() {
+            Some(range) if due <= schedule.after(range.last) + FAR => range.last = due,
+            _ => self.ran.insert(position, DueRange { first: due, last: due, term, missed }),
+        }
+        self.merge_ranges(RANGES_MAX);
+
+        self.due = Some(due);
+        self.attempt = 0;
+        self.span = None;
+        self.missed = self.missed.saturating_add(missed);
+        self.next = Some(schedule.after(due));
+        self.align(schedule, now);
+        missed
+    }
+
+    /// Records that a draining leader does not start this job although it is due, so that its
+    /// successor makes up every due time. Returns whether the entry has changed.
+    pub(super) fn hold(&mut self, schedule: &Schedule, now: WallTime) -> bool {
+        let Some(next) = self.next else { return false };
+        let is_confirmed = self.held.is_some_and(|held| now.since(held) < HOLD_INTERVAL);
+        if now < next || is_confirmed {
+            return false;
+        }
+
+        // A job that has overrun several due times is behind for reasons of its own.
+        let is_owed = self.is_held(now) || now < schedule.after(next);
+        if is_owed {
+            self.held = Some(now);
+        }
+        is_owed
+    }
+
+    fn is_held(&self, now: WallTime) -> bool {
+        self.held.is_some_and(|held| now.since(held).max(held.since(now)) <= HANDOVER_MAX)
+    }
+
+    /// Handles a last run that lies `ahead` of this clock. If its leader had jumped forward by
+    /// about as much, its runs were early, and are forgotten so that they run at their real time.
+    pub(super) fn undo_jump(&mut self, ahead: Duration, period: Duration, now: WallTime) {
+        let is_jump = |pair: &[DueRange]| {
+            let gap = pair[1].first.since(pair[0].last);
+            pair[0].last <= now + FAR
+                && pair[1].term == self.term
+                && gap.abs_diff(ahead) <= period * 2 + FAR
+        };
+        let jump = self.ran.windows(2).position(is_jump).map(|position| position + 1);
+
+        // Due times that are still to come were not missed.
+        let future = jump.or(self.ran.iter().position(|range| range.first > now));
+        if let Some(position) = future {
+            let missed = std::mem::take(&mut self.ran[position].missed);
+            self.missed = self.missed.saturating_sub(missed);
+        }
+
+        if let Some(position) = jump {
+            self.ran.truncate(position);
+        }
+    }
+
+    /// Closes the smallest gaps until `max` ranges are left. The last gap goes last, since it may
+    /// be a jump that a later leader undoes.
+    pub(super) fn merge_ranges(&mut self, max: usize) {
+        while self.ran.len() > max {
+            let gap_before = |at: &usize| self.ran[*at].first.since(self.ran[at - 1].last);
+            let position = (1..self.ran.len() - 1).min_by_key(gap_before).unwrap_or(1);
+            self.ran[position - 1].last = self.ran.remove(position).last;
+        }
+    }
+}

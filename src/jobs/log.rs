@@ -1,0 +1,70 @@
+//! Writes the log lines of jobs. They are deferred, so that a blocked log delays no run.
+
+use super::machine::Report;
+use super::plan::Plan;
+use crate::driver::Session;
+use crate::job_table::{Outcome, Table, WallTime};
+use crate::types::Millis;
+
+pub(super) fn warn(session: &Session, text: String) {
+    let (who, term) = (session.who.clone(), session.lease.term.0);
+    crate::logging::defer(move || {
+        tracing::warn!(target: "hustings::jobs", group = %who.group, node = %who.node, term, "{text}");
+    });
+}
+
+fn info(session: &Session, text: String) {
+    let (who, term) = (session.who.clone(), session.lease.term.0);
+    crate::logging::defer(move || {
+        tracing::info!(target: "hustings::jobs", group = %who.group, node = %who.node, term, "{text}");
+    });
+}
+
+/// `job report (due 2026-01-01T02:30:00Z, attempt 2)`
+pub(super) fn describe(job: &str, due: Option<WallTime>, attempt: u32) -> String {
+    match due {
+        Some(due) => format!("job {job} (due {due}, attempt {attempt})"),
+        None => format!("job {job} (attempt {attempt})"),
+    }
+}
+
+pub(super) fn outcome(session: &Session, report: &Report) {
+    let attempt = describe(&report.job, report.due, report.attempt);
+    if report.missed > 0 {
+        let missed = report.missed;
+        warn(
+            session,
+            format!(
+                "{attempt} was late: downtime or a long run made it miss {missed} earlier due times"
+            ),
+        );
+    }
+
+    let after = report.duration.map(|ran| format!(" after {}", Millis(ran))).unwrap_or_default();
+    let error = report.error.as_deref().unwrap_or_default().replace(char::is_control, " ");
+    let text = match report.outcome {
+        Outcome::Succeeded | Outcome::Stopped | Outcome::Running => {
+            return info(session, format!("{attempt} {}{after}", report.outcome.code()));
+        }
+        Outcome::Failed => format!("{attempt} failed{after}: {error}"),
+        Outcome::TimedOut => format!("{attempt} timed out: {error}"),
+        Outcome::Interrupted => format!("{attempt} was interrupted{after}"),
+        Outcome::Unknown => format!("{attempt} has an unknown outcome: its leader committed none"),
+    };
+    warn(session, if report.gave_up { format!("{text}. The run gave up") } else { text });
+}
+
+/// Warns of the jobs that the leader before declared, and this one does not.
+pub(super) fn dropped_jobs(session: &Session, table: &Table, plan: &Plan) {
+    let declared = table.jobs.iter().filter(|(_, entry)| entry.undeclared.is_none());
+    let mut dropped: Vec<&str> = declared.map(|(name, _)| name.as_str()).collect();
+    dropped.retain(|name| plan.names().all(|own| own != *name));
+
+    if !dropped.is_empty() {
+        let text = format!(
+            "this leader does not declare {dropped:?}, which the leader before did. Those jobs do not run now. Unless a \
+             deploy removes them, declare all jobs in one list, in every process"
+        );
+        warn(session, text);
+    }
+}

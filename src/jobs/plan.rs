@@ -1,0 +1,102 @@
+//! Validates the declarations of jobs, for Rust, `hustings run` and the socket's clients alike.
+
+use std::time::Duration;
+
+use super::schedule::{Schedule, TEXT_LEN_MAX};
+
+const JOBS_MAX: usize = 128;
+const NAME_LEN_MAX: usize = 64;
+const ATTEMPTS_DEFAULT: u32 = 3;
+
+/// An invalid job or list of jobs. The text names the cause and the remedy.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct JobError(pub(super) String);
+
+/// Prints the text, since that is what a `main` that returns this error shows.
+impl std::fmt::Debug for JobError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// A validated list of jobs, without their code.
+#[derive(Debug, Clone, Default)]
+pub struct Plan {
+    pub(super) jobs: Vec<Spec>,
+    pub(super) ignores_work_timeout: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Spec {
+    pub(super) name: String,
+    /// `None` for a continuous job.
+    pub(super) schedule: Option<Schedule>,
+    pub(super) timeout: Option<Duration>,
+    pub(super) attempts: u32,
+}
+
+impl Plan {
+    /// Adds a job.
+    ///
+    /// # Errors
+    /// [`JobError`] if it is invalid. The plan is unchanged.
+    pub fn add(
+        &mut self,
+        name: &str,
+        schedule: Option<&str>,
+        timeout: Option<Duration>,
+        attempts: Option<u32>,
+    ) -> Result<(), JobError> {
+        let refuse = |cause: &str| JobError(format!("job {:?} {cause}", shortened(name)));
+
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/".contains(&byte);
+        if name.is_empty() || name.len() > NAME_LEN_MAX || !name.bytes().all(is_allowed) {
+            return Err(refuse(&format!(
+                "has an invalid name: use 1 to {NAME_LEN_MAX} ASCII letters, digits or -_.:/"
+            )));
+        }
+        if self.names().any(|other| other == name) {
+            return Err(refuse("has a duplicate name: give each job its own"));
+        }
+        if self.jobs.len() == JOBS_MAX {
+            return Err(refuse(&format!("exceeds the limit of {JOBS_MAX} jobs: combine some")));
+        }
+        if timeout.is_some_and(|timeout| timeout.is_zero()) {
+            return Err(refuse("has a timeout of 0: for no limit, set none"));
+        }
+        if attempts == Some(0) {
+            return Err(refuse("has 0 attempts, so it would never run: use 1 for no retry"));
+        }
+        if attempts.is_some() && schedule.is_none() {
+            return Err(refuse("is continuous, so it always starts again: remove its attempts"));
+        }
+
+        let parse = |text| {
+            Schedule::parse(text).map_err(|cause| {
+                refuse(&format!("has the invalid schedule {:?}: {cause}", shortened(text)))
+            })
+        };
+        self.jobs.push(Spec {
+            name: name.to_owned(),
+            schedule: schedule.map(parse).transpose()?,
+            timeout,
+            attempts: attempts.unwrap_or(ATTEMPTS_DEFAULT),
+        });
+        Ok(())
+    }
+
+    /// The names of the jobs.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.jobs.iter().map(|job| job.name.as_str())
+    }
+
+    /// Does not apply the member's `work_timeout` to the jobs, because the user has not set it.
+    pub fn ignore_work_timeout(&mut self) {
+        self.ignores_work_timeout = true;
+    }
+}
+
+fn shortened(text: &str) -> String {
+    text.chars().take(TEXT_LEN_MAX).collect()
+}

@@ -1,0 +1,170 @@
+//! Parses schedules, and computes their due times.
+
+use std::time::Duration;
+
+use croner::Cron;
+use croner::parser::{CronParser, FixedTimeRule};
+use jiff::tz::{TimeZone, TimeZoneDatabase};
+use jiff::{Timestamp, ZonedDateTime};
+
+use crate::job_table::WallTime;
+
+pub(super) const TEXT_LEN_MAX: usize = 256;
+const PERIOD_MIN: Duration = Duration::from_secs(1);
+const PERIOD_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
+const EXAMPLES: &str =
+    "Use five cron fields such as `30 2 * * *`, a name such as `@daily`, or a period such as `15m`";
+
+#[derive(Debug, Clone)]
+pub(super) struct Schedule {
+    /// The user's text, without extra spaces.
+    pub(super) text: String,
+    rule: Rule,
+}
+
+#[derive(Debug, Clone)]
+enum Rule {
+    Period { millis: u64 },
+    Cron(Box<Cron>, TimeZone),
+}
+
+impl Schedule {
+    /// An error names the cause and the remedy.
+    pub(super) fn parse(text: &str) -> Result<Schedule, String> {
+        let words: Vec<&str> = text.split_whitespace().collect();
+        let text = words.join(" ");
+        if text.len() > TEXT_LEN_MAX {
+            return Err(format!("it is longer than {TEXT_LEN_MAX} bytes. Use ranges or steps"));
+        }
+
+        let (words, zone) = split_zone(&words);
+        let rule = parse_rule(&words.join(" ").to_ascii_lowercase(), zone)?;
+
+        let schedule = Schedule { text, rule };
+        if schedule.after(WallTime(0)) == WallTime::MAX {
+            return Err("no such date exists. Check the day and the month".to_owned());
+        }
+        Ok(schedule)
+    }
+
+    /// The first due time later than `time`, or [`WallTime::MAX`] if there is none.
+    pub(super) fn after(&self, time: WallTime) -> WallTime {
+        match &self.rule {
+            Rule::Period { millis } => WallTime((time.0 - time.0 % millis).saturating_add(*millis)),
+            Rule::Cron(cron, zone) => zoned(time, zone)
+                .and_then(|time| wall_time(&cron.find_next_occurrence(&time, false).ok()?))
+                .unwrap_or(WallTime::MAX),
+        }
+    }
+
+    /// The last due time that is not later than `time`.
+    pub(super) fn newest(&self, time: WallTime) -> WallTime {
+        match &self.rule {
+            Rule::Period { millis } => WallTime(time.0 - time.0 % millis),
+            Rule::Cron(cron, zone) => zoned(time, zone)
+                .and_then(|time| wall_time(&cron.find_previous_occurrence(&time, true).ok()?))
+                .unwrap_or(WallTime(0)),
+        }
+    }
+
+    /// Counts the due times from `first` until before `end`. Cron stops counting at `limit`.
+    pub(super) fn count(&self, first: WallTime, end: WallTime, limit: usize) -> u64 {
+        if let Rule::Period { millis } = self.rule {
+            return end.0.saturating_sub(first.0).div_ceil(millis);
+        }
+        let due_times = std::iter::successors(Some(first), |due| Some(self.after(*due)));
+        due_times.take_while(|due| *due < end).take(limit).count() as u64
+    }
+
+    /// The distance between the two due times that follow `time`.
+    pub(super) fn period_at(&self, time: WallTime) -> Duration {
+        let next = self.after(time);
+        self.after(next).since(next)
+    }
+}
+
+/// Splits off a zone that comes first, as in a crontab, or last, as in a systemd timer.
+fn split_zone<'a>(words: &'a [&'a str]) -> (&'a [&'a str], Option<&'a str>) {
+    if let [first, rest @ ..] = words
+        && let Some((key, zone)) = first.split_once('=')
+        && (key.eq_ignore_ascii_case("CRON_TZ") || key.eq_ignore_ascii_case("TZ"))
+    {
+        return (rest, Some(zone));
+    }
+
+    let [rest @ .., last] = words else { return (words, None) };
+    let follows_cron = rest.len() == 5 || matches!(rest, [name] if name.starts_with('@'));
+    let is_word = last.starts_with(|first: char| first.is_ascii_alphabetic());
+    if is_word && !rest.is_empty() && (follows_cron || time_zone(last).is_ok()) {
+        return (rest, Some(last));
+    }
+    (words, None)
+}
+
+fn parse_rule(text: &str, zone: Option<&str>) -> Result<Rule, String> {
+    let period = text.strip_prefix("@every ").unwrap_or(text);
+    if let Ok(length) = humantime::parse_duration(period) {
+        if zone.is_some() {
+            return Err("a period has no time zone. For a local time of day, use cron".to_owned());
+        }
+        return period_rule(length);
+    }
+
+    let fields = match text {
+        "@hourly" => "0 * * * *",
+        "@daily" | "@midnight" => "0 0 * * *",
+        "@weekly" => "0 0 * * 0",
+        "@monthly" => "0 0 1 * *",
+        "@yearly" | "@annually" => "0 0 1 1 *",
+        fields => fields,
+    };
+    match fields.split(' ').count() {
+        5 if fields.is_ascii() => {}
+        1 | 2 | 5 => return Err(format!("it is neither cron nor a period. {EXAMPLES}")),
+        count => return Err(format!("it has {count} fields. {EXAMPLES}")),
+    }
+
+    // As in Vixie cron, lists and ranges of times are fixed times when daylight saving changes.
+    let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
+    let cron = parser.parse(fields).map_err(|error| {
+        format!(
+            "{}. The fields are minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (0-7)",
+            error.to_string().trim_end_matches('.').replace(char::is_control, "?")
+        )
+    })?;
+    Ok(Rule::Cron(Box::new(cron), zone.map_or(Ok(TimeZone::UTC), time_zone)?))
+}
+
+fn period_rule(length: Duration) -> Result<Rule, String> {
+    /// The seconds in humantime's average month and year, which drift against the calendar.
+    const CALENDAR_UNITS: [u64; 2] = [2_630_016, 31_557_600];
+
+    if length < PERIOD_MIN {
+        return Err("the shortest period is 1s. For less, loop in a continuous job".to_owned());
+    }
+    let is_calendar = CALENDAR_UNITS.iter().any(|unit| length.as_secs().is_multiple_of(*unit));
+    if is_calendar || length > PERIOD_MAX {
+        return Err("months and years differ in length. Use `@monthly`, `@yearly` or cron".into());
+    }
+    if !length.subsec_nanos().is_multiple_of(1_000_000) {
+        return Err("a period must be a whole number of milliseconds".to_owned());
+    }
+    Ok(Rule::Period { millis: length.as_secs() * 1000 + u64::from(length.subsec_millis()) })
+}
+
+/// Prefers the system's rules, which get updates. A small container has few zones, or none.
+fn time_zone(name: &str) -> Result<TimeZone, String> {
+    match TimeZone::get(name).or_else(|_| TimeZoneDatabase::bundled().get(name)) {
+        Ok(zone) if !zone.is_unknown() => Ok(zone),
+        _ => Err(format!("the time zone {name:?} is unknown. Use a name such as Europe/Berlin")),
+    }
+}
+
+fn zoned(time: WallTime, zone: &TimeZone) -> Option<ZonedDateTime> {
+    let second = i64::try_from(time.0 / 1000).ok()?;
+    Some(Timestamp::from_second(second).ok()?.to_zoned_datetime(zone.clone()))
+}
+
+fn wall_time(time: &ZonedDateTime) -> Option<WallTime> {
+    u64::try_from(time.timestamp().as_millisecond()).ok().map(WallTime)
+}

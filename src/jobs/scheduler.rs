@@ -1,0 +1,278 @@
+//! Drives the state machine under one leadership: commits its table, hands out attempts, and times
+//! them out. Rust tasks, a command and a socket's client all receive their attempts from here.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::pin::Pin;
+use std::time::Duration;
+
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+
+use super::attempt::{Attempt, Ending, Running, Stage};
+use super::log;
+use super::machine::{End, Machine, Now, Report, Start};
+use super::plan::Plan;
+use super::span::AttemptSpan;
+use super::store::Store;
+use crate::driver::{self, ProclaimError};
+use crate::elector::{Leadership, WorkFailure};
+use crate::job_table::Outcome;
+use crate::types::Time;
+
+/// Timers follow the monotonic clock, so the wall clock is read this often to notice its steps.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// With `StartWhen::Elected`, scheduled jobs check this often whether the lease is exclusive yet.
+const EXCLUSIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+type Write = Pin<Box<dyn Future<Output = Result<(), ProclaimError>> + Send>>;
+
+struct Scheduler<'a> {
+    lead: &'a Leadership,
+    plan: &'a Plan,
+    machine: Machine,
+    store: Store,
+    write: Option<Write>,
+    /// The attempts that wait for the write in flight.
+    proposed: Vec<(Start, AttemptSpan)>,
+    running: BTreeMap<usize, Running>,
+    attempts: UnboundedSender<Attempt>,
+    endings: UnboundedSender<(usize, Ending)>,
+    /// The reason to move leadership.
+    failure: Option<WorkFailure>,
+}
+
+/// Sends each attempt to `attempts` when it is to start, until the work is asked to stop or that
+/// channel closes. Returns when every attempt has ended, and its outcome is committed if it can be.
+///
+/// # Errors
+/// The last failure, if all jobs have failed.
+pub async fn schedule(
+    lead: &Leadership,
+    plan: &Plan,
+    attempts: UnboundedSender<Attempt>,
+) -> Result<(), WorkFailure> {
+    let (endings, mut ended) = unbounded_channel();
+    let mut scheduler = Scheduler::new(lead, plan, attempts.clone(), endings)?;
+
+    loop {
+        // Take all endings first: they share a commit, and none of them has timed out.
+        while let Ok((job, ending)) = ended.try_recv() {
+            scheduler.end(job, ending);
+        }
+
+        let now = read_clocks(lead);
+        scheduler.time_out(now);
+        let is_stopping = scheduler.is_stopping();
+        if scheduler.write.is_none() {
+            scheduler.propose(now);
+        }
+        for outcome in scheduler.machine.reports.drain(..) {
+            report(lead, &outcome);
+        }
+        if is_stopping && scheduler.write.is_none() && scheduler.running.is_empty() {
+            return scheduler.failure.map_or(Ok(()), Err);
+        }
+
+        let wake_at = scheduler.wake_at(now);
+        tokio::select! {
+            biased;
+            result = written(&mut scheduler.write) => scheduler.finish_write(result),
+            Some((job, ending)) = ended.recv() => scheduler.end(job, ending),
+            _ = lead.lost(), if !is_stopping => {}
+            () = attempts.closed(), if !is_stopping => {}
+            () = driver::until(wake_at, lead.session.lease.clock()) => {}
+        }
+    }
+}
+
+impl<'a> Scheduler<'a> {
+    fn new(
+        lead: &'a Leadership,
+        plan: &'a Plan,
+        attempts: UnboundedSender<Attempt>,
+        endings: UnboundedSender<(usize, Ending)>,
+    ) -> Result<Scheduler<'a>, WorkFailure> {
+        let session = &lead.session;
+        let mut store = Store::open(session).ok_or_else(|| {
+            WorkFailure::of_error("other jobs run under this leadership: put all jobs in one list")
+        })?;
+
+        let table = store.load();
+        log::dropped_jobs(session, &table, plan);
+        let machine = Machine::new(plan, table, session.lease.term.0, read_clocks(lead));
+        if let [first, others @ ..] = machine.excluded().as_slice() {
+            let others = others.len();
+            let problem = format!("the job table has no room for job {first} and {others} more");
+            session.set_job_table_problem(Some(problem));
+        }
+
+        Ok(Scheduler {
+            lead,
+            plan,
+            machine,
+            store,
+            write: None,
+            proposed: Vec::new(),
+            running: BTreeMap::new(),
+            attempts,
+            endings,
+            failure: None,
+        })
+    }
+
+    fn is_stopping(&self) -> bool {
+        !self.lead.is_valid() || self.attempts.is_closed() || self.failure.is_some()
+    }
+
+    /// Decides what starts next, and begins to commit that together with the latest outcomes.
+    fn propose(&mut self, now: Now) {
+        if self.store.was_cleared() {
+            self.abandon_table();
+        }
+        if self.machine.should_hand_over {
+            self.resign();
+        }
+
+        if self.is_stopping() {
+            self.machine.hold(now);
+        } else {
+            let may_schedule = self.store.is_usable && self.lead.is_exclusive();
+            for start in self.machine.propose(now, may_schedule) {
+                let span = AttemptSpan::begin(self.lead, &self.plan.jobs[start.job].name, &start);
+                self.machine.set_span(start.job, span.context());
+                self.proposed.push((start, span));
+            }
+        }
+
+        if let Some(value) = self.machine.take_write() {
+            self.write = Some(Box::pin(self.store.write(value)));
+        }
+    }
+
+    fn finish_write(&mut self, result: Result<(), ProclaimError>) {
+        self.write = None;
+        match result {
+            Ok(()) => {}
+            Err(error @ ProclaimError::TooLong { .. }) => {
+                self.store.is_usable = false;
+                self.lead.session.set_job_table_problem(Some(error.to_string()));
+            }
+            Err(_) => self.abandon_table(),
+        }
+
+        for (start, span) in std::mem::take(&mut self.proposed) {
+            // The commit may have taken longer than the lease, so check that again.
+            let is_permitted =
+                start.due.is_none() || (self.store.is_usable && self.lead.is_exclusive());
+            if !is_permitted || self.is_stopping() || !self.start(start, &span) {
+                self.withdraw(start.job, &span);
+            }
+        }
+    }
+
+    /// Ends a leadership whose table is no longer the stored value. The next leader reads that anew.
+    fn abandon_table(&mut self) {
+        self.store.is_usable = false;
+        self.resign();
+    }
+
+    fn resign(&self) {
+        if self.lead.is_valid() {
+            self.lead.resign();
+        }
+    }
+
+    /// Hands out the attempt. Returns `false` if the leadership has ended.
+    fn start(&mut self, start: Start, span: &AttemptSpan) -> bool {
+        let claim = self.store.claim.clone();
+        let begun = Running::begin(self.lead, self.plan, start, span, claim, self.endings.clone());
+        let Some((running, attempt)) = begun else { return false };
+
+        self.running.insert(start.job, running);
+        if let Err(refused) = self.attempts.send(attempt) {
+            refused.0.end(Ending::NotStarted);
+        }
+        true
+    }
+
+    fn withdraw(&mut self, job: usize, span: &AttemptSpan) {
+        self.machine.withdraw(job);
+        span.end(&End { outcome: Outcome::Stopped, error: None, is_final: false }, false);
+    }
+
+    fn end(&mut self, job: usize, ending: Ending) {
+        let Some(running) = self.running.remove(&job) else { return };
+        match ending {
+            _ if running.stage == Stage::Stuck => {}
+            Ending::NotStarted => self.withdraw(job, &running.span),
+            ending => {
+                let failure = record(self.lead, self.plan, &mut self.machine, &running, ending);
+                if self.machine.have_all_failed() && self.lead.is_valid() {
+                    self.failure = failure;
+                }
+            }
+        }
+    }
+
+    /// Cancels the attempts that are past their limit, and hands over if one does not end.
+    fn time_out(&mut self, now: Now) {
+        for running in self.running.values_mut() {
+            if now.monotonic < running.deadline() {
+                continue;
+            }
+            if matches!(running.stage, Stage::Running { .. }) {
+                running.cancel(now.monotonic);
+                continue;
+            }
+
+            running.stage = Stage::Stuck;
+            let failure =
+                record(self.lead, self.plan, &mut self.machine, running, Ending::Interrupted);
+            self.lead.session.hand_over_stalled(failure.unwrap_or(WorkFailure::Stalled));
+        }
+    }
+
+    fn wake_at(&self, now: Now) -> Time {
+        // A lease that became exclusive after `now` has not been used yet.
+        let interval = match self.lead.session.lease.has_begun(now.monotonic) {
+            true => CLOCK_CHECK_INTERVAL,
+            false => EXCLUSIVE_CHECK_INTERVAL,
+        };
+        let wait = self.machine.next_ready_in(now).map_or(interval, |wait| wait.min(interval));
+        self.running.values().map(Running::deadline).fold(now.monotonic + wait, Time::min)
+    }
+}
+
+/// Records an attempt's outcome. If it failed, returns that as a failure of the member's work.
+fn record(
+    lead: &Leadership,
+    plan: &Plan,
+    machine: &mut Machine,
+    running: &Running,
+    ending: Ending,
+) -> Option<WorkFailure> {
+    let Start { job, due, attempt, .. } = running.start;
+    let (end, failure) = running.judge(ending);
+    let gave_up = machine.end(job, end.clone(), read_clocks(lead));
+    running.span.end(&end, gave_up);
+
+    let Some(WorkFailure::Error(text)) = failure else { return failure };
+    let attempt = log::describe(&plan.jobs[job].name, due, attempt);
+    Some(WorkFailure::of_error(format!("{attempt}: {text}")))
+}
+
+fn report(lead: &Leadership, report: &Report) {
+    log::outcome(&lead.session, report);
+}
+
+fn read_clocks(lead: &Leadership) -> Now {
+    let clock = lead.session.lease.clock();
+    Now { wall: clock.date().into(), monotonic: clock.now() }
+}
+
+async fn written(write: &mut Option<Write>) -> Result<(), ProclaimError> {
+    match write {
+        Some(write) => write.await,
+        None => pending().await,
+    }
+}

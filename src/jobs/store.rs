@@ -1,0 +1,96 @@
+//! Reads the job table from the proclaimed value, and commits it in one term.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::sync::OwnedMutexGuard;
+
+use crate::driver::{Caller, Command, ProclaimError, Session};
+use crate::job_table::{Table, VERSION};
+use crate::record::PROCLAIMED_LEN_MAX;
+
+/// The right to run a term's jobs, which the scheduler and its attempts share.
+pub(super) type Claim = Arc<OwnedMutexGuard<()>>;
+
+/// The term's only writer of the table.
+#[derive(Debug)]
+pub(super) struct Store {
+    session: Arc<Session>,
+    pub(super) claim: Claim,
+    /// The value that the next write replaces.
+    value: Bytes,
+    /// `false` if the value is not this scheduler's. Writes then do nothing.
+    pub(super) is_usable: bool,
+}
+
+impl Store {
+    /// Returns `None` if other jobs run in this term.
+    pub(super) fn open(session: &Arc<Session>) -> Option<Store> {
+        let claim = Arc::new(session.lease.scheduler.clone().try_lock_owned().ok()?);
+        Some(Store {
+            session: session.clone(),
+            claim,
+            value: session.proclaimed(),
+            is_usable: true,
+        })
+    }
+
+    /// Returns the committed table, or an empty one.
+    pub(super) fn load(&mut self) -> Table {
+        let cluster = self.session.who.cluster_hash.0;
+        match Table::decode(&self.value) {
+            Ok(table) if table.cluster == cluster => return table,
+            Ok(_) => super::log::warn(
+                &self.session,
+                "the job table is from before `disk recover`, and may be outdated. It is discarded: every job begins at \
+                 its next due time, and no unfinished run is retried"
+                    .to_owned(),
+            ),
+            Err(_) if self.value.is_empty() => {}
+            Err(cause) => {
+                self.is_usable = false;
+                self.session.set_job_table_problem(Some(cause.to_string()));
+            }
+        }
+        Table { version: VERSION, cluster, ..Table::default() }
+    }
+
+    /// Whether an operator has discarded the value. Call it only while no write is in flight.
+    pub(super) fn was_cleared(&self) -> bool {
+        !self.value.is_empty() && self.session.proclaimed().is_empty()
+    }
+
+    /// Commits `value`. Await the result before the next call.
+    pub(super) fn write(
+        &mut self,
+        value: Bytes,
+    ) -> impl Future<Output = Result<(), ProclaimError>> + Send + use<> {
+        let session = self.session.clone();
+        let replaced = self.is_usable.then(|| std::mem::replace(&mut self.value, value.clone()));
+
+        async move {
+            let Some(mut replaced) = replaced else { return Ok(()) };
+            if value.len() > PROCLAIMED_LEN_MAX {
+                return Err(ProclaimError::TooLong { len: value.len(), max: PROCLAIMED_LEN_MAX });
+            }
+
+            loop {
+                let (caller, outcome) = Caller::new();
+                let term = session.lease.term;
+                session.send(Command::CommitJobs { term, replaced, value: value.clone(), caller });
+
+                match outcome.await.unwrap_or(Err(ProclaimError::Stopped)) {
+                    // The disks hang. The value is still the newest, and nothing can start without it.
+                    Err(ProclaimError::TimedOut) => replaced = value.clone(),
+                    outcome => return outcome,
+                }
+            }
+        }
+    }
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        self.session.set_job_table_problem(None);
+    }
+}

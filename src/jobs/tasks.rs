@@ -1,0 +1,108 @@
+//! Runs each attempt of a Rust job as a task, so that a busy or panicking job leaves the others alone.
+
+use std::any::Any;
+use std::future::pending;
+use std::panic::resume_unwind;
+use std::time::Duration;
+
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tracing::instrument::WithSubscriber;
+
+use super::attempt::{Attempt, Ending};
+use super::scheduler::schedule;
+use super::{Jobs, Run, Work};
+use crate::driver::{self, WorkEnd};
+use crate::elector::work::{Outcome, catch_panic, drive, gives_up};
+use crate::elector::{BoxError, Leadership, LossCause, WorkFailure};
+use crate::job_table::WallTime;
+
+/// The longest time between two reports that the scheduler is alive.
+const PROGRESS_INTERVAL_MAX: Duration = Duration::from_secs(10);
+
+pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
+    let (sender, mut attempts) = unbounded_channel::<Attempt>();
+    let (fatal, mut fatal_errors) = unbounded_channel();
+    let spawn_attempts = async {
+        while let Some(attempt) = attempts.recv().await {
+            let task = run_attempt(jobs.work[attempt.job].clone(), attempt, fatal.clone());
+            lead.session.lease.clock().spawn(task.with_current_subscriber());
+        }
+        pending().await
+    };
+
+    let result = tokio::select! {
+        biased;
+        result = schedule(&lead, &jobs.plan, sender) => result,
+        never = spawn_attempts => never,
+        never = report_progress(&lead) => never,
+    };
+
+    match fatal_errors.try_recv() {
+        Ok(error) => Err(error),
+        Err(_) => result.map_err(|failure| failure.to_string().into()),
+    }
+}
+
+/// Keeps the wait for a due time from counting as a stall. Each attempt is timed separately.
+async fn report_progress<T>(lead: &Leadership) -> T {
+    let limit = lead.session.timeout.map_or(Duration::MAX, |(limit, _)| limit);
+    let interval = (limit / 4).min(PROGRESS_INTERVAL_MAX);
+    let clock = lead.session.lease.clock();
+    loop {
+        lead.alive();
+        driver::until(clock.now() + interval, clock).await;
+    }
+}
+
+async fn run_attempt(work: Work, attempt: Attempt, fatal: UnboundedSender<BoxError>) {
+    let lead = attempt.lead.clone();
+    if !lead.is_valid() {
+        return attempt.end(Ending::NotStarted);
+    }
+
+    let run = Run { due: attempt.due.unwrap_or(WallTime(0)).into(), attempt: attempt.number };
+    let job = attempt.span.instrument(async { work(lead.clone(), run).await });
+    let outcome = tokio::select! {
+        biased;
+        () = cancelled(&lead) => Ok(Outcome::Dropped(LossCause::WorkEnded)),
+        outcome = catch_panic(drive(&lead.session, job)) => outcome,
+    };
+
+    let ending = match outcome {
+        Ok(Outcome::Returned(Ok(()))) => match lead.session.work_end() {
+            Some(WorkEnd::Failed(failure)) => Ending::Failed(failure.clone()),
+            _ => Ending::Returned,
+        },
+        Ok(Outcome::Returned(Err(error))) if gives_up(&error) => {
+            let failure = WorkFailure::of_error(&error);
+            if attempt.due.is_none() {
+                let _ = fatal.send(error);
+                lead.resign();
+            }
+            Ending::GaveUp(failure)
+        }
+        Ok(Outcome::Returned(Err(error))) => Ending::Failed(WorkFailure::of_error(error)),
+        Ok(Outcome::Dropped(_)) => Ending::Interrupted,
+        Err(panic) => {
+            attempt.end(Ending::Failed(panic_failure(&*panic)));
+            // Tokio ends only this task. A test cluster fails its test.
+            resume_unwind(panic)
+        }
+    };
+    attempt.end(ending);
+}
+
+/// Completes when the scheduler cancels the attempt. If the lease ends, `drive` drops the job.
+async fn cancelled(lead: &Leadership) {
+    lead.lease_lost().await;
+    if lead.session.lease.loss().is_some() {
+        pending::<()>().await;
+    }
+    lead.session.mark_spans_dropped("cancelled");
+}
+
+fn panic_failure(panic: &(dyn Any + Send)) -> WorkFailure {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
+    WorkFailure::of_error(format!("it panicked: {text}"))
+}
