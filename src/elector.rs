@@ -43,7 +43,7 @@ mod fence;
 pub(crate) mod gate;
 mod groups;
 mod handover;
-mod leadership;
+pub(crate) mod leadership;
 mod membership;
 mod readiness;
 mod statefulset;

@@ -13,6 +13,8 @@ mod scheduler;
 mod span;
 mod store;
 mod tasks;
+#[cfg(test)]
+mod tests;
 
 use std::fmt;
 use std::pin::Pin;

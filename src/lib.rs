@@ -94,6 +94,7 @@
 //! | `tls-no-provider` | no | `tls` without ring, for applications that install a rustls provider |
 //! | `otlp-tls-no-provider` | no | `otlp-tls` without ring |
 //! | `agent` | no | spans and metrics for AI agents, durable tasks, HTTP middleware that checks fencing tokens |
+//! | `jobs` | no | named and periodic jobs |
 //! | `testing` | no | `TestCluster`: kill, pause and partition members in your tests, in virtual time |
 //! | `sim` | no | the deterministic simulator |
 //! | `trace` | no | reading, verifying and explaining exported traces and journals |
@@ -144,7 +145,6 @@
 mod codes;
 pub mod config;
 pub mod event;
-mod job_table;
 pub mod message;
 #[doc(hidden)]
 pub mod promise;
@@ -155,6 +155,8 @@ pub mod types;
 pub mod node;
 // Layer 3: I/O. The layers below do no I/O and read no clock.
 pub mod clock;
+#[cfg_attr(not(feature = "jobs"), allow(dead_code, reason = "such a build only reads the table"))]
+mod job_table;
 #[doc(hidden)]
 pub mod logging;
 pub mod observer;

@@ -9,5 +9,7 @@ mod testing {
     mod faults;
     mod jobs;
     mod lifecycle;
+    #[cfg(feature = "jobs")]
+    mod schedules;
     mod time;
 }

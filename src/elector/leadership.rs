@@ -61,20 +61,21 @@ impl CancelToken {
 ///
 /// ```no_run
 /// # use hustings::elector::{BoxError, Fence, Leadership};
-/// # use std::time::Duration;
 /// # async fn call_model() -> Result<String, BoxError> { Ok(String::new()) }
 /// # async fn commit(_: String, _: Fence) -> Result<(), BoxError> { Ok(()) }
 /// async fn work(lead: Leadership) -> Result<(), BoxError> {
-///     let mut ticker = lead.ticker(Duration::from_secs(60));
-///     loop {
-///         ticker.tick().await?; // Ends the work once it is asked to stop.
+///     while lead.is_valid() {
 ///         let answer = call_model().await?;
 ///         if lead.holds_lease() {
 ///             commit(answer, lead.fence()).await?;
 ///         }
 ///     }
+///     Ok(())
 /// }
 /// ```
+///
+/// A run of a [scheduled job](crate::guide::schedules#deploys) is never asked to stop: its handle
+/// stays valid until the lease is lost, or the run times out.
 ///
 /// # When it ends
 /// If the lease is not renewed, a watchdog thread cancels [`token`](Self::token) and makes
@@ -220,7 +221,8 @@ impl Leadership {
     /// Sleeps for `duration`, or returns an error as soon as leadership is lost or being given up.
     ///
     /// Sleeping does not count as progress: keep it shorter than a
-    /// [`work_timeout`](super::ElectorBuilder::work_timeout).
+    /// [`work_timeout`](super::ElectorBuilder::work_timeout). A sleep does not survive a handover,
+    /// so for periodic work use a [scheduled job](crate::guide::schedules).
     ///
     /// # Errors
     /// [`LossCause`] if [`Leadership::is_valid`] is `false`. Work that returns this error with `?`
@@ -388,7 +390,7 @@ pub(super) fn record_kill(session: &Session) -> LossCause {
     session.lease.tick(session.lease.now());
     let loss = session.lease.loss().unwrap_or(LossCause::LeaseLapsed);
     let cause = if loss == LossCause::DrainLimit { "drain_limit" } else { "lease_lost" };
-    session.mark_spans_dropped(cause);
+    mark_spans_dropped(session, cause);
     if session.parent.is_some() {
         // The work that schedules this attempt is dropped too, and is reported once.
         return loss;
@@ -397,4 +399,11 @@ pub(super) fn record_kill(session: &Session) -> LossCause {
     let (work_term, drain_limit) = (session.lease.term, whole_millis(session.lease.drain_limit()));
     session.send(Command::Report(ReportKind::WorkDropped { work_term, cause, drain_limit }));
     loss
+}
+
+/// Gives the work's open spans an error status, because it is about to be dropped.
+#[cfg_attr(not(feature = "telemetry"), allow(unused_variables))]
+pub(crate) fn mark_spans_dropped(session: &Session, cause: &str) {
+    #[cfg(feature = "telemetry")]
+    session.open_spans.for_each(|id, dispatch| crate::telemetry::mark_dropped(id, dispatch, cause));
 }

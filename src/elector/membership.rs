@@ -62,7 +62,8 @@ impl Elector {
     /// Work that was asked to stop may still call this while it holds the lease, to leave a
     /// checkpoint for its successor.
     ///
-    /// If several values are proclaimed at once, only the newest is sure to be kept.
+    /// If several values are proclaimed at once, only the newest is sure to be kept. A group that
+    /// runs [jobs](crate::guide::schedules#the-job-table) keeps their state in this value instead.
     ///
     /// # Errors
     /// [`ProclaimError`]; each variant documents whether the value may still be committed.

@@ -13,6 +13,7 @@ const PERIOD_MIN: Duration = Duration::from_millis(1);
 ///
 /// Missed ticks are not made up. After a long job or a pause of the process, one tick comes at
 /// once, and the next a whole period later. A ticker does not keep the leadership alive.
+/// Each leadership starts its own: a [scheduled job](crate::guide::schedules) keeps its period.
 #[derive(Debug)]
 pub struct Ticker {
     lead: Leadership,

@@ -10,11 +10,17 @@ use crate::job_table::{DueRange, Entry, WallTime};
 
 /// A leader waits out a smaller difference between clocks, and reports a larger one.
 pub(super) const FAR: Duration = Duration::from_secs(60);
+/// A shorter gap between two ranges is more likely an outage than a jump of the clock.
+const JUMP_MIN: Duration = Duration::from_secs(600);
 /// A longer time without a scheduler is downtime, whose due times are not all made up.
 const HANDOVER_MAX: Duration = Duration::from_secs(5);
 /// A draining leader confirms this often that it still holds a job back.
 const HOLD_INTERVAL: Duration = Duration::from_secs(1);
-const RANGES_MAX: usize = 3;
+/// The ranges that all jobs share. Each job keeps 3 to 16, since every commit writes them all.
+const RANGES_MAX: usize = 64;
+/// The missed cron times that all jobs together count after one gap. They are counted one by one,
+/// on a thread that may also renew the lease.
+const COUNT_MAX: usize = 20_000;
 
 impl Entry {
     /// Sets `next` for this leader's clock and schedule. A due time that has passed stays due.
@@ -39,21 +45,21 @@ impl Entry {
         schedule: &Schedule,
         now: WallTime,
         term: u64,
-        count_limit: usize,
+        job_count: usize,
     ) -> u64 {
         let oldest = self.next.unwrap_or(now);
         if !self.is_held(now) {
             self.held = None;
         }
         let due = if self.held.is_some() { oldest } else { schedule.newest(now).max(oldest) };
-        let missed = schedule.count(oldest, due, count_limit);
+        let missed = schedule.count(oldest, due, COUNT_MAX / job_count);
 
         let position = self.ran.partition_point(|range| range.last < due);
         match self.ran[..position].last_mut() {
             Some(range) if due <= schedule.after(range.last) + FAR => range.last = due,
             _ => self.ran.insert(position, DueRange { first: due, last: due, term, missed }),
         }
-        self.merge_ranges(RANGES_MAX);
+        self.merge_ranges((RANGES_MAX / job_count).clamp(3, 16));
 
         self.due = Some(due);
         self.attempt = 0;
@@ -91,6 +97,8 @@ impl Entry {
         let is_jump = |pair: &[DueRange]| {
             let gap = pair[1].first.since(pair[0].last);
             pair[0].last <= now + FAR
+                && gap > JUMP_MIN
+                && pair[1].missed > 0
                 && pair[1].term == self.term
                 && gap.abs_diff(ahead) <= period * 2 + FAR
         };

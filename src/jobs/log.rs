@@ -13,7 +13,7 @@ pub(super) fn warn(session: &Session, text: String) {
     });
 }
 
-fn info(session: &Session, text: String) {
+pub(super) fn info(session: &Session, text: String) {
     let (who, term) = (session.who.clone(), session.lease.term.0);
     crate::logging::defer(move || {
         tracing::info!(target: "hustings::jobs", group = %who.group, node = %who.node, term, "{text}");

@@ -21,9 +21,6 @@ const RECOVERY_MIN: Duration = Duration::from_secs(15);
 const RECOVERY_MAX: Duration = Duration::from_secs(600);
 /// A clock fault is reported for at least this long, so that an alert sees it.
 const CLOCK_FAULT_MIN: Duration = Duration::from_secs(600);
-/// Missed cron times are counted one by one, on a thread that may also renew the lease. All jobs
-/// share this limit.
-const COUNT_LIMIT: usize = 20_000;
 
 /// Due times follow the wall clock. Backoffs follow the monotonic clock, which does not step.
 #[derive(Debug, Clone, Copy)]
@@ -265,7 +262,7 @@ impl Machine {
     }
 
     fn start(&mut self, job: usize, now: Now) -> Start {
-        let count_limit = COUNT_LIMIT / self.slots.len();
+        let job_count = self.slots.len();
         let slot = &mut self.slots[job];
         let entry = entry_of(&mut self.table, slot);
         let mut started = Started { at: now.monotonic, before: entry.clone(), missed: 0 };
@@ -274,7 +271,7 @@ impl Machine {
             None => entry.attempt = entry.failures,
             Some(_) if entry.unfinished().is_some() => {}
             Some(schedule) => {
-                started.missed = entry.begin_run(schedule, now.wall, self.term, count_limit);
+                started.missed = entry.begin_run(schedule, now.wall, self.term, job_count);
                 // After a clock jump was undone, a run that gave up can come again.
                 entry.gave_up.take_if(|due| Some(*due) == entry.due);
             }
@@ -371,6 +368,12 @@ impl Machine {
     pub(super) fn next_ready_in(&self, now: Now) -> Option<Duration> {
         let wait = |slot: &Slot| slot.wait(self.table.jobs.get(&slot.spec.name)?, now);
         self.slots.iter().filter_map(wait).filter(|wait| !wait.is_zero()).min()
+    }
+
+    /// The earliest due time that has not started, and its job.
+    pub(super) fn next_due(&self) -> Option<(WallTime, &str)> {
+        let declared = self.table.jobs.iter().filter(|(_, entry)| entry.undeclared.is_none());
+        declared.filter_map(|(name, entry)| Some((entry.next?, name.as_str()))).min()
     }
 
     /// Whether no job runs, and each one's last attempt in this term has failed.

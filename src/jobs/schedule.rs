@@ -123,16 +123,30 @@ fn parse_rule(text: &str, zone: Option<&str>) -> Result<Rule, String> {
         1 | 2 | 5 => return Err(format!("it is neither cron nor a period. {EXAMPLES}")),
         count => return Err(format!("it has {count} fields. {EXAMPLES}")),
     }
+    check_steps(fields)?;
 
     // As in Vixie cron, lists and ranges of times are fixed times when daylight saving changes.
     let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
     let cron = parser.parse(fields).map_err(|error| {
         format!(
             "{}. The fields are minute (0-59), hour (0-23), day (1-31), month (1-12) and weekday (0-7)",
-            error.to_string().trim_end_matches('.').replace(char::is_control, "?")
+            error.to_string().trim_start_matches("Component error: ").trim_end_matches('.').replace(char::is_control, "?")
         )
     })?;
     Ok(Rule::Cron(Box::new(cron), zone.map_or(Ok(TimeZone::UTC), time_zone)?))
+}
+
+/// Refuses a step that exceeds its field: cron would run `*/90` every 60 minutes.
+fn check_steps(fields: &str) -> Result<(), String> {
+    for (field, (max, unit)) in fields.split(' ').zip([(60, 'm'), (24, 'h'), (31, 'd')]) {
+        let step = field.strip_prefix("*/").and_then(|step| step.parse::<u32>().ok());
+        if let Some(step) = step.filter(|step| *step > max) {
+            return Err(format!(
+                "this cron field cannot step by {step}. Use the period {step}{unit}"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn period_rule(length: Duration) -> Result<Rule, String> {

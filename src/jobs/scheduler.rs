@@ -105,6 +105,12 @@ impl<'a> Scheduler<'a> {
             let problem = format!("the job table has no room for job {first} and {others} more");
             session.set_job_table_problem(Some(problem));
         }
+        if let (Some((due, job)), true) = (machine.next_due(), store.is_usable) {
+            log::info(
+                session,
+                format!("this member runs the jobs; job {job} is due next, at {due}"),
+            );
+        }
 
         Ok(Scheduler {
             lead,

@@ -8,6 +8,7 @@ use tokio::sync::OwnedMutexGuard;
 use crate::driver::{Caller, Command, ProclaimError, Session};
 use crate::job_table::{Table, VERSION};
 use crate::record::PROCLAIMED_LEN_MAX;
+use crate::types::DiskId;
 
 /// The right to run a term's jobs, which the scheduler and its attempts share.
 pub(super) type Claim = Arc<OwnedMutexGuard<()>>;
@@ -44,6 +45,11 @@ impl Store {
                 &self.session,
                 "the job table is from before `disk recover`, and may be outdated. It is discarded: every job begins at \
                  its next due time, and no unfinished run is retried"
+                    .to_owned(),
+            ),
+            Err(_) if self.value.is_empty() && self.session.who.disk == DiskId::NONE => super::log::warn(
+                &self.session,
+                "without a data directory the job table is lost when all members stop, and runs are then skipped. Set data"
                     .to_owned(),
             ),
             Err(_) if self.value.is_empty() => {}

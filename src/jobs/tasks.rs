@@ -12,6 +12,7 @@ use super::attempt::{Attempt, Ending};
 use super::scheduler::schedule;
 use super::{Jobs, Run, Work};
 use crate::driver::{self, WorkEnd};
+use crate::elector::leadership::mark_spans_dropped;
 use crate::elector::work::{Outcome, catch_panic, drive, gives_up};
 use crate::elector::{BoxError, Leadership, LossCause, WorkFailure};
 use crate::job_table::WallTime;
@@ -37,10 +38,14 @@ pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
         never = report_progress(&lead) => never,
     };
 
-    match fatal_errors.try_recv() {
-        Ok(error) => Err(error),
-        Err(_) => result.map_err(|failure| failure.to_string().into()),
-    }
+    let error: BoxError = match (fatal_errors.try_recv(), result) {
+        (Ok(error), _) => error,
+        (Err(_), Err(failure)) => failure.to_string().into(),
+        (Err(_), Ok(())) => return Ok(()),
+    };
+    // A handle from `campaign` that is only dropped would count as finished work.
+    lead.fail(&error);
+    Err(error)
 }
 
 /// Keeps the wait for a due time from counting as a stall. Each attempt is timed separately.
@@ -98,7 +103,7 @@ async fn cancelled(lead: &Leadership) {
     if lead.session.lease.loss().is_some() {
         pending::<()>().await;
     }
-    lead.session.mark_spans_dropped("cancelled");
+    mark_spans_dropped(&lead.session, "cancelled");
 }
 
 fn panic_failure(panic: &(dyn Any + Send)) -> WorkFailure {

@@ -19,11 +19,21 @@ const GENERATED: &str = "@generated";
 /// The layers of `docs/architecture.md`, from 1 upward. A module imports only from lower layers.
 const LAYERS: [&[&str]; 7] = [
     // 1: data types
-    &["codes", "types", "config", "quorum", "message", "event", "record", "promise", "job_table"],
+    &["codes", "types", "config", "quorum", "message", "event", "record", "promise"],
     // 2: core
     &["node"],
     // 3: I/O. `trace` imports nothing: see `CHECKER`.
-    &["clock", "logging", "wire", "storage", "transport", "observer", "status", "trace"],
+    &[
+        "clock",
+        "logging",
+        "wire",
+        "storage",
+        "job_table",
+        "transport",
+        "observer",
+        "status",
+        "trace",
+    ],
     // 4: driver and telemetry
     &["deprecated", "driver", "telemetry"],
     // 5: elector

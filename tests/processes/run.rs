@@ -8,6 +8,7 @@ mod journal;
 mod logs;
 mod orphans;
 mod parent;
+mod schedule;
 mod scratch;
 mod socket;
 mod start;

@@ -289,14 +289,6 @@ impl Session {
         });
     }
 
-    /// Gives the work's open spans an error status, because it is about to be dropped.
-    #[cfg_attr(not(feature = "telemetry"), allow(unused_variables))]
-    pub(crate) fn mark_spans_dropped(&self, cause: &str) {
-        #[cfg(feature = "telemetry")]
-        self.open_spans
-            .for_each(|id, dispatch| crate::telemetry::mark_dropped(id, dispatch, cause));
-    }
-
     pub(crate) fn set_work_end(&self, end: WorkEnd) {
         let _ = self.work_end.set(end);
     }

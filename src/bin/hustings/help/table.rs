@@ -41,10 +41,14 @@ It gets the stop signal when leadership ends, and SIGKILL before the lease expir
 or does not touch $HUSTINGS_ALIVE_FILE within --work-timeout, the next member runs it. The member
 keeps running when the program exits.
 
+With --schedule, the program runs once for each due time, and also gets HUSTINGS_DUE and
+HUSTINGS_ATTEMPT. A deploy waits up to --drain-limit for a run. A failed run is retried.
+
 With --data, the member keeps a journal of at most 16 MiB there, which `hustings why HOST:PORT`
 reads. --journal-bytes-max off turns it off.",
     examples: &[
         ("run --single -- python3 worker.py", "a cluster of one, for development"),
+        ("run --single --data data --schedule '30 2 * * *' -- ./backup.sh", "every night, in UTC"),
         (
             "run --id a --listen 127.0.0.1:7301 --data data/a \\
     --peer b=127.0.0.1:7302 --peer c=127.0.0.1:7303 -- python3 worker.py",

@@ -181,8 +181,9 @@ impl Runner {
             tokio::select! {
                 biased;
                 signal = self.signals.next() => match self.is_stop_signal(signal) {
-                    true if matches!(purpose, Purpose::Run(_)) && !self.is_shutting_down => {
-                        info!("the member stops when this run has ended; a second signal interrupts the run");
+                    // Wrappers often deliver SIGTERM twice, so only SIGINT cuts the wait short.
+                    true if matches!(purpose, Purpose::Run(_)) && !(self.is_shutting_down && signal == Signal::INT) => {
+                        info!("the member stops when this run has ended; Ctrl-C interrupts the run");
                         self.begin_shutdown(elector).await;
                     }
                     true => {

@@ -6,7 +6,7 @@ use hustings::elector::{Elector, Leadership, WorkEnd, WorkFailure};
 use hustings::jobs::internal::{self as jobs, Attempt, Plan};
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::sleep;
-use tracing::{info, warn};
+use tracing::warn;
 
 use super::Supervisor;
 use crate::run::attempt::Purpose;
@@ -24,7 +24,6 @@ impl Supervisor {
         lead: &Leadership,
         plan: &Plan,
     ) -> WorkEnd {
-        info!(fence = lead.fence().get(), "this member leads, and runs the command when it is due");
         let (sender, mut attempts) = unbounded_channel();
 
         let run_attempts = async {

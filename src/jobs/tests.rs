@@ -1,0 +1,95 @@
+//! Tests of the pure parts. `tests/testing/schedules.rs` runs jobs on a cluster.
+
+mod clocks;
+mod promise;
+mod schedules;
+mod table;
+
+use std::time::Duration;
+
+use super::machine::{End, Machine, Now, Start};
+use super::plan::Plan;
+use crate::job_table::{Outcome, Table, VERSION, WallTime};
+use crate::types::Time;
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+const HOUR: Duration = Duration::from_secs(3600);
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+fn at(text: &str) -> WallTime {
+    humantime::parse_rfc3339(text).unwrap().into()
+}
+
+fn plan(jobs: &[(&str, &str)]) -> Plan {
+    let mut plan = Plan::default();
+    for (name, schedule) in jobs {
+        plan.add(name, Some(schedule), None, None).unwrap();
+    }
+    plan
+}
+
+/// Successive leaders, which share nothing but the committed table.
+struct Leaders {
+    machine: Machine,
+    committed: Table,
+    term: u64,
+    now: Now,
+}
+
+impl Leaders {
+    fn new(plan: &Plan) -> Leaders {
+        let now = Now { wall: at("2026-01-01T00:00:00Z"), monotonic: Time::ZERO };
+        let committed = Table { version: VERSION, ..Table::default() };
+        let machine = Machine::new(plan, committed.clone(), 1, now);
+
+        let mut leaders = Leaders { machine, committed, term: 1, now };
+        leaders.commit();
+        leaders
+    }
+
+    fn elect(&mut self, plan: &Plan) {
+        self.term += 1;
+        self.machine = Machine::new(plan, self.committed.clone(), self.term, self.now);
+        self.commit();
+    }
+
+    fn commit(&mut self) {
+        if let Some(value) = self.machine.take_write() {
+            assert!(value.len() <= crate::record::PROCLAIMED_LEN_MAX);
+            self.committed = Table::decode(&value).unwrap();
+        }
+    }
+
+    fn advance(&mut self, time: Duration) {
+        self.now = Now { wall: self.now.wall + time, monotonic: self.now.monotonic + time };
+    }
+
+    fn step_back(&mut self, time: Duration) {
+        self.now.wall.0 -= time.as_secs() * 1000;
+    }
+
+    fn start(&mut self) -> Vec<Start> {
+        let starts = self.machine.propose(self.now, true);
+        self.commit();
+        starts
+    }
+
+    fn end(&mut self, start: Start, outcome: Outcome) {
+        self.machine.end(start.job, End { outcome, error: None, is_final: false }, self.now);
+    }
+
+    /// Advances `count` times by `step`, lets every run succeed, and returns the due times.
+    fn run(&mut self, count: usize, step: Duration) -> Vec<WallTime> {
+        let mut due_times = Vec::new();
+        for _ in 0..count {
+            self.advance(step);
+            for start in self.start() {
+                self.end(start, Outcome::Succeeded);
+                due_times.extend(start.due);
+            }
+            self.commit();
+        }
+        due_times
+    }
+}

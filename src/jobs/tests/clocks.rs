@@ -1,0 +1,65 @@
+//! Wrong clocks.
+
+use super::{DAY, HOUR, Leaders, MINUTE, at, plan};
+
+#[test]
+fn the_schedule_resumes_after_a_leader_that_was_far_ahead() {
+    let plan = plan(&[("a", "1m")]);
+    for (offset, minutes_led) in [(DAY * 365, 5), (HOUR, 5), (HOUR, 300), (MINUTE * 15, 1)] {
+        let mut leaders = Leaders::new(&plan);
+        leaders.run(10, MINUTE);
+        leaders.now.wall = leaders.now.wall + offset;
+        leaders.elect(&plan);
+        leaders.run(minutes_led, MINUTE);
+
+        leaders.step_back(offset);
+        leaders.elect(&plan);
+
+        assert!(leaders.committed.clock_fault.is_some());
+        assert!(!leaders.machine.should_hand_over);
+        assert_eq!(leaders.run(120, MINUTE).len(), 120, "{offset:?} for {minutes_led} min");
+        assert_eq!(leaders.committed.jobs["a"].missed, 0);
+    }
+}
+
+#[test]
+fn the_schedule_resumes_if_the_very_first_leader_was_far_ahead() {
+    let plan = plan(&[("a", "1m")]);
+    let mut leaders = Leaders::new(&plan);
+    leaders.run(3, MINUTE);
+
+    leaders.step_back(DAY);
+    leaders.elect(&plan);
+
+    assert!(leaders.committed.clock_fault.is_some());
+    assert_eq!(leaders.run(1, MINUTE), [at("2025-12-31T00:04:00Z")]);
+}
+
+#[test]
+fn a_leader_that_is_far_behind_repeats_nothing_and_hands_over_once() {
+    let plan = plan(&[("a", "1m")]);
+    let mut leaders = Leaders::new(&plan);
+    leaders.run(120, MINUTE);
+
+    leaders.step_back(HOUR);
+    leaders.elect(&plan);
+    assert!(leaders.committed.clock_fault.is_some() && leaders.machine.should_hand_over);
+
+    leaders.elect(&plan);
+    assert!(!leaders.machine.should_hand_over);
+    assert_eq!(leaders.run(61, MINUTE), [at("2026-01-01T02:01:00Z")]);
+}
+
+#[test]
+fn a_clock_that_is_reset_by_years_and_corrected_repeats_nothing() {
+    let plan = plan(&[("a", "1m")]);
+    let mut leaders = Leaders::new(&plan);
+    leaders.run(10, MINUTE);
+
+    leaders.step_back(DAY * 9000);
+    leaders.run(3, MINUTE);
+    leaders.now.wall = at("2026-01-01T00:09:30Z");
+
+    assert_eq!(leaders.run(2, MINUTE), [at("2026-01-01T00:11:00Z")]);
+    assert_eq!(leaders.committed.jobs["a"].missed, 0);
+}

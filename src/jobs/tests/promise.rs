@@ -1,0 +1,235 @@
+//! The promise of `docs/jobs.md`, under seeded crashes, lost writes, failures and clock faults. It
+//! is judged by the starts and ends that the jobs saw.
+
+use std::collections::BTreeMap;
+
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+
+use super::*;
+
+/// Name, schedule, period in seconds, and attempts.
+const JOBS: [(&str, &str, u64, u32); 3] =
+    [("a", "10s", 10, 3), ("b", "30s", 30, 1), ("c", "1m", 60, 2)];
+
+#[derive(Clone, Copy, PartialEq)]
+enum Clocks {
+    Right,
+    /// Leaders' clocks are off, and step, by seconds, or back by hours or years.
+    Skewed,
+    /// Some leaders are also days ahead.
+    FarAhead,
+}
+
+#[derive(Debug, Default)]
+struct RunLog {
+    attempts: u32,
+    has_succeeded: bool,
+    was_far_ahead: bool,
+}
+
+struct World {
+    random: Xoshiro256PlusPlus,
+    seed: u64,
+    clocks: Clocks,
+    offset_secs: i64,
+    leaders: Leaders,
+    running: Vec<Start>,
+    runs: BTreeMap<(usize, WallTime), RunLog>,
+}
+
+/// The old release lacks the last job.
+fn release(jobs: usize) -> Plan {
+    let mut plan = Plan::default();
+    for (name, schedule, _, attempts) in &JOBS[..jobs] {
+        plan.add(name, Some(schedule), None, Some(*attempts)).unwrap();
+    }
+    plan
+}
+
+impl World {
+    fn step(&mut self) {
+        match self.random.random_range(0..20) {
+            0 => self.crash(),
+            1 if self.offset_secs < 60 => self.set_clock(false),
+            2..10 => self.end_one(),
+            _ => self.start_due(),
+        }
+        self.leaders.advance(Duration::from_millis(self.random.random_range(0..4000)));
+    }
+
+    fn crash(&mut self) {
+        self.running.clear();
+        self.leaders.advance(SECOND * self.random.random_range(0..8));
+        if self.clocks == Clocks::Right && self.random.random_bool(0.1) {
+            self.leaders.advance(MINUTE * 5);
+        }
+        self.set_clock(self.clocks == Clocks::FarAhead);
+        self.leaders.elect(&release(self.random.random_range(2..=3)));
+    }
+
+    fn set_clock(&mut self, may_be_ahead: bool) {
+        let offset = match self.random.random_range(0..10) {
+            _ if self.clocks == Clocks::Right => 0,
+            0 => -self.random.random_range(100..10_000),
+            1 => -self.random.random_range(100_000..900_000_000),
+            2 | 3 if may_be_ahead => self.random.random_range(100_000..100_000_000),
+            _ => self.random.random_range(-20..20),
+        };
+        self.set_offset(offset);
+    }
+
+    fn set_offset(&mut self, offset_secs: i64) {
+        let step = offset_secs - std::mem::replace(&mut self.offset_secs, offset_secs);
+        let wall = &mut self.leaders.now.wall;
+        wall.0 = wall.0.saturating_add_signed(step * 1000);
+    }
+
+    fn start_due(&mut self) {
+        let starts = self.leaders.machine.propose(self.leaders.now, true);
+        let fault = self.random.random_range(0..30);
+        if fault == 0 {
+            return self.crash();
+        }
+        self.leaders.commit();
+
+        if fault == 1 {
+            starts.iter().for_each(|start| self.leaders.machine.withdraw(start.job));
+            self.leaders.commit();
+            return self.crash();
+        }
+        starts.into_iter().for_each(|start| self.record_start(start));
+        if fault == 2 {
+            self.crash();
+        }
+    }
+
+    fn record_start(&mut self, start: Start) {
+        let (seed, due) = (self.seed, start.due.unwrap());
+        let (_, _, period, attempts) = JOBS[start.job];
+        let run = self.runs.entry((start.job, due)).or_default();
+        if start.attempt == 1 {
+            assert!(due <= self.leaders.now.wall, "seed {seed}: early {start:?}");
+            assert!(self.leaders.now.wall.since(due).as_secs() < period, "seed {seed}: not newest");
+            assert!(run.attempts == 0 || run.was_far_ahead, "seed {seed}: repeated {start:?}");
+            *run = RunLog { was_far_ahead: self.offset_secs > 60, ..RunLog::default() };
+        }
+
+        run.attempts += 1;
+        assert!(!run.has_succeeded, "seed {seed}: after its success {start:?}");
+        assert!(
+            start.attempt == run.attempts && run.attempts <= attempts,
+            "seed {seed}: {start:?}"
+        );
+        assert!(self.running.iter().all(|other| other.job != start.job), "seed {seed}: overlap");
+        self.running.push(start);
+    }
+
+    fn end_one(&mut self) {
+        if self.running.is_empty() {
+            return;
+        }
+        let start = self.running.swap_remove(self.random.random_range(0..self.running.len()));
+        match self.random.random_range(0..12) {
+            0 => {
+                self.leaders.end(start, Outcome::Succeeded);
+                self.crash();
+            }
+            1 | 2 => self.commit_end(start, Outcome::Failed),
+            3 => self.commit_end(start, Outcome::Interrupted),
+            _ => self.commit_end(start, Outcome::Succeeded),
+        }
+    }
+
+    fn commit_end(&mut self, start: Start, outcome: Outcome) {
+        self.leaders.end(start, outcome);
+        self.leaders.commit();
+        let run = self.runs.get_mut(&(start.job, start.due.unwrap())).unwrap();
+        run.has_succeeded = outcome == Outcome::Succeeded;
+    }
+
+    /// Ends the faults, and checks that every run is finished and that the schedule goes on.
+    fn heal(&mut self) {
+        let seed = self.seed;
+        self.set_offset(0);
+        self.leaders.elect(&release(3));
+        for _ in 0..40 {
+            self.leaders.advance(SECOND * 5);
+            self.running.clear();
+            for start in self.leaders.start() {
+                self.record_start(start);
+                self.commit_end(start, Outcome::Succeeded);
+            }
+        }
+
+        for ((job, due), run) in &self.runs {
+            assert!(run.has_succeeded || run.attempts == JOBS[*job].3, "seed {seed}: lost {due}");
+        }
+        for (job, (name, _, period, _)) in JOBS.into_iter().enumerate() {
+            let now = self.leaders.now.wall;
+            let newest = WallTime(now.0 - now.0 % (period * 1000));
+            assert!(self.runs.contains_key(&(job, newest)), "seed {seed}: {name} has not resumed");
+
+            if self.clocks == Clocks::Right {
+                let started = self.runs.keys().filter(|(other, _)| *other == job).count() as u64;
+                let due = now.since(at("2026-01-01T00:00:00Z")).as_secs() / period;
+                assert_eq!(started + self.leaders.committed.jobs[name].missed, due, "seed {seed}");
+            }
+        }
+    }
+}
+
+fn check_seeds(clocks: Clocks) {
+    for seed in 0..100 {
+        let mut world = World {
+            random: Xoshiro256PlusPlus::seed_from_u64(seed),
+            seed,
+            clocks,
+            offset_secs: 0,
+            leaders: Leaders::new(&release(3)),
+            running: Vec::new(),
+            runs: BTreeMap::new(),
+        };
+        (0..200).for_each(|_| world.step());
+        world.heal();
+    }
+}
+
+#[test]
+fn every_due_time_runs_or_is_counted_as_missed() {
+    check_seeds(Clocks::Right);
+}
+
+#[test]
+fn clock_steps_and_offsets_never_repeat_a_run() {
+    check_seeds(Clocks::Skewed);
+}
+
+#[test]
+fn only_the_runs_of_a_leader_that_was_far_ahead_repeat() {
+    check_seeds(Clocks::FarAhead);
+}
+
+#[test]
+fn a_job_that_kills_its_process_gives_up_alone() {
+    let plan = plan(&[("deadly", "1s"), ("long", "1h"), ("longer", "1h")]);
+    let mut leaders = Leaders::new(&plan);
+    leaders.advance(HOUR);
+
+    let mut finished = Vec::new();
+    for _ in 0..10 {
+        let starts = leaders.start();
+        leaders.advance(SECOND * 3);
+        if starts.iter().chain(&leaders.start()).any(|start| start.job == 0) {
+            leaders.elect(&plan);
+            continue;
+        }
+        for start in starts {
+            leaders.end(start, Outcome::Succeeded);
+            finished.push((start.job, start.attempt));
+        }
+    }
+
+    assert_eq!(finished, [(1, 2), (2, 2)]);
+    assert!(leaders.committed.jobs["deadly"].gave_up.is_some());
+}

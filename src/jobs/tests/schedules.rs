@@ -1,0 +1,112 @@
+//! The forms of a schedule, daylight saving, and invalid declarations.
+
+use super::*;
+use crate::jobs::schedule::Schedule;
+
+fn due_times(text: &str, after: &str, count: usize) -> Vec<WallTime> {
+    let schedule = Schedule::parse(text).unwrap();
+    let times = std::iter::successors(Some(at(after)), |time| Some(schedule.after(*time)));
+    times.skip(1).take(count).collect()
+}
+
+#[test]
+fn each_form_is_read_in_any_case_and_with_extra_spaces() {
+    for (text, due) in [
+        ("15m", "2026-01-01T00:15:00Z"),
+        ("1h 30m", "2026-01-01T01:30:00Z"),
+        ("@every 2 hours", "2026-01-01T02:00:00Z"),
+        ("1500ms", "2026-01-01T00:07:01.500Z"),
+        ("@daily", "2026-01-02T00:00:00Z"),
+        ("@weekly utc", "2026-01-04T00:00:00Z"),
+        ("30 2 * * *", "2026-01-01T02:30:00Z"),
+        ("0 9 * feb sat-sun", "2026-02-01T09:00:00Z"),
+        ("0 0 13 * fri", "2026-01-02T00:00:00Z"),
+        ("0 0 29 2 *", "2028-02-29T00:00:00Z"),
+        ("30 2 * * * europe/berlin", "2026-01-01T01:30:00Z"),
+        ("cron_tz=asia/tokyo @daily", "2026-01-01T15:00:00Z"),
+    ] {
+        let untidy = format!("\t{} \r\n", text.to_uppercase().replace(' ', " \u{a0} "));
+        for text in [text, &untidy] {
+            assert_eq!(due_times(text, "2026-01-01T00:07:00.001Z", 1), [at(due)], "{text:?}");
+        }
+    }
+}
+
+#[test]
+fn a_fixed_time_runs_once_when_daylight_saving_changes() {
+    for text in ["30 2 * * * Europe/Berlin", "30 2,14 * * * Europe/Berlin"] {
+        assert_eq!(due_times(text, "2026-03-28T20:00:00Z", 1), [at("2026-03-29T01:00:00Z")]);
+
+        let autumn = due_times(text, "2026-10-24T20:00:00Z", 2);
+        assert_eq!(autumn[0], at("2026-10-25T00:30:00Z"));
+        assert!(autumn[1] > at("2026-10-25T12:00:00Z"));
+    }
+}
+
+/// A leader may take over at any minute, also within an hour that is repeated.
+#[test]
+fn searches_from_any_time_agree_around_daylight_saving() {
+    for (zone, eve) in [
+        ("Europe/Berlin", "2026-03-28T22:00:00Z"),
+        ("Europe/Berlin", "2026-10-24T22:00:00Z"),
+        ("America/Santiago", "2026-04-05T00:00:00Z"),
+        ("America/Santiago", "2026-09-06T00:00:00Z"),
+        ("Australia/Lord_Howe", "2026-04-04T12:00:00Z"),
+        ("Australia/Lord_Howe", "2026-10-03T12:00:00Z"),
+    ] {
+        for cron in ["30 2 * * *", "@daily", "45 23,1 * * *", "0,15 1-3 * * *", "*/20 * * * *"] {
+            let text = format!("{cron} {zone}");
+            let schedule = Schedule::parse(&text).unwrap();
+            let all = due_times(&text, eve, 30);
+
+            for now in (0..84).map(|step| at(eve) + MINUTE * 5 * step) {
+                let passed = all.partition_point(|due| *due <= now);
+                assert_eq!(schedule.after(now), all[passed], "{text} after {now}");
+                if passed > 0 {
+                    assert_eq!(schedule.newest(now), all[passed - 1], "{text} at {now}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn an_invalid_schedule_is_refused_with_its_cause() {
+    for (text, cause) in [
+        ("", "neither cron nor a period"),
+        ("15", "neither cron nor a period"),
+        ("@reboot", "neither cron nor a period"),
+        ("é * * * *", "neither cron nor a period"),
+        ("* * * * * *", "6 fields"),
+        ("61 * * * *", "minute (0-59)"),
+        ("*/90 * * * *", "period 90m"),
+        ("0 0 30 2 *", "no such date"),
+        ("@daily Mars/Olympus", "time zone \"Mars/Olympus\" is unknown"),
+        ("TZ=Etc/Unknown @daily", "is unknown"),
+        ("1d Europe/Berlin", "a period has no time zone"),
+        ("999ms", "shortest period is 1s"),
+        ("1 month", "@monthly"),
+        (&"1,".repeat(200), "longer than 256"),
+    ] {
+        let error = Schedule::parse(text).unwrap_err();
+        assert!(error.contains(cause), "{text:?}: {error}");
+    }
+}
+
+#[test]
+fn an_invalid_job_is_refused_and_changes_nothing() {
+    let mut plan = plan(&[("a", "1m")]);
+    for (result, cause) in [
+        (plan.add("a", None, None, None), "duplicate name"),
+        (plan.add("", None, None, None), "invalid name"),
+        (plan.add("b\x1b", None, None, None), r#""b\u{1b}" has an invalid name"#),
+        (plan.add("b", Some("1m"), None, Some(0)), "0 attempts"),
+        (plan.add("b", None, None, Some(2)), "is continuous"),
+        (plan.add("b", None, Some(Duration::ZERO), None), "timeout of 0"),
+    ] {
+        assert!(result.unwrap_err().to_string().contains(cause), "{cause}");
+    }
+
+    (1..128).for_each(|number| plan.add(&number.to_string(), None, None, None).unwrap());
+    assert!(plan.add("b", None, None, None).unwrap_err().to_string().contains("128 jobs"));
+}

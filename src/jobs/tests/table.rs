@@ -1,0 +1,91 @@
+//! The table across releases, and at its limits.
+
+use super::*;
+use crate::job_table::Unreadable;
+use crate::types::TraceContext;
+
+fn many(prefix: &str, count: usize) -> Plan {
+    let mut plan = Plan::default();
+    for number in 0..count {
+        plan.add(&format!("{prefix}{number:03}"), Some("1m"), None, Some(1)).unwrap();
+    }
+    plan
+}
+
+#[test]
+fn a_release_without_a_job_keeps_its_unfinished_run_and_unknown_fields() {
+    let (old, new) = (plan(&[("a", "1h")]), plan(&[("b", "1m"), ("a", "1h")]));
+    let mut leaders = Leaders::new(&new);
+    leaders.advance(MINUTE);
+    let interrupted = leaders.start()[0];
+    leaders.committed.unknown.insert("later".into(), 1.into());
+    leaders.committed.jobs.get_mut("a").unwrap().unknown.insert("later".into(), 2.into());
+
+    leaders.elect(&old);
+    assert_eq!(leaders.run(30, DAY).len(), 30);
+    leaders.elect(&new);
+
+    let retry = leaders.start()[0];
+    assert_eq!((retry.due, retry.attempt), (interrupted.due, 2));
+    assert_eq!(leaders.committed.unknown["later"], 1);
+    assert_eq!(leaders.committed.jobs["a"].unknown["later"], 2);
+}
+
+#[test]
+fn a_changed_schedule_begins_at_its_next_due_time() {
+    let mut leaders = Leaders::new(&plan(&[("a", "0 2 * * *")]));
+    leaders.run(12, HOUR);
+
+    leaders.elect(&plan(&[("a", "0 4 * * *")]));
+
+    assert_eq!(leaders.run(24, HOUR), [at("2026-01-02T04:00:00Z")]);
+}
+
+#[test]
+fn a_full_table_evicts_only_jobs_that_are_undeclared_for_a_week() {
+    let mut leaders = Leaders::new(&many("first-", 128));
+    leaders.elect(&many("second-", 128));
+    assert!(leaders.machine.excluded().is_empty());
+
+    leaders.advance(DAY * 6);
+    leaders.elect(&many("third-", 128));
+    assert!(leaders.machine.excluded().len() > 120);
+
+    leaders.advance(DAY);
+    leaders.elect(&many("third-", 128));
+    assert!(leaders.machine.excluded().is_empty());
+    assert_eq!(
+        leaders.committed.jobs.keys().filter(|name| name.starts_with("second")).count(),
+        128
+    );
+}
+
+#[test]
+fn a_full_table_of_long_names_and_errors_fits_the_proclaimed_value() {
+    let mut leaders = Leaders::new(&Plan::default());
+    leaders.term = 1_000_000;
+    for prefix in ["a".repeat(61), "b".repeat(61)] {
+        leaders.elect(&many(&prefix, 128));
+        for _ in 0..4 {
+            leaders.advance(DAY);
+            for Start { job, .. } in leaders.start() {
+                let span = TraceContext { trace_id: 1, span_id: 1, flags: 1 };
+                leaders.machine.set_span(job, span);
+                let error = Some("\u{1}".repeat(256));
+                let end = End { outcome: Outcome::Interrupted, error, is_final: false };
+                leaders.machine.end(job, end, leaders.now);
+            }
+            leaders.commit();
+        }
+    }
+
+    assert!(leaders.committed.jobs.len() > 200);
+    assert!(leaders.committed.jobs.values().all(|job| job.gave_up.is_some()));
+}
+
+#[test]
+fn other_values_are_told_apart() {
+    assert_eq!(Table::decode(b"{}"), Err(Unreadable::Foreign(2)));
+    assert_eq!(Table::decode(br#"{"hustings_jobs":2,"jobs":7}"#), Err(Unreadable::Version(2)));
+    assert!(matches!(Table::decode(br#"{"hustings_jobs":1"#), Err(Unreadable::Damaged(_))));
+}
