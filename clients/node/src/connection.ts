@@ -5,40 +5,54 @@ import { StringDecoder } from "node:string_decoder";
 
 import { CLOCK_LAG_MAX, now } from "./clock.js";
 import { HustingsError } from "./errors.js";
-import { Lease, TIMER_MAX } from "./lease.js";
+import type { Job } from "./job.js";
+import { Lease, testClocks, TIMER_MAX } from "./lease.js";
 import * as protocol from "./protocol.js";
 
 /** After this process was blocked, the member gets this long to confirm the lease. */
 const GRACE_MS = 500;
 const LINE_MAX = 65_536;
+/** The renewal that the member holds back, and the report that ends its wait. */
+const UNANSWERED_MAX = 2;
+const TOO_OLD =
+  "the member is too old to run jobs: upgrade its `hustings` program to the release of this package";
 
 /** Why a connection brought no leadership. Another attempt may. */
 export interface Setback {
   cause: string;
   /** Set if the attempt failed to connect. */
   error?: NodeJS.ErrnoException;
+  /** The member does not accept the jobs. */
+  refusesJobs?: true;
 }
 
-/** Has at most one request under way, apart from the release. */
+/** Has at most two requests under way, apart from the release. */
 export class Connection {
   /** Rejects if trying again cannot help. */
   readonly granted: Promise<Lease | Setback>;
+  /** The member has accepted all jobs, and was asked for leadership. */
+  hasAskedToLead = false;
   #settle!: (outcome: Lease | Setback) => void;
   #refuse!: (error: HustingsError) => void;
   readonly #path: string;
   readonly #socket: net.Socket;
   #lease: Lease | undefined;
   #unread = "";
-  #sent: number | undefined;
+  /** The time at which each unanswered request was sent. */
+  readonly #sent: number[] = [];
+  readonly #undeclared: Job[];
+  readonly #endings: protocol.Ending[] = [];
+  #mustSendStop = false;
   /** The end of the lease, or of the grace. */
   #cancelAt = Infinity;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(path: string) {
+  constructor(path: string, jobs: readonly Job[]) {
     this.granted = new Promise((resolve, reject) => {
       [this.#settle, this.#refuse] = [resolve, reject];
     });
     this.#path = path;
+    this.#undeclared = [...jobs];
     // `onread` takes half the CPU time of a stream's "data" events.
     const [buffer, decoder] = [Buffer.alloc(4096), new StringDecoder()];
     const callback = (length: number) => {
@@ -49,7 +63,7 @@ export class Connection {
     this.#socket.on("connect", () => {
       // A member that refuses the connection closes it, and a write would then discard the refusal.
       afterPoll(() => {
-        this.#send(protocol.LEAD);
+        this.#declareOrLead();
       });
     });
     this.#socket.on("error", (error: NodeJS.ErrnoException) => {
@@ -62,21 +76,60 @@ export class Connection {
       this.#lease.stop();
       this.#cancelAt = this.#lease.validUntil;
       this.#watch();
+      this.#lease.takeOrders({ start: [], cancel: [], done: true });
     });
+  }
+
+  report(ending: protocol.Ending): void {
+    this.#endings.push(ending);
+    this.#renew();
+  }
+
+  /** Asks the member to start no more attempts, and to say when it is done. */
+  leave(): void {
+    this.#mustSendStop = true;
+    this.#renew();
   }
 
   /** Tells the member that the work has ended, or that this client waits no more, and closes. */
   release(error?: string, finished = false): void {
     // Node writes to a Unix socket before `write` returns, unless the socket's buffer is full.
-    if (this.#sent !== undefined) this.#send(protocol.releaseLine(error, finished));
+    if (this.hasAskedToLead) this.#send(protocol.releaseLine(error, finished));
     this.#socket.destroy();
     this.#end("the work has returned");
   }
 
-  #send(line: string): void {
+  #declareOrLead(): void {
     if (!this.#socket.writable) return;
-    this.#sent = now();
-    this.#socket.write(line);
+    const job = this.#undeclared.shift();
+    this.hasAskedToLead = job === undefined;
+    this.#send(job === undefined ? protocol.LEAD : protocol.jobLine(job));
+  }
+
+  /** Sends what there is to report, or a plain renewal if no request is unanswered. */
+  #renew(): void {
+    const lease = this.#lease;
+    if (lease === undefined || lease.signal.aborted) return;
+
+    while (this.#sent.length < (this.#hasReport() ? UNANSWERED_MAX : 1)) {
+      const news: protocol.News = {};
+      const alive = [...lease.attempts.values()].filter((attempt) => attempt.takeProgress());
+      if (alive.length > 0) news.alive = alive.map((attempt) => attempt.start.id);
+      if (lease.takeProgress()) news.progress = true;
+      if (this.#mustSendStop) news.stop = true;
+
+      this.#mustSendStop = false;
+      this.#send(protocol.renewLine(news, this.#endings));
+    }
+  }
+
+  #hasReport(): boolean {
+    return this.#endings.length > 0 || this.#mustSendStop;
+  }
+
+  #send(line: string): void {
+    this.#sent.push(now());
+    if (this.#socket.writable) this.#socket.write(line);
   }
 
   #receive(data: string): void {
@@ -97,6 +150,13 @@ export class Connection {
     const state = protocol.text(answer, "state");
     if (state === "leading") {
       this.#extend(answer);
+    } else if (!this.hasAskedToLead && state === "idle") {
+      this.#sent.shift();
+      this.#declareOrLead();
+    } else if (!this.hasAskedToLead && answer.error === "invalid_job") {
+      this.#settle({ cause: protocol.text(answer, "message"), refusesJobs: true });
+    } else if (!this.hasAskedToLead && answer.error === "invalid_request") {
+      this.#settle({ cause: TOO_OLD, refusesJobs: true });
     } else if (state === "refused") {
       const cause = `the member refuses this client: ${protocol.text(answer, "message")}`;
       const isTemporary = answer.error === "shutting_down" || answer.error === "too_many_clients";
@@ -108,14 +168,15 @@ export class Connection {
   }
 
   #extend(answer: protocol.Answer): void {
-    if (this.#sent === undefined) throw new RangeError("nothing was asked");
-    const validUntil = this.#sent + protocol.integer(answer, "lease_ms") - CLOCK_LAG_MAX;
-    const lease = (this.#lease ??= new Lease(protocol.grantOf(answer)));
+    const sent = this.#sent.shift();
+    if (sent === undefined) throw new RangeError("nothing was asked");
+    const validUntil = sent + protocol.integer(answer, "lease_ms") - CLOCK_LAG_MAX;
+    const lease = (this.#lease ??= new Lease(protocol.grantOf(answer), testClocks.get(this.#path)));
     if (lease.signal.aborted) return;
-    this.#send(lease.hasProgress ? protocol.RENEW_WITH_PROGRESS : protocol.RENEW);
-    lease.hasProgress = false;
+    this.#renew();
 
-    const [asked, hadEnded] = [this.#sent, this.#sent >= lease.validUntil];
+    const asked = now();
+    const hadEnded = asked >= lease.validUntil;
     lease.validUntil = Math.max(lease.validUntil, validUntil);
     // Only a blocked process reads an answer after the work was due to be cancelled.
     const wasBlocked = asked >= Math.min(this.#cancelAt, lease.validUntil);
@@ -123,6 +184,7 @@ export class Connection {
     if (this.#timer === undefined || hadEnded) this.#watch();
     if (answer.stop === true) lease.stop();
     else if (hadEnded) lease.notify();
+    lease.takeOrders(protocol.ordersOf(answer));
     this.#settle(lease);
   }
 

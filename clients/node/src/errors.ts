@@ -1,10 +1,12 @@
+import { inspect } from "node:util";
+
 /**
  * The error of this package.
  *
  * | `code` | cause |
  * |---|---|
  * | `NO_SOCKET` | No member's socket is configured, or nothing listens on it. |
- * | `REFUSED` | This client and the member cannot work together, and trying again cannot help. |
+ * | `REFUSED` | The member refuses this client or one of its jobs, and trying again cannot help. |
  * | `LEADERSHIP_LOST` | Another process may lead. Let it propagate out of the work. |
  */
 export class HustingsError extends Error {
@@ -17,4 +19,15 @@ export class HustingsError extends Error {
   ) {
     super(message, options);
   }
+}
+
+/** Libraries throw the signal's reason, or an error that wraps it. */
+export function isCausedByAbort(error: unknown, signal: AbortSignal): boolean {
+  if (!signal.aborted || !(error instanceof Error)) return false;
+  return error === signal.reason || error.cause === signal.reason || error.name === "AbortError";
+}
+
+/** Returns the text that the member gets for a failure. */
+export function describe(error: unknown): string {
+  return error instanceof Error ? `${error.name}: ${error.message}` : inspect(error);
 }

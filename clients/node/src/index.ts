@@ -2,9 +2,8 @@
  * Runs work in one process of one replica, while a local `hustings run` member leads.
  *
  * ```js
- * await whileLeader(async (lead) => {
- *   while (await lead.sleep(10_000)) await doJob(lead.fence, lead.signal);
- * });
+ * const report = (lead) => writeReport(lead.due, lead.fence, lead.signal);
+ * await whileLeader([new Job("report", report, { schedule: "15m" })]);
  * ```
  *
  * Start the program with `hustings run --standby ... -- COMMAND`.
@@ -13,5 +12,6 @@
  */
 
 export { HustingsError } from "./errors.js";
+export { Job, type JobOptions } from "./job.js";
 export type { Leadership } from "./leadership.js";
 export { whileLeader, type WhileLeaderOptions } from "./work.js";

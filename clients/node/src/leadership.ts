@@ -1,10 +1,13 @@
 import { inspect } from "node:util";
 
 import { now } from "./clock.js";
-import type { Lease } from "./lease.js";
+import { Attempt, type Lease } from "./lease.js";
 import { inLinkedSpan } from "./tracing.js";
 
-/** One leadership: the argument of the work. */
+/** The subjects of the warnings about a long sleep so far. */
+const warnedOfSleep = new Set<string>();
+
+/** One leadership, or one attempt of a job: the argument of the work. */
 export interface Leadership {
   /** The fencing token, higher for each new leadership. Check it with every write. */
   readonly fence: number;
@@ -12,9 +15,16 @@ export interface Leadership {
   readonly node: string;
   /** The W3C trace context of the election, if elections are exported. */
   readonly traceparent: string | undefined;
-  /** Whether the work should finish the job in hand and return. */
+  /** The due time of a scheduled run. A retry has the same. Other work has none. */
+  readonly due: Date | undefined;
+  /** The number of a job's attempt, from 1. Plain work has 1. */
+  readonly attempt: number;
+  /**
+   * Whether the work should finish the job in hand and return. A scheduled run is not asked to
+   * stop: there, it means that the run has been cancelled.
+   */
   readonly stopping: boolean;
-  /** Aborts when the leadership has ended. Pass it to `fetch` and to other slow calls. */
+  /** Aborts when the leadership ends or the job times out. Pass it to `fetch` and the like. */
   readonly signal: AbortSignal;
   /**
    * Waits for `ms` milliseconds, and then confirms the lease. Resolves to false, at once, if the
@@ -40,10 +50,13 @@ export interface Leadership {
 
 export function leadershipOf(lease: Lease): Leadership {
   const { fence, node, traceparent } = lease.grant;
+  const start = lease instanceof Attempt ? lease.start : undefined;
   return Object.freeze<Leadership>({
     fence,
     node,
     traceparent,
+    due: start?.due === undefined ? undefined : new Date(start.due),
+    attempt: start?.attempt ?? 1,
     get stopping() {
       return lease.isStopping;
     },
@@ -51,6 +64,7 @@ export function leadershipOf(lease: Lease): Leadership {
     sleep: (ms) => sleep(lease, ms),
     alive: () => {
       lease.hasProgress = true;
+      lease.testClock?.alive(lease);
     },
     confirm: () => confirm(lease),
     span: (name, body) => inLinkedSpan(name, lease.grant, body),
@@ -68,6 +82,12 @@ async function sleep(lease: Lease, ms: unknown): Promise<boolean> {
   if (typeof ms !== "number" || Number.isNaN(ms)) {
     throw new TypeError(`sleep takes a number of milliseconds, and got ${inspect(ms)}`);
   }
+  warnOfLongSleep(lease, ms);
+  if (lease.testClock !== undefined) {
+    await lease.testClock.sleep(lease, ms);
+    return !lease.isStopping;
+  }
+
   const until = now() + ms;
   // Even a sleep of 0 lets the event loop renew the lease.
   await new Promise((resolve) => setImmediate(resolve));
@@ -77,4 +97,17 @@ async function sleep(lease: Lease, ms: unknown): Promise<boolean> {
     await lease.changed(left > 0 ? left : Infinity);
   }
   return false;
+}
+
+function warnOfLongSleep(lease: Lease, ms: number): void {
+  const limit = lease.grant.workTimeout ?? Infinity;
+  if (ms <= limit || ms === Infinity) return;
+
+  const subject = lease instanceof Attempt ? `job ${lease.start.job}` : "the work";
+  if (warnedOfSleep.has(subject)) return;
+  warnedOfSleep.add(subject);
+  console.warn(
+    `hustings: lead.sleep(${ms}) outlasts the work_timeout of ${limit} ms, so ${subject} will ` +
+      "count as stalled. For a period, use new Job(name, work, { schedule }); or raise the timeout",
+  );
 }

@@ -13,16 +13,55 @@ export interface Grant {
   node: string;
   traceparent: string | undefined;
   drainLimit: number;
+  workTimeout: number | undefined;
 }
+
+/** The member's order to start an attempt of a job. */
+export interface Start {
+  id: number;
+  job: string;
+  due: number | undefined;
+  attempt: number;
+  traceparent: string | undefined;
+  workTimeout: number | undefined;
+}
+
+export interface Orders {
+  start: Start[];
+  cancel: number[];
+  done: boolean;
+}
+
+/** The virtual time of a test double. */
+export interface TestClock {
+  /** Resolves after `ms`, or once the lease is stopping. */
+  sleep(lease: Lease, ms: number): Promise<void>;
+  alive(lease: Lease): void;
+}
+
+/** The clock of each `FakeMember` in this process, by the path of its socket. */
+export const testClocks = new Map<string, TestClock>();
 
 export class Lease {
   validUntil = -Infinity;
   hasProgress = false;
   isStopping = false;
+  /** The attempts that the member has ordered, until they have ended. */
+  readonly attempts = new Map<number, Attempt>();
+  /** No more orders will come. */
+  isDone = false;
+  onOrders: (() => void) | undefined;
   readonly #lost = new AbortController();
   readonly #waiters = new Set<() => void>();
 
-  constructor(readonly grant: Grant) {}
+  constructor(
+    readonly grant: Grant,
+    readonly testClock: TestClock | undefined,
+  ) {}
+
+  get description(): string {
+    return `the leadership with fence ${this.grant.fence}`;
+  }
 
   get signal(): AbortSignal {
     return this.#lost.signal;
@@ -32,19 +71,42 @@ export class Lease {
     return !this.signal.aborted && now() < this.validUntil;
   }
 
+  takeOrders({ start, cancel, done }: Orders): void {
+    for (const order of start) this.attempts.set(order.id, new Attempt(this, order));
+    for (const attempt of cancel.flatMap((id) => this.attempts.get(id) ?? [])) {
+      console.warn(`hustings: ${attempt.description} has timed out, and is cancelled`);
+      attempt.lose("it has timed out");
+    }
+    this.isDone ||= done;
+    if (start.length > 0 || done) this.onOrders?.();
+  }
+
+  takeProgress(): boolean {
+    const hadProgress = this.hasProgress;
+    this.hasProgress = false;
+    return hadProgress;
+  }
+
   stop(): void {
     this.isStopping = true;
+    // A scheduled run that returned early would pass for a success, so it is not asked to.
+    for (const attempt of this.attempts.values()) {
+      if (attempt.start.due === undefined) attempt.isStopping = true;
+    }
     this.notify();
   }
 
   lose(cause: string): void {
     this.stop();
-    const message = `the leadership with fence ${this.grant.fence} has ended: ${cause}`;
+    const message = `${this.description} has ended: ${cause}`;
     this.#lost.abort(new HustingsError("LEADERSHIP_LOST", message));
+    for (const attempt of this.attempts.values()) attempt.lose(cause);
+    this.takeOrders({ start: [], cancel: [], done: true });
   }
 
   notify(): void {
     for (const wake of this.#waiters) wake();
+    for (const attempt of this.attempts.values()) attempt.notify();
   }
 
   /** Waits for `notify`, or at most `ms`. */
@@ -59,4 +121,30 @@ export class Lease {
       this.#waiters.add(wake);
     });
   }
+}
+
+/** The lease of one attempt of a job. It ends with the attempt, or with the parent's lease. */
+export class Attempt extends Lease {
+  hasStarted = false;
+
+  constructor(
+    readonly parent: Lease,
+    readonly start: Start,
+  ) {
+    super({ ...parent.grant, workTimeout: start.workTimeout }, parent.testClock);
+    this.isStopping = start.due === undefined && parent.isStopping;
+  }
+
+  override get description(): string {
+    const { job, due, attempt } = this.start;
+    return `job ${job} (${due === undefined ? "" : `due ${rfc3339(due)}, `}attempt ${attempt})`;
+  }
+
+  override holds(): boolean {
+    return !this.signal.aborted && this.parent.holds();
+  }
+}
+
+export function rfc3339(ms: number): string {
+  return new Date(ms).toISOString().replace(".000Z", "Z");
 }

@@ -1,21 +1,65 @@
 // The lines of the lease protocol, as docs/socket.md specifies them.
 
-import type { Grant } from "./lease.js";
+import type { Job } from "./job.js";
+import type { Grant, Orders, Start } from "./lease.js";
 
-/** The member keeps 256 bytes of an error, and accepts lines of 4096. */
+const REQUEST_BYTES_MAX = 4096;
+/** The member keeps 256 bytes of an error. */
 const ERROR_CHARS_MAX = 256;
+/** A name or a schedule that is cut to this length fits a line, and is still refused as too long. */
+const TEXT_CHARS_MAX = 300;
 
 export const LEAD = '{"v":1,"op":"lead"}\n';
-export const RENEW = '{"v":1,"op":"renew"}\n';
-export const RENEW_WITH_PROGRESS = '{"v":1,"op":"renew","progress":true}\n';
 
 export type Answer = Record<string, unknown>;
 
+/** The outcome of an attempt. With neither an error nor an interruption, it has returned. */
+export interface Ending {
+  id: number;
+  error?: string;
+  interrupted?: true;
+}
+
+export interface News {
+  progress?: true;
+  alive?: number[];
+  stop?: true;
+}
+
+export function jobLine({ name, schedule, timeout, attempts }: Job): string {
+  return lineOf("job", {
+    name: shortened(name, TEXT_CHARS_MAX),
+    schedule: shortened(schedule?.trim().replace(/\s+/g, " "), TEXT_CHARS_MAX),
+    timeout_ms: timeout && Math.ceil(timeout),
+    attempts,
+  });
+}
+
+/** Takes as many of `endings` as fit the line. */
+export function renewLine(news: News, endings: Ending[]): string {
+  let ended: Ending[] | undefined;
+  for (const ending of endings) {
+    const more = [...(ended ?? []), { ...ending, error: shortened(ending.error, ERROR_CHARS_MAX) }];
+    if (Buffer.byteLength(lineOf("renew", { ...news, ended: more })) >= REQUEST_BYTES_MAX) break;
+    ended = more;
+  }
+
+  endings.splice(0, ended?.length ?? 0);
+  return lineOf("renew", { ...news, ended });
+}
+
 export function releaseLine(error: string | undefined, finished: boolean): string {
+  const text = shortened(error, ERROR_CHARS_MAX);
+  return lineOf("release", text === undefined ? { finished } : { error: text });
+}
+
+function lineOf(op: string, fields: object): string {
+  return JSON.stringify({ v: 1, op, ...fields }) + "\n";
+}
+
+function shortened(text: string | undefined, length: number): string | undefined {
   // The conversion replaces half a surrogate pair, for which the member would refuse the line.
-  const text = error && Buffer.from(error.slice(0, ERROR_CHARS_MAX)).toString();
-  const outcome = text === undefined ? { finished } : { error: text };
-  return JSON.stringify({ v: 1, op: "release", ...outcome }) + "\n";
+  return text && Buffer.from(text.slice(0, length)).toString();
 }
 
 export function grantOf(answer: Answer): Grant {
@@ -27,7 +71,31 @@ export function grantOf(answer: Answer): Grant {
     traceparent: typeof answer.traceparent === "string" ? answer.traceparent : undefined,
     // A limit may be longer than a safe integer, and need not be exact.
     drainLimit: Number(answer.drain_limit_ms),
+    workTimeout: optionalNumber(answer.work_timeout_ms),
   };
+}
+
+export function ordersOf(answer: Answer): Orders {
+  return {
+    start: ((answer.start ?? []) as Answer[]).map(startOf),
+    cancel: (answer.cancel ?? []) as number[],
+    done: answer.done === true,
+  };
+}
+
+function startOf(order: Answer): Start {
+  return {
+    id: integer(order, "id"),
+    job: text(order, "job"),
+    due: optionalNumber(order.due_ms),
+    attempt: integer(order, "attempt"),
+    traceparent: typeof order.traceparent === "string" ? order.traceparent : undefined,
+    workTimeout: optionalNumber(order.work_timeout_ms),
+  };
+}
+
+function optionalNumber(value: unknown): number | undefined {
+  return typeof value === "number" ? value : undefined;
 }
 
 /** `JSON.parse` rounds an integer above 2^53, and a rounded fence may be another leader's. */

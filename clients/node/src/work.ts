@@ -1,11 +1,14 @@
 // Runs the work under each leadership.
 
+import { resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { inspect } from "node:util";
 
+import { runAttempts } from "./attempts.js";
 import { now } from "./clock.js";
 import { Connection, type Setback } from "./connection.js";
-import { HustingsError } from "./errors.js";
+import { describe, HustingsError, isCausedByAbort } from "./errors.js";
+import { type Job, jobsOf } from "./job.js";
 import { type Leadership, leadershipOf } from "./leadership.js";
 import { Lease, TIMER_MAX } from "./lease.js";
 
@@ -30,6 +33,16 @@ export interface WhileLeaderOptions {
 
 type Work<T> = (lead: Leadership) => T | PromiseLike<T>;
 
+/** One call of `whileLeader`. */
+interface Call {
+  /** The absolute path of its socket. */
+  key: string;
+  /** Set while it runs jobs. It resolves when all their attempts have ended. */
+  holding?: Promise<void>;
+}
+
+const calls = new Set<Call>();
+
 /**
  * Calls `work(lead)` each time this process becomes the leader.
  *
@@ -39,36 +52,83 @@ type Work<T> = (lead: Leadership) => T | PromiseLike<T>;
  * | throws | The error is logged, and the work moves on. It waits for the next leadership. |
  * | returns by itself | Leadership is handed over, and this resolves to the work's result. |
  *
+ * With a list of jobs in place of the work, it runs until `signal` aborts. Scheduled runs then get
+ * the `drain_limit` to finish, without `lead.stopping`.
+ *
  * Rejects with `NO_SOCKET` if no socket is configured, or nothing has listened on it for 10 s. Once
- * connected, it reconnects without a limit. Rejects with `REFUSED` if trying again cannot help.
+ * connected, it reconnects without a limit. Rejects with `REFUSED` if trying again cannot help,
+ * as when the member finds a job invalid, or is too old to run jobs.
  */
 export async function whileLeader<T>(
-  work: (lead: Leadership) => T | PromiseLike<T>,
+  work: ((lead: Leadership) => T | PromiseLike<T>) | readonly Job[],
   options: WhileLeaderOptions = {},
 ): Promise<T | undefined> {
-  checkArguments(work, options);
+  const checked = typeof work === "function" ? work : jobsOf(work);
+  checkOptions(options);
   const { socket: path = process.env.HUSTINGS_SOCKET, signal } = options;
   if (!path) throw new HustingsError("NO_SOCKET", `HUSTINGS_SOCKET is not set. ${REMEDY}`);
+
+  const call = { key: resolve(path) };
+  if (rivalsOf(call).length > 0) {
+    console.warn(
+      "hustings: this process already seeks leadership, and only one call leads at a time, so " +
+        "this work may never run. Pass all work to one call, as a list: " +
+        "[new Job(name, work), new Job(name, work, { schedule })]",
+    );
+  }
+
+  calls.add(call);
+  try {
+    return await contend(checked, path, call, signal);
+  } finally {
+    calls.delete(call);
+  }
+}
+
+function rivalsOf(call: Call): Call[] {
+  return [...calls].filter((other) => other !== call && other.key === call.key);
+}
+
+async function contend<T>(
+  work: Work<T> | Job[],
+  path: string,
+  call: Call,
+  signal: AbortSignal | undefined,
+): Promise<T | undefined> {
   const retry = new Retry(path);
+  let wereJobsAccepted = false;
   while (!signal?.aborted) {
-    const connection = new Connection(path);
+    const connection = new Connection(path, Array.isArray(work) ? work : []);
     const granted = await waitForGrant(connection, signal);
-    if (granted instanceof Lease) {
-      retry.reset();
+    wereJobsAccepted ||= connection.hasAskedToLead;
+
+    if (!(granted instanceof Lease)) {
+      connection.release();
+      // A later refusal comes from a sidecar that was rolled back, and may be upgraded again.
+      if (granted.refusesJobs && !wereJobsAccepted) throw new HustingsError("REFUSED", granted.cause);
+      if (!signal?.aborted) await retry.after(granted, signal);
+      continue;
+    }
+
+    retry.reset();
+    const overdue = rivalsOf(call).find((other) => other.holding)?.holding;
+    if (overdue) {
+      // Another call has lost its leadership, but an attempt of it still runs in this process.
+      connection.release();
+      await untilAborted(overdue, signal);
+    } else if (Array.isArray(work)) {
+      call.holding = holdJobs(work, connection, granted, signal);
+      await call.holding;
+      call.holding = undefined;
+    } else {
       const finished = await hold(work, connection, granted, signal);
       if (finished) return finished.value;
-    } else {
-      connection.release();
-      if (!signal?.aborted) await retry.after(granted, signal);
     }
   }
   return undefined;
 }
 
-function checkArguments(work: unknown, options: unknown): void {
-  if (typeof work !== "function") {
-    throw new TypeError(`the work must be a function, and is ${inspect(work)}`);
-  }
+function checkOptions(options: unknown): void {
   if (typeof options !== "object" || options === null || options instanceof AbortSignal) {
     throw new TypeError(`the options must be { signal, socket }, and are ${inspect(options)}`);
   }
@@ -109,6 +169,46 @@ async function hold<T>(
   lease: Lease,
   signal: AbortSignal | undefined,
 ): Promise<{ value: T } | undefined> {
+  const stopWatching = watch(lease, signal);
+  const lead = leadershipOf(lease);
+  let finished: { value: T } | undefined;
+  let failure: string | undefined;
+  try {
+    await lead.confirm();
+    if (!lease.isStopping) finished = { value: await work(lead) };
+    if (lease.isStopping) finished = undefined;
+  } catch (error) {
+    if (!isCausedByAbort(error, lease.signal)) {
+      failure = describe(error);
+      console.error(`hustings: the work with fence ${lead.fence} failed:`, error);
+    }
+  }
+  stopWatching();
+  connection.release(failure, finished !== undefined);
+  return finished;
+}
+
+/** Runs the jobs, and releases once all their attempts have ended. */
+async function holdJobs(
+  jobs: Job[],
+  connection: Connection,
+  lease: Lease,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const stopWatching = watch(lease, signal);
+  const stopListening = onAbort(signal, () => {
+    connection.leave();
+  });
+
+  await runAttempts(jobs, connection, lease);
+
+  stopListening();
+  stopWatching();
+  connection.release();
+}
+
+/** Drains the lease when `signal` aborts, and logs its loss, until the result is called. */
+function watch(lease: Lease, signal: AbortSignal | undefined): () => void {
   let drain: NodeJS.Timeout | undefined;
   const stopListening = onAbort(signal, () => {
     lease.stop();
@@ -117,39 +217,23 @@ async function hold<T>(
     };
     drain = setTimeout(expire, Math.min(lease.grant.drainLimit, TIMER_MAX));
   });
-  const lead = leadershipOf(lease);
   lease.signal.addEventListener("abort", warnOfLoss);
-  let finished: { value: T } | undefined;
-  let failure: string | undefined;
-  try {
-    await lead.confirm();
-    if (!lease.isStopping) finished = { value: await work(lead) };
-    if (lease.isStopping) finished = undefined;
-  } catch (error) {
-    if (!isCausedByLoss(error, lease)) {
-      failure = describe(error);
-      console.error(`hustings: the work with fence ${lead.fence} failed:`, error);
-    }
-  }
-  stopListening();
-  clearTimeout(drain);
-  lease.signal.removeEventListener("abort", warnOfLoss);
-  connection.release(failure, finished !== undefined);
-  return finished;
+
+  return () => {
+    stopListening();
+    clearTimeout(drain);
+    lease.signal.removeEventListener("abort", warnOfLoss);
+  };
 }
 
 function warnOfLoss(this: AbortSignal): void {
   console.warn(`hustings: ${(this.reason as HustingsError).message}`);
 }
 
-/** Libraries throw the signal's reason, or an error that wraps it. */
-function isCausedByLoss(error: unknown, { signal }: Lease): boolean {
-  if (!signal.aborted || !(error instanceof Error)) return false;
-  return error === signal.reason || error.cause === signal.reason || error.name === "AbortError";
-}
-
-function describe(error: unknown): string {
-  return error instanceof Error ? `${error.name}: ${error.message}` : inspect(error);
+function untilAborted(wait: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resume) => {
+    void wait.finally(onAbort(signal, resume)).then(resume);
+  });
 }
 
 /** Calls `listener` when the signal has aborted, even if it already has. Returns its removal. */

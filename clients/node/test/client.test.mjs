@@ -15,7 +15,7 @@ import { setTimeout as delay } from "node:timers/promises";
 
 import { SpanStatusCode, trace } from "@opentelemetry/api";
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
-import { HustingsError, whileLeader } from "hustings";
+import { HustingsError, Job, whileLeader } from "hustings";
 import { FakeMember } from "hustings/testing";
 
 const require = createRequire(import.meta.url);
@@ -61,7 +61,7 @@ async function grantOnce(t, grant) {
 }
 
 test("import and require give the same few names", () => {
-  assert.deepEqual({ ...require("hustings") }, { HustingsError, whileLeader });
+  assert.deepEqual({ ...require("hustings") }, { HustingsError, Job, whileLeader });
   assert.deepEqual({ ...require("hustings/testing") }, { FakeMember });
 });
 

@@ -2,11 +2,10 @@
 
 For example:
 
-    async def work(lead: hustings.Leadership) -> None:
-        while await lead.sleep(10):
-            await do_job(lead.fence)
+    async def report(lead: hustings.Leadership) -> None:
+        await write_report(lead.due, lead.fence)
 
-    await hustings.while_leader(work)
+    await hustings.while_leader([hustings.Job("report", report, schedule="15m")])
 
 Start the program with `hustings run --standby ... -- COMMAND`. `hustings.blocking` is the same for
 threads, `hustings.fence` protects database writes, and `hustings.testing` has a test double.
@@ -14,11 +13,13 @@ threads, `hustings.fence` protects database writes, and `hustings.testing` has a
 
 from . import blocking, fence
 from ._errors import HustingsError, LeadershipLost, NoSocketError, RefusedError
+from ._job import Job
 from ._leadership import Leadership
 from ._work import leading, while_leader
 
 __all__ = [
     "HustingsError",
+    "Job",
     "Leadership",
     "LeadershipLost",
     "NoSocketError",

@@ -1,4 +1,9 @@
-"""The errors of this package."""
+"""The errors of this package, and its logger."""
+
+import builtins
+import logging
+
+log = logging.getLogger("hustings")
 
 
 class HustingsError(Exception):
@@ -15,3 +20,15 @@ class RefusedError(HustingsError):
 
 class LeadershipLost(HustingsError):
     """The leadership has ended, and another process may lead. Let it propagate out of the work."""
+
+
+def describe(error: BaseException) -> str:
+    """Returns the text that the member gets for a failure."""
+    # The error of a TaskGroup only counts its causes. Python 3.11 added the class.
+    if isinstance(error, getattr(builtins, "BaseExceptionGroup", ())):
+        return describe(error.exceptions[0])  # type: ignore[attr-defined]
+
+    try:
+        return f"{type(error).__name__}: {error}"
+    except Exception:  # noqa: BLE001 - a broken __str__ must not lose the report
+        return type(error).__name__

@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import time
 from collections.abc import Callable, Generator, Iterator, Mapping
+from datetime import datetime, timedelta, timezone
 from typing import Any
 
-from ._errors import LeadershipLost
+from ._errors import LeadershipLost, log
 
 # CLOCK_MONOTONIC counts suspend on macOS, and does not on Linux.
 _CLOCK: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 # Timers refuse an infinite delay.
 WAIT_MAX = 86_400.0
+_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+# The jobs whose long sleep has been logged. None stands for plain work.
+_warned_of_sleep: set[str | None] = set()
 
 
 def now() -> float:
@@ -28,8 +33,14 @@ class Lease:
     the next `notify`, or for that many seconds, and then resumes them.
     """
 
+    # An `Attempt` sets these.
+    job: str | None = None
+    due: datetime | None = None
+    number = 1
+
     def __init__(self, grant: Mapping[str, Any]) -> None:
         self.grant = grant
+        self.work_timeout_ms: int | None = grant.get("work_timeout_ms")
         self.valid_until = 0.0
         self.is_lost = False
         self.is_stopping = False
@@ -37,22 +48,59 @@ class Lease:
         self.on_lost: Callable[[], object] = lambda: None
         self._watchers: set[Callable[[], object]] = set()
 
+        # The attempts that the member has ordered, until they have ended.
+        self.attempts: dict[int, Attempt] = {}
+        # No more orders will come.
+        self.is_done = False
+        self.on_orders: Callable[[], object] = lambda: None
+
+    def __str__(self) -> str:
+        return f"the leadership with fence {self.grant['fence']}"
+
     def holds(self) -> bool:
         return not self.is_lost and now() < self.valid_until
 
+    def take_orders(self, answer: Mapping[str, Any]) -> None:
+        if self.is_lost or answer.keys().isdisjoint(("start", "cancel", "done")):
+            return
+
+        for order in answer.get("start", ()):
+            self.attempts[order["id"]] = Attempt(self, order)
+        for cancelled in answer.get("cancel", ()):
+            if attempt := self.attempts.get(cancelled):
+                log.warning("%s has timed out, and is cancelled", attempt)
+                attempt.lose()
+        self.is_done |= answer.get("done", False)
+        self.on_orders()
+
+    def take_progress(self) -> bool:
+        # Another thread may set the flag at any moment, so it is cleared only when it is reported.
+        if not self.has_progress:
+            return False
+        self.has_progress = False
+        return True
+
     def stop(self) -> None:
         self.is_stopping = True
+        # A scheduled run that returned early would pass for a success, so it is not asked to.
+        for attempt in self.attempts.values():
+            if attempt.due is None:
+                attempt.is_stopping = True
         self.notify()
 
     def lose(self) -> None:
         if not self.is_lost:
             self.is_lost = True
+            for attempt in self.attempts.values():
+                attempt.lose()
             self.stop()
             self.on_lost()
 
     def notify(self) -> None:
         for watcher in self._watchers.copy():
             watcher()
+        for attempt in self.attempts.copy().values():
+            attempt.notify()
 
     @contextlib.contextmanager
     def watch(self, watcher: Callable[[], object]) -> Iterator[None]:
@@ -65,13 +113,62 @@ class Lease:
     def confirm(self) -> Generator[float, None, None]:
         while not self.holds():
             if self.is_lost:
-                raise LeadershipLost(f"the leadership with fence {self.grant['fence']} has ended")
+                raise LeadershipLost(f"{self} has ended")
             yield WAIT_MAX
 
     def sleep(self, seconds: float) -> Generator[float, None, None]:
+        limit = math.inf if self.work_timeout_ms is None else self.work_timeout_ms / 1000
+        if limit < seconds < math.inf and self.job not in _warned_of_sleep:
+            _warned_of_sleep.add(self.job)
+            log.warning(
+                "lead.sleep(%g) outlasts the work_timeout of %g s, so %s will count as stalled. "
+                "For a period, use hustings.Job(name, work, schedule=...); or raise the timeout",
+                seconds,
+                limit,
+                "the work" if self.job is None else f"job {self.job}",
+            )
+        return self.pass_time(self, seconds)
+
+    def pass_time(self, sleeper: Lease, seconds: float) -> Generator[float, None, None]:
+        """Sleeps for this lease or one of its attempts. The test double overrides it."""
         until = now() + seconds
-        while not self.is_stopping and ((left := until - now()) > 0 or not self.holds()):
+        while not sleeper.is_stopping and ((left := until - now()) > 0 or not sleeper.holds()):
             yield min(left, WAIT_MAX) if left > 0 else WAIT_MAX
+
+
+class Attempt(Lease):
+    """The lease of one attempt of a job. It ends with the attempt, or with the parent's lease."""
+
+    job: str
+
+    def __init__(self, parent: Lease, order: Mapping[str, Any]) -> None:
+        super().__init__(parent.grant)
+        self.parent = parent
+        self.id: int = order["id"]
+        self.job = order["job"]
+        self.number = order["attempt"]
+        self.traceparent: str | None = order.get("traceparent")
+        self.work_timeout_ms = order.get("work_timeout_ms")
+
+        if order.get("due_ms") is None:
+            self.is_stopping = parent.is_stopping
+        else:
+            self.due = _EPOCH + timedelta(milliseconds=order["due_ms"])
+
+    def __str__(self) -> str:
+        due = "" if self.due is None else f"due {rfc3339(self.due)}, "
+        return f"job {self.job} ({due}attempt {self.number})"
+
+    def holds(self) -> bool:
+        return not self.is_lost and self.parent.holds()
+
+    def pass_time(self, sleeper: Lease, seconds: float) -> Generator[float, None, None]:
+        return self.parent.pass_time(sleeper, seconds)
+
+
+def rfc3339(date: datetime) -> str:
+    precision = "milliseconds" if date.microsecond else "seconds"
+    return date.isoformat(timespec=precision).replace("+00:00", "Z")
 
 
 class BaseLeadership:
@@ -97,8 +194,21 @@ class BaseLeadership:
         return None if traceparent is None else str(traceparent)
 
     @property
+    def due(self) -> datetime | None:
+        """The due time of a scheduled run, in UTC. A retry has the same. Other work has None."""
+        return self._lease.due
+
+    @property
+    def attempt(self) -> int:
+        """The number of a job's attempt, from 1. Plain work has 1."""
+        return self._lease.number
+
+    @property
     def stopping(self) -> bool:
-        """Whether the work should finish the job in hand and return."""
+        """Whether the work should finish the job in hand and return.
+
+        A scheduled run is not asked to stop. There, it means that the run has been cancelled.
+        """
         return self._lease.is_stopping
 
     def alive(self) -> None:

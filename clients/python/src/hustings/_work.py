@@ -5,21 +5,23 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import TypeVar
 
 from . import _connection
-from ._connection import Connect, Link, connector, log
-from ._errors import LeadershipLost
+from ._attempts import CLEANUP_MAX, Call, JobRunner, call_in_task, overdue_attempt
+from ._connection import Endpoint, Link
+from ._errors import LeadershipLost, describe, log
+from ._job import Job, jobs_of
 from ._leadership import Leadership, Lease
 
 T = TypeVar("T")
-# How long cancelled work may take to end, in seconds, before the caller goes on without it.
-CLEANUP_MAX = 1.0
 
 
 async def while_leader(
-    work: Callable[[Leadership], Awaitable[T]], *, socket: str | os.PathLike[str] | None = None
+    work: Callable[[Leadership], Awaitable[T]] | Sequence[Job],
+    *,
+    socket: str | os.PathLike[str] | None = None,
 ) -> T:
     """Calls `work(lead)` each time this process becomes the leader.
 
@@ -32,30 +34,37 @@ async def while_leader(
     Cancelling this call sets `lead.stopping`, and waits up to the member's `drain_limit` for the
     work before it cancels that. A second cancellation does not wait.
 
+    With a list of jobs, each attempt is a task, and this runs until it is cancelled. Scheduled runs
+    then get the `drain_limit` to finish, without `lead.stopping`.
+
     Args:
-        work: An async function.
+        work: An async function, or a list of `Job`.
         socket: The member's socket. The default is `HUSTINGS_SOCKET`.
 
     Raises:
         NoSocketError: No socket is configured, or nothing has listened on it for 10 s. Once
             connected, this reconnects without a limit.
-        RefusedError: The member refuses this client for good.
+        RefusedError: The member refuses this client for good, finds a job invalid, or is too old
+            to run jobs.
     """
-    connect = connector(socket)
-    return await contend(work, connect, await connect(_connection.CONNECT_TIMEOUT))
+    endpoint = Endpoint(socket, jobs_of(work, is_async=True))
+    return await contend(work, endpoint, await endpoint.connect(_connection.CONNECT_TIMEOUT))
 
 
 @contextlib.asynccontextmanager
 async def leading(
-    work: Callable[[Leadership], Awaitable[object]], *, socket: str | os.PathLike[str] | None = None
+    work: Callable[[Leadership], Awaitable[object]] | Sequence[Job],
+    *,
+    socket: str | os.PathLike[str] | None = None,
 ) -> AsyncIterator[None]:
     """Runs `while_leader(work)` in the background during the block, as in a FastAPI lifespan.
 
-    Entering the block raises if there is no member. Leaving it lets the job in hand finish.
+    Entering the block raises if there is no member, or a job is invalid. Leaving it lets the job in
+    hand finish.
     """
-    connect = connector(socket)
-    link = await connect(_connection.CONNECT_TIMEOUT)
-    task = asyncio.create_task(contend(work, connect, link), name="hustings.leading")
+    endpoint = Endpoint(socket, jobs_of(work, is_async=True))
+    link = await endpoint.connect(_connection.CONNECT_TIMEOUT)
+    task = asyncio.create_task(contend(work, endpoint, link), name="hustings.leading")
     # A task that is cancelled before its first step runs no `finally`.
     task.add_done_callback(lambda _: link.close())
     task.add_done_callback(log_refusal)
@@ -71,22 +80,48 @@ def log_refusal(task: asyncio.Task[object]) -> None:
         log.error("this process will not lead", exc_info=error)
 
 
-async def contend(work: Callable[[Leadership], Awaitable[T]], connect: Connect, link: Link) -> T:
+async def contend(
+    work: Callable[[Leadership], Awaitable[T]] | Sequence[Job],
+    endpoint: Endpoint,
+    link: Link,
+    call: Call = call_in_task,
+) -> T:
     pause = _connection.RETRY_MIN
-    while True:
-        with contextlib.closing(link):
-            try:
-                lease = await link.lead()
-            except asyncio.CancelledError:
-                # A grant may be on its way.
-                link.release()
-                raise
-            if lease is not None and (finished := await _hold(work, link, lease)) is not None:
-                return finished.result()
-        if lease is None:
-            await asyncio.sleep(pause)
-        pause = _connection.RETRY_MIN if lease else min(2 * pause, _connection.RETRY_MAX)
-        link = await connect(None)
+    with endpoint.in_use():
+        while True:
+            with contextlib.closing(link):
+                lease = await _wait_for_grant(endpoint, link)
+                if lease is not None:
+                    if not callable(work):
+                        await JobRunner(endpoint, call, link, lease).hold()
+                    elif (finished := await _hold(work, link, lease)) is not None:
+                        return finished.result()
+
+            if lease is None:
+                await asyncio.sleep(pause)
+            pause = _connection.RETRY_MIN if lease else min(2 * pause, _connection.RETRY_MAX)
+            link = await endpoint.connect(None)
+
+
+async def _wait_for_grant(endpoint: Endpoint, link: Link) -> Lease | None:
+    if overdue := overdue_attempt(endpoint):
+        log.warning("this process does not lead until %s has ended", overdue)
+    # The attempt may belong to another thread's event loop.
+    while overdue_attempt(endpoint):
+        await asyncio.sleep(_connection.RETRY_MIN)
+
+    try:
+        lease = await link.lead()
+    except asyncio.CancelledError:
+        # A grant may be on its way.
+        link.release()
+        raise
+
+    # Another call in this process may have been the last holder.
+    if lease is not None and overdue_attempt(endpoint):
+        link.release()
+        return None
+    return lease
 
 
 async def _hold(
@@ -135,4 +170,4 @@ def _failure(task: asyncio.Task[T], lease: Lease, was_asked: bool) -> str | None
     if error is None or (lease.is_lost and isinstance(error, LeadershipLost)):
         return None
     log.error("the work with fence %d failed", fence, exc_info=error)
-    return f"{type(error).__name__}: {error}"
+    return describe(error)

@@ -2,11 +2,10 @@
 
 For example:
 
-    def work(lead: hustings.blocking.Leadership) -> None:
-        while lead.sleep(10):
-            do_job(lead.fence)
+    def report(lead: hustings.blocking.Leadership) -> None:
+        write_report(lead.due, lead.fence)
 
-    hustings.blocking.while_leader(work)
+    hustings.blocking.while_leader([hustings.Job("report", report, schedule="15m")])
 
 Nothing can cancel a thread. After a lost leadership the work runs on until it reads
 `lead.stopping`, or calls `lead.sleep` or `lead.confirm`. Only the fence stops its writes meanwhile.
@@ -21,13 +20,14 @@ import inspect
 import os
 import sys
 import threading
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import Future
 from queue import Empty, SimpleQueue
 from typing import Any, Generic, TypeVar
 
-from . import _connection, _leadership, _work
+from . import _attempts, _connection, _leadership, _work
 from ._errors import HustingsError
+from ._job import NEEDS_BLOCKING, Job, jobs_of
 
 __all__ = ["Background", "Leadership", "start", "while_leader"]
 
@@ -59,12 +59,15 @@ class Leadership(_leadership.BaseLeadership):
 
 
 def while_leader(
-    work: Callable[[Leadership], T], *, socket: str | os.PathLike[str] | None = None
+    work: Callable[[Leadership], T] | Sequence[Job], *, socket: str | os.PathLike[str] | None = None
 ) -> T:
     """Calls `work(lead)` in this thread each time this process becomes the leader.
 
     It returns and raises as `hustings.while_leader` does. KeyboardInterrupt and SystemExit
     release the leadership, and propagate.
+
+    With a list of jobs, each attempt runs in a new thread, and this thread only waits. If it is
+    interrupted, the attempts get the `drain_limit` to finish.
     """
     runner = _Runner(work, socket)
     with runner.leaving_if_interrupted():
@@ -74,7 +77,9 @@ def while_leader(
 
 
 def start(
-    work: Callable[[Leadership], object], *, socket: str | os.PathLike[str] | None = None
+    work: Callable[[Leadership], object] | Sequence[Job],
+    *,
+    socket: str | os.PathLike[str] | None = None,
 ) -> Background:
     """Runs `while_leader(work)` in a new thread, until `stop` or the interpreter's exit.
 
@@ -82,6 +87,7 @@ def start(
 
     Raises:
         NoSocketError: There is no member.
+        RefusedError: The member finds a job invalid, or is too old to run jobs.
     """
     runner = _Runner(work, socket)
     with runner.leaving_if_interrupted():
@@ -101,7 +107,11 @@ class Background:
     def stop(self) -> None:
         """Sets `lead.stopping`, and waits for the work to return, up to the `drain_limit`."""
         atexit.unregister(self.stop)
-        self._runner.stop(wait=threading.current_thread() is not self._thread)
+        # The work cannot wait for its own end.
+        caller = threading.current_thread()
+        self._runner.stop(
+            wait=caller is not self._thread and caller not in self._runner.job_threads
+        )
 
     def __enter__(self) -> Background:
         return self
@@ -131,21 +141,19 @@ class _Runner(Generic[T]):
     """Runs the asyncio client in a thread, which passes each leadership to the thread of `serve`."""
 
     def __init__(
-        self, work: Callable[[Leadership], T], socket: str | os.PathLike[str] | None
+        self, work: Callable[[Leadership], T] | Sequence[Job], socket: str | os.PathLike[str] | None
     ) -> None:
-        if inspect.iscoroutinefunction(work):
-            raise TypeError(
-                "the work is an async function: use `await hustings.while_leader(work)`"
-            )
+        jobs = jobs_of(work, is_async=False)
         _refuse_green_threads()
-        connect = _connection.connector(socket)
+        endpoint = _connection.Endpoint(socket, jobs)
+        self.job_threads: set[threading.Thread] = set()
         self._work, self._pid, self._is_stopping = work, os.getpid(), False
-        self._jobs: SimpleQueue[tuple[Leadership, Future[Future[T]]] | None] = SimpleQueue()
+        self._turns: SimpleQueue[tuple[Leadership, Future[Future[T]]] | None] = SimpleQueue()
         self._tried, self._ended = threading.Event(), threading.Event()
         self._is_connected = False
         self._loop = asyncio.new_event_loop()
         self._abandoned: asyncio.Future[None] = self._loop.create_future()
-        self.task = self._loop.create_task(self._contend(connect))
+        self.task = self._loop.create_task(self._contend(endpoint))
         threading.Thread(target=self._run_loop, name="hustings.lease", daemon=True).start()
 
     def connect(self) -> None:
@@ -155,8 +163,9 @@ class _Runner(Generic[T]):
 
     def serve(self) -> None:
         """Runs the work in this thread until `task` is done."""
-        while (job := self._jobs.get()) is not None:
-            lead, ended = job
+        while (turn := self._turns.get()) is not None:
+            assert callable(self._work), "jobs run in their own threads"
+            lead, ended = turn
             # The outcome is wrapped, because an asyncio future cannot hold every exception.
             outcome: Future[T] = Future()
             try:
@@ -196,21 +205,43 @@ class _Runner(Generic[T]):
             self._loop.run_until_complete(asyncio.wait([self.task]))
             self._tried.set()
             self._ended.set()
-            self._jobs.put(None)
+            self._turns.put(None)
             # Work that has outlasted the drain limit.
             if overdue := asyncio.all_tasks(self._loop):
                 self._loop.run_until_complete(asyncio.wait(overdue))
 
-    async def _contend(self, connect: _connection.Connect) -> T:
-        link = await connect(_connection.CONNECT_TIMEOUT)
+    async def _contend(self, endpoint: _connection.Endpoint) -> T:
+        link = await endpoint.connect(_connection.CONNECT_TIMEOUT)
         self._is_connected = True
         self._tried.set()
-        return await _work.contend(self._pass_on, connect, link)
+        return await _work.contend(
+            endpoint.jobs or self._pass_on, endpoint, link, self._call_in_thread
+        )
+
+    async def _call_in_thread(self, job: Job, attempt: _leadership.Attempt) -> BaseException | None:
+        ended: asyncio.Future[BaseException | None] = self._loop.create_future()
+
+        def run() -> None:
+            error = _call_job(job, attempt)
+            if os.getpid() == self._pid:
+                self._post(lambda: ended.set_result(error))
+
+        thread = threading.Thread(target=run, name=f"hustings.job.{job.name}", daemon=True)
+        self.job_threads.add(thread)
+        try:
+            thread.start()
+            # Cancellation cannot end a thread, and the attempt lasts until it does.
+            while not ended.done():
+                with contextlib.suppress(asyncio.CancelledError):
+                    await asyncio.wait([ended])
+        finally:
+            self.job_threads.remove(thread)
+        return ended.result()
 
     async def _pass_on(self, lead: _leadership.Leadership) -> T:
-        job: Future[Future[T]] = Future()
-        ended = asyncio.wrap_future(job)
-        self._jobs.put((Leadership(lead._lease), job))
+        turn: Future[Future[T]] = Future()
+        ended = asyncio.wrap_future(turn)
+        self._turns.put((Leadership(lead._lease), turn))
         # Cancellation cannot end the thread's work, and leadership is not released before its end.
         either: list[asyncio.Future[Any]] = [ended, self._abandoned]
         while not ended.done():
@@ -219,3 +250,20 @@ class _Runner(Generic[T]):
             with contextlib.suppress(asyncio.CancelledError):
                 await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
         return ended.result().result()
+
+
+def _call_job(job: Job, attempt: _leadership.Attempt) -> BaseException | None:
+    """Runs an attempt in this thread. Returns its exception if it has failed."""
+    try:
+        with _attempts.traced(attempt):
+            result = job._work(Leadership(attempt))
+            if inspect.iscoroutine(result):
+                result.close()
+            if inspect.isawaitable(result):
+                raise TypeError(f"the work of job {job.name!r} {NEEDS_BLOCKING}")
+    except SystemExit as error:
+        # As for a command, status 0 is a success: a script's `main` often ends that way.
+        return None if error.code in (None, 0) else error
+    except BaseException as error:  # noqa: BLE001 - the lease thread reports it
+        return error
+    return None

@@ -3,10 +3,9 @@
 For example:
 
     hustings.fence.enter(db, "orders", lead)  # before the first read
-    while lead.sleep(10):
-        orders = plan(db)  # slow work comes between transactions
-        with hustings.fence.transaction(db, "orders", lead):
-            save(db, orders)
+    orders = plan(db)  # slow work comes between transactions
+    with hustings.fence.transaction(db, "orders", lead):
+        save(db, orders)
 
 `enter` and `transaction` take a connection of sqlite3 or psycopg. `enter_async` and
 `transaction_async` take one of asyncpg, or psycopg's `AsyncConnection`. Under plain `hustings run`,
@@ -25,7 +24,7 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from typing import TYPE_CHECKING, Any, NamedTuple, Union
 
 from ._errors import HustingsError
-from ._leadership import BaseLeadership
+from ._leadership import Attempt, BaseLeadership
 
 if TYPE_CHECKING:
     import sqlite3
@@ -114,7 +113,8 @@ def transaction(
             for half of that. SQLite waits for the `timeout` of the connection instead.
 
     Raises:
-        FenceRefused: The block has not run, and the work must end.
+        FenceRefused: Nothing was written, and the work must end. A job's attempt that was cancelled
+            or has ended is refused too, also at the end of the block.
     """
     begin = _driver(db)
     steps = _fence_steps(begin, resource, lead, wait_max)
@@ -123,7 +123,9 @@ def transaction(
         try:
             with begin(db, steps):
                 has_entered = True
+                _refuse_ended_attempt(resource, lead)
                 yield
+                _refuse_ended_attempt(resource, lead)
             return
         except Exception as error:
             if has_entered or not retries_left or getattr(error, "sqlstate", "") != _TIMED_OUT:
@@ -161,7 +163,9 @@ async def transaction_async(
         try:
             async with begin(db, steps):
                 has_entered = True
+                _refuse_ended_attempt(resource, lead)
                 yield
+                _refuse_ended_attempt(resource, lead)
             return
         except Exception as error:
             if has_entered or not retries_left or getattr(error, "sqlstate", "") != _TIMED_OUT:
@@ -202,6 +206,13 @@ def _fence_steps(
         steps.append(_Step(_BIND, (resource, group_key), f"{refused}: {cause}"))
     cause = "a newer leader has written, or the token is implausible. See the table raft_fence"
     return [*steps, _Step(_ENTER, (resource, token), f"{refused}: {cause}")]
+
+
+def _refuse_ended_attempt(resource: str, lead: BaseLeadership | None) -> None:
+    """The attempts of one leadership share its token, so the database cannot tell them apart."""
+    if lead is not None and isinstance(lead._lease, Attempt) and lead._lease.is_lost:
+        cause = f"{lead._lease} was cancelled or has ended"
+        raise FenceRefused(f"fence {lead.fence} was refused for {resource!r}: {cause}")
 
 
 def _timed(sql: str, wait_max: float) -> str:

@@ -139,7 +139,7 @@ class FakeMember:
         if not self._changed.wait_for(condition, self._timeout):
             raise AssertionError(f"after {self._timeout} s, {complaint}")
 
-    async def _connect(self, timeout: float | None) -> _Link:
+    def _connect(self, jobs: object) -> _Link:
         return _Link(self)
 
 

@@ -1,0 +1,58 @@
+// Starts the attempts of jobs as the member orders, and reports how they ended.
+
+import type { Connection } from "./connection.js";
+import { describe, isCausedByAbort } from "./errors.js";
+import type { Job } from "./job.js";
+import { leadershipOf } from "./leadership.js";
+import type { Attempt, Lease } from "./lease.js";
+import type { Ending } from "./protocol.js";
+import { inAttemptSpan } from "./tracing.js";
+
+/** Resolves when no more orders will come, and every attempt has ended. */
+export function runAttempts(jobs: Job[], connection: Connection, lease: Lease): Promise<void> {
+  return new Promise((resolve) => {
+    function followOrders(): void {
+      for (const attempt of lease.attempts.values()) {
+        if (attempt.hasStarted) continue;
+        attempt.hasStarted = true;
+        // In its own turn, a quick job is reported before the next can block the event loop.
+        setImmediate(() => void runAndReport(attempt));
+      }
+      if (lease.isDone && lease.attempts.size === 0) resolve();
+    }
+
+    async function runAndReport(attempt: Attempt): Promise<void> {
+      const ending = await run(jobs, attempt);
+
+      // Whatever the job has left running must find its leadership invalid before a retry starts.
+      attempt.lose("its work has returned");
+      lease.attempts.delete(ending.id);
+
+      connection.report(ending);
+      followOrders();
+    }
+
+    lease.onOrders = followOrders;
+    followOrders();
+  });
+}
+
+async function run(jobs: Job[], attempt: Attempt): Promise<Ending> {
+  const { id } = attempt.start;
+  const job = jobs.find(({ name }) => name === attempt.start.job);
+  if (job === undefined) return { id, error: "this client has not declared the job" };
+
+  const lead = leadershipOf(attempt);
+  try {
+    await lead.confirm();
+    await inAttemptSpan(attempt, () => job.work(lead));
+  } catch (error) {
+    if (!isCausedByAbort(error, attempt.signal)) {
+      console.error(`hustings: ${attempt.description} failed:`, error);
+      return { id, error: describe(error) };
+    }
+  }
+
+  // Code that was told to stop may have returned early, so that is never a success.
+  return attempt.isStopping ? { id, interrupted: true } : { id };
+}

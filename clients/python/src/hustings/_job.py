@@ -1,0 +1,163 @@
+"""The declaration of a job. This module checks types, and the member checks names and schedules."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import re
+from collections.abc import Awaitable, Callable
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from . import blocking
+    from ._leadership import Leadership
+
+_UNIT_MS = {
+    **dict.fromkeys(["ms", "msec"], 1),
+    **dict.fromkeys(["s", "sec", "secs", "second", "seconds"], 1000),
+    **dict.fromkeys(["m", "min", "mins", "minute", "minutes"], 60_000),
+    **dict.fromkeys(["h", "hr", "hrs", "hour", "hours"], 3_600_000),
+    **dict.fromkeys(["d", "day", "days"], 86_400_000),
+    **dict.fromkeys(["w", "week", "weeks"], 604_800_000),
+}
+_DURATION_PART = r"([0-9]+(?:\.[0-9]+)?) *([a-z]+) *"
+
+NEEDS_ASYNC = "is not an async function: define it with `async def`, or use hustings.blocking"
+NEEDS_BLOCKING = "is an async function: use hustings.while_leader or hustings.leading"
+
+
+class Job:
+    """A named job. Pass a list of jobs in place of the work.
+
+    Args:
+        name: Identifies the job across releases: 1 to 64 letters, digits or `-_.:/`.
+        work: Called as `work(lead)` for each attempt. It is an async function, or a plain one for
+            `hustings.blocking`.
+        schedule: A period such as `"15m"`, or cron such as `"30 2 * * * Europe/Berlin"` or
+            `"@daily"`. Without one, the job is continuous: it runs until `lead.stopping`.
+        timeout: Seconds, a timedelta, or a text such as `"10m"`. It limits each attempt of a
+            scheduled job, and the time between two calls of `lead.alive()` in a continuous one.
+        attempts: How often a scheduled run may start. The default is 3, and 1 means at most once.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        work: Callable[[Leadership], Awaitable[object]] | Callable[[blocking.Leadership], object],
+        schedule: str | None = None,
+        timeout: float | timedelta | str | None = None,
+        attempts: int | None = None,
+    ) -> None:
+        if not isinstance(name, str):
+            raise TypeError(f"a job's name is {name!r}: pass a str, as in Job(name, work)")
+        if schedule is not None and not isinstance(schedule, str):
+            remedy = "pass a str such as '15m' or '30 2 * * *'"
+            raise TypeError(f"the schedule of job {name!r} is {schedule!r}: {remedy}")
+        _check_work(name, work)
+        if attempts is not None:
+            _check_attempts(name, attempts)
+
+        self._name = name
+        self._work: Callable[[Any], Any] = work
+        self._schedule = None if schedule is None else " ".join(schedule.split())
+        self._timeout_ms = None if timeout is None else _timeout_ms(name, timeout)
+        self._attempts = attempts
+
+    @property
+    def name(self) -> str:
+        """The job's name."""
+        return self._name
+
+    def __repr__(self) -> str:
+        return f"Job({self._name!r}, schedule={self._schedule!r})"
+
+
+def jobs_of(work: object, *, is_async: bool) -> tuple[Job, ...]:
+    """Checks the argument of an entry point, and returns its jobs. Plain work has none."""
+    if callable(work):
+        if not is_async and _is_async(work):
+            raise TypeError(
+                "the work is an async function: use `await hustings.while_leader(work)`"
+            )
+        return ()
+
+    if not isinstance(work, (list, tuple)):
+        raise TypeError(f"the work is {work!r}: pass a function, or a list of hustings.Job")
+    if not work:
+        raise ValueError("the list of jobs is empty: pass at least one hustings.Job")
+
+    for job in work:
+        if not isinstance(job, Job):
+            raise TypeError(f"the list of jobs contains {job!r}: pass hustings.Job(name, work)")
+        if _is_async(job._work) not in (is_async, None):
+            problem = NEEDS_ASYNC if is_async else NEEDS_BLOCKING
+            raise TypeError(f"the work of job {job.name!r} {problem}")
+    return tuple(work)
+
+
+def parse_duration_ms(text: str) -> float | None:
+    """Reads a text such as `1h 30m`. Returns None if it is no duration."""
+    text = text.strip().lower()
+    if not re.fullmatch(f"(?:{_DURATION_PART})+", text):
+        return None
+
+    parts = re.findall(_DURATION_PART, text)
+    if any(unit not in _UNIT_MS for _, unit in parts):
+        return None
+    return sum(float(count) * _UNIT_MS[unit] for count, unit in parts)
+
+
+def _is_async(work: Callable[..., object]) -> bool | None:
+    """Returns None if only a call can tell, as for a lambda or a decorator's wrapper."""
+    while isinstance(work, functools.partial):
+        work = work.func
+    if inspect.iscoroutinefunction(work) or inspect.iscoroutinefunction(type(work).__call__):
+        return True
+    if inspect.isroutine(work) and not hasattr(work, "__wrapped__"):
+        return None if getattr(work, "__name__", "<lambda>") == "<lambda>" else False
+    return None
+
+
+def _check_work(name: str, work: object) -> None:
+    """Finds the mistakes that would otherwise show only at the first due time."""
+    subject = f"the work of job {name!r}"
+    if not callable(work):
+        raise TypeError(f"{subject} is {work!r}: pass a function, without calling it")
+    if inspect.isgeneratorfunction(work) or inspect.isasyncgenfunction(work):
+        raise TypeError(f"{subject} is a generator, so a call would not run it: remove its `yield`")
+
+    try:
+        signature = inspect.signature(work, follow_wrapped=False)
+    except (TypeError, ValueError, NameError):
+        # Built-in functions have no signature, and an annotation may name what is not imported.
+        return
+    try:
+        signature.bind(None)
+    except TypeError as error:
+        raise TypeError(f"{subject} must take one argument, `lead`: {error}") from None
+
+
+def _check_attempts(name: str, attempts: object) -> None:
+    problem = f"job {name!r} has {attempts!r} attempts: pass an int from 1 to {2**32 - 1}"
+    if isinstance(attempts, bool) or not isinstance(attempts, int):
+        raise TypeError(problem)
+    if not 1 <= attempts < 2**32:
+        raise ValueError(problem)
+
+
+def _timeout_ms(name: str, timeout: object) -> int:
+    remedy = "pass seconds above 0, a timedelta, a text such as '30s', or None for no limit"
+    problem = f"the timeout of job {name!r} is {timeout!r}: {remedy}"
+    if isinstance(timeout, str):
+        ms = parse_duration_ms(timeout)
+    elif isinstance(timeout, timedelta):
+        ms = timeout.total_seconds() * 1000
+    elif isinstance(timeout, (int, float)) and not isinstance(timeout, bool):
+        ms = timeout * 1000
+    else:
+        raise TypeError(problem)
+
+    if ms is None or not 0 < ms < 2**53:
+        raise ValueError(problem)
+    return max(round(ms), 1)
