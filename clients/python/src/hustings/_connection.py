@@ -145,6 +145,7 @@ class Connection(asyncio.Protocol):
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._transport: asyncio.Transport | None = None
+        self._is_closed = False
         self._unread = b""
         # The time at which each unanswered request was sent.
         self._sent: deque[float] = deque()
@@ -176,6 +177,8 @@ class Connection(asyncio.Protocol):
 
     async def lead(self) -> Lease | None:
         """Waits for a leadership. Returns None if the member has gone, or has no room."""
+        if self._is_closed:
+            return None
         if not self._granted.done():
             self._send(_protocol.LEAD)
         granted = await self._granted
@@ -197,6 +200,7 @@ class Connection(asyncio.Protocol):
         self._send(_protocol.release_line(error, finished))
 
     def close(self) -> None:
+        self._is_closed = True
         if self._transport is not None:
             self._transport.close()
         self._transport = None

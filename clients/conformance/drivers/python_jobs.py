@@ -1,0 +1,69 @@
+"""Runs jobs in Python. Usage: python_jobs.py async|blocking JOBS. See ../test_jobs.py."""
+
+import asyncio
+import json
+import os
+import signal
+import socket
+import sys
+
+import hustings
+from python_common import emit, reporting
+
+
+def obey(lead):
+    with socket.socket(socket.AF_UNIX) as control, control.makefile() as lines:
+
+        def send(event, **fields):
+            control.sendall(json.dumps({"event": event, **fields}).encode() + b"\n")
+
+        control.connect(os.environ["DRIVER_CONTROL"])
+        send("ready", pid=os.getpid())
+        due_ms = lead.due and round(lead.due.timestamp() * 1000)
+        send("started", fence=lead.fence, due_ms=due_ms, attempt=lead.attempt)
+
+        for command, argument in map(json.loads, lines):
+            if command == "return":
+                return
+            if command == "fail":
+                raise RuntimeError(argument)
+            if command == "alive":
+                lead.alive()
+            send("done", value=lead.stopping)
+
+
+def job_of(name, error=None, **options):
+    def in_thread(lead):
+        if error:
+            raise RuntimeError(error)
+        obey(lead)
+
+    async def in_task(lead):
+        # The test decides when the attempt ends, also after it was cancelled.
+        ended = asyncio.create_task(asyncio.to_thread(in_thread, lead))
+        try:
+            await asyncio.shield(ended)
+        except asyncio.CancelledError:
+            await ended
+
+    return hustings.Job(name, in_task if sys.argv[1] == "async" else in_thread, **options)
+
+
+async def lead_until_sigterm(jobs):
+    terminated = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, terminated.set)
+    async with hustings.leading(jobs):
+        await terminated.wait()
+
+
+with reporting():
+    jobs = [job_of(**job) for job in json.loads(sys.argv[2])]
+    if sys.argv[1] == "async":
+        asyncio.run(lead_until_sigterm(jobs))
+    else:
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
+        try:
+            hustings.blocking.while_leader(jobs)
+        except KeyboardInterrupt:
+            pass
+    emit("returned")

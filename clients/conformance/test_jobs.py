@@ -1,0 +1,163 @@
+"""Jobs in each client, against the real member and against one that the test plays.
+
+Each attempt opens its own control connection, and runs until it is told to `return` or to `fail`.
+A job that is declared with an `error` fails at once instead.
+"""
+
+import json
+import signal
+import sys
+
+import pytest
+
+from harness import DRIVERS, LONG_LEASE, Lines, wait_until
+from test_scripted import GRANT, LEADING, RENEW, refusal
+
+COMMANDS = {
+    "node": ["node", str(DRIVERS / "node_jobs.mjs")],
+    "python": [sys.executable, str(DRIVERS / "python_jobs.py"), "async"],
+    "blocking": [sys.executable, str(DRIVERS / "python_jobs.py"), "blocking"],
+}
+IDLE = {"v": 1, "state": "idle"}
+REPORT = {"name": "report", "schedule": "1s"}
+RELAY = {"name": "relay"}
+
+
+@pytest.fixture(params=COMMANDS)
+def start(lab, request):
+    def start(path, *jobs):
+        return lab.driver([*COMMANDS[request.param], json.dumps(jobs, ensure_ascii=False)], path)
+
+    return start
+
+
+@pytest.fixture
+def listener(lab):
+    return lab.listen("scripted")
+
+
+def next_attempt(lab):
+    attempt = lab.accept()
+    started = attempt.expect("started")
+    attempt.fence = started["fence"]
+    attempt.due = started["due_ms"]
+    attempt.number = started["attempt"]
+    return attempt
+
+
+def accept_and_grant(lab, listener):
+    member = Lines(lab.keep(listener.accept()[0]))
+    while member.receive()["op"] == "job":
+        member.send(IDLE)
+    member.send(GRANT)
+    assert member.receive() == RENEW
+    return member
+
+
+def order(number, job="report"):
+    return {"id": number, "job": job, "due_ms": 1000, "attempt": 1, "traceparent": None}
+
+
+def test_a_run_is_retried_in_place_finishes_during_a_deploy_and_is_not_repeated(lab, start):
+    member = lab.member(LONG_LEASE, "--drain-limit=60s")
+    driver = start(member.socket, REPORT, RELAY)
+    relay, first = sorted([next_attempt(lab), next_attempt(lab)], key=lambda it: it.due or 0)
+    assert (relay.due, first.due % 1000, first.number) == (None, 0, 1)
+
+    first.tell("fail", "no database")
+    retry = next_attempt(lab)
+    assert (retry.fence, retry.due, retry.number) == (first.fence, first.due, 2)
+    assert not relay.ask("stopping")
+
+    driver.signal(signal.SIGTERM)
+    wait_until(lambda: relay.ask("stopping"), "the continuous job is asked to stop")
+    relay.tell("return")
+    assert not retry.ask("stopping")
+    retry.tell("return")
+    driver.expect("returned")
+    assert driver.process.wait() == 0
+
+    start(member.socket, REPORT)
+    successor = next_attempt(lab)
+    assert successor.due > first.due and successor.number == 1
+
+
+def test_a_run_that_returns_after_its_timeout_starts_again(lab, start):
+    start(lab.member(LONG_LEASE).socket, REPORT | {"timeout": 1})
+    first = next_attempt(lab)
+    wait_until(lambda: first.ask("stopping"), "the run is cancelled")
+
+    first.tell("return")
+    retry = next_attempt(lab)
+    assert (retry.due, retry.number) == (first.due, 2)
+
+
+def test_a_member_that_does_not_lead_refuses_an_invalid_job(lab, start):
+    member = lab.cluster()[0].start()
+    driver = start(member.socket, RELAY, REPORT | {"schedule": "@daily Europe/Atlantis"})
+    raised = driver.expect("raised")
+    assert raised["kind"] == "REFUSED"
+    assert '"Europe/Atlantis" is unknown' in raised["message"]
+
+
+def test_an_old_member_is_an_error_at_start(lab, start, listener):
+    driver = start(listener.getsockname(), REPORT | {"timeout": 1.5, "attempts": 5})
+    member = Lines(lab.keep(listener.accept()[0]))
+    assert member.receive() == {"v": 1, "op": "job", **REPORT, "timeout_ms": 1500, "attempts": 5}
+
+    member.send(refusal("invalid_request"))
+    assert "upgrade" in driver.expect("raised")["message"]
+
+
+def test_a_member_that_was_rolled_back_is_tried_again(lab, start, listener):
+    start(listener.getsockname(), REPORT)
+    accept_and_grant(lab, listener).socket.close()
+
+    while "upgrade" not in lab.logs():
+        old = Lines(lab.keep(listener.accept()[0]))
+        assert old.receive()["op"] == "job"
+        old.send(refusal("invalid_request"))
+        assert old.receive() is None
+    accept_and_grant(lab, listener)
+
+
+def test_a_cancelled_run_is_no_success_and_a_lost_one_delays_the_release(lab, start, listener):
+    start(listener.getsockname(), REPORT)
+    member = accept_and_grant(lab, listener)
+    member.send(LEADING | {"start": [order(1)]})
+    assert member.receive() == RENEW
+    first = next_attempt(lab)
+
+    first.ask("alive")
+    member.send(LEADING | {"cancel": [1]})
+    assert member.receive() == RENEW | {"alive": [1]}
+    first.tell("return")
+    assert member.receive() == RENEW | {"ended": [{"id": 1, "interrupted": True}]}
+
+    member.send(LEADING | {"start": [order(2)], "stop": True})
+    second = next_attempt(lab)
+    assert not second.ask("stopping")
+
+    member.send(IDLE)
+    wait_until(lambda: second.ask("stopping"), "the run is cancelled")
+    assert member.is_silent(0.1)
+    second.tell("return")
+    assert member.receive()["op"] == "release"
+
+
+def test_128_long_errors_fit_the_lines_with_two_requests_unanswered(lab, start, listener):
+    jobs = [REPORT | {"name": str(number), "error": "💥" * 200} for number in range(128)]
+    start(listener.getsockname(), *jobs)
+    member = accept_and_grant(lab, listener)
+    member.send(LEADING | {"start": [order(number, str(number)) for number in range(128)]})
+    assert member.receive() == RENEW
+    ended = member.receive()["ended"]
+    assert member.is_silent(0.2)
+
+    while len(ended) < 128:
+        member.send(LEADING)
+        request = member.receive()
+        assert len(json.dumps(request, ensure_ascii=False, separators=(",", ":")).encode()) < 4096
+        ended += request["ended"]
+    assert sorted(ending["id"] for ending in ended) == list(range(128))
+    assert all("💥" * 64 in ending["error"] for ending in ended)
