@@ -171,7 +171,7 @@ export class Connection {
     const sent = this.#sent.shift();
     if (sent === undefined) throw new RangeError("nothing was asked");
     const validUntil = sent + protocol.integer(answer, "lease_ms") - CLOCK_LAG_MAX;
-    const lease = (this.#lease ??= new Lease(protocol.grantOf(answer), testClocks.get(this.#path)));
+    const lease = (this.#lease ??= this.#leaseOf(answer));
     if (lease.signal.aborted) return;
     this.#renew();
 
@@ -186,6 +186,13 @@ export class Connection {
     else if (hadEnded) lease.notify();
     lease.takeOrders(protocol.ordersOf(answer));
     this.#settle(lease);
+  }
+
+  #leaseOf(grant: protocol.Answer): Lease {
+    const testClock = testClocks.get(this.#path);
+    const lease = new Lease(protocol.grantOf(grant), testClock);
+    if (testClock !== undefined) testClock.lease = lease;
+    return lease;
   }
 
   /** Ends the leadership at `#cancelAt`, which may move on meanwhile. */

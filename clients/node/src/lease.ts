@@ -34,6 +34,8 @@ export interface Orders {
 
 /** The virtual time of a test double. */
 export interface TestClock {
+  /** The newest leadership that the double has granted in this process. */
+  lease: Lease | undefined;
   /** Resolves after `ms`, or once the lease is stopping. */
   sleep(lease: Lease, ms: number): Promise<void>;
   alive(lease: Lease): void;

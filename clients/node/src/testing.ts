@@ -10,69 +10,189 @@ import net from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { inspect, types } from "node:util";
+
+import { FakeClock, PLAIN_WORK } from "./fake/clock.js";
+import { type Declaration, type Entry, FakeJob } from "./fake/job.js";
+import { testClocks, TIMER_MAX } from "./lease.js";
+import type { Ending } from "./protocol.js";
 
 /** A lease that never ends, so a test can pause in a debugger. */
 const LEADING = { state: "leading", lease_ms: Number.MAX_SAFE_INTEGER, stop: false };
+const IDLE = { state: "idle" };
 const NAMES = { cluster: "test", group: "main", node: "test" };
 const DRAIN_LIMIT_MS = 10_000;
 
-interface Client {
-  connection: net.Socket;
-  hasRenewed: boolean;
-  hasEnded: boolean;
-  failure?: string | undefined;
+export interface FakeMemberOptions {
+  /** The date at which the clock starts. The default is 2030-01-01 in UTC. */
+  start?: Date | undefined;
+  /** The real milliseconds that `advance` waits for work to sleep or end. The default is 2000. */
+  timeout?: number | undefined;
 }
 
-/** Serves a socket in this process, and grants and revokes leadership when the test says so. */
+interface Request extends Declaration {
+  op: string;
+  error?: string;
+  ended?: Ending[];
+  stop?: boolean;
+}
+
+class Client {
+  hasRenewed = false;
+  isStopping = false;
+  hasEnded = false;
+  failure: string | undefined;
+  readonly jobs: FakeJob[] = [];
+  /** The jobs that run, by the id of their attempt. */
+  readonly running = new Map<number, FakeJob>();
+  private unanswered = 0;
+  private readonly answers: object[] = [];
+
+  constructor(readonly connection: net.Socket) {}
+
+  idleJobs(): FakeJob[] {
+    const running = new Set(this.running.values());
+    return this.isStopping ? [] : this.jobs.filter((job) => !running.has(job));
+  }
+
+  /** Counts a request, which ends the wait of the one before. */
+  request(): void {
+    if (this.unanswered > 0) this.send(LEADING);
+    this.unanswered += 1;
+
+    const queued = this.answers.shift();
+    if (queued !== undefined) this.send(queued);
+  }
+
+  /** Answers the request that waits, or else the next one. */
+  send(answer: object): void {
+    if (this.unanswered === 0) {
+      this.answers.push(answer);
+    } else if (!this.hasEnded) {
+      this.unanswered -= 1;
+      this.connection.write(JSON.stringify({ v: 1, ...answer }) + "\n");
+    }
+  }
+}
+
+/**
+ * Serves a socket in this process, and grants and revokes leadership when the test says so.
+ *
+ * Jobs keep their state from one leadership or client to the next. A failed job is always retried
+ * in place: only the test moves leadership.
+ */
 export class FakeMember {
   /** Pass it to `whileLeader` as the option `socket`, or in `HUSTINGS_SOCKET`. */
   readonly socket: string;
+  /** Each failure of plain work, as `"Error: text"`, and of a job, as `"name: Error: text"`. */
+  readonly failures: string[] = [];
   private readonly server = net.createServer();
   private readonly changes = new EventEmitter();
   private readonly connections = new Set<net.Socket>();
   private waiting: Client[] = [];
   private holder: Client | undefined;
   private fence = 0;
+  private lastId = 0;
+  private readonly table = new Map<string, Entry>();
+  private readonly clock: FakeClock;
 
-  private constructor(private readonly directory: string) {
+  private constructor(
+    private readonly directory: string,
+    start: Date,
+    private readonly timeout: number,
+  ) {
     this.socket = join(directory, "socket");
+    this.clock = new FakeClock(start.getTime(), () => this.changes.emit("change"));
+    testClocks.set(this.socket, this.clock);
     this.server.on("connection", (connection) => {
       this.serve(connection);
     });
   }
 
   /** Starts to listen. No client leads before `grant`. */
-  static async start(): Promise<FakeMember> {
-    const member = new FakeMember(await mkdtemp(join(tmpdir(), "hustings-")));
+  static async start(options: FakeMemberOptions = {}): Promise<FakeMember> {
+    const { start = new Date("2030-01-01T00:00:00Z"), timeout = 2000, ...others } = options;
+    const isDate = types.isDate(start) && !Number.isNaN(start.getTime());
+    if (!isDate || !(timeout > 0) || Object.keys(others).length > 0) {
+      const kind = "{ start: a Date, timeout: milliseconds }";
+      throw new TypeError(`the options must be ${kind}, and are ${inspect(options)}`);
+    }
+
+    const member = new FakeMember(await mkdtemp(join(tmpdir(), "hustings-")), start, timeout);
     await once(member.server.listen(member.socket), "listening");
     return member;
   }
 
-  /** Waits for a client, and makes it the leader. Resolves to the fence once its work has begun. */
+  /**
+   * Waits for a client, and makes it the leader. Resolves to the fence once its work has begun.
+   * Jobs that are ready run as in `advance(0)`.
+   */
   async grant(): Promise<number> {
     await this.until(() => this.isHeld() || this.waiting.length > 0);
     const holder = this.isHeld() ? undefined : this.waiting.shift();
     if (holder === undefined) throw new Error("a client leads: await stop() or revoke() first");
     this.holder = holder;
     const fence = ++this.fence;
-    send(holder, { ...LEADING, ...NAMES, fence, traceparent: null, drain_limit_ms: DRAIN_LIMIT_MS });
+    if (holder.jobs.length === 0) this.clock.expect(PLAIN_WORK);
+    holder.send({ ...LEADING, ...NAMES, fence, traceparent: null, drain_limit_ms: DRAIN_LIMIT_MS });
     await this.until(() => holder.hasRenewed || holder.hasEnded);
+
+    for (const job of holder.jobs) job.resume(this.clock.now);
+    if (holder.jobs.length > 0) await this.advance(0);
     return fence;
   }
 
-  /** Sets `lead.stopping`, as a transfer does. Waits for the work, and rejects if it failed. */
-  stop(): Promise<void> {
-    return this.end({ ...LEADING, stop: true });
+  /**
+   * Moves the clock through each due time, retry, timeout and end of a `lead.sleep`. Time can also
+   * pass while nobody leads. Before the first call, plain work sleeps in real time.
+   *
+   * At each step, it waits until all that it has started or woken sleeps again or has ended. Work
+   * that does neither within `timeout` counts as hung, and the clock moves on.
+   */
+  async advance(ms: number): Promise<void> {
+    if (!Number.isFinite(ms) || ms < 0) {
+      throw new TypeError(`advance takes 0 or more milliseconds, and got ${inspect(ms)}`);
+    }
+
+    this.clock.isVirtual = true;
+    const target = this.clock.now + ms;
+    if (this.holder !== undefined) await this.runUntil(this.holder, target);
+    this.clock.now = target;
   }
 
-  /** Aborts `lead.signal`, as a lost quorum does. Waits for the work, and rejects if it failed. */
-  revoke(): Promise<void> {
-    return this.end({ state: "idle" });
+  /**
+   * Sets `lead.stopping`, as a transfer does. Waits for the work, and rejects if plain work failed.
+   * For scheduled runs the clock moves on, until they end or are cancelled after 10 s.
+   */
+  async stop(): Promise<void> {
+    const holder = this.lastHolder();
+    this.drain(holder);
+
+    if (holder.jobs.length > 0) {
+      const limit = this.clock.now + DRAIN_LIMIT_MS;
+      await this.runUntil(holder, limit);
+      if (holder.running.size > 0) {
+        this.clock.now = limit;
+        holder.send(IDLE);
+      }
+    }
+    await this.ended(holder);
+  }
+
+  /** Aborts `lead.signal`, as a lost quorum does. Waits for the work, and rejects as `stop` does. */
+  async revoke(): Promise<void> {
+    const holder = this.lastHolder();
+    holder.isStopping = true;
+    holder.send(IDLE);
+    await this.ended(holder);
   }
 
   /** Revokes any leadership without waiting for the work, and removes the socket. */
   async close(): Promise<void> {
-    if (this.holder !== undefined) send(this.holder, { state: "idle" });
+    testClocks.delete(this.socket);
+    this.holder?.send(IDLE);
+    // A client that is just writing a request may never read that.
+    this.clock.lease?.lose("the fake member is closed");
     for (const connection of this.connections) connection.destroy();
     await new Promise((resolve) => this.server.close(resolve));
     this.changes.emit("change");
@@ -83,10 +203,83 @@ export class FakeMember {
     return this.holder?.hasEnded === false;
   }
 
-  private async end(answer: object): Promise<void> {
-    const holder = this.holder;
-    if (holder === undefined) throw new Error("no client has led: await grant() first");
-    send(holder, answer);
+  private lastHolder(): Client {
+    if (this.holder === undefined) throw new Error("no client has led: await grant() first");
+    return this.holder;
+  }
+
+  private drain(holder: Client): void {
+    holder.isStopping = true;
+    for (const [id, job] of holder.running) {
+      if (job.isContinuous) this.clock.expect(id);
+    }
+    holder.send({ ...LEADING, stop: true, done: holder.running.size === 0 });
+  }
+
+  /** Moves the clock from event to event, while the holder leads. */
+  private async runUntil(holder: Client, target: number): Promise<void> {
+    const { clock } = this;
+    for (;;) {
+      await this.settle(holder);
+      if (holder.hasEnded) return;
+
+      for (const id of clock.takeProgress()) holder.running.get(id)?.alive(clock.now);
+      const deadlines = [...holder.running.values()].map((job) => job.deadline);
+      const starts = holder.idleJobs().map((job) => job.readyAt());
+      const event = Math.min(clock.nextAlarm(), ...deadlines, ...starts);
+      if (event > target) return;
+
+      // Sleepers come first, so that one that ends just in time succeeds.
+      clock.now = Math.max(clock.now, event);
+      if (!clock.wakeSleepers()) this.sendOrders(holder);
+    }
+  }
+
+  private sendOrders(holder: Client): void {
+    const { now } = this.clock;
+    const cancel = [];
+    for (const [id, job] of holder.running) {
+      if (job.deadline > now) continue;
+      job.timeOut();
+      this.clock.expect(id);
+      cancel.push(id);
+    }
+
+    const start = [];
+    for (const job of holder.idleJobs().filter((idle) => idle.readyAt() <= now)) {
+      const id = ++this.lastId;
+      holder.running.set(id, job);
+      this.clock.expect(id);
+      start.push({ id, ...job.start(now) });
+    }
+    holder.send({ ...LEADING, start, cancel });
+  }
+
+  /** Waits until the work can do nothing more before the clock moves. */
+  private async settle(holder: Client): Promise<void> {
+    const moveOn = () => {
+      for (const id of this.clock.busy()) {
+        const job = holder.running.get(id);
+        console.warn(
+          `hustings: FakeMember moves on: after ${this.timeout} ms, code of ` +
+            `${job ? `job ${job.name}` : "the work"} has neither called lead.sleep nor ended`,
+        );
+        this.clock.forget(id);
+      }
+      this.changes.emit("change");
+    };
+
+    const timer = setTimeout(moveOn, Math.min(this.timeout, TIMER_MAX));
+    try {
+      await this.until(() => this.clock.busy().length === 0);
+    } finally {
+      clearTimeout(timer);
+    }
+    // Loops that were started together reach their first sleep in one turn of the event loop.
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+
+  private async ended(holder: Client): Promise<void> {
     await this.until(() => holder.hasEnded);
     if (holder.failure !== undefined) throw new Error(`the work failed: ${holder.failure}`);
   }
@@ -99,32 +292,65 @@ export class FakeMember {
   }
 
   private serve(connection: net.Socket): void {
-    const client: Client = { connection, hasRenewed: false, hasEnded: false };
-    const leave = () => {
-      client.hasEnded = true;
-      this.waiting = this.waiting.filter((other) => other !== client);
-    };
+    const client = new Client(connection);
     this.connections.add(connection);
     connection.on("close", () => {
       this.connections.delete(connection);
-      leave();
+      this.leave(client);
       this.changes.emit("change");
     });
     // An error is followed by "close".
     const lines = createInterface(connection).on("error", () => undefined);
     lines.on("line", (line) => {
-      const request = JSON.parse(line) as { op: string; error?: string };
-      if (request.op === "lead") this.waiting.push(client);
-      if (request.op === "renew") client.hasRenewed = true;
-      if (request.op === "release") {
-        client.failure = request.error;
-        leave();
-      }
+      this.take(client, JSON.parse(line) as Request);
       this.changes.emit("change");
     });
   }
-}
 
-function send({ connection, hasEnded }: Client, answer: object): void {
-  if (!hasEnded) connection.write(JSON.stringify({ v: 1, ...answer }) + "\n");
+  private take(client: Client, request: Request): void {
+    if (request.op === "release") {
+      client.failure = request.error;
+      if (request.error !== undefined) this.failures.push(request.error);
+      this.leave(client);
+      return;
+    }
+
+    client.request();
+    if (request.op === "job") this.declare(client, request);
+    if (request.op === "lead") this.waiting.push(client);
+    if (request.op === "renew") client.hasRenewed = true;
+    if (request.stop) this.drain(client);
+
+    for (const ending of request.ended ?? []) {
+      this.endAttempt(client, ending);
+      if (client.isStopping && client.running.size === 0) this.drain(client);
+    }
+  }
+
+  private declare(client: Client, declaration: Declaration): void {
+    try {
+      client.jobs.push(new FakeJob(declaration, client.jobs, this.table));
+      client.send(IDLE);
+    } catch (error) {
+      const message = `job ${JSON.stringify(declaration.name)} ${(error as Error).message}`;
+      client.send({ state: "refused", error: "invalid_job", message });
+    }
+  }
+
+  private endAttempt(client: Client, ending: Ending): void {
+    const job = client.running.get(ending.id);
+    if (job === undefined) return;
+    client.running.delete(ending.id);
+    this.clock.forget(ending.id);
+
+    const error = job.end(this.clock.now, ending);
+    if (error !== undefined) this.failures.push(`${job.name}: ${error}`);
+  }
+
+  private leave(client: Client): void {
+    client.hasEnded = true;
+    this.waiting = this.waiting.filter((other) => other !== client);
+    if (client === this.holder) this.clock.forget(PLAIN_WORK);
+    for (const id of client.running.keys()) this.endAttempt(client, { id, interrupted: true });
+  }
 }

@@ -43,7 +43,7 @@ function captureLog(t) {
   return logged;
 }
 
-/** A member that answers `lead` with `grant`, and nothing else. `released` is the client's release. */
+/** A member that accepts jobs, answers `lead` with `grant`, and no renewal. `released` is the client's release. */
 async function grantOnce(t, grant) {
   const directory = await mkdtemp(join(os.tmpdir(), "hustings-"));
   const socket = join(directory, "socket");
@@ -51,6 +51,7 @@ async function grantOnce(t, grant) {
     const lines = createInterface(connection).on("error", () => undefined);
     lines.on("line", (line) => {
       const request = JSON.parse(line);
+      if (request.op === "job") connection.write('{"state":"idle"}\n');
       if (request.op === "lead") connection.write(JSON.stringify({ ...GRANT, ...grant }) + "\n");
       if (request.op === "release") server.emit("release", request);
     });
@@ -197,6 +198,38 @@ test("a span is active during its body, and records an error", async (t) => {
   const [bad, good] = spans.getFinishedSpans();
   assert.deepEqual([bad.status.code, bad.events[0].name], [SpanStatusCode.ERROR, "exception"]);
   assert.deepEqual([good.status.code, good.links], [SpanStatusCode.UNSET, []]);
+});
+
+test("a job runs under the member's span, or else under a local one", async (t) => {
+  captureLog(t);
+  new NodeTracerProvider().register();
+  const order = { id: 1, job: "a", due_ms: 60_000, attempt: 2 };
+  const traceparent = `00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
+
+  const spans = [];
+  for (const start of [[{ ...order, traceparent }], [order]]) {
+    const { socket } = await grantOnce(t, { start, done: true });
+    const closing = new AbortController();
+    const work = async () => {
+      await delay(1);
+      spans.push(trace.getActiveSpan());
+      closing.abort();
+    };
+    await whileLeader([new Job("a", work)], { socket, signal: closing.signal });
+  }
+
+  const [remote, local] = spans;
+  assert.equal(remote.spanContext().spanId, "b".repeat(16));
+  const attributes = ["name", "due", "attempt"].map((key) => local.attributes[`raft.job.${key}`]);
+  assert.deepEqual([local.name, ...attributes], ["raft.job", "a", "1970-01-01T00:01:00Z", 2]);
+});
+
+test("a finite sleep that outlasts the work_timeout warns once", async (t) => {
+  const logged = captureLog(t);
+  const { socket } = await grantOnce(t, { work_timeout_ms: 5 });
+  await whileLeader(({ sleep }) => Promise.race([Infinity, 5, 6, 7].map(sleep)), { socket });
+  assert.equal(logged.warn.length, 1);
+  assert.match(logged.warn[0], /sleep\(6\) outlasts the work_timeout of 5 ms/);
 });
 
 test("the clock counts suspend, and is never ahead", { skip: process.platform !== "linux" }, (t) => {

@@ -7,8 +7,10 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 from support import wait_for
+from test_testing import in_thread
 
 import hustings
+from hustings.testing import FakeMember
 
 
 @pytest.fixture
@@ -86,6 +88,38 @@ def test_without_an_exported_election_a_span_has_no_link(member, recorded):
     assert [(span.links, span.attributes["raft.fence"]) for span in recorded()] == 2 * [
         ((), lead.fence)
     ]
+
+
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_jobs_spans_are_children_of_the_members_span(collector, start_member, recorded, is_async):
+    async def in_task(lead):
+        job(lead)
+
+    variables, exported = collector
+    member = start_member(env=variables)
+    jobs = [hustings.Job("report", in_task if is_async else job, "1s")]
+    client = (
+        in_thread(lambda: hustings.while_leader(jobs))
+        if is_async
+        else hustings.blocking.start(jobs)
+    )
+    with client:
+        wait_for("a run", recorded)
+    member.stop()
+
+    parent = f"{recorded()[1].parent.span_id:016x}"
+    assert [span["name"] for span in exported if span["spanId"] == parent] == ["raft.job"]
+
+
+def test_without_an_exported_attempt_a_job_gets_a_local_span(recorded):
+    with FakeMember() as member, hustings.blocking.start([hustings.Job("report", job, "1m")]):
+        member.grant()
+        member.advance(60)
+
+    _, child, attempt = recorded()
+    assert (attempt.name, attempt.context.span_id) == ("raft.job", child.parent.span_id)
+    attributes = [attempt.attributes[f"raft.job.{key}"] for key in ("name", "due", "attempt")]
+    assert attributes == ["report", "2030-01-01T00:01:00Z", 1]
 
 
 def test_without_opentelemetry_the_block_runs(member, recorded, monkeypatch):

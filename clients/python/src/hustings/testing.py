@@ -1,4 +1,4 @@
-"""A test double for the member. It needs no binary and no socket, and `lead.sleep` takes no time.
+"""A test double for the member. It needs no binary, and runs jobs and sleeps in virtual time.
 
 For example:
 
@@ -12,14 +12,30 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
+import itertools
+import math
 import threading
-from collections.abc import Callable, Generator, Iterator, Mapping
-from typing import Any
+import time
+import weakref
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from datetime import datetime, timezone
+from typing import Any, NamedTuple, Union
 
 from . import _connection
+from ._errors import log
+from ._fake_jobs import Entry, FakeJob, declare, rounded
+from ._job import Job
 from ._leadership import WAIT_MAX, Lease
+from ._protocol import Ending
 
 __all__ = ["FakeMember"]
+
+_START = datetime(2030, 1, 1, tzinfo=timezone.utc)
+# Nothing announces the end of a thread, so a wait checks its condition this often.
+_POLL_INTERVAL = 0.002
+
+_Sleeper = Union["asyncio.Task[Any]", threading.Thread]
 
 
 class FakeMember:
@@ -28,16 +44,26 @@ class FakeMember:
     Its methods block until the work has reacted, and raise AssertionError if it does not. In an
     async test, call them in a thread: `await asyncio.to_thread(member.grant)`.
 
+    Jobs keep their state from one leadership or client to the next. A failed job is always retried
+    in place: only the test moves leadership.
+
     Args:
         timeout: The real seconds that a method waits for the work. It is also the `drain_limit`.
+        start: The date at which the clock starts, with a zone. The default is 2030-01-01 in UTC.
 
     Attributes:
-        failures: The error of each leadership whose work raised, as `"ValueError: text"`.
+        failures: The error of each leadership whose work raised, as `"ValueError: text"`, and of
+            each failed attempt of a job, as `"name: ValueError: text"`.
     """
 
-    def __init__(self, *, timeout: float = 5.0) -> None:
+    def __init__(self, *, timeout: float = 5.0, start: datetime = _START) -> None:
+        if not isinstance(start, datetime) or start.utcoffset() is None:
+            raise TypeError(f"start is {start!r}: pass a datetime with a tzinfo")
+
         self.failures: list[str] = []
         self._timeout, self._fence = timeout, 0
+        self._time = start.timestamp()
+        self._table: dict[str, Entry] = {}
         # Guards the state of this object, its links and their leases.
         self._changed = threading.Condition()
         self._waiting: list[_Link] = []
@@ -55,7 +81,7 @@ class FakeMember:
     def grant(self, fence: int | None = None) -> int:
         """Gives leadership to the client that has waited longest, and returns the fence.
 
-        Fences count from 1, unless you pass one.
+        Fences count from 1, unless you pass one. Jobs that are ready run as in `advance(0)`.
         """
         with self._locked():
             self._wait(lambda: self._holder is None, "the former leader's work has not ended")
@@ -65,60 +91,119 @@ class FakeMember:
             )
             self._fence = self._fence + 1 if fence is None else fence
             grant = {"fence": self._fence, "cluster": "test", "group": "main", "node": "test"}
-            lease = _Lease({**grant, "drain_limit_ms": 1000 * self._timeout}, self._changed)
+            lease = _Lease({**grant, "drain_limit_ms": 1000 * self._timeout}, self)
             link = self._holder = self._waiting.pop(0)
             link.grant(lease)
-            self._wait(
-                lambda: lease.is_confirmed or self._holder is not link,
-                "the client's event loop is blocked",
-            )
+
+            if link.jobs:
+                self._run_until(self._time)
+            else:
+                self._wait(
+                    lambda: lease.is_confirmed or self._holder is not link,
+                    "the client's event loop is blocked",
+                )
             return self._fence
 
     def advance(self, seconds: float) -> None:
-        """Moves the clock of `lead.sleep`, and returns when the work sleeps again or has ended.
+        """Moves the clock through each due time, retry, timeout and end of a `lead.sleep`.
 
-        `advance(0)` only waits for that. If several tasks sleep, it waits for any one of them.
+        At each, it waits until all that it has started or woken sleeps again or has ended.
+        `advance(0)` only waits for that. A job that does neither within `timeout` counts as hung,
+        and the clock moves on. With jobs, time can also pass while nobody leads.
+        """
+        if not seconds >= 0:
+            raise ValueError(f"cannot advance by {seconds!r}: pass 0 or more seconds")
+
+        with self._locked():
+            if not self._table:
+                self._held()
+            target = rounded(self._time + seconds)
+            self._run_until(target)
+            if target < math.inf:
+                self._time = target
+
+    def ask_to_stop(self, *, wait: bool = True) -> None:
+        """Sets `lead.stopping`, as a transfer or a deploy does, and waits for the work to end.
+
+        For scheduled runs the clock moves on, until they end or are cancelled at the `drain_limit`.
         """
         with self._locked():
             link, lease = self._held()
-            target = _rounded(lease.time + seconds)
-            while True:
-                self._wait(
-                    lambda: self._holder is not link or lease.is_asleep(),
-                    "the work has neither called lead.sleep nor ended",
-                )
-                if self._holder is not link:
-                    return
-                due = min(lease.alarms)
-                lease.time = min(due, target)
-                if due > target:
-                    return
-                lease.notify()
+            self._call(link, link.leave)
 
-    def ask_to_stop(self, *, wait: bool = True) -> None:
-        """Sets `lead.stopping`, as a transfer or a deploy does, and waits for the work to end."""
-        self._end(Lease.stop, wait)
+            if wait and link.jobs:
+                limit = rounded(self._time + self._timeout)
+                self._run_until(limit)
+                if any(job.schedule is not None for job in link.running.values()):
+                    self._time = limit
+                    self._call(link, lease.lose)
+            if wait:
+                self._wait_for_end(link)
 
     def revoke(self, *, wait: bool = True) -> None:
         """Ends the lease, as a lost quorum does, and waits for the work to end."""
-        self._end(Lease.lose, wait)
-
-    def _end(self, how: Callable[[Lease], None], wait: bool) -> None:
         with self._locked():
             link, lease = self._held()
-            is_told = threading.Event()
+            self._call(link, lease.lose)
+            if wait:
+                self._wait_for_end(link)
 
-            def tell() -> None:
-                with self._changed:
-                    how(lease)
-                    is_told.set()
-                    self._changed.notify_all()
+    def _run_until(self, target: float) -> None:
+        """Moves the clock from event to event, while the holder leads."""
+        if self._holder is None:
+            return
 
-            link.loop.call_soon_threadsafe(tell)
-            self._wait(
-                lambda: self._holder is not link or (is_told.is_set() and not wait),
-                "the work has not ended. It must return when lead.stopping is set",
+        link, lease = self._held()
+        while True:
+            self._settle(link, lease)
+            if self._holder is not link:
+                return
+
+            event = link.next_event(lease)
+            if event > target:
+                return
+            self._time = max(self._time, event)
+            self._call(link, functools.partial(link.act, lease))
+
+    def _settle(self, link: _Link, lease: _Lease) -> None:
+        """Waits until the work can do nothing more before the clock moves."""
+        if self._poll(lambda: self._holder is not link or not lease.busy()):
+            # Tasks that were started together reach their first sleep in one turn of their loop.
+            self._call(link, lambda: None)
+            return
+
+        complaint = "has neither called lead.sleep nor ended"
+        if not link.jobs and (not lease.alarms or lease.is_stopping):
+            raise AssertionError(f"after {self._timeout} s, the work {complaint}")
+        for work in lease.busy():
+            log.warning(
+                "FakeMember moves on: after %g s, code of %s %s", self._timeout, work, complaint
             )
+            lease.hung.add(work)
+        lease.woken.clear()
+
+    def _call(self, link: _Link, action: Callable[[], None]) -> None:
+        """Runs `action` in the client's event loop, unless the client has released."""
+        has_run = threading.Event()
+
+        def run() -> None:
+            with self._changed:
+                action()
+                has_run.set()
+                self._changed.notify_all()
+
+        if self._holder is link:
+            link.loop.call_soon_threadsafe(run)
+        self._wait(
+            lambda: has_run.is_set() or self._holder is not link,
+            "the client's event loop is blocked",
+        )
+
+    def _wait_for_end(self, link: _Link) -> None:
+        self._wait(
+            lambda: self._holder is not link,
+            "the work has not ended. It must return when lead.stopping is set",
+        )
 
     def _held(self) -> tuple[_Link, _Lease]:
         if self._holder is None or self._holder.lease is None:
@@ -139,19 +224,70 @@ class FakeMember:
         if not self._changed.wait_for(condition, self._timeout):
             raise AssertionError(f"after {self._timeout} s, {complaint}")
 
-    def _connect(self, jobs: object) -> _Link:
-        return _Link(self)
+    def _poll(self, condition: Callable[[], object]) -> bool:
+        deadline = time.monotonic() + self._timeout
+        while not self._changed.wait_for(condition, _POLL_INTERVAL):
+            if time.monotonic() > deadline:
+                return False
+        return True
+
+    def _connect(self, jobs: Sequence[Job]) -> _Link:
+        with self._changed:
+            return _Link(self, declare(jobs, self._table))
 
 
 class _Link:
-    def __init__(self, member: FakeMember) -> None:
+    def __init__(self, member: FakeMember, jobs: list[FakeJob]) -> None:
         self.loop = asyncio.get_running_loop()
         self.lease: _Lease | None = None
+        self.jobs = jobs
+        # The jobs that run, by the id of their attempt.
+        self.running: dict[int, FakeJob] = {}
+        self._ids = itertools.count(1)
         self._member, self._granted = member, asyncio.Event()
 
     def grant(self, lease: _Lease) -> None:
         self.lease = lease
+        if self.jobs:
+            lease.unended.clear()
+        for job in self.jobs:
+            job.resume(self._member._time)
         self.loop.call_soon_threadsafe(self._granted.set)
+
+    def next_event(self, lease: _Lease) -> float:
+        for number, job in self.running.items():
+            if lease.unended[number].take_progress():
+                job.alive(self._member._time)
+
+        events = [alarm.time for alarm in lease.alarms]
+        events += [job.deadline for job in self.running.values()]
+        events += [job.ready_at() for job in self._idle_jobs(lease)]
+        return min(events, default=math.inf)
+
+    def act(self, lease: _Lease) -> None:
+        """Does what is due. Sleepers come first, so that one that ends just in time succeeds."""
+        now = self._member._time
+        if any(alarm.time <= now for alarm in lease.alarms):
+            lease.notify()
+            return
+
+        for number, job in self.running.items():
+            if job.deadline <= now:
+                job.time_out()
+                lease.hung.discard(lease.unended[number])
+                lease.take_orders({"cancel": [number]})
+
+        for job in self._idle_jobs(lease):
+            if job.ready_at() <= now:
+                number = next(self._ids)
+                lease.take_orders({"start": [{"id": number, **job.start(now)}]})
+                lease.unended[number] = lease.attempts[number]
+                self.running[number] = job
+
+    def _idle_jobs(self, lease: _Lease) -> list[FakeJob]:
+        if lease.is_stopping:
+            return []
+        return [job for job in self.jobs if job not in self.running.values()]
 
     async def lead(self) -> Lease | None:
         with self._member._changed:
@@ -159,6 +295,23 @@ class _Link:
             self._member._changed.notify_all()
         await self._granted.wait()
         return self.lease
+
+    def report(self, ending: Ending) -> None:
+        member = self._member
+        with member._changed:
+            job = self.running.pop(ending.id, None)
+            if job is None or self.lease is None:
+                return
+
+            del self.lease.unended[ending.id]
+            if error := job.end(member._time, ending.error, ending.is_interrupted):
+                member.failures.append(f"{job.name}: {error}")
+            member._changed.notify_all()
+
+    def leave(self) -> None:
+        if self.lease is not None:
+            self.lease.stop()
+            self.lease.take_orders({"done": True})
 
     def release(self, error: str | None = None, finished: bool = False) -> None:
         if error is not None:
@@ -173,21 +326,45 @@ class _Link:
                 member._holder = None
             if self.lease is not None:
                 self.lease.lose()
+            for number in list(self.running):
+                self.report(Ending(number, is_interrupted=True))
             member._changed.notify_all()
+
+
+class _Alarm(NamedTuple):
+    time: float
+    # The lease of the plain work, or of the attempt, that sleeps.
+    work: Lease
 
 
 class _Lease(Lease):
     """Holds until it is lost, and sleeps on a clock that the test moves."""
 
-    def __init__(self, grant: Mapping[str, Any], changed: threading.Condition) -> None:
+    def __init__(self, grant: Mapping[str, Any], member: FakeMember) -> None:
         super().__init__(grant)
-        self.time = 0.0
-        self.alarms: list[float] = []
         self.is_confirmed = False
-        self._changed = changed
+        self.alarms: list[_Alarm] = []
+        # The plain work, or else the attempts by their ids.
+        self.unended: dict[int, Lease] = {0: self}
+        # The work that waits for something else than the clock.
+        self.hung: set[Lease] = set()
+        # The tasks and threads whose sleep has ended, until they sleep again.
+        self.woken: dict[_Sleeper, Lease] = {}
+        self._have_slept: weakref.WeakSet[_Sleeper] = weakref.WeakSet()
+        self._member = member
+        self._changed = member._changed
 
-    def is_asleep(self) -> bool:
-        return bool(self.alarms) and min(self.alarms) > self.time and not self.is_stopping
+    def busy(self) -> list[Lease]:
+        """Returns the work that must go on before the clock does."""
+        self.woken = {it: work for it, work in self.woken.items() if _is_running(it)}
+        unended = [work for work in self.unended.values() if work not in self.hung]
+        return [work for work in unended if not self._is_asleep(work)]
+
+    def _is_asleep(self, work: Lease) -> bool:
+        alarms = [alarm.time for alarm in self.alarms if alarm.work is work]
+        if not alarms or work.is_stopping or work in self.woken.values():
+            return False
+        return min(alarms) > self._member._time
 
     def holds(self) -> bool:
         # The client confirms the lease just before it calls the work.
@@ -196,20 +373,38 @@ class _Lease(Lease):
             self._changed.notify_all()
         return not self.is_lost
 
-    def sleep(self, seconds: float) -> Generator[float, None, None]:
+    def pass_time(self, sleeper: Lease, seconds: float) -> Generator[float, None, None]:
+        caller = _current_sleeper()
         with self._changed:
-            alarm = _rounded(self.time + seconds)
+            alarm = _Alarm(rounded(self._member._time + seconds), sleeper)
             self.alarms.append(alarm)
+            self._fall_asleep(caller, sleeper)
             self._changed.notify_all()
+
         try:
-            while not self.is_stopping and self.time < alarm:
+            while not sleeper.is_stopping and self._member._time < alarm.time:
                 yield WAIT_MAX
         finally:
             with self._changed:
                 self.alarms.remove(alarm)
+                self.woken[caller] = sleeper
+                self.hung.discard(sleeper)
                 self._changed.notify_all()
 
+    def _fall_asleep(self, caller: _Sleeper, work: Lease) -> None:
+        if caller not in self._have_slept:
+            self._have_slept.add(caller)
+            # A woken task has probably started this one, and now waits for it.
+            caller = next((it for it, owner in self.woken.items() if owner is work), caller)
+        self.woken.pop(caller, None)
 
-def _rounded(seconds: float) -> float:
-    """Three sleeps of 0.1 s must end at 0.3 s."""
-    return round(seconds, 6)
+
+def _current_sleeper() -> _Sleeper:
+    with contextlib.suppress(RuntimeError):
+        if task := asyncio.current_task():
+            return task
+    return threading.current_thread()
+
+
+def _is_running(sleeper: _Sleeper) -> bool:
+    return sleeper.is_alive() if isinstance(sleeper, threading.Thread) else not sleeper.done()

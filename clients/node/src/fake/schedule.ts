@@ -1,0 +1,149 @@
+// Due times for the test double. clients/conformance/schedules.json holds them to the member's.
+//
+// Times are milliseconds since 1970. A *wall* time is a zone's local time, counted as if it were UTC.
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
+/** Two leap days can be eight years apart. */
+const SEARCH_DAYS = 8 * 366;
+const UNITS: [RegExp, number][] = [
+  [/^(ms|msec)$/, 1],
+  [/^(s|secs?|seconds?)$/, 1000],
+  [/^(m|mins?|minutes?)$/, MINUTE],
+  [/^(h|hrs?|hours?)$/, HOUR],
+  [/^(d|days?)$/, DAY],
+  [/^(w|weeks?)$/, 7 * DAY],
+];
+const DURATION_PART = /(\d+(?:\.\d+)?) *([a-z]+) */g;
+const NICKNAMES: Record<string, string> = {
+  "@hourly": "0 * * * *",
+  "@daily": "0 0 * * *",
+  "@midnight": "0 0 * * *",
+  "@weekly": "0 0 * * 0",
+  "@monthly": "0 0 1 * *",
+  "@yearly": "0 0 1 1 *",
+  "@annually": "0 0 1 1 *",
+};
+const MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split(" ");
+const WEEKDAYS = "sun mon tue wed thu fri sat".split(" ");
+
+export interface Schedule {
+  /** Returns the first due time that is later than `time`. */
+  after(time: number): number;
+}
+
+/** Takes lower case. Throws, with the cause, for a schedule that is invalid or beyond this model. */
+export function parseSchedule(text: string): Schedule {
+  const period = durationOf(text.replace(/^@every /, ""));
+  if (period !== undefined) {
+    if (period < 1000 || period > 366 * DAY) {
+      throw new Error("the shortest period is 1s, and the longest 366d");
+    }
+    return { after: (time) => (Math.floor(time / period) + 1) * period };
+  }
+
+  const zoneLast = text.replace(/^(?:cron_)?tz=(\S+) (.*)/, "$2 $1");
+  const words = zoneLast.replace(/^@\w+/, (name) => NICKNAMES[name] ?? name).split(" ");
+  if (words.length !== 5 && words.length !== 6) {
+    throw new Error("FakeMember reads a period, or five cron fields and an optional zone");
+  }
+
+  const cron = new Cron(words);
+  // This throws for a date that never comes.
+  cron.after(0);
+  return cron;
+}
+
+class Cron implements Schedule {
+  private readonly times: number[];
+  private readonly days: number[];
+  private readonly months: number[];
+  private readonly weekdays: number[];
+  private readonly isFixedTime: boolean;
+  private readonly matchesEitherDay: boolean;
+  private readonly zone: Intl.DateTimeFormat;
+  private readonly dueTimesByDay = new Map<number, number[]>();
+
+  constructor([minute = "", hour = "", day = "", month = "", weekday = "", zone = "utc"]: string[]) {
+    const minutes = valuesOf(minute, 0, 59);
+    this.times = valuesOf(hour, 0, 23).flatMap((h) => minutes.map((m) => h * HOUR + m * MINUTE));
+    this.days = valuesOf(day, 1, 31);
+    this.months = valuesOf(month, 1, 12, MONTHS);
+    this.weekdays = valuesOf(weekday.replaceAll("-sun", "-7"), 0, 7, WEEKDAYS).map((n) => n % 7);
+    this.isFixedTime = !(minute + hour).includes("*");
+    this.matchesEitherDay = day !== "*" && weekday !== "*";
+    this.zone = new Intl.DateTimeFormat("en-US", { timeZone: zone, timeZoneName: "longOffset" });
+
+    if (this.matchesEitherDay && (day + weekday).includes("*")) {
+      throw new Error("FakeMember reads no `*/n` if both days are restricted. Use a range");
+    }
+  }
+
+  after(time: number): number {
+    const yesterday = Math.floor(time / DAY) - 1;
+    for (let day = yesterday; day < yesterday + SEARCH_DAYS; day++) {
+      const dueTimes = this.dueTimesByDay.get(day) ?? this.dueTimes(day * DAY);
+      this.dueTimesByDay.set(day, dueTimes);
+
+      const next = dueTimes.find((due) => due > time);
+      if (next !== undefined) return next;
+    }
+    throw new Error("no such date exists. Check the day and the month");
+  }
+
+  private dueTimes(midnight: number): number[] {
+    const date = new Date(midnight);
+    const isDay = this.days.includes(date.getUTCDate());
+    const isWeekday = this.weekdays.includes(date.getUTCDay());
+    const isDue = this.matchesEitherDay ? isDay || isWeekday : isDay && isWeekday;
+    if (!isDue || !this.months.includes(date.getUTCMonth() + 1)) return [];
+
+    return this.times.flatMap((time) => this.resolve(midnight + time)).sort((a, b) => a - b);
+  }
+
+  /** Daylight saving can skip a wall time, or repeat it. A fixed time still runs once. */
+  private resolve(wall: number): number[] {
+    const candidates = new Set([wall - this.offset(wall - DAY), wall - this.offset(wall + DAY)]);
+    const times = [...candidates].filter((time) => time + this.offset(time) === wall);
+    if (!this.isFixedTime) return times;
+    return times.length > 0 ? [Math.min(...times)] : this.resolve(wall + MINUTE);
+  }
+
+  private offset(time: number): number {
+    const [, sign, hours = 0, minutes = 0] = /GMT(.)(\d+):(\d+)/.exec(this.zone.format(time)) ?? [];
+    return (sign === "+" ? 1 : -1) * (Number(hours) * HOUR + Number(minutes) * MINUTE);
+  }
+}
+
+function durationOf(text: string): number | undefined {
+  if (text === "" || text.replace(DURATION_PART, "") !== "") return undefined;
+
+  let total = 0;
+  for (const [, count, name = ""] of text.matchAll(DURATION_PART)) {
+    const unit = UNITS.find(([pattern]) => pattern.test(name));
+    if (unit === undefined) return undefined;
+    total += Number(count) * unit[1];
+  }
+  return Math.round(total);
+}
+
+function valuesOf(field: string, low: number, high: number, names: string[] = []): number[] {
+  const numeric = field.replace(/\w+/g, (word) =>
+    names.includes(word) ? String(low + names.indexOf(word)) : word,
+  );
+
+  const values = [];
+  for (const part of numeric.split(",")) {
+    const range = part.replace(/^\*(?=\/|$)/, `${low}-${high}`);
+    const match = /^(\d+)(?:-(\d+)(?:\/([1-9]\d*))?)?$/.exec(range);
+    const first = Number(match?.[1]);
+    const last = Number(match?.[2] ?? first);
+    if (match === null || first < low || last < first || high < last) {
+      const remedy = `use ${low} to ${high}, \`*\`, lists, ranges and steps`;
+      throw new Error(`FakeMember cannot read "${field}": ${remedy}`);
+    }
+    for (let value = first; value <= last; value += Number(match[3] ?? 1)) values.push(value);
+  }
+  return values;
+}

@@ -1,0 +1,158 @@
+// Jobs under the fake member. ../../conformance/test_jobs.py runs them against the real one.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
+
+import { Job, whileLeader } from "hustings";
+import { FakeMember } from "hustings/testing";
+
+const SCHEDULES = JSON.parse(readFileSync(new URL("../../conformance/schedules.json", import.meta.url)));
+const MINUTE = 60_000;
+const nothing = () => undefined;
+const runOf = (lead) => `${lead.due.toISOString().slice(11, 16)} #${lead.attempt}`;
+
+/** Grants leadership to the work, which runs until the test ends. */
+async function lead(t, work, options) {
+  const warnings = [];
+  t.mock.method(globalThis.console, "warn", (text) => warnings.push(text));
+  t.mock.method(globalThis.console, "error", nothing);
+
+  const member = await FakeMember.start({ timeout: MINUTE, ...options });
+  const closing = new AbortController();
+  const result = whileLeader(work, { socket: member.socket, signal: closing.signal });
+  t.after(async () => {
+    closing.abort();
+    await member.close();
+    await result;
+  });
+  await member.grant();
+  return { member, closing, result, warnings };
+}
+
+for (const { schedule, after, next } of SCHEDULES) {
+  test(`the due times of "${schedule}" after ${after}`, async (t) => {
+    const dues = [];
+    const job = { name: "a", work: ({ due }) => dues.push(due), schedule };
+    const { member } = await lead(t, [job], { start: new Date(after) });
+    await member.advance(new Date(next.at(-1)) - new Date(after));
+    assert.deepEqual(dues, next.map((due) => new Date(due)));
+  });
+}
+
+test("bad jobs are refused at start, with the cause", async (t) => {
+  const member = await FakeMember.start();
+  t.after(() => member.close());
+  const job = (fields) => ({ name: "a", work: nothing, ...fields });
+
+  for (const [jobs, message] of [
+    [[], /is empty/],
+    [job(), /an array of jobs/],
+    [[nothing], /each job must be/],
+    [[job({ name: 1 })], /name must be a string/],
+    [[job({ work: function* () {} })], /plain or async function/],
+    [[job({ cron: "@daily" })], /no option "cron"/],
+    [[job({ schedule: 60 })], /schedule of job "a" must be a string/],
+    [[job({ timeout: NaN })], /milliseconds above 0/],
+    [[job({ attempts: 1.5 })], /an integer/],
+    [[job({ attempts: 2 })], /is continuous/],
+    [[job({ name: "a b" })], /invalid name/],
+    [[job(), job()], /duplicate name/],
+    [Array.from({ length: 129 }, (_, n) => job({ name: `${n}` })), /limit of 128/],
+    [[job({ schedule: "" })], /invalid schedule/],
+    [[job({ schedule: "500ms" })], /shortest period/],
+    [[job({ schedule: "0 0 30 2 *" })], /no such date/],
+    [[job({ schedule: "@daily Europe/Atlantis" })], /time zone/],
+    [[job({ schedule: "0 0 L * *" })], /FakeMember cannot read "l"/],
+  ]) {
+    await assert.rejects(whileLeader(jobs, { socket: member.socket }), { message });
+  }
+  assert.throws(() => new Job("a", nothing, "15m"), /\{ schedule, timeout, attempts \}/);
+});
+
+test("a failing run backs off and gives up, and disturbs no other job", async (t) => {
+  const runs = [];
+  const relays = [];
+  const fail = (lead) => {
+    runs.push(runOf(lead));
+    throw new Error("no");
+  };
+  const relay = (lead) => {
+    relays.push([lead.due, lead.attempt]);
+    return lead.sleep(Infinity);
+  };
+  const { member } = await lead(t, [new Job("bad", fail, { schedule: "1m" }), new Job("relay", relay)]);
+
+  await member.advance(MINUTE + 8999);
+  assert.deepEqual(runs.splice(0), ["00:01 #1", "00:01 #2"]);
+  await member.advance(MINUTE - 8999);
+  assert.deepEqual(runs, ["00:01 #3", "00:02 #1"]);
+
+  await member.stop();
+  assert.deepEqual(relays, [[undefined, 1]]);
+  assert.deepEqual(member.failures, Array(4).fill("bad: Error: no"));
+});
+
+test("a run is repeated after a loss, finishes at a handover, and downtime runs the newest", async (t) => {
+  const runs = [];
+  const work = async (lead) => runs.push([runOf(lead), await lead.sleep(2000)]);
+  const { member } = await lead(t, [new Job("a", work, { schedule: "1m" })]);
+
+  await member.advance(MINUTE);
+  await member.revoke();
+  await member.grant();
+  await member.stop();
+  await member.advance(10 * MINUTE);
+  await member.grant();
+  await member.advance(2000);
+  assert.deepEqual(runs, [["00:01 #1", false], ["00:01 #2", true], ["00:11 #1", true]]);
+});
+
+test("each job has its own timeout and progress, and its lead ends with its attempt", async (t) => {
+  const leads = [];
+  const steady = async (lead) => {
+    while (await lead.sleep(1000)) lead.alive();
+  };
+  const { member } = await lead(t, [
+    new Job("quick", (lead) => leads.push(lead), { schedule: "1m" }),
+    new Job("slow", steady, { schedule: "1m", timeout: 5000, attempts: 1 }),
+    new Job("steady", steady, { timeout: 5000 }),
+    new Job("silent", (lead) => lead.sleep(Infinity), { timeout: 50_000 }),
+  ]);
+
+  await member.advance(MINUTE + 5000);
+  assert.deepEqual(member.failures, ["silent: it timed out after 50000 ms", "slow: it timed out after 5000 ms"]);
+  await assert.rejects(leads[0].confirm(), { code: "LEADERSHIP_LOST" });
+});
+
+test("a job that hangs outside lead.sleep times out too", async (t) => {
+  const job = new Job("a", ({ signal }) => once(signal, "abort"), { schedule: "1m", timeout: 1000 });
+  const { member } = await lead(t, [job], { timeout: 100 });
+  await member.advance(MINUTE + 1000);
+  await member.revoke();
+  assert.deepEqual(member.failures, ["a: it timed out after 1000 ms"]);
+});
+
+test("advance waits for every loop that it has woken", async (t) => {
+  const counts = { 1000: 0, 5000: 0 };
+  const loop = async (lead, period) => {
+    while (await lead.sleep(period)) counts[period] += await delay(2, 1);
+  };
+  const { member } = await lead(t, (lead) => Promise.all([loop(lead, 1000), loop(lead, 5000)]));
+  await member.advance(10_000);
+  assert.deepEqual(counts, { 1000: 10, 5000: 2 });
+});
+
+test("only a concurrent second call warns", async (t) => {
+  const { member, closing, result, warnings } = await lead(t, [new Job("a", nothing, { schedule: "1m" })]);
+  const options = { socket: member.socket, signal: closing.signal };
+  const second = whileLeader(nothing, options);
+  closing.abort();
+  await Promise.all([result, second]);
+
+  await whileLeader(nothing, options);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], /as a list: \[new Job/);
+});

@@ -1,0 +1,133 @@
+"""Due times for the test double. clients/conformance/schedules.json holds them to the member's.
+
+Times are seconds since 1970. A *wall* time is a zone's local time, counted as if it were UTC.
+"""
+
+from __future__ import annotations
+
+import bisect
+import functools
+import re
+import zoneinfo
+from datetime import datetime, timezone, tzinfo
+
+from ._job import parse_duration_ms
+
+DAY = 86_400
+# Two leap days can be eight years apart.
+SEARCH_DAYS = 8 * 366
+NICKNAMES = {
+    "@hourly": "0 * * * *",
+    "@daily": "0 0 * * *",
+    "@midnight": "0 0 * * *",
+    "@weekly": "0 0 * * 0",
+    "@monthly": "0 0 1 * *",
+    "@yearly": "0 0 1 1 *",
+    "@annually": "0 0 1 1 *",
+}
+MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec"
+WEEKDAYS = "sun mon tue wed thu fri sat"
+
+
+class Period:
+    def __init__(self, ms: float) -> None:
+        if not 1000 <= ms <= 366 * DAY * 1000:
+            raise ValueError("the shortest period is 1s, and the longest 366d")
+        self._ms = round(ms)
+
+    def after(self, time: float) -> float:
+        return (round(time * 1000, 3) // self._ms + 1) * self._ms / 1000
+
+
+class Cron:
+    def __init__(self, fields: list[str], zone: tzinfo) -> None:
+        minute, hour, day, month, weekday = fields
+        self._zone = zone
+        self._times = [
+            3600 * h + 60 * m for h in _values(hour, 0, 23) for m in _values(minute, 0, 59)
+        ]
+        self._days = _values(day, 1, 31)
+        self._months = _values(month, 1, 12, MONTHS)
+        self._weekdays = {n % 7 for n in _values(weekday.replace("-sun", "-7"), 0, 7, WEEKDAYS)}
+        self._is_fixed_time = "*" not in minute + hour
+        self._matches_either_day = day != "*" and weekday != "*"
+        self._cached_due_times = functools.lru_cache(8)(self._due_times)
+
+        if self._matches_either_day and "*" in day + weekday:
+            raise ValueError("FakeMember reads no `*/n` if both days are restricted. Use a range")
+
+    def after(self, time: float) -> float:
+        yesterday = int(time // DAY) - 1
+        for day in range(yesterday, yesterday + SEARCH_DAYS):
+            due_times = self._cached_due_times(day * DAY)
+            if due_times and due_times[-1] > time:
+                return due_times[bisect.bisect_right(due_times, time)]
+        raise ValueError("no such date exists. Check the day and the month")
+
+    def _due_times(self, midnight: int) -> list[float]:
+        date = datetime.fromtimestamp(midnight, timezone.utc)
+        days = (date.day in self._days, date.isoweekday() % 7 in self._weekdays)
+        is_due = any(days) if self._matches_either_day else all(days)
+        if not is_due or date.month not in self._months:
+            return []
+        return sorted(due for time in self._times for due in self._resolve(midnight + time))
+
+    def _resolve(self, wall: int) -> list[float]:
+        """Daylight saving can skip a wall time, or repeat it. A fixed time still runs once."""
+        offsets = {self._offset(wall - DAY), self._offset(wall + DAY)}
+        times = [wall - offset for offset in offsets if self._offset(wall - offset) == offset]
+        if not self._is_fixed_time:
+            return times
+        return [min(times)] if times else self._resolve(wall + 60)
+
+    def _offset(self, time: float) -> float:
+        offset = datetime.fromtimestamp(time, self._zone).utcoffset()
+        return offset.total_seconds() if offset else 0
+
+
+def parse(text: str) -> Period | Cron:
+    """Raises ValueError, with the cause, for a schedule that is invalid or beyond this model."""
+    text = text.lower()
+    if (ms := parse_duration_ms(text.removeprefix("@every "))) is not None:
+        return Period(ms)
+
+    # A zone that comes first moves to the end.
+    text = re.sub(r"^(?:cron_)?tz=(\S+) (.*)", r"\2 \1", text)
+    words = re.sub(r"^@\w+", lambda name: NICKNAMES.get(name[0], name[0]), text).split()
+    if len(words) not in (5, 6):
+        raise ValueError("FakeMember reads a period, or five cron fields and an optional zone")
+
+    cron = Cron(words[:5], _zone(words[5]) if len(words) == 6 else timezone.utc)
+    # This raises for a date that never comes.
+    cron.after(0)
+    return cron
+
+
+@functools.cache
+def _zone(name: str) -> tzinfo:
+    if name == "utc":
+        return timezone.utc
+    for known in zoneinfo.available_timezones():
+        if known.lower() == name:
+            return zoneinfo.ZoneInfo(known)
+    raise ValueError(f"the time zone {name!r} is unknown. Check its name, or install tzdata")
+
+
+def _values(field: str, low: int, high: int, names: str = "") -> set[int]:
+    problem = f"FakeMember cannot read {field!r}: use {low} to {high}, `*`, lists, ranges and steps"
+    for number, name in enumerate(names.split(), low):
+        field = re.sub(rf"\b{name}\b", str(number), field)
+
+    values: set[int] = set()
+    for part in field.split(","):
+        part = re.sub(r"^\*(?=/|$)", f"{low}-{high}", part)
+        match = re.fullmatch(r"(\d+)(?:-(\d+)(?:/([1-9]\d*))?)?", part, re.ASCII)
+        if match is None:
+            raise ValueError(problem)
+
+        first = int(match[1])
+        last = int(match[2] or first)
+        if not low <= first <= last <= high:
+            raise ValueError(problem)
+        values.update(range(first, last + 1, int(match[3] or 1)))
+    return values

@@ -1,0 +1,273 @@
+"""Jobs under the test double. ../../conformance/test_jobs.py runs them against the real member."""
+
+import asyncio
+import contextlib
+import functools
+import json
+import math
+import sqlite3
+import sys
+import threading
+from datetime import datetime, timedelta
+
+import pytest
+from support import PATIENCE, ROOT, wait_for
+from test_testing import in_thread
+
+import hustings
+from hustings import Job, _leadership
+from hustings.testing import FakeMember
+
+SCHEDULES = json.loads((ROOT / "clients/conformance/schedules.json").read_text())
+
+
+def nothing(lead):
+    pass
+
+
+async def nothing_async(lead):
+    pass
+
+
+def run_of(lead):
+    return f"{lead.due:%H:%M} #{lead.attempt}"
+
+
+def date_of(text):
+    return datetime.fromisoformat(text.replace("Z", "+00:00"))
+
+
+def start_async(work):
+    return in_thread(lambda: hustings.while_leader(work))
+
+
+@pytest.fixture
+def fake():
+    with FakeMember(timeout=PATIENCE) as member:
+        yield member
+
+
+@pytest.mark.parametrize("case", SCHEDULES, ids=lambda case: case["schedule"])
+def test_due_times_are_those_of_the_member(case):
+    start = date_of(case["after"])
+    expected = [date_of(text) for text in case["next"]]
+    dues = []
+    job = Job("a", lambda lead: dues.append(lead.due), case["schedule"])
+
+    with FakeMember(start=start) as member, hustings.blocking.start((job,)):
+        member.grant()
+        member.advance((expected[-1] - start).total_seconds())
+    assert dues == expected
+
+
+@pytest.mark.parametrize(
+    ("fields", "cause"),
+    [
+        ({"name": 1}, "pass a str"),
+        ({"name": "a b"}, "invalid name"),
+        ({"work": None}, "pass a function"),
+        ({"work": lambda: None}, "must take one argument"),
+        ({"work": lambda lead: (yield)}, "is a generator"),
+        ({"work": functools.partial(nothing_async)}, "is an async function"),
+        ({"schedule": 60}, "pass a str"),
+        ({"schedule": ""}, "invalid schedule"),
+        ({"schedule": "500ms"}, "shortest period"),
+        ({"schedule": "0 0 30 2 *"}, "no such date"),
+        ({"schedule": "@daily Europe/Atlantis"}, "is unknown"),
+        ({"schedule": "0 0 L * *"}, "FakeMember cannot read 'l'"),
+        *(({"timeout": it}, "seconds above 0") for it in (0, math.nan, math.inf, True, "soon")),
+        *(({"attempts": it}, "an int from 1") for it in (0, 1.5, 2**32)),
+        ({"attempts": 2}, "is continuous"),
+    ],
+)
+def test_a_bad_job_is_refused_at_start(fake, fields, cause):
+    with pytest.raises((TypeError, ValueError, hustings.RefusedError), match=cause):
+        hustings.blocking.start([Job(**{"name": "a", "work": nothing, **fields})])
+
+
+@pytest.mark.parametrize(
+    ("jobs", "cause"),
+    [
+        ([], "is empty"),
+        (Job("a", nothing_async), "a list of"),
+        ([nothing_async], "contains"),
+        ([Job("a", nothing)], "is not an async function"),
+        ([Job("a", nothing_async)] * 2, "duplicate name"),
+        ([Job(str(n), nothing_async) for n in range(129)], "limit of 128"),
+    ],
+)
+def test_a_bad_list_is_refused_at_start(fake, jobs, cause):
+    with pytest.raises((TypeError, ValueError, hustings.RefusedError), match=cause):
+        asyncio.run(hustings.while_leader(jobs))
+
+
+@pytest.mark.parametrize(
+    ("start", "work"), [(start_async, nothing), (hustings.blocking.start, nothing_async)]
+)
+def test_a_lambda_of_the_wrong_kind_fails(fake, start, work):
+    with start([Job("a", lambda lead: work(lead), "1m")]):
+        fake.grant()
+        fake.advance(60)
+    assert "an async function" in fake.failures[0]
+
+
+@pytest.mark.parametrize("start", [start_async, hustings.blocking.start])
+@pytest.mark.parametrize("error", [ValueError, SystemExit, BaseException, asyncio.CancelledError])
+def test_a_failing_run_backs_off_and_gives_up_and_disturbs_no_other_job(fake, start, error):
+    runs = []
+    relays = []
+
+    def fail(lead):
+        runs.append(run_of(lead))
+        raise error("no")
+
+    def relay(lead):
+        relays.append((lead.due, lead.attempt))
+        return lead.sleep(math.inf)
+
+    with start([Job("bad", lambda lead: fail(lead), "1m"), Job("relay", lambda lead: relay(lead))]):
+        fake.grant()
+        fake.advance(68.9)
+        assert runs == ["00:01 #1", "00:01 #2"]
+        fake.advance(51.1)
+        assert runs[2:] == ["00:01 #3", "00:02 #1"]
+
+    assert relays == [(None, 1)]
+    assert [failure.split(": ")[:2] for failure in fake.failures] == 4 * [["bad", error.__name__]]
+
+
+def test_exit_status_0_in_a_thread_is_a_success(fake):
+    with hustings.blocking.start([Job("a", lambda lead: sys.exit(0), "1m")]):
+        fake.grant()
+        fake.advance(60)
+    assert fake.failures == []
+
+
+def test_a_run_is_repeated_after_a_loss_finishes_at_a_handover_and_downtime_runs_the_newest(fake):
+    runs = []
+    jobs = [Job("a", lambda lead: runs.append((run_of(lead), lead.sleep(2))), "1m")]
+    with hustings.blocking.start(jobs):
+        fake.grant()
+        fake.advance(60)
+        fake.revoke()
+        fake.grant()
+        fake.ask_to_stop()
+
+    fake.advance(600)
+    with hustings.blocking.start(jobs):
+        fake.grant()
+        fake.advance(2)
+    assert runs == [("00:01 #1", False), ("00:01 #2", True), ("00:11 #1", True)]
+
+
+def test_each_job_has_its_own_timeout_and_progress(fake):
+    async def steady(lead):
+        while await lead.sleep(1):
+            lead.alive()
+
+    jobs = [
+        Job("slow", steady, "1m", timeout=timedelta(seconds=5), attempts=1),
+        Job("steady", steady, timeout=5),
+        Job("silent", lambda lead: lead.sleep(math.inf), timeout="50s"),
+    ]
+    with start_async(jobs):
+        fake.grant()
+        fake.advance(65)
+    assert fake.failures == ["silent: it timed out after 50 s", "slow: it timed out after 5 s"]
+
+
+def test_an_attempt_that_has_timed_out_or_ended_cannot_write(fake):
+    leads = []
+    db = sqlite3.connect(":memory:", isolation_level=None, check_same_thread=False)
+    db.execute("CREATE TABLE writes (attempt INT)")
+
+    def work(lead):
+        leads.append(lead)
+        hustings.fence.enter(db, "writes", lead)
+        with hustings.fence.transaction(db, "writes", lead):
+            db.execute("INSERT INTO writes VALUES (?)", [lead.attempt])
+            lead.sleep(10 if lead.attempt == 1 else 1)
+
+    with contextlib.closing(db), hustings.blocking.start([Job("a", work, "1m", timeout=5)]):
+        fake.grant()
+        fake.advance(90)
+        assert db.execute("SELECT * FROM writes").fetchall() == [(2,)]
+        for lead in leads:
+            with pytest.raises(hustings.LeadershipLost):
+                lead.confirm()
+            with pytest.raises(hustings.fence.FenceRefused):
+                hustings.fence.enter(db, "writes", lead)
+
+
+def test_a_process_does_not_lead_while_an_abandoned_attempt_runs(caplog):
+    may_end = threading.Event()
+    jobs = [Job("a", lambda lead: may_end.wait(), "1m")]
+    with FakeMember(timeout=1) as member:
+        with hustings.blocking.start(jobs):
+            member.grant()
+            member.advance(60)
+        assert "did not end within the drain_limit" in caplog.text
+
+        with hustings.blocking.start(jobs):
+            with pytest.raises(AssertionError, match="no client waits"):
+                member.grant()
+            may_end.set()
+            member.grant()
+
+
+def test_a_job_can_stop_its_own_client(fake, caplog):
+    with hustings.blocking.start([Job("a", lambda lead: client.stop(), "1m")]) as client:
+        fake.grant()
+        fake.advance(60)
+    assert caplog.text == ""
+
+
+def test_only_a_concurrent_second_call_warns(fake, caplog):
+    hustings.blocking.start(nothing).stop()
+    hustings.blocking.start(nothing).stop()
+    assert caplog.text == ""
+
+    with hustings.blocking.start(nothing), start_async(nothing_async):
+        wait_for("the warning", lambda: "as a list: [hustings.Job(" in caplog.text)
+
+
+def test_a_finite_sleep_that_outlasts_the_work_timeout_warns_once(start_member, caplog):
+    start_member("--work-timeout", "30s")
+    _leadership._warned_of_sleep.clear()
+
+    async def work(lead):
+        sleeps = [asyncio.create_task(lead.sleep(it)) for it in (math.inf, 30, 31, 32, 0)]
+        await sleeps[-1]
+
+    asyncio.run(hustings.while_leader(work))
+    (warning,) = [message for message in caplog.messages if "lead.sleep" in message]
+    assert "lead.sleep(31) outlasts the work_timeout of 30 s" in warning
+
+
+def test_advance_waits_for_every_loop_that_it_has_woken(fake):
+    counts = {1: 0, 5: 0}
+
+    async def loop(lead, period):
+        while await lead.sleep(period):
+            await asyncio.sleep(0.005)
+            counts[period] += 1
+
+    async def work(lead):
+        await lead.sleep(1)
+        await asyncio.gather(loop(lead, 1), loop(lead, 5), lead.sleep(2))
+
+    with start_async(work):
+        fake.grant()
+        fake.advance(11)
+        assert counts == {1: 10, 5: 2}
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="needs TaskGroup")
+def test_the_error_of_a_task_group_names_its_cause(fake):
+    async def work(lead):
+        async with asyncio.TaskGroup():
+            raise ValueError("no")
+
+    with start_async([Job("a", work)]):
+        fake.grant()
+    assert fake.failures == ["a: ValueError: no"]
