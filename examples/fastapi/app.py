@@ -4,6 +4,7 @@ r"""Every worker of every replica accepts questions. One worker at a time has an
     examples/fastapi/start
     curl -X POST '127.0.0.1:8001/jobs?question=why'
     curl 127.0.0.1:8002/jobs
+    curl 127.0.0.1:8003/reports  # a scheduled job counts the answers every five seconds
 
 Kill the process that an answer names, and another one continues with a higher fence. For traces,
 start Jaeger, and set these first:
@@ -24,6 +25,7 @@ from typing import Any
 
 from fastapi import FastAPI
 from opentelemetry import trace
+from opentelemetry.context import Context
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
 from opentelemetry.sdk.resources import Resource
 from opentelemetry.sdk.trace import TracerProvider
@@ -37,8 +39,10 @@ import hustings
 TABLES = """
 CREATE TABLE IF NOT EXISTS jobs (id INTEGER PRIMARY KEY, question TEXT NOT NULL);
 CREATE TABLE IF NOT EXISTS answers (job INT, answer TEXT, node TEXT, pid INT, fence INT, trace TEXT);
+CREATE TABLE IF NOT EXISTS reports (due TEXT PRIMARY KEY, answers INT);
 """
 NEXT_JOB = "SELECT * FROM jobs WHERE id NOT IN (SELECT job FROM answers) ORDER BY id LIMIT 1"
+REPORT = "INSERT OR IGNORE INTO reports SELECT ?, count(*) FROM answers"
 
 tracer = trace.get_tracer("answers")
 agent = Agent(TestModel(), name="answerer")
@@ -51,15 +55,27 @@ async def look_up(topic: str) -> str:
     return f"the facts about {topic}"
 
 
-async def work(lead: hustings.Leadership) -> None:
-    """Runs in one process at a time. sqlite3 blocks, so it is called in threads."""
+async def answer_questions(lead: hustings.Leadership) -> None:
+    """A continuous job, which polls the queue. sqlite3 blocks, so it is called in threads."""
     await asyncio.to_thread(enter_fence, lead)
     while await lead.sleep(0.05):
         for job in await asyncio.to_thread(query, NEXT_JOB):
-            with tracer.start_as_current_span("job"), lead.span("job.answer"):
+            # Each answer is a new trace, since this attempt can last for months.
+            with tracer.start_as_current_span("job", Context()), lead.span("job.answer"):
                 result = await agent.run(job["question"])
                 await asyncio.to_thread(commit, lead, job["id"], result.output)
         lead.alive()
+
+
+async def report(lead: hustings.Leadership) -> None:
+    """A scheduled job. A crash can repeat a run, so the due time is the key of its row."""
+    await asyncio.to_thread(enter_fence, lead)
+    await asyncio.to_thread(write_report, lead)
+
+
+def write_report(lead: hustings.Leadership) -> None:
+    with connect() as db, hustings.fence.transaction(db, "answers", lead):
+        db.execute(REPORT, [str(lead.due)])
 
 
 def enter_fence(lead: hustings.Leadership) -> None:
@@ -94,6 +110,11 @@ async def lifespan(app: FastAPI) -> AsyncIterator[None]:
     Agent.instrument_all()
     with connect() as db:
         db.executescript(TABLES)
+
+    work = [
+        hustings.Job("answer", answer_questions),
+        hustings.Job("report", report, schedule="5s", timeout=30),
+    ]
     async with hustings.leading(work):
         yield
     provider.shutdown()
@@ -110,3 +131,8 @@ def ask(question: str) -> dict[str, Any]:
 @app.get("/jobs")
 def jobs() -> list[dict[str, Any]]:
     return query("SELECT * FROM jobs LEFT JOIN answers ON job = id ORDER BY id")
+
+
+@app.get("/reports")
+def reports() -> list[dict[str, Any]]:
+    return query("SELECT * FROM reports ORDER BY due")

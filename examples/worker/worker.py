@@ -1,4 +1,4 @@
-r"""A worker that runs on the leader only, and writes to SQLite under its fence.
+r"""A continuous worker that runs on the leader only, and writes to SQLite under its fence.
 
     pip install ./clients/python -r examples/worker/requirements.txt
     export OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf
@@ -9,6 +9,9 @@ r"""A worker that runs on the leader only, and writes to SQLite under its fence.
 
 Start b and c likewise. Each report is a trace that links to the election. Without a collector, set
 OTEL_SDK_DISABLED=true.
+
+The pause between reports stands for the wait on a queue. For work that is due at set times, write
+no loop: use `hustings run --schedule`, whose due times survive a handover.
 """
 
 import os
@@ -27,7 +30,7 @@ from opentelemetry.sdk.trace.export import BatchSpanProcessor
 
 import hustings
 
-INTERVAL_SECONDS = 0.5
+PAUSE_SECONDS = 0.5
 TABLE = """
 CREATE TABLE IF NOT EXISTS reports (id INTEGER PRIMARY KEY, node TEXT, fence BIGINT, trace TEXT)
 """
@@ -64,7 +67,7 @@ def work(database: sqlite3.Connection, tracer: trace.Tracer, node: str, fence: i
         ):
             write_report(database, report, node, fence)
         with suppress(Empty):
-            signals.get(timeout=INTERVAL_SECONDS)
+            signals.get(timeout=PAUSE_SECONDS)
             return
 
 

@@ -73,5 +73,6 @@ def test_no_job_is_committed_twice_across_a_kill_and_spans_lead_to_their_electio
         assert fences == sorted(fences) and fences[-1] > holder["fence"]
         assert len({(job["fence"], job["pid"]) for job in done}) == len(set(fences))
         assert_leads_to_its_election(page, done[-1])
+        wait_for("a report", lambda: http_json(http[0], "/reports"))
         replicas.stop()
         assert replicas.output().count("shutdown complete") >= 5

@@ -11,6 +11,7 @@ import subprocess
 import sys
 import threading
 import uuid
+from datetime import datetime, timezone
 
 import pytest
 from support import PATIENCE, ROOT, copy_blocks
@@ -201,21 +202,24 @@ def test_all_members_can_create_the_tables_at_once(url):
 def test_the_documented_work_writes_until_its_fence_is_refused(url, folder, monkeypatch, request):
     copy_blocks("docs/python.md", folder)
     monkeypatch.setenv("DATABASE_URL", url)
-    work = runpy.run_path(str(folder / "orders.py"))["work"]
+    jobs = runpy.run_path(str(folder / "orders.py"))["jobs"]
 
     async def main(member):
-        async with hustings.leading(work):
+        async with hustings.leading(jobs):
             await asyncio.to_thread(member.grant, 7)
             await asyncio.to_thread(member.advance, 120)
             await asyncio.to_thread(member.revoke)
             await asyncio.to_thread(member.grant, 6)
-            await asyncio.to_thread(member.grant, 8)
             await asyncio.to_thread(member.advance, 60)
+            await asyncio.to_thread(member.revoke)
+            await asyncio.to_thread(member.grant, 8)
+            await asyncio.to_thread(member.advance, 30)
 
-    with FakeMember(timeout=PATIENCE) as member:
+    with FakeMember(timeout=PATIENCE, start=datetime.fromtimestamp(0, timezone.utc)) as member:
         asyncio.run(main(member))
     assert Store("psycopg", request).committed() == [1, 2, 3]
-    assert [failure[:33] for failure in member.failures] == ["FenceRefused: fence 6 was refused"]
+    (failure,) = member.failures
+    assert failure.startswith("order: FenceRefused: fence 6 was refused")
 
 
 @pytest.mark.parametrize(

@@ -104,7 +104,7 @@ def test_under_gunicorn_with_preload_only_the_master_leads(start_standby, folder
 
 def test_under_gunicorn_the_work_moves_between_workers(start_standby, folder):
     copy_blocks("docs/python.md", folder)
-    (folder / "scheduler.py").write_text(WSGI)
+    (folder / "scheduler.py").write_text(WSGI + "jobs = [hustings.Job('work', work)]")
     member = start_standby(*gunicorn(free_port(), "--preload", "scheduler:app"))
 
     def holders():
