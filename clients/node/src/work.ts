@@ -111,7 +111,7 @@ async function contend<T>(
     }
 
     retry.reset();
-    const overdue = rivalsOf(call).find((other) => other.holding)?.holding;
+    const overdue = rivalsOf(call).find((other) => other.holding !== undefined)?.holding;
     if (overdue) {
       // Another call has lost its leadership, but an attempt of it still runs in this process.
       connection.release();
