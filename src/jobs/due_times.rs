@@ -54,6 +54,11 @@ impl Entry {
         let due = if self.held.is_some() { oldest } else { schedule.newest(now).max(oldest) };
         let missed = schedule.count(oldest, due, COUNT_MAX / job_count);
 
+        if self.ran.is_empty() && missed > 0 {
+            // Mark where the gap began, in case a later leader undoes it.
+            let before = WallTime(oldest.0.saturating_sub(1));
+            self.ran.push(DueRange { first: before, last: before, term, missed: 0 });
+        }
         let position = self.ran.partition_point(|range| range.last < due);
         match self.ran[..position].last_mut() {
             Some(range) if due <= schedule.after(range.last) + FAR => range.last = due,
@@ -93,7 +98,8 @@ impl Entry {
 
     /// Handles a last run that lies `ahead` of this clock. If its leader had jumped forward by
     /// about as much, its runs were early, and are forgotten so that they run at their real time.
-    pub(super) fn undo_jump(&mut self, ahead: Duration, period: Duration, now: WallTime) {
+    pub(super) fn undo_jump(&mut self, schedule: &Schedule, ahead: Duration, now: WallTime) {
+        let period = schedule.period_at(now);
         let is_jump = |pair: &[DueRange]| {
             let gap = pair[1].first.since(pair[0].last);
             pair[0].last <= now + FAR
@@ -104,16 +110,22 @@ impl Entry {
         };
         let jump = self.ran.windows(2).position(is_jump).map(|position| position + 1);
 
-        // Due times that are still to come were not missed.
+        // The due times of the gap are open again. Those that have passed are counted anew.
         let future = jump.or(self.ran.iter().position(|range| range.first > now));
-        if let Some(position) = future {
+        if let Some(position) = future.filter(|position| self.ran[*position].missed > 0) {
             let missed = std::mem::take(&mut self.ran[position].missed);
             self.missed = self.missed.saturating_sub(missed);
+            self.next = self.ran[..position].last().map(|range| schedule.after(range.last));
         }
 
         if let Some(position) = jump {
             self.ran.truncate(position);
         }
+    }
+
+    /// Whether `now` is before every run, although several leaders have started runs.
+    pub(super) fn contradicts_several_leaders(&self, now: WallTime) -> bool {
+        self.ran.first().is_some_and(|range| now < range.first && range.term != self.term)
     }
 
     /// Closes the smallest gaps until `max` ranges are left. The last gap goes last, since it may

@@ -37,7 +37,7 @@ pub(super) struct Machine {
     /// The table has changed since the last `take_write`.
     is_dirty: bool,
     last_wall: WallTime,
-    /// A new clock fault pauses a job. Another member's clock may be right.
+    /// A new clock fault suggests that this leader's clock is the wrong one.
     pub(super) should_hand_over: bool,
     /// Decided outcomes, which the caller takes.
     pub(super) reports: Vec<Report>,
@@ -197,11 +197,13 @@ impl Machine {
                 continue;
             };
 
-            entry.undo_jump(due.since(now), slot.period, now);
+            entry.undo_jump(schedule, due.since(now), now);
             entry.align(schedule, now);
 
             let is_paused = entry.next > Some(schedule.after(now + FAR));
-            self.should_hand_over |= is_paused && !is_known;
+            let may_be_behind = is_paused || entry.contradicts_several_leaders(now);
+            self.should_hand_over |= may_be_behind && !is_known;
+
             let until = if is_paused { due } else { now + CLOCK_FAULT_MIN };
             if self.table.clock_fault.as_ref().is_none_or(|fault| fault.until < until) {
                 let job = slot.spec.name.clone();

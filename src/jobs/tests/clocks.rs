@@ -18,8 +18,40 @@ fn the_schedule_resumes_after_a_leader_that_was_far_ahead() {
         assert!(leaders.committed.clock_fault.is_some());
         assert!(!leaders.machine.should_hand_over);
         assert_eq!(leaders.run(120, MINUTE).len(), 120, "{offset:?} for {minutes_led} min");
-        assert_eq!(leaders.committed.jobs["a"].missed, 0);
+        assert_eq!(leaders.committed.jobs["a"].missed, minutes_led as u64);
     }
+}
+
+#[test]
+fn a_due_time_that_passed_under_a_leader_far_ahead_still_runs() {
+    let plan = plan(&[("a", "@daily")]);
+    for nights_before in [0, 1] {
+        let mut leaders = Leaders::new(&plan);
+        leaders.run(nights_before, DAY);
+        let due = leaders.now.wall + DAY;
+        leaders.now.wall = leaders.now.wall + DAY * 365;
+        leaders.elect(&plan);
+        leaders.run(25, HOUR);
+
+        leaders.step_back(DAY * 365);
+        leaders.elect(&plan);
+
+        assert_eq!(leaders.run(2, MINUTE), [due]);
+    }
+}
+
+#[test]
+fn a_leader_whose_clock_is_before_the_runs_of_several_others_hands_over() {
+    let plan = plan(&[("a", "1m")]);
+    let mut leaders = Leaders::new(&plan);
+    leaders.run(2, MINUTE);
+    leaders.elect(&plan);
+    leaders.run(2, MINUTE);
+
+    leaders.step_back(DAY);
+    leaders.elect(&plan);
+
+    assert!(leaders.machine.should_hand_over);
 }
 
 #[test]

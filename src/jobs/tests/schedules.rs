@@ -110,3 +110,21 @@ fn an_invalid_job_is_refused_and_changes_nothing() {
     (1..128).for_each(|number| plan.add(&number.to_string(), None, None, None).unwrap());
     assert!(plan.add("b", None, None, None).unwrap_err().to_string().contains("128 jobs"));
 }
+
+/// The clients' test doubles compute the same due times from this file.
+#[test]
+fn the_cases_of_the_clients_agree() {
+    #[derive(serde::Deserialize)]
+    struct Case {
+        schedule: String,
+        after: String,
+        next: Vec<String>,
+    }
+
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/conformance/schedules.json");
+    let cases: Vec<Case> = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+    for Case { schedule, after, next } in cases {
+        let expected: Vec<WallTime> = next.iter().map(|due| at(due)).collect();
+        assert_eq!(due_times(&schedule, &after, next.len()), expected, "{schedule}");
+    }
+}
