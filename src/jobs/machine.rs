@@ -36,6 +36,7 @@ pub(super) struct Machine {
     slots: Vec<Slot>,
     /// The table has changed since the last `take_write`.
     is_dirty: bool,
+    took_over: WallTime,
     last_wall: WallTime,
     /// A new clock fault suggests that this leader's clock is the wrong one.
     pub(super) should_hand_over: bool,
@@ -115,6 +116,7 @@ impl Machine {
             term,
             slots: Vec::new(),
             is_dirty: false,
+            took_over: now.wall,
             last_wall: now.wall,
             should_hand_over: false,
             reports: Vec::new(),
@@ -336,9 +338,11 @@ impl Machine {
             }
         }
 
-        // A job makes up the due times of a handover only while it gains on its schedule.
+        // A job makes up the due times of a handover. It makes up those that pass meanwhile only
+        // while it gains on its schedule, or it might never catch up.
         let gains = end.outcome == Outcome::Succeeded && duration < slot.period;
-        let catches_up = entry.held.is_some() && gains && entry.next <= Some(now.wall);
+        let owed_until = if gains { now.wall } else { self.took_over };
+        let catches_up = entry.held.is_some() && entry.next <= Some(owed_until);
         entry.held = catches_up.then_some(now.wall);
 
         let report = Report::of(&slot.spec.name, entry);

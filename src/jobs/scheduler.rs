@@ -132,7 +132,7 @@ impl<'a> Scheduler<'a> {
 
     /// Decides what starts next, and begins to commit that together with the latest outcomes.
     fn propose(&mut self, now: Now) {
-        if self.store.was_cleared() {
+        if self.store.is_outdated() {
             self.abandon_table();
         }
         if self.machine.should_hand_over {

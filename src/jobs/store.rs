@@ -61,9 +61,11 @@ impl Store {
         Table { version: VERSION, cluster, ..Table::default() }
     }
 
-    /// Whether an operator has discarded the value. Call it only while no write is in flight.
-    pub(super) fn was_cleared(&self) -> bool {
-        !self.value.is_empty() && self.session.proclaimed().is_empty()
+    /// Whether somebody else has replaced the table, or has cleared a value that was in its way.
+    /// Call it only while no write is in flight.
+    pub(super) fn is_outdated(&self) -> bool {
+        let committed = self.session.proclaimed();
+        committed != self.value && (self.is_usable || committed.is_empty())
     }
 
     /// Commits `value`. Await the result before the next call.

@@ -233,3 +233,26 @@ fn a_job_that_kills_its_process_gives_up_alone() {
     assert_eq!(finished, [(1, 2), (2, 2)]);
     assert!(leaders.committed.jobs["deadly"].gave_up.is_some());
 }
+
+#[test]
+fn the_due_times_that_a_handover_held_back_all_run_even_if_that_is_slow() {
+    let plan = plan(&[("a", "1s")]);
+    let mut leaders = Leaders::new(&plan);
+    let began = leaders.now.wall;
+    for _ in 0..3 {
+        leaders.advance(SECOND);
+        leaders.machine.hold(leaders.now);
+    }
+    leaders.commit();
+    leaders.elect(&plan);
+
+    let mut seconds = Vec::new();
+    for _ in 0..5 {
+        let start = leaders.start()[0];
+        leaders.advance(SECOND * 2);
+        leaders.end(start, Outcome::Succeeded);
+        seconds.push(start.due.unwrap().since(began).as_secs());
+    }
+
+    assert_eq!(seconds, [1, 2, 3, 9, 11]);
+}
