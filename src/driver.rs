@@ -69,6 +69,8 @@ pub(crate) use lease::session::{OwnedSession, Session};
 pub(crate) use lease::takeover;
 pub(crate) use lease::watchdog::until;
 use mailbox::{Mail, MailSender};
+#[cfg(all(feature = "jobs", feature = "telemetry"))]
+pub(crate) use monitor::observers::queue::ObserverQueue;
 pub use monitor::view::{Cause, Events, View, ViewWatch};
 pub(crate) use peers::PeerHistory;
 pub(crate) use policy::applicants::Applicant;
@@ -122,6 +124,8 @@ pub(crate) struct Handle {
     pub(crate) view: watch::Receiver<View>,
     pub(crate) events: Weak<monitor::view::EventSender>,
     pub(crate) proclaimed: watch::Receiver<Option<Bytes>>,
+    #[cfg(all(feature = "jobs", feature = "telemetry"))]
+    pub(crate) observers: ObserverQueue,
     pub(crate) members: watch::Receiver<Vec<Member>>,
     pub(crate) conditions: watch::Receiver<Vec<Condition>>,
     pub(crate) inbox: Inbox,

@@ -14,6 +14,7 @@ pub mod condition;
 mod deprecated;
 pub mod explain;
 mod gauges;
+mod jobs;
 pub mod journal;
 mod lifecycle;
 pub mod log;
@@ -33,7 +34,10 @@ pub use condition::{
 pub use deprecated::*;
 #[cfg(feature = "telemetry")]
 pub(crate) use gauges::TelemetryProbe;
+#[cfg(all(feature = "jobs", feature = "telemetry"))]
+pub(crate) use gauges::TracerSource;
 pub use gauges::{DriverGauges, Gauges, Lag, ObserverBacklog, Traffic};
+pub(crate) use jobs::{JobProblem, JobSummary, StoredTable};
 pub(crate) use lifecycle::HandoverNote;
 pub use lifecycle::{HandoverReason, WorkFailure, WorkState};
 pub use peers::{PeerGauges, Peers};

@@ -68,6 +68,9 @@ pub struct Status {
     /// The state of its work; `None` from older releases.
     #[serde(default)]
     pub work: Option<WorkStatus>,
+    /// The group's [jobs](crate::guide::schedules), sorted by name. Absent in JSON if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub jobs: Vec<JobStatus>,
     /// The number of log lines that its process dropped because the log was blocked or closed.
     #[serde(default)]
     pub log_lines_dropped: u64,
@@ -132,6 +135,35 @@ pub struct WorkStatus {
     pub last_failure: Option<FailureStatus>,
     /// The milliseconds since work was last killed for stopping too slowly or outlasting its lease.
     pub killed_ago_ms: Option<u64>,
+}
+
+/// The last run and the next due time of a named job. Times are in RFC 3339, in UTC.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct JobStatus {
+    /// Its name.
+    pub name: String,
+    /// Whether the last leader that ran jobs declared it. If not, it is listed for a week.
+    pub declared: bool,
+    /// Its schedule; `None` for a continuous job, or if the job table had no room for the text.
+    pub schedule: Option<String>,
+    /// The due time of its last run.
+    pub due: Option<String>,
+    /// The number of its last attempt, from 1; 0 if it has never started.
+    pub attempt: u32,
+    /// That attempt's outcome: `running`, `succeeded`, `failed`, `timed_out`, `interrupted`,
+    /// `stopped`, or `unknown` if its leader was lost.
+    pub outcome: Option<String>,
+    /// The text of its last failure, until it succeeds or recovers.
+    pub error: Option<String>,
+    /// The unsuccessful attempts since it last succeeded or recovered.
+    pub failures: u32,
+    /// The due time of the last run that gave up, until a later run succeeds.
+    pub gave_up: Option<String>,
+    /// The number of due times that never started.
+    pub missed: u64,
+    /// The earliest due time that has not started; `None` for a continuous job.
+    pub next_due: Option<String>,
 }
 
 /// A failure of a member's work: the application code or command that runs only on the leader.
@@ -267,6 +299,8 @@ pub enum Order {
     },
     /// Transfer to the best successor, recorded as the first step of the leader's removal.
     HandOverForRemoval,
+    /// Discard the proclaimed value, which holds the state of all jobs, and then resign.
+    ClearJobs,
 }
 
 impl Order {

@@ -57,6 +57,8 @@ mod bridge;
 mod context;
 mod downtime;
 mod ids;
+#[cfg(feature = "jobs")]
+mod job_span;
 #[cfg(all(feature = "otel-sdk", feature = "trace"))]
 mod json;
 mod keys;
@@ -77,6 +79,8 @@ pub use bridge::{LinkOutcome, TRACING_OPENTELEMETRY_VERSION};
 #[cfg(feature = "agent")]
 pub(crate) use bridge::{Relation, authorize, end, join, outgoing, relate, remote};
 pub(crate) use bridge::{caller, caller_baggage, link, mark_dropped};
+#[cfg(feature = "jobs")]
+pub(crate) use job_span::JobSpan;
 #[cfg(all(feature = "otel-sdk", feature = "trace"))]
 pub use json::to_json;
 pub use metrics::Metrics;

@@ -19,6 +19,7 @@ mod telemetry {
     mod export;
     mod heartbeats;
     mod incidents;
+    mod jobs;
     mod leaderships;
     mod live;
     mod logs;

@@ -53,6 +53,45 @@ groups:
           summary: "The work of {{ $labels.raft_cluster_id }} keeps failing"
           runbook: docs/alerts.md#raftworkfailing
 
+      # The members whose view of the jobs counts: the leader, or all if there is none. A member that is cut off has an old job table.
+      - record: raft:knows_jobs
+        expr: raft:leads or on (raft_cluster_id, raft_group_id) (raft_node_term unless raft:gone)
+
+      - alert: RaftJobGaveUp
+        expr: max by (raft_cluster_id, raft_group_id, raft_job_name) (raft_job_gave_up and ignoring (raft_role, raft_job_name) raft:knows_jobs) > 0
+        labels:
+          severity: page
+        annotations:
+          summary: "A run of the job {{ $labels.raft_job_name }} in {{ $labels.raft_cluster_id }} gave up"
+          runbook: docs/alerts.md#raftjobgaveup
+
+      - alert: RaftJobOverdue
+        expr: max by (raft_cluster_id, raft_group_id, raft_job_name) (raft_job_overdue and ignoring (raft_role, raft_job_name) raft:knows_jobs) > 0
+        for: 1m
+        labels:
+          severity: page
+        annotations:
+          summary: "A run of the job {{ $labels.raft_job_name }} in {{ $labels.raft_cluster_id }} is overdue"
+          runbook: docs/alerts.md#raftjoboverdue
+
+      - alert: RaftJobFailing
+        expr: max by (raft_cluster_id, raft_group_id, raft_job_name) (raft_job_failing and ignoring (raft_role, raft_job_name) raft:knows_jobs) > 0
+        for: 1m
+        labels:
+          severity: page
+        annotations:
+          summary: "The job {{ $labels.raft_job_name }} in {{ $labels.raft_cluster_id }} keeps failing"
+          runbook: docs/alerts.md#raftjobfailing
+
+      - alert: RaftJobFault
+        expr: max by (raft_cluster_id, raft_group_id, raft_condition_kind) (raft_job_fault and ignoring (raft_role, raft_condition_kind) raft:knows_jobs) > 0
+        for: 1m
+        labels:
+          severity: page
+        annotations:
+          summary: "The jobs of {{ $labels.raft_cluster_id }} have the condition {{ $labels.raft_condition_kind }}"
+          runbook: docs/alerts.md#raftjobfault
+
       # Uses the highest term of any member. A rolling restart of five members takes five terms.
       - alert: RaftLeadershipFlaps
         expr: max by (raft_cluster_id, raft_group_id) (raft_node_term) - min_over_time((max by (raft_cluster_id, raft_group_id) (raft_node_term))[10m:10s]) > 6

@@ -320,3 +320,52 @@ tests:
       - expr: count by (raft_cluster_id) (ALERTS{alertname="RaftWorkFailing", alertstate="firing"})
         eval_time: 7m
         exp_samples: []
+
+  # The jobs of `broken` have every problem for three minutes. `leaderless` cannot start a run. In `cut` only a member that is cut off sees problems.
+  - interval: 10s
+    input_series:
+      - series: 'raft_node_term{raft_cluster_id="broken", raft_group_id="main", raft_node_id="a"}'
+        values: '1x44'
+      - series: 'raft_node_status{raft_cluster_id="broken", raft_group_id="main", raft_node_id="a", raft_role="leader"}'
+        values: '1x44'
+      - series: 'raft_job_gave_up{raft_cluster_id="broken", raft_group_id="main", raft_node_id="a", raft_job_name="report"}'
+        values: '0x5 1x17 0x20'
+      - series: 'raft_job_overdue{raft_cluster_id="broken", raft_group_id="main", raft_node_id="a", raft_job_name="report"}'
+        values: '0x5 1x17 0x20'
+      - series: 'raft_job_failing{raft_cluster_id="broken", raft_group_id="main", raft_node_id="a", raft_job_name="relay"}'
+        values: '0x5 1x17 0x20'
+      - series: 'raft_job_fault{raft_cluster_id="broken", raft_group_id="main", raft_node_id="a", raft_condition_kind="job_clock"}'
+        values: '0x5 1x17 0x20'
+      - series: 'raft_node_term{raft_cluster_id="leaderless", raft_group_id="main", raft_node_id="a"}'
+        values: '1x44'
+      - series: 'raft_job_overdue{raft_cluster_id="leaderless", raft_group_id="main", raft_node_id="a", raft_job_name="report"}'
+        values: '0x5 1x17 0x20'
+      - series: 'raft_node_term{raft_cluster_id="cut", raft_group_id="main", raft_node_id="a"}'
+        values: '1x44'
+      - series: 'raft_node_status{raft_cluster_id="cut", raft_group_id="main", raft_node_id="a", raft_role="leader"}'
+        values: '1x44'
+      - series: 'raft_job_overdue{raft_cluster_id="cut", raft_group_id="main", raft_node_id="a", raft_job_name="report"}'
+        values: '0x44'
+      - series: 'raft_node_term{raft_cluster_id="cut", raft_group_id="main", raft_node_id="b"}'
+        values: '1x44'
+      - series: 'raft_job_overdue{raft_cluster_id="cut", raft_group_id="main", raft_node_id="b", raft_job_name="report"}'
+        values: '1x44'
+      - series: 'raft_job_gave_up{raft_cluster_id="cut", raft_group_id="main", raft_node_id="b", raft_job_name="report"}'
+        values: '1x44'
+    promql_expr_test:
+      - expr: count by (alertname, raft_cluster_id, raft_job_name) (ALERTS{alertname=~"RaftJob.*", alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - labels: '{alertname="RaftJobGaveUp", raft_cluster_id="broken", raft_job_name="report"}'
+            value: 1
+          - labels: '{alertname="RaftJobOverdue", raft_cluster_id="broken", raft_job_name="report"}'
+            value: 1
+          - labels: '{alertname="RaftJobOverdue", raft_cluster_id="leaderless", raft_job_name="report"}'
+            value: 1
+          - labels: '{alertname="RaftJobFailing", raft_cluster_id="broken", raft_job_name="relay"}'
+            value: 1
+          - labels: '{alertname="RaftJobFault", raft_cluster_id="broken"}'
+            value: 1
+      - expr: ALERTS{alertname=~"RaftJob.*"}
+        eval_time: 6m
+        exp_samples: []

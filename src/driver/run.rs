@@ -172,6 +172,8 @@ impl Driver {
             view: published.view.subscribe(),
             events: Arc::downgrade(&published.events),
             proclaimed: published.proclaimed.subscribe(),
+            #[cfg(all(feature = "jobs", feature = "telemetry"))]
+            observers: self.io.observers.queue(),
             members: published.members.subscribe(),
             conditions: group.diagnosis.conditions(),
             inbox: self.io.inbox.clone(),

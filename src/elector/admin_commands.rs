@@ -33,6 +33,12 @@ pub(super) async fn execute(
             elector.resign().await.map_err(|error| error.to_string())?;
             Ok(format!("{me} has resigned"))
         }
+        Order::ClearJobs => {
+            elector.proclaim("").await.map_err(|error| error.to_string())?;
+            // This fails only if leadership has ended: the scheduler may have resigned first.
+            let _ = elector.resign().await;
+            Ok(format!("{me} has cleared the job table and resigned"))
+        }
         Order::Campaign if elector.is_witness() => Err(standby_message(me, Standby::Witness)),
         Order::Campaign if elector.is_drained() => Err(standby_message(me, Standby::Drained)),
         Order::Campaign => {

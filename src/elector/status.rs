@@ -6,15 +6,18 @@ use super::{
     CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError, current_work,
 };
 use crate::driver::Command;
+use crate::job_table::{Entry, Outcome, WallTime};
 use crate::observer::explain::ElectionSummary;
-use crate::observer::{Condition, DiskState, FailedRun, WorkSummary};
+use crate::observer::{Condition, DiskState, FailedRun, JobSummary, WorkSummary};
 use crate::status::{
-    ConditionStatus, ElectionStatus, FailureStatus, MemberStatus, Status, WorkStatus,
+    ConditionStatus, ElectionStatus, FailureStatus, JobStatus, MemberStatus, Status, WorkStatus,
 };
-use crate::types::Time;
+use crate::types::{Term, Time};
 
 /// The longest wait for the driver to return the state of the members.
 const STATE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A job that no leader declares is listed for this long.
+const UNDECLARED_LISTED: Duration = Duration::from_secs(7 * 24 * 3600);
 
 impl Elector {
     /// Returns this member's status, for an application's own status page. `GET /status` on the
@@ -29,6 +32,8 @@ impl Elector {
         let since = |at: Time| millis(now.since(at));
         let (elections, conditions) = (recent.elections(group), self.conditions());
         let gauges = handle.gauges.driver_gauges();
+        let jobs = handle.gauges.running_work().jobs().clone();
+        let leader_term = view.leader.as_ref().map(|_| view.term);
         Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: handle.gauges.who().cluster.clone(),
@@ -48,6 +53,7 @@ impl Elector {
             unready: readiness.message.map(str::to_owned),
             working: readiness.working.to_owned(),
             work: Some(work_status(handle.gauges.running_work().summary(), now)),
+            jobs: job_statuses(&jobs, leader_term, clock.date().into()),
             log_lines_dropped: crate::logging::lines_dropped(),
             drained: self.is_drained(),
             witness: self.is_witness(),
@@ -124,6 +130,34 @@ fn work_status(summary: WorkSummary, now: Time) -> WorkStatus {
         failures: summary.failures,
         last_failure,
         killed_ago_ms: summary.last_killed.map(|at| millis(now.since(at))),
+    }
+}
+
+fn job_statuses(jobs: &JobSummary, leader_term: Option<Term>, date: WallTime) -> Vec<JobStatus> {
+    let entries = jobs.table().into_iter().flat_map(|table| &table.jobs);
+    entries
+        .filter(|(_, entry)| entry.undeclared.is_none_or(|at| date.since(at) < UNDECLARED_LISTED))
+        .map(|(name, entry)| job_status(name, entry, leader_term))
+        .collect()
+}
+
+fn job_status(name: &str, entry: &Entry, leader_term: Option<Term>) -> JobStatus {
+    let outcome = match entry.outcome {
+        Some(Outcome::Running) if leader_term != Some(Term(entry.term)) => Some(Outcome::Unknown),
+        outcome => outcome,
+    };
+    JobStatus {
+        name: name.to_owned(),
+        declared: entry.undeclared.is_none(),
+        schedule: entry.schedule.clone(),
+        due: entry.due.map(|due| due.to_string()),
+        attempt: entry.attempt,
+        outcome: outcome.map(|outcome| outcome.code().to_owned()),
+        error: entry.error.clone(),
+        failures: entry.failures,
+        gave_up: entry.gave_up.map(|due| due.to_string()),
+        missed: entry.missed,
+        next_due: entry.next.map(|due| due.to_string()),
     }
 }
 

@@ -1,24 +1,117 @@
-//! The span of one attempt.
+//! The span of one attempt. Without the feature `telemetry` it does nothing.
+
+#[cfg(feature = "telemetry")]
+pub(super) use traced::AttemptSpan;
 
 use super::machine::{End, Start};
 use crate::elector::Leadership;
 use crate::types::TraceContext;
 
-/// Clones share the span.
-#[derive(Debug, Clone)]
-pub(super) struct AttemptSpan(TraceContext);
+#[cfg(feature = "telemetry")]
+mod traced {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::time::SystemTime;
 
+    use opentelemetry::Context;
+    use opentelemetry::context::FutureExt;
+
+    use super::{End, Leadership, Start, TraceContext};
+    use crate::driver::ObserverQueue;
+    use crate::job_table::Outcome;
+    use crate::telemetry::JobSpan;
+
+    /// Clones share the span. Dropping the last one ends it as interrupted.
+    #[derive(Debug, Clone)]
+    pub(in crate::jobs) struct AttemptSpan(Option<Arc<Open>>);
+
+    #[derive(Debug)]
+    struct Open {
+        context: Context,
+        ids: TraceContext,
+        observers: ObserverQueue,
+        has_ended: AtomicBool,
+    }
+
+    impl AttemptSpan {
+        /// Begins the span before the start is committed, so that the table can name it.
+        pub(in crate::jobs) fn begin(lead: &Leadership, job: &str, start: &Start) -> AttemptSpan {
+            let session = &lead.session;
+            let observers = session.handle.observers.clone();
+            let tracer = session.handle.gauges.driver_gauges().tracer(&session.who);
+            let Some(tracer) = tracer.filter(|_| observers.admit()) else {
+                return AttemptSpan(None);
+            };
+
+            let span = JobSpan {
+                who: &session.who,
+                term: session.lease.term,
+                job,
+                due: start.due,
+                attempt: start.attempt,
+                election: lead.election_context(),
+                previous: start.previous,
+            };
+            AttemptSpan(span.start(&tracer).map(|(context, ids)| {
+                Arc::new(Open { context, ids, observers, has_ended: AtomicBool::new(false) })
+            }))
+        }
+
+        pub(in crate::jobs) fn context(&self) -> TraceContext {
+            self.0.as_ref().map_or(TraceContext::NONE, |open| open.ids)
+        }
+
+        /// Makes this span the parent of the spans that `work` starts. The `tracing` layer reads
+        /// OpenTelemetry's current context too.
+        pub(in crate::jobs) async fn instrument<T>(&self, work: impl Future<Output = T>) -> T {
+            match &self.0 {
+                Some(open) => work.with_context(open.context.clone()).await,
+                None => work.await,
+            }
+        }
+
+        pub(in crate::jobs) fn end(&self, end: &End, gave_up: bool) {
+            if let Some(open) = &self.0 {
+                open.end(end.outcome, end.error.clone(), gave_up);
+            }
+        }
+    }
+
+    impl Open {
+        fn end(&self, outcome: Outcome, error: Option<String>, gave_up: bool) {
+            if self.has_ended.swap(true, Ordering::Relaxed) {
+                return;
+            }
+
+            // An exporter may block, and the scheduler's thread may also renew the lease.
+            let context = self.context.clone();
+            let at = SystemTime::now();
+            self.observers.run(move || JobSpan::end(&context, at, outcome, error, gave_up));
+        }
+    }
+
+    impl Drop for Open {
+        fn drop(&mut self) {
+            self.end(Outcome::Interrupted, None, false);
+        }
+    }
+}
+
+#[cfg(not(feature = "telemetry"))]
+#[derive(Debug, Clone)]
+pub(super) struct AttemptSpan;
+
+#[cfg(not(feature = "telemetry"))]
 impl AttemptSpan {
-    /// Begins the span before the start is committed, so that the table can name it.
-    pub(super) fn begin(_lead: &Leadership, _job: &str, _start: &Start) -> AttemptSpan {
-        AttemptSpan(TraceContext::NONE)
+    pub(super) fn begin(_lead: &Leadership, _job: &str, start: &Start) -> AttemptSpan {
+        let _ = start.previous;
+        AttemptSpan
     }
 
     pub(super) fn context(&self) -> TraceContext {
-        self.0
+        TraceContext::NONE
     }
 
-    /// Makes this span the parent of the spans that `work` starts.
     pub(super) async fn instrument<T>(&self, work: impl Future<Output = T>) -> T {
         work.await
     }

@@ -90,6 +90,16 @@ kinds! {
     CertificateExpiring "certificate_expiring" "the certificate chain needs renewal",
     /// The work of this node failed, and that was not the only recent failure in the group.
     WorkFailing "work_failing" "the work keeps failing",
+    /// A run of a scheduled job has used up its attempts, and no later run has succeeded.
+    JobGaveUp "job_gave_up" "a scheduled run gave up",
+    /// A run of a scheduled job, or its retry, has not started in time.
+    JobOverdue "job_overdue" "a scheduled run is overdue",
+    /// A continuous job has failed twice or more, and has not recovered.
+    JobFailing "job_failing" "a continuous job keeps failing",
+    /// A job has run for a due time that is far ahead of a later leader's clock.
+    JobClock "job_clock" "a job ran for a future time, so a leader's clock is or was wrong",
+    /// This leader cannot read or extend the job table.
+    JobTable "job_table" "jobs do not run, because the job table is unusable",
 }
 
 impl ConditionKind {

@@ -58,6 +58,14 @@ pub struct DriverGauges {
     /// Counts changes of `certificate_report`, so that checking for one takes no lock.
     certificate_changes: AtomicU64,
     telemetry: Mutex<Option<Arc<dyn TelemetryProbe>>>,
+    #[cfg(all(feature = "jobs", feature = "telemetry"))]
+    tracers: Mutex<Option<std::sync::Weak<dyn TracerSource>>>,
+}
+
+/// Supplies the tracer of a member's elections, for the spans of its jobs.
+#[cfg(all(feature = "jobs", feature = "telemetry"))]
+pub(crate) trait TracerSource: Send + Sync {
+    fn tracer(&self, who: &Identity) -> Option<Arc<opentelemetry::global::BoxedTracer>>;
 }
 
 /// Reports whether a member's elections are exported.
@@ -264,6 +272,17 @@ impl DriverGauges {
     #[cfg(feature = "telemetry")]
     pub(crate) fn set_telemetry(&self, probe: Arc<dyn TelemetryProbe>) {
         *self.telemetry.lock().unwrap_or_else(PoisonError::into_inner) = Some(probe);
+    }
+
+    #[cfg(all(feature = "jobs", feature = "telemetry"))]
+    pub(crate) fn set_tracers(&self, source: std::sync::Weak<impl TracerSource + 'static>) {
+        *self.tracers.lock().unwrap_or_else(PoisonError::into_inner) = Some(source);
+    }
+
+    #[cfg(all(feature = "jobs", feature = "telemetry"))]
+    pub(crate) fn tracer(&self, who: &Identity) -> Option<Arc<opentelemetry::global::BoxedTracer>> {
+        let source = self.tracers.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        source.upgrade()?.tracer(who)
     }
 
     /// `None` unless a `Spans` observes this member.

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{WorkFailure, WorkState};
+use super::{JobSummary, WorkFailure, WorkState};
 use crate::types::{Term, Time};
 
 /// The progress of the application's leader-only code (*work*) in one group on this node. Several
@@ -16,6 +16,8 @@ pub struct RunningWork {
     summary: Mutex<WorkSummary>,
     /// Why the scheduler on this leader cannot use the job table.
     job_table_problem: Mutex<Option<String>>,
+    job_table_problem_changed: AtomicBool,
+    jobs: Mutex<JobSummary>,
 }
 
 /// The lifecycle of a group's work, as the driver publishes it.
@@ -84,6 +86,21 @@ impl RunningWork {
     #[cfg(feature = "jobs")]
     pub(crate) fn set_job_table_problem(&self, problem: Option<String>) {
         *self.job_table_problem.lock().unwrap_or_else(PoisonError::into_inner) = problem;
+        self.job_table_problem_changed.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn job_table_problem(&self) -> Option<String> {
+        self.job_table_problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Takes no lock, because every heartbeat calls it.
+    pub(crate) fn take_job_table_problem_changed(&self) -> bool {
+        self.job_table_problem_changed.swap(false, Ordering::Acquire)
+    }
+
+    /// Clone the summary before you read its table: the driver takes this lock too.
+    pub(crate) fn jobs(&self) -> MutexGuard<'_, JobSummary> {
+        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn count(&self) -> usize {

@@ -89,6 +89,19 @@ pub(super) fn term(value: Term) -> KeyValue {
     count(TERM, value.0)
 }
 
+/// The attributes that identify a member's process on each of its spans.
+pub(super) fn process(who: &Identity) -> Vec<KeyValue> {
+    vec![
+        text("raft.cluster.id", who.cluster.as_str()),
+        text("raft.cluster.hash", &format!("{:016x}", who.cluster_hash.0)),
+        text("raft.group.id", who.group.as_str()),
+        node("raft.node.id", &who.node),
+        count("raft.node.incarnation", who.incarnation.0),
+        KeyValue::new("raft.node.disk", who.disk.to_string()),
+        KeyValue::new("raft.node.start", format!("{:016x}", who.start_id.0)),
+    ]
+}
+
 pub(super) fn in_term(who: &Identity, term: Term) -> [KeyValue; 2] {
     [self::term(term), election_id(&who.cluster, &who.group, term)]
 }

@@ -100,6 +100,9 @@ impl Audit {
             self.link(&name, &link.attributes);
         }
         for common in SPAN_ATTRIBUTES {
+            if (entry.name, *common) == ("raft.job", "raft.event.sequence") {
+                continue;
+            }
             self.expect(attribute(span, common).is_some(), || format!("{name} lacks {common}"));
         }
         let of = ["raft.election.id", "raft.term.asked"].map(|key| attribute(span, key).is_some());

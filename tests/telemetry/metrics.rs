@@ -192,7 +192,9 @@ async fn every_metric_has_data_after_a_kill() {
 /// Every metric of the table, with the unit, the type and the attributes that it says.
 fn assert_complete(seen: &BTreeMap<String, Seen>) {
     // These members speak no TLS.
-    for metric in METRICS.iter().filter(|metric| !metric.name.starts_with("raft.certificate.")) {
+    let is_optional =
+        |name: &str| name.starts_with("raft.certificate.") || name.starts_with("raft.job.");
+    for metric in METRICS.iter().filter(|metric| !is_optional(metric.name)) {
         let found = seen
             .get(metric.name)
             .unwrap_or_else(|| panic!("{} has no data: {:?}", metric.name, seen.keys()));

@@ -15,8 +15,8 @@ use opentelemetry_sdk::trace::SpanData;
 use super::audit::Audit;
 use super::stage::*;
 use super::{
-    application, budget, collective, dropped, elections, evidence, leaderships, live, outcomes,
-    plays, sampling, traps,
+    application, budget, collective, dropped, elections, evidence, jobs, leaderships, live,
+    outcomes, plays, sampling, traps,
 };
 
 /// Everything that the tests of the trace play.
@@ -69,6 +69,7 @@ const PLAYS: &[fn()] = &[
     outcomes::the_survivors_know_why_their_leader_handed_over,
     outcomes::outcomes_of_work_are_in_spans_and_journals,
     application::an_application_span_links_to_the_election_that_authorized_it,
+    jobs::an_attempt_is_a_linked_span_above_the_spans_of_its_job,
 ];
 
 fn play_all() -> Vec<SpanData> {

@@ -35,6 +35,9 @@ pub(crate) enum Command {
     Resign {
         #[command(flatten)]
         to: Target,
+        /// First discard the state of all jobs, or any other proclaimed value.
+        #[arg(long)]
+        clear_jobs: bool,
     },
     /// Make the member at ADDRESS start an election now.
     Campaign {
@@ -83,7 +86,8 @@ pub(crate) struct Target {
 pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> {
     let (Target { address, group, alone, reach }, order, all_groups) = match command {
         Command::Transfer { to, to_member } => (to, Order::Transfer { to: to_member }, false),
-        Command::Resign { to } => (to, Order::Resign, false),
+        Command::Resign { to, clear_jobs: true } => (to, Order::ClearJobs, false),
+        Command::Resign { to, clear_jobs: false } => (to, Order::Resign, false),
         Command::Campaign { to } => (to, Order::Campaign, false),
         Command::AddMember { to, all_groups, node, at } => {
             (to, Order::AddMember { node, address: at }, all_groups)
@@ -171,6 +175,11 @@ impl AdminClient<'_> {
                 CommandError::NotSent(format!("{address}: {error}"))
             }
             OrderError::Call(error) => CommandError::Unanswered { address, error },
+            OrderError::Refused(reason) if reason.contains("unknown variant `clear_jobs`") => {
+                let reason = "this member's release has no jobs. Nothing was changed: upgrade it, \
+                              or transfer leadership to an upgraded member";
+                CommandError::Refused { address, reason: reason.to_owned() }
+            }
             refused => CommandError::Refused { address, reason: refused.to_string() },
         })
     }

@@ -1,5 +1,6 @@
 //! `hustings status`: prints each group's leader, members and problems.
 
+mod jobs;
 pub(crate) mod partial;
 mod work;
 
@@ -88,6 +89,7 @@ pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io
         }
         writeln!(out)?;
         table(&rows(group), out)?;
+        jobs::print(group, out)?;
         let notes = partial::note(group).into_iter().chain(problems(group));
         for problem in notes.chain(work::notes(group)).chain(missing_traces(group)) {
             writeln!(out, "\n{problem}")?;
@@ -136,7 +138,8 @@ pub(crate) fn headline(group: &Group) -> String {
         None => line += " according to other members, but does not answer",
     }
     let advertised = group.reporter().and_then(|status| status.advertised.as_deref());
-    line + &advertised.map(|text| format!(", at {}", printable(text))).unwrap_or_default()
+    line += &advertised.map(|text| format!(", at {}", printable(text))).unwrap_or_default();
+    line + &group.reporter().map(jobs::headline).unwrap_or_default()
 }
 
 /// `3 leaders: a (term 7), b (term 9), c (term 12)`, if more than one member says that it leads.
@@ -209,7 +212,7 @@ fn rows(group: &Group) -> Vec<Vec<String>> {
 }
 
 pub(crate) fn problems(group: &Group) -> Vec<String> {
-    [faults(group), mismatches(group)].concat()
+    [faults(group), warnings(group)].concat()
 }
 
 /// The problems that make the command fail.
@@ -231,29 +234,52 @@ fn faults(group: &Group) -> Vec<String> {
         if let Some(reason) = &status.unready {
             problems.push(format!("{node} is not ready: {}", printable(reason)));
         }
-        let conditions = status.conditions.iter().filter(|it| it.kind != OTHER_TIMING);
+        let conditions = conditions(group, status).filter(|it| is_fault(status, it));
         problems.extend(conditions.map(|condition| describe_condition(node, condition)));
     }
     problems.extend(partial::problems(group));
     problems
 }
 
-/// Differences in timing or version. They are not faults, since a rolling restart causes them.
-fn mismatches(group: &Group) -> Vec<String> {
-    let mut differences = Vec::new();
+/// The problems that do not fail the command, since a rolling restart causes or repairs them.
+fn warnings(group: &Group) -> Vec<String> {
+    let mut warnings = Vec::new();
     for status in group.statuses.values() {
-        let conditions = status.conditions.iter().filter(|it| it.kind == OTHER_TIMING);
-        differences.extend(conditions.map(|condition| describe_condition(&status.node, condition)));
+        let conditions = conditions(group, status).filter(|it| !is_fault(status, it));
+        warnings.extend(conditions.map(|condition| describe_condition(&status.node, condition)));
     }
     let versions: BTreeMap<&str, &NodeId> =
         group.statuses.values().map(|status| (status.version.as_str(), &status.node)).collect();
     if versions.len() > 1 {
         let each: Vec<_> =
             versions.iter().map(|(version, node)| format!("{node} {version}")).collect();
-        differences
-            .push(format!("members run different versions: {}", printable(&each.join(", "))));
+        warnings.push(format!("members run different versions: {}", printable(&each.join(", "))));
     }
-    differences
+    warnings
+}
+
+/// A member's conditions. Those of jobs concern the whole group, so only one member's are shown.
+fn conditions<'a>(
+    group: &'a Group,
+    status: &'a Status,
+) -> impl Iterator<Item = &'a ConditionStatus> {
+    let reporter = group.reporter().filter(|reporter| reporter.node != status.node);
+    status.conditions.iter().filter(move |ConditionStatus { kind, .. }| {
+        !(kind.starts_with("job_") && reporter.is_some_and(|other| has_condition(other, kind)))
+    })
+}
+
+fn is_fault(status: &Status, condition: &ConditionStatus) -> bool {
+    match condition.kind.as_str() {
+        "other_timing" | "job_gave_up" | "job_clock" => false,
+        // Failed runs can count as failed work too, and must not block the rollout of their fix.
+        "work_failing" => !jobs::are_all_scheduled(status),
+        _ => true,
+    }
+}
+
+fn has_condition(status: &Status, kind: &str) -> bool {
+    status.conditions.iter().any(|condition| condition.kind == kind)
 }
 
 fn describe_condition(node: &NodeId, condition: &ConditionStatus) -> String {
@@ -278,5 +304,3 @@ fn describe_leader(status: &Status) -> String {
         None => format!("knows no leader in term {}", status.term),
     }
 }
-
-const OTHER_TIMING: &str = "other_timing";

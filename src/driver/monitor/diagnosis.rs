@@ -5,6 +5,7 @@ mod anomalies;
 mod certificates;
 mod conditions;
 mod discovery;
+mod jobs;
 mod readiness;
 mod reports;
 mod symptoms;
@@ -15,6 +16,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::clock::Clock;
 use crate::driver::disk_check::DiskCheck;
 use crate::driver::peers::Peers;
 use crate::driver::policy::standby::NoWork;
@@ -24,13 +26,14 @@ use crate::node::{Input, Node, Output};
 use crate::observer::condition::{
     Condition, ConditionKind, ConditionNews, PeerCause, same_bootstrap,
 };
-use crate::observer::{ClockOffset, DriverGauges, ReportKind, WorkFailure};
+use crate::observer::{ClockOffset, DriverGauges, ReportKind, RunningWork, WorkFailure};
 use crate::transport::Unready;
 use crate::types::{NodeId, StartId, Time};
 use anomalies::Anomalies;
 use certificates::Certificates;
 use conditions::Conditions;
 use discovery::Discovery;
+use jobs::Jobs;
 use readiness::Readiness;
 use reports::Reports;
 pub(crate) use reports::report;
@@ -46,6 +49,7 @@ pub(crate) struct Diagnosis {
     discovery: Discovery,
     symptoms: Symptoms,
     certificates: Certificates,
+    jobs: Jobs,
     readiness: Readiness,
     conditions: Conditions,
     pub(crate) reports: Reports,
@@ -63,6 +67,7 @@ impl Diagnosis {
             discovery: Discovery::default(),
             symptoms: Symptoms::default(),
             certificates: Certificates::default(),
+            jobs: Jobs::default(),
             readiness: Readiness::new(is_new),
             conditions: Conditions::new(),
             reports: Reports::new(u32::try_from(groups).unwrap_or(u32::MAX)),
@@ -78,7 +83,7 @@ impl Diagnosis {
     /// When the next evaluation or probe is due.
     pub(crate) fn next_at(&self, node: &Node, peers: &Peers) -> Time {
         let probe_at = self.discovery.next_probe_at(node, peers);
-        self.next_at.min(self.readiness.next_at(node)).min(probe_at)
+        self.next_at.min(self.readiness.next_at(node)).min(probe_at).min(self.jobs.next_at())
     }
 
     /// The nodes that have shown a record while this one had none.
@@ -198,6 +203,16 @@ impl Diagnosis {
         self.is_stale |= self.certificates.record(gauges);
     }
 
+    pub(crate) fn record_jobs(
+        &mut self,
+        now: Time,
+        clock: &Clock,
+        node: &Node,
+        work: &RunningWork,
+    ) {
+        self.is_stale |= self.jobs.update(now, clock, node, work);
+    }
+
     /// Whether [`Diagnosis::unready`] may have changed. If not, the caller skips computing it.
     pub(crate) fn may_change_readiness(&self) -> bool {
         self.is_stale || !self.readiness.is_ready()
@@ -247,6 +262,7 @@ impl Diagnosis {
         let mut findings =
             self.symptoms.findings(node, peers, &self.anomalies, self.discovery.holders());
         findings.extend(self.certificates.findings());
+        findings.extend(self.jobs.findings());
         let reports = self.conditions.update(now, node.identity(), findings);
         let expires_at = self.anomalies.expires_at().min(peers.distance_expires_at());
         self.next_at = self.conditions.next_at().min(expires_at);

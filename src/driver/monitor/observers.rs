@@ -10,6 +10,8 @@
 //! the first requests of an election or a handover wait, to learn whether that is still so. With
 //! the default telemetry none waits, because the loop can see that no provider is installed.
 
+#[cfg(all(feature = "jobs", feature = "telemetry"))]
+pub(crate) mod queue;
 mod thread;
 
 use std::sync::Arc;

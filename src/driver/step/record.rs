@@ -113,6 +113,7 @@ impl GroupMut<'_> {
         diagnosis.record_failing(lifecycle.failing());
         diagnosis.record_work(heartbeats.gauges().running_work().stalled_since());
         diagnosis.record_certificates(&io.gauges);
+        diagnosis.record_jobs(now, &io.clock, node, heartbeats.gauges().running_work());
         if diagnosis.is_due(now) {
             peers.expire_distances(now);
         }

@@ -12,7 +12,7 @@ use super::stopwatch::Stopwatch;
 use crate::clock;
 use crate::event::Role;
 use crate::message::Identity;
-use crate::observer::{DriverGauges, Gauges, WorkState};
+use crate::observer::{ConditionKind, DriverGauges, Gauges, WorkState};
 use crate::telemetry::keys;
 use crate::telemetry::registry::entry;
 use crate::types::Time;
@@ -160,6 +160,7 @@ pub(super) fn observe(meter: &Meter, nodes: &Nodes) {
     observe_contact(meter, nodes);
     observe_leadership(meter, nodes);
     observe_work(meter, nodes);
+    observe_jobs(meter, nodes);
     observe_losses(meter, nodes);
     observe_driver(meter, nodes);
 }
@@ -322,6 +323,43 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
         "raft.leader.work.age",
         nodes.reader(|node, age| age.put_age(node.gauges.running_work().silent_since())),
     );
+}
+
+/// A group without jobs exports none of these.
+fn observe_jobs(meter: &Meter, nodes: &Nodes) {
+    for (metric, kind, is_scheduled) in [
+        ("raft.job.gave_up", ConditionKind::JobGaveUp, true),
+        ("raft.job.overdue", ConditionKind::JobOverdue, true),
+        ("raft.job.failing", ConditionKind::JobFailing, false),
+    ] {
+        let read = nodes.reader(move |node, report| {
+            let jobs = node.gauges.running_work().jobs().clone();
+            for (name, _) in jobs.declared().filter(|(_, job)| job.next.is_some() == is_scheduled) {
+                let holds = jobs.problem(kind).is_some_and(|problem| problem.jobs.contains(name));
+                report.put_with(f64::from(holds), &[keys::text("raft.job.name", name)]);
+            }
+        });
+        gauge(meter, metric, read);
+    }
+
+    let read_missed = nodes.reader(|node, missed| {
+        let jobs = node.gauges.running_work().jobs().clone();
+        for (name, job) in jobs.declared().filter(|(_, job)| job.next.is_some()) {
+            missed.put_with(job.missed as f64, &[keys::text("raft.job.name", name)]);
+        }
+    });
+    gauge(meter, "raft.job.missed", read_missed);
+
+    let read_faults = nodes.reader(|node, fault| {
+        let jobs = node.gauges.running_work().jobs().clone();
+        for kind in [ConditionKind::JobClock, ConditionKind::JobTable] {
+            let holds = jobs.problem(kind).is_some();
+            if holds || jobs.stored.is_some() {
+                fault.put_with(f64::from(holds), &[keys::code("raft.condition.kind", kind.code())]);
+            }
+        }
+    });
+    gauge(meter, "raft.job.fault", read_faults);
 }
 
 fn observe_losses(meter: &Meter, nodes: &Nodes) {

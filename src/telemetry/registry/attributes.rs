@@ -448,6 +448,16 @@ pub const ATTRIBUTES: &[Attribute] = &[
          node is gone",
     ),
     int("raft.events.dropped", "{event}", "the number of events dropped at the span's limit"),
+    // Jobs.
+    text("raft.job.name", "the name of the job"),
+    text("raft.job.due", "the run's due time in RFC 3339; absent for a continuous job"),
+    int("raft.job.attempt", "", "the number of the attempt, from 1"),
+    one_of(
+        "raft.job.outcome",
+        &["succeeded", "failed", "timed_out", "interrupted", "stopped"],
+        "how the attempt ended",
+    ),
+    flag("raft.job.gave_up", "whether the run gave up after this attempt"),
     // Links.
     one_of(
         "raft.link.type",

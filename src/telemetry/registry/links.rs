@@ -15,7 +15,8 @@ pub const LINKS: &[Link] = &[
         name: "previous_attempt",
         mirror: "raft.link.previous_attempt",
         attributes: &[],
-        when: "from an election to this node's previous failed attempt",
+        when: "from an election to this node's previous failed attempt, or from a job's \
+               attempt to the one before",
     },
     Link {
         name: "triggered_by",
@@ -40,6 +41,6 @@ pub const LINKS: &[Link] = &[
         name: "authorized_by",
         mirror: "raft.link.authorized_by",
         attributes: &["raft.term", "raft.election.id"],
-        when: "from an application span to the election of this leader; set by Leadership::link",
+        when: "from a job's attempt, or a span given to Leadership::link, to the leader's election",
     },
 ];

@@ -4,7 +4,7 @@ mod reports;
 
 use super::{Kind, Span};
 
-/// The attributes of every span of this crate.
+/// The attributes of every span of this crate. Only `raft.job` has no `raft.event.sequence`.
 pub const SPAN_ATTRIBUTES: &[&str] = &[
     "raft.cluster.id",
     "raft.cluster.hash",
@@ -477,5 +477,6 @@ pub const SPANS: &[Span] = {
         reports::WORK_RESUMED,
         reports::HANDOVER,
         reports::HANDOVER_RECEIVED,
+        reports::JOB,
     ]
 };

@@ -156,3 +156,22 @@ pub(super) const HANDOVER_RECEIVED: Span = span(
     ],
     &[],
 );
+
+pub(super) const JOB: Span = span(
+    "raft.job",
+    Internal,
+    "",
+    "one attempt of a job, and the parent of the job's own spans; it carries its links itself, \
+     and has no `raft.event.sequence`",
+    &[
+        "raft.election.id",
+        "raft.fence",
+        "raft.job.name",
+        "raft.job.due",
+        "raft.job.attempt",
+        "raft.job.outcome",
+        "raft.job.gave_up",
+        "error.type",
+    ],
+    &["authorized_by", "previous_attempt"],
+);

@@ -1,0 +1,62 @@
+//! The lines of `hustings status` about named jobs.
+
+use std::io::{self, Write};
+
+use hustings::status::{JobStatus, Status};
+use hustings::trace::printable;
+
+use crate::survey::Group;
+use crate::table::table;
+
+const HEADER: [&str; 9] = [
+    "job", "schedule", "last due", "attempt", "outcome", "failures", "missed", "next due", "error",
+];
+
+/// The end of the headline. It names the problems that the exit status does not show.
+pub(super) fn headline(leader: &Status) -> String {
+    let gave_up: Vec<_> =
+        leader.jobs.iter().filter(|job| job.declared && job.gave_up.is_some()).collect();
+    let mut words = match gave_up[..] {
+        [] => String::new(),
+        [job] => format!("; job {} gave up", printable(&job.name)),
+        _ => format!("; {} jobs gave up", gave_up.len()),
+    };
+    if super::has_condition(leader, "job_clock") {
+        words += "; a job ran for a future time";
+    }
+    words
+}
+
+/// Whether the group's work consists of scheduled jobs only.
+pub(super) fn are_all_scheduled(status: &Status) -> bool {
+    let mut declared = status.jobs.iter().filter(|job| job.declared).peekable();
+    declared.peek().is_some() && declared.all(|job| job.next_due.is_some())
+}
+
+/// Prints the leader's table, or that of another member if the leader has none.
+pub(super) fn print(group: &Group, out: &mut dyn Write) -> io::Result<()> {
+    let mut statuses = group.reporter().into_iter().chain(group.statuses.values());
+    let Some(status) = statuses.find(|status| !status.jobs.is_empty()) else { return Ok(()) };
+
+    let mut rows = vec![HEADER.map(str::to_owned).to_vec()];
+    rows.extend(status.jobs.iter().map(row));
+    writeln!(out)?;
+    table(&rows, out)
+}
+
+fn row(job: &JobStatus) -> Vec<String> {
+    let or_dash = |text: Option<&str>| text.unwrap_or("-").to_owned();
+    let is_continuous = job.next_due.is_none();
+    let gave_up = if job.gave_up.is_some() && job.gave_up == job.due { ", gave up" } else { "" };
+    vec![
+        job.name.clone(),
+        or_dash(if is_continuous { Some("continuous") } else { job.schedule.as_deref() }),
+        or_dash(job.due.as_deref()),
+        if job.attempt == 0 { or_dash(None) } else { job.attempt.to_string() },
+        or_dash(job.outcome.as_deref()) + gave_up,
+        job.failures.to_string(),
+        job.missed.to_string(),
+        or_dash(if job.declared { job.next_due.as_deref() } else { Some("not declared") }),
+        or_dash(job.error.as_deref()),
+    ]
+}

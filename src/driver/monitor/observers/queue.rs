@@ -1,0 +1,41 @@
+//! Lets other threads make calls on the observers' thread, where blocking delays no work.
+
+use std::sync::Arc;
+
+use tokio::sync::mpsc::WeakUnboundedSender;
+
+use super::{Item, Observers, SAMPLES_WAITING_MAX};
+use crate::observer::DriverGauges;
+
+/// A handle that does not keep the observers' thread alive.
+#[derive(Debug, Clone)]
+pub(crate) struct ObserverQueue {
+    sender: WeakUnboundedSender<Vec<Item>>,
+    gauges: Arc<DriverGauges>,
+}
+
+impl Observers {
+    pub(crate) fn queue(&self) -> ObserverQueue {
+        ObserverQueue { sender: self.sender.downgrade(), gauges: self.driver_gauges.clone() }
+    }
+}
+
+impl ObserverQueue {
+    /// Returns whether there is room for a later call. If not, counts it as dropped.
+    pub(crate) fn admit(&self) -> bool {
+        let has_room = self.gauges.observers().waiting() < SAMPLES_WAITING_MAX;
+        if !has_room {
+            self.gauges.observers().count_dropped_sample();
+        }
+        has_room
+    }
+
+    /// Queues `call`. If the member has stopped, makes it at once.
+    pub(crate) fn run(&self, call: impl FnOnce() + Send + 'static) {
+        let Some(sender) = self.sender.upgrade().filter(|sender| !sender.is_closed()) else {
+            return call();
+        };
+        self.gauges.observers().count_queued(1);
+        let _ = sender.send(vec![Item::Log(Box::new(call))]);
+    }
+}

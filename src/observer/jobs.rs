@@ -1,0 +1,57 @@
+//! A member's knowledge of its group's jobs. The driver publishes it for the status and metrics.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+
+use super::ConditionKind;
+use crate::job_table::{Entry, Table, WallTime};
+use crate::types::ClusterHash;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct JobSummary {
+    pub(crate) stored: Option<Arc<StoredTable>>,
+    pub(crate) problems: Vec<JobProblem>,
+}
+
+/// A job table that its first reader parses, so that no commit waits for that.
+#[derive(Debug)]
+pub(crate) struct StoredTable {
+    value: Bytes,
+    cluster: ClusterHash,
+    parsed: OnceLock<Option<Table>>,
+}
+
+/// An active condition about jobs.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct JobProblem {
+    pub(crate) kind: ConditionKind,
+    pub(crate) jobs: Vec<String>,
+    pub(crate) detail: String,
+    pub(crate) described_at: WallTime,
+}
+
+impl JobSummary {
+    /// Returns `None` if the value is no readable table of this cluster.
+    pub(crate) fn table(&self) -> Option<&Table> {
+        let StoredTable { value, cluster, parsed } = self.stored.as_deref()?;
+        let parse = || Table::decode(value).ok().filter(|table| table.cluster == cluster.0);
+        parsed.get_or_init(parse).as_ref()
+    }
+
+    /// The jobs that the last scheduler has declared.
+    pub(crate) fn declared(&self) -> impl Iterator<Item = (&String, &Entry)> {
+        let jobs = self.table().into_iter().flat_map(|table| &table.jobs);
+        jobs.filter(|(_, entry)| entry.undeclared.is_none())
+    }
+
+    pub(crate) fn problem(&self, kind: ConditionKind) -> Option<&JobProblem> {
+        self.problems.iter().find(|problem| problem.kind == kind)
+    }
+}
+
+impl StoredTable {
+    pub(crate) fn new(value: Bytes, cluster: ClusterHash) -> StoredTable {
+        StoredTable { value, cluster, parsed: OnceLock::new() }
+    }
+}

@@ -1,0 +1,82 @@
+//! Builds the span `raft.job`, which covers one attempt of a job.
+
+use std::time::SystemTime;
+
+use opentelemetry::global::BoxedTracer;
+use opentelemetry::trace::{Link, SpanBuilder, Status, TraceContextExt, Tracer};
+use opentelemetry::{Context, KeyValue};
+
+use super::context::{span_context, trace_context};
+use super::keys::{self, link};
+use crate::job_table::{Outcome, WallTime};
+use crate::message::Identity;
+use crate::types::{Term, TraceContext};
+
+/// The facts that are known when an attempt begins.
+pub(crate) struct JobSpan<'a> {
+    pub(crate) who: &'a Identity,
+    pub(crate) term: Term,
+    pub(crate) job: &'a str,
+    pub(crate) due: Option<WallTime>,
+    pub(crate) attempt: u32,
+    pub(crate) election: TraceContext,
+    pub(crate) previous: TraceContext,
+}
+
+impl JobSpan<'_> {
+    /// Starts the root of a new trace. Returns it with its ids, or `None` without a provider.
+    pub(crate) fn start(&self, tracer: &BoxedTracer) -> Option<(Context, TraceContext)> {
+        let in_term = keys::in_term(self.who, self.term);
+        let mut attributes = keys::process(self.who);
+        attributes.extend(in_term.clone());
+        attributes.extend([
+            keys::count("raft.fence", self.term.0),
+            keys::text("raft.job.name", self.job),
+            keys::count("raft.job.attempt", self.attempt.into()),
+        ]);
+        attributes.extend(self.due.map(|due| KeyValue::new("raft.job.due", due.to_string())));
+
+        let mut links = Vec::new();
+        for (kind, to, more) in [
+            (link::AUTHORIZED_BY, self.election, &in_term[..]),
+            (link::PREVIOUS_ATTEMPT, self.previous, &[]),
+        ] {
+            if to.is_valid() {
+                let of_link = [&[keys::code(keys::LINK_TYPE, kind)], more].concat();
+                links.push(Link::new(span_context(to, true), of_link, 0));
+                attributes.push(KeyValue::new(keys::mirror(kind), format!("{:032x}", to.trace_id)));
+            }
+        }
+
+        let builder =
+            SpanBuilder::from_name("raft.job").with_attributes(attributes).with_links(links);
+        let context = Context::new().with_span(tracer.build_with_context(builder, &Context::new()));
+        let ids = trace_context(context.span().span_context());
+        ids.is_valid().then_some((context, ids))
+    }
+
+    /// Ends the span in `context`. This blocks if the provider exports synchronously.
+    pub(crate) fn end(
+        context: &Context,
+        at: SystemTime,
+        outcome: Outcome,
+        error: Option<String>,
+        gave_up: bool,
+    ) {
+        let span = context.span();
+        span.set_attribute(keys::code("raft.job.outcome", outcome.code()));
+        span.set_attribute(keys::flag("raft.job.gave_up", gave_up));
+
+        let error_type = match outcome {
+            Outcome::Succeeded | Outcome::Stopped => None,
+            Outcome::Failed => Some("work_failed"),
+            Outcome::TimedOut => Some("timeout"),
+            _ => Some(keys::WORK_DROPPED),
+        };
+        if let Some(error_type) = error_type {
+            span.set_attribute(keys::code(keys::ERROR_TYPE, error_type));
+            span.set_status(Status::error(error.unwrap_or_else(|| outcome.code().to_owned())));
+        }
+        span.end_with_timestamp(at);
+    }
+}
