@@ -34,8 +34,6 @@ pub use condition::{
 pub use deprecated::*;
 #[cfg(feature = "telemetry")]
 pub(crate) use gauges::TelemetryProbe;
-#[cfg(all(feature = "jobs", feature = "telemetry"))]
-pub(crate) use gauges::TracerSource;
 pub use gauges::{DriverGauges, Gauges, Lag, ObserverBacklog, Traffic};
 pub(crate) use jobs::{JobProblem, JobSummary, StoredTable};
 pub(crate) use lifecycle::HandoverNote;

@@ -80,7 +80,7 @@ pub use bridge::{LinkOutcome, TRACING_OPENTELEMETRY_VERSION};
 pub(crate) use bridge::{Relation, authorize, end, join, outgoing, relate, remote};
 pub(crate) use bridge::{caller, caller_baggage, link, mark_dropped};
 #[cfg(feature = "jobs")]
-pub(crate) use job_span::JobSpan;
+pub(crate) use job_span::{JobAttempt, JobSpan};
 #[cfg(all(feature = "otel-sdk", feature = "trace"))]
 pub use json::to_json;
 pub use metrics::Metrics;

@@ -10,6 +10,7 @@ mod cli {
     mod forwarded;
     mod help;
     mod jaeger;
+    mod job_status;
     mod live;
     mod members;
     mod output;

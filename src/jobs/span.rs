@@ -13,13 +13,10 @@ mod traced {
     use std::sync::atomic::{AtomicBool, Ordering};
     use std::time::SystemTime;
 
-    use opentelemetry::Context;
-    use opentelemetry::context::FutureExt;
-
     use super::{End, Leadership, Start, TraceContext};
     use crate::driver::ObserverQueue;
     use crate::job_table::Outcome;
-    use crate::telemetry::JobSpan;
+    use crate::telemetry::{JobAttempt, JobSpan};
 
     /// Clones share the span. Dropping the last one ends it as interrupted.
     #[derive(Debug, Clone)]
@@ -27,8 +24,7 @@ mod traced {
 
     #[derive(Debug)]
     struct Open {
-        context: Context,
-        ids: TraceContext,
+        span: JobSpan,
         observers: ObserverQueue,
         has_ended: AtomicBool,
     }
@@ -38,12 +34,11 @@ mod traced {
         pub(in crate::jobs) fn begin(lead: &Leadership, job: &str, start: &Start) -> AttemptSpan {
             let session = &lead.session;
             let observers = session.handle.observers.clone();
-            let tracer = session.handle.gauges.driver_gauges().tracer(&session.who);
-            let Some(tracer) = tracer.filter(|_| observers.admit()) else {
+            if !observers.admit() {
                 return AttemptSpan(None);
-            };
+            }
 
-            let span = JobSpan {
+            let attempt = JobAttempt {
                 who: &session.who,
                 term: session.lease.term,
                 job,
@@ -52,20 +47,21 @@ mod traced {
                 election: lead.election_context(),
                 previous: start.previous,
             };
-            AttemptSpan(span.start(&tracer).map(|(context, ids)| {
-                Arc::new(Open { context, ids, observers, has_ended: AtomicBool::new(false) })
-            }))
+            AttemptSpan(
+                attempt.start(session.handle.gauges.driver_gauges()).map(|span| {
+                    Arc::new(Open { span, observers, has_ended: AtomicBool::new(false) })
+                }),
+            )
         }
 
         pub(in crate::jobs) fn context(&self) -> TraceContext {
-            self.0.as_ref().map_or(TraceContext::NONE, |open| open.ids)
+            self.0.as_ref().map_or(TraceContext::NONE, |open| open.span.ids())
         }
 
-        /// Makes this span the parent of the spans that `work` starts. The `tracing` layer reads
-        /// OpenTelemetry's current context too.
+        /// Makes this span the parent of the spans that `work` starts.
         pub(in crate::jobs) async fn instrument<T>(&self, work: impl Future<Output = T>) -> T {
             match &self.0 {
-                Some(open) => work.with_context(open.context.clone()).await,
+                Some(open) => open.span.instrument(work).await,
                 None => work.await,
             }
         }
@@ -84,9 +80,9 @@ mod traced {
             }
 
             // An exporter may block, and the scheduler's thread may also renew the lease.
-            let context = self.context.clone();
+            let span = self.span.clone();
             let at = SystemTime::now();
-            self.observers.run(move || JobSpan::end(&context, at, outcome, error, gave_up));
+            self.observers.run(move || span.end(at, outcome, error, gave_up));
         }
     }
 

@@ -59,14 +59,12 @@ pub struct DriverGauges {
     certificate_changes: AtomicU64,
     telemetry: Mutex<Option<Arc<dyn TelemetryProbe>>>,
     #[cfg(all(feature = "jobs", feature = "telemetry"))]
-    tracers: Mutex<Option<std::sync::Weak<dyn TracerSource>>>,
+    spans: Mutex<Option<WeakSpans>>,
 }
 
-/// Supplies the tracer of a member's elections, for the spans of its jobs.
+/// The member's `Spans`, whose provider also gets the spans of jobs. This layer cannot name it.
 #[cfg(all(feature = "jobs", feature = "telemetry"))]
-pub(crate) trait TracerSource: Send + Sync {
-    fn tracer(&self, who: &Identity) -> Option<Arc<opentelemetry::global::BoxedTracer>>;
-}
+type WeakSpans = std::sync::Weak<dyn std::any::Any + Send + Sync>;
 
 /// Reports whether a member's elections are exported.
 pub(crate) trait TelemetryProbe:
@@ -275,14 +273,13 @@ impl DriverGauges {
     }
 
     #[cfg(all(feature = "jobs", feature = "telemetry"))]
-    pub(crate) fn set_tracers(&self, source: std::sync::Weak<impl TracerSource + 'static>) {
-        *self.tracers.lock().unwrap_or_else(PoisonError::into_inner) = Some(source);
+    pub(crate) fn set_spans(&self, spans: WeakSpans) {
+        *self.spans.lock().unwrap_or_else(PoisonError::into_inner) = Some(spans);
     }
 
     #[cfg(all(feature = "jobs", feature = "telemetry"))]
-    pub(crate) fn tracer(&self, who: &Identity) -> Option<Arc<opentelemetry::global::BoxedTracer>> {
-        let source = self.tracers.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
-        source.upgrade()?.tracer(who)
+    pub(crate) fn spans(&self) -> Option<WeakSpans> {
+        self.spans.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// `None` unless a `Spans` observes this member.

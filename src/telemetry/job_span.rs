@@ -2,18 +2,20 @@
 
 use std::time::SystemTime;
 
-use opentelemetry::global::BoxedTracer;
+use opentelemetry::context::FutureExt;
 use opentelemetry::trace::{Link, SpanBuilder, Status, TraceContextExt, Tracer};
 use opentelemetry::{Context, KeyValue};
 
+use super::Spans;
 use super::context::{span_context, trace_context};
 use super::keys::{self, link};
 use crate::job_table::{Outcome, WallTime};
 use crate::message::Identity;
+use crate::observer::DriverGauges;
 use crate::types::{Term, TraceContext};
 
 /// The facts that are known when an attempt begins.
-pub(crate) struct JobSpan<'a> {
+pub(crate) struct JobAttempt<'a> {
     pub(crate) who: &'a Identity,
     pub(crate) term: Term,
     pub(crate) job: &'a str,
@@ -23,9 +25,14 @@ pub(crate) struct JobSpan<'a> {
     pub(crate) previous: TraceContext,
 }
 
-impl JobSpan<'_> {
-    /// Starts the root of a new trace. Returns it with its ids, or `None` without a provider.
-    pub(crate) fn start(&self, tracer: &BoxedTracer) -> Option<(Context, TraceContext)> {
+#[derive(Debug, Clone)]
+pub(crate) struct JobSpan(Context);
+
+impl JobAttempt<'_> {
+    /// Starts the root of a new trace. Returns `None` without a provider.
+    pub(crate) fn start(&self, gauges: &DriverGauges) -> Option<JobSpan> {
+        let tracer = Spans::upgrade(&gauges.spans()?)?.tracer(self.who)?;
+
         let in_term = keys::in_term(self.who, self.term);
         let mut attributes = keys::process(self.who);
         attributes.extend(in_term.clone());
@@ -51,19 +58,29 @@ impl JobSpan<'_> {
         let builder =
             SpanBuilder::from_name("raft.job").with_attributes(attributes).with_links(links);
         let context = Context::new().with_span(tracer.build_with_context(builder, &Context::new()));
-        let ids = trace_context(context.span().span_context());
-        ids.is_valid().then_some((context, ids))
+        Some(JobSpan(context)).filter(|span| span.ids().is_valid())
+    }
+}
+
+impl JobSpan {
+    pub(crate) fn ids(&self) -> TraceContext {
+        trace_context(self.0.span().span_context())
     }
 
-    /// Ends the span in `context`. This blocks if the provider exports synchronously.
+    /// Sets OpenTelemetry's current context for `work`. The `tracing` layer reads that too.
+    pub(crate) fn instrument<F: Future>(&self, work: F) -> impl Future<Output = F::Output> {
+        work.with_context(self.0.clone())
+    }
+
+    /// Blocks if the provider exports synchronously.
     pub(crate) fn end(
-        context: &Context,
+        &self,
         at: SystemTime,
         outcome: Outcome,
         error: Option<String>,
         gave_up: bool,
     ) {
-        let span = context.span();
+        let span = self.0.span();
         span.set_attribute(keys::code("raft.job.outcome", outcome.code()));
         span.set_attribute(keys::flag("raft.job.gave_up", gave_up));
 

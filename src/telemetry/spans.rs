@@ -283,6 +283,8 @@ impl Observer for Spans {
             Notice::Gauges(gauges) => {
                 self.shared.gets_notices.store(true, Ordering::Relaxed);
                 gauges.driver_gauges().set_telemetry(self.shared.setup_check.clone());
+                #[cfg(feature = "jobs")]
+                gauges.driver_gauges().set_spans(Arc::<Shared>::downgrade(&self.shared));
             }
         }
     }

@@ -12,13 +12,18 @@ use hustings::observer::ConditionKind::{
 use hustings::status::JobStatus;
 use hustings::telemetry::{Metrics, Spans};
 use hustings::testing::{TestCluster, TestClusterBuilder};
-use hustings::{BoxError, Leadership, NodeId};
+use hustings::{BoxError, Elector, Leadership, NodeId};
 use opentelemetry::trace::{SpanId, Status, Tracer, TracerProvider};
+use opentelemetry_sdk::error::OTelSdkResult;
+use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing_subscriber::layer::SubscriberExt;
 
 use super::metrics::{Measured, sum};
 use super::stage::{Exported, links, text, virtual_spans};
+use crate::support::ports;
+use crate::support::waiting::patiently;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -235,6 +240,40 @@ async fn metrics_name_the_job_and_repeated_failures_keep_their_detail() {
     assert_eq!(detail(&cluster, &leader, JobFailing).unwrap(), "job relay");
     let gave_up = detail(&cluster, &leader, JobGaveUp).unwrap();
     assert_eq!(gave_up, "job broken, due 2026-01-01T00:00:05Z");
+}
+
+/// In real time, because a test cluster runs its observers on the test's thread.
+#[tokio::test]
+async fn a_blocked_exporter_delays_no_attempt() {
+    /// Blocks on the span of an attempt until three have started.
+    #[derive(Debug)]
+    struct Blocked(watch::Receiver<u32>, std::thread::ThreadId);
+
+    impl SpanExporter for Blocked {
+        async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+            if batch[0].name == "raft.job" {
+                assert_ne!(std::thread::current().id(), self.1, "this would block the scheduler");
+                let _ = self.0.clone().wait_for(|attempt| *attempt >= 3).await;
+            }
+            Ok(())
+        }
+    }
+
+    let (started, mut attempts) = watch::channel(0);
+    let exporter = Blocked(attempts.clone(), std::thread::current().id());
+    let provider = SdkTracerProvider::builder().with_simple_exporter(exporter).build();
+    let address = ports::free();
+    let builder = Elector::builder().cluster("test").node("a").listen(&*address).volatile();
+    let builder = builder.peers([("a", &*address)]).telemetry(virtual_spans(provider));
+    let elector = builder.start().await.unwrap();
+
+    let relay = Job::continuous("relay", move |_| {
+        started.send_modify(|attempt| *attempt += 1);
+        async { Err("no broker".into()) }
+    });
+    let jobs = Jobs::new([relay, Job::scheduled("report", "@yearly", succeed)]).unwrap();
+    tokio::spawn(jobs.run(patiently(elector.campaign()).await.unwrap()));
+    patiently(attempts.wait_for(|attempt| *attempt >= 3)).await.unwrap();
 }
 
 fn members() -> TestClusterBuilder {

@@ -46,6 +46,17 @@ impl Source {
     }
 }
 
+#[cfg(feature = "jobs")]
+impl super::Spans {
+    /// Takes no lock that is held during an export.
+    pub(in crate::telemetry) fn tracer(&self, who: &Identity) -> Option<Arc<BoxedTracer>> {
+        match &self.shared.source {
+            Source::ByIdentity(find) => Some(Source::Given(find(who)?).tracer()),
+            source => Some(source.tracer()),
+        }
+    }
+}
+
 impl fmt::Debug for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -258,16 +258,8 @@ impl Trace {
         name: &'static str,
         kind: SpanKind,
     ) -> Plan {
-        let attributes = vec![
-            keys::text("raft.cluster.id", who.cluster.as_str()),
-            keys::text("raft.cluster.hash", &format!("{:016x}", who.cluster_hash.0)),
-            keys::text("raft.group.id", who.group.as_str()),
-            keys::node("raft.node.id", &who.node),
-            keys::count("raft.node.incarnation", who.incarnation.0),
-            KeyValue::new("raft.node.disk", who.disk.to_string()),
-            KeyValue::new("raft.node.start", format!("{:016x}", who.start_id.0)),
-            self.sequence(),
-        ];
+        let mut attributes = keys::process(who);
+        attributes.push(self.sequence());
         Plan { name, kind, at, attributes, links: Vec::new(), early_end: EarlyEnd::default() }
     }
 

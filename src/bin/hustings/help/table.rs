@@ -71,7 +71,8 @@ const INSPECT: &[Entry] = &[
         notes: "\
 One address is enough: the other members are discovered from it. The column `note` shows the
 status text set by the application, or why a member did not answer. Differences in timing or
-version are shown, and are no problem: a rolling restart passes through them.
+version are shown, and are no problem: a rolling restart passes through them. A scheduled run that
+failed, gave up or ran early is no problem either, so that its fix can be rolled out.
 
 Through a forwarded port, the other members are shown as the forwarded member sees them. A leader
 sees all members. A follower sees only the leader, so the exit status is 2 if that leaves a member
