@@ -11,6 +11,8 @@ mod trace {
     mod explain;
     mod impasse;
     mod incidents;
+    #[cfg(all(feature = "jobs", feature = "testing", feature = "otel-sdk"))]
+    mod jobs;
     mod lives;
     mod partial;
     mod readers;

@@ -5,5 +5,6 @@ pub(super) mod handovers;
 pub(super) mod heartbeats;
 pub(super) mod members;
 pub(super) mod observers;
+mod routine;
 pub(super) mod stalls;
 pub(super) mod view;

@@ -17,6 +17,7 @@ use super::store::Store;
 use crate::driver::{self, ProclaimError};
 use crate::elector::{Leadership, WorkFailure};
 use crate::job_table::Outcome;
+use crate::observer::{JobAttempt, ReportKind};
 use crate::types::Time;
 
 /// Timers follow the monotonic clock, so the wall clock is read this often to notice its steps.
@@ -269,6 +270,18 @@ fn record(
 
 fn report(lead: &Leadership, report: &Report) {
     log::outcome(&lead.session, report);
+
+    let attempt = JobAttempt {
+        job: report.job.clone(),
+        due: report.due.map(Into::into),
+        attempt: report.attempt,
+        outcome: report.outcome.code(),
+        error: report.error.clone(),
+        gave_up: report.gave_up,
+        missed: report.missed,
+        ran: report.duration,
+    };
+    lead.session.send(driver::Command::Report(ReportKind::JobAttempt(Box::new(attempt))));
 }
 
 fn read_clocks(lead: &Leadership) -> Now {

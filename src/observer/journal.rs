@@ -56,6 +56,9 @@
 //! election that ends differently is written from its start. Reports are written at once, so they
 //! may precede events that happened earlier.
 //!
+//! The events of a job table's routine commits are summarized in `run` lines, which also record the
+//! attempts of jobs. `docs/formats.md` lists their fields.
+//!
 //! **It never blocks the driver.** Events go into a queue, and a dedicated thread writes them. If a
 //! stalled disk fills the queue, further events are dropped, and a `dropped` line records how many
 //! are missing there. An unbounded queue would avoid that gap, but could exhaust the service's
@@ -79,7 +82,7 @@ use std::time::Duration;
 
 use self::sink::{RotatingFile, Sink, WriterSink};
 use crate::event::Event;
-use crate::observer::{MemberReport, Notice, Observer};
+use crate::observer::{MemberReport, Notice, Observer, RoutineEvents};
 
 pub use crate::observer::repeats::Repeated;
 
@@ -89,6 +92,7 @@ mod report;
 mod sink;
 mod snapshot;
 mod space;
+mod summary;
 mod version_1;
 mod writer;
 
@@ -201,6 +205,7 @@ impl JournalError {
 #[derive(Debug, Clone)]
 pub struct Journal {
     handle: Arc<Handle>,
+    routine: Option<RoutineEvents>,
 }
 
 impl Journal {
@@ -268,7 +273,10 @@ impl Journal {
             std::thread::Builder::new().name("hustings-journal".to_owned()).spawn(run)
         };
         match thread {
-            Ok(thread) => Ok(Journal { handle: Arc::new(Handle { shared, thread: Some(thread) }) }),
+            Ok(thread) => Ok(Journal {
+                handle: Arc::new(Handle { shared, thread: Some(thread) }),
+                routine: None,
+            }),
             Err(source) => Err(JournalError::Open { file: shared.file.clone(), source }),
         }
     }
@@ -309,12 +317,17 @@ impl Journal {
 
 impl Observer for Journal {
     fn observe(&mut self, event: &Event) {
-        self.push(|| Entry::Event(event.clone()));
+        match &self.routine {
+            Some(routine) if routine.contains(event) => self.push(|| Entry::Routine(event.clone())),
+            _ => self.push(|| Entry::Event(event.clone())),
+        }
     }
 
     fn notice(&mut self, notice: &Notice) {
-        if let Notice::Report(report) = notice {
-            self.push(|| Entry::Report(report.clone()));
+        match notice {
+            Notice::Report(report) => self.push(|| Entry::Report(report.clone())),
+            Notice::Routine(events) => self.routine = Some(events.clone()),
+            _ => {}
         }
     }
 }
@@ -366,9 +379,9 @@ impl Shared {
 }
 
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "events come in bursts, and need no allocation")]
 enum Entry {
     Event(Event),
+    Routine(Event),
     Report(Box<MemberReport>),
 }
 

@@ -4,7 +4,7 @@
 
 use std::fmt::Write;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use super::condition::{Condition, ConditionKind, PeerCause};
 use super::{HandoverReason, WorkFailure};
@@ -114,6 +114,30 @@ pub enum ReportKind {
         /// Whether the failure of its work was a stall.
         has_stalled: bool,
     },
+    /// An attempt of a job has ended, or a new leader has found one without an outcome.
+    JobAttempt(Box<JobAttempt>),
+}
+
+/// The outcome of one attempt of a job. It is reported before it is committed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JobAttempt {
+    /// The job's name.
+    pub job: String,
+    /// The run's due time; `None` for a continuous job.
+    pub due: Option<SystemTime>,
+    /// The attempt's number, from 1.
+    pub attempt: u32,
+    /// `succeeded`, `failed`, `timed_out`, `interrupted`, `stopped` or `unknown`.
+    pub outcome: &'static str,
+    /// The text of the job's last failure.
+    pub error: Option<String>,
+    /// Whether the run has used up its attempts.
+    pub gave_up: bool,
+    /// The number of due times that were missed just before this one.
+    pub missed: u64,
+    /// The attempt's duration; `None` if it was an earlier leader's.
+    pub ran: Option<Duration>,
 }
 
 /// A liveness report that a member gives its observers: at its start, about a second after its

@@ -177,7 +177,7 @@ impl Spans {
         let group = groups
             .entry(event.who.group.clone())
             .or_insert_with(|| Box::new(self.shared.group(&event.who.group)));
-        let context = group.observe(event);
+        let context = group.record_event(event);
         let root = group.take_newest_root();
         drop(groups);
         let Shared { setup_check, metrics, is_implicit, writes_log, .. } = &*self.shared;
@@ -275,6 +275,9 @@ impl Observer for Spans {
             }
             Notice::Report(report) => {
                 self.with_group(&report.who.group, |group| group.record_report(report));
+            }
+            Notice::Routine(events) => {
+                self.with_group(&events.who.group, |group| group.announce_routine(events));
             }
             Notice::Condition(change) if self.shared.writes_log => {
                 self.log().write_condition(change);

@@ -102,6 +102,7 @@ impl Checker {
         | Fact::Condition { .. }
         | Fact::WorkDropped { .. }
         | Fact::WorkOutcome { .. }
+        | Fact::JobAttempt(_)
         | Fact::Handover { .. }
         | Fact::HandoverReceived { .. }
         | Fact::PeerLost { .. }

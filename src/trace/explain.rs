@@ -37,6 +37,7 @@ mod history;
 mod impasse;
 mod incident;
 mod intervals;
+mod jobs;
 mod links;
 mod member_faults;
 mod members;

@@ -124,6 +124,24 @@ pub struct Peer {
     pub round_trip: Option<Duration>,
 }
 
+/// The outcome of one attempt of a job.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JobAttempt {
+    /// The job's name.
+    pub job: Name,
+    /// The run's due time in RFC 3339; `None` for a continuous job.
+    pub due: Option<Box<str>>,
+    /// The attempt's number, from 1.
+    pub attempt: u64,
+    /// The outcome code: `succeeded`, `failed`, `timed_out`, `interrupted`, `stopped`, `unknown`.
+    pub outcome: Name,
+    /// The text of the job's last failure.
+    pub error: Option<Box<str>>,
+    /// Whether the run has used up its attempts.
+    pub gave_up: bool,
+}
+
 /// An event on a node. Reasons, causes and outcomes are telemetry codes, such as `already_voted`.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
@@ -559,7 +577,18 @@ pub enum Fact {
         /// Whether the failure of its work was a stall.
         has_stalled: bool,
     },
+    /// An attempt of a job has ended, or a new leader has found one without an outcome.
+    JobAttempt(Box<JobAttempt>),
 
+    /// A journal omitted the events of routine commits of a job table, up to this record's sequence
+    /// number.
+    #[non_exhaustive]
+    RoutineCommits {
+        /// The sequence number of the first omitted event.
+        first: u64,
+        /// The newest entry that they committed.
+        committed: Option<LogId>,
+    },
     /// A summary of repetitive events that a journal omitted.
     Repeated {
         /// The number of events.

@@ -11,7 +11,7 @@ use super::name::Names;
 use super::place::Place;
 use super::processes::{KEPT_MAX, Processes};
 use super::value::{Fields, Value};
-use super::{Each, Flaw, Record, State, Who, report};
+use super::{Each, Flaw, LogId, Record, State, Who, report};
 use kind::KindReader;
 
 const VERSIONS: [u64; 2] = [1, 2];
@@ -92,6 +92,10 @@ impl LineParser<'_> {
         } else if let Some(run) = part("run") {
             let (wall, at) = (run.number("wall_unix_ns")?, run.number("at")?);
             self.select(run, Some(i128::from(wall) - i128::from(at)))?;
+            if let Some(term) = line.number("jobs_term") {
+                return self.summary(line, term, wall, at);
+            }
+
             // Only a report has a term.
             let term = line.number("term").or_else(|| line.number("in_term"));
             let Some(term) = term else { return Some(()) };
@@ -118,6 +122,26 @@ impl LineParser<'_> {
             self.record(None, None, fact)
         };
         self.processes.emit(record, self.each);
+        Some(())
+    }
+
+    /// Reads a line with routine commits of a job table, an attempt of a job, or both.
+    fn summary(&mut self, line: &Fields<'_>, term: u64, wall: u64, at: u64) -> Option<()> {
+        if let [first, last] = line.list("omitted") {
+            let first = first.number()?;
+            let last = last.number().filter(|last| first <= *last)?;
+            let committed = line.number("committed").map(|index| LogId { term, index });
+            let record =
+                self.record(Some(wall), Some(at), Fact::RoutineCommits { first, committed });
+            let record = Record { sequence: Some(last), term: Some(term), ..record };
+            self.processes.emit(record, self.each);
+        }
+
+        if line.get("job").is_some() {
+            let fact = report::attempt_of_line(line, self.names)?;
+            let record = Record { term: Some(term), ..self.record(Some(wall), Some(at), fact) };
+            self.processes.emit(record, self.each);
+        }
         Some(())
     }
 

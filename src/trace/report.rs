@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::State;
-use super::fact::{Fact, Peer, Role, SignOfLife};
+use super::fact::{Fact, JobAttempt, Peer, Role, SignOfLife};
 use super::name::{Name, Names};
 use super::span::Span;
 use super::value::Fields;
@@ -67,6 +67,17 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
     })))
 }
 
+pub(super) fn attempt_of_line(line: &Fields<'_>, names: &mut Names) -> Option<Fact> {
+    Some(Fact::JobAttempt(Box::new(JobAttempt {
+        job: names.get(line.text("job")?),
+        due: line.text("due").map(Into::into),
+        attempt: line.number("attempt")?,
+        outcome: names.get(line.text("outcome")?),
+        error: line.text("error").map(Into::into),
+        gave_up: line.flag("gave_up").unwrap_or(false),
+    })))
+}
+
 pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
     let attributes = &span.attributes;
     let mut name = |key| Some(names.get(attributes.text(key)?));
@@ -107,6 +118,16 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
             silent_for: attributes.seconds("raft.work.silence")?,
             holds: span.name == "raft.work.stalled",
         },
+        // Any other outcome is read from `raft.job.failed`.
+        "raft.job" if attributes.text("raft.job.outcome") != Some("succeeded") => return None,
+        "raft.job" | "raft.job.failed" => Fact::JobAttempt(Box::new(JobAttempt {
+            job: name("raft.job.name")?,
+            due: attributes.text("raft.job.due").map(Into::into),
+            attempt: attributes.number("raft.job.attempt")?,
+            outcome: name("raft.job.outcome")?,
+            error: attributes.text("raft.work.error").map(Into::into),
+            gave_up: attributes.flag("raft.job.gave_up").unwrap_or(false),
+        })),
         "raft.handover" => Fact::Handover { reason: name("raft.handover.reason")? },
         "raft.handover.received" => Fact::HandoverReceived {
             from: name("raft.peer.id")?,

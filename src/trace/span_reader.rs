@@ -50,7 +50,8 @@ impl SpanReader {
             processes.emit(Record { sequence, term, ..record }, each);
         };
         if let Some(report) = report::of_span(&span, names) {
-            return emit(span.start, None, span.attributes.number(TERM), report);
+            let at = if span.name == "raft.job" { span.end } else { span.start };
+            return emit(at, None, span.attributes.number(TERM), report);
         }
         let sequence = span.attributes.number(SEQUENCE);
         if let Some(start_fact) = FactReader::of(&span, &span.attributes, names).start_fact() {

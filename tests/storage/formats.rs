@@ -13,8 +13,13 @@ use serde_json::Value;
 
 use crate::support::bench::node;
 
-const JOURNALS: [(&str, u64); 4] =
-    [("journal-v1", 1), ("journal-v2", 2), ("journal-v2-reports", 2), ("journal-v2-work", 2)];
+const JOURNALS: [(&str, u64); 5] = [
+    ("journal-v1", 1),
+    ("journal-v2", 2),
+    ("journal-v2-reports", 2),
+    ("journal-v2-work", 2),
+    ("journal-v2-jobs", 2),
+];
 
 #[test]
 fn a_state_file_of_version_1_opens() {
@@ -105,6 +110,18 @@ fn the_cli_reads_the_reports_about_work() {
     for code in ["work_failed", "work_stalled", "work_finished", "drain_limit"] {
         assert!(report.contains(&format!("\"{code}\"")), "{code}: {report}");
     }
+}
+
+#[cfg(feature = "cli")]
+#[test]
+fn the_cli_reads_the_attempts_of_jobs() {
+    let mut cli = std::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
+    let output = cli.args(["why", "--json"]).args(journals("journal-v2-jobs")).output();
+    let report: Value = serde_json::from_slice(&output.expect("it starts").stdout).expect("JSON");
+
+    let failure = &report["state"]["jobs"]["failures"][0];
+    assert_eq!(failure["outcome"], "unknown", "{report}");
+    assert!(failure["gave_up"] == true && failure["cleared"].is_string(), "{report}");
 }
 
 #[cfg(feature = "agent")]

@@ -8,11 +8,13 @@ use serde::Serialize;
 
 use super::JOURNAL_VERSION;
 use super::reader::Run;
+use super::summary::Summary;
 use crate::clock::Anchor;
 use crate::event::Role;
+use crate::message::Identity;
 use crate::observer::report::{ALIVE_INTERVAL, causes_text, conditions_text, peers_text};
 use crate::observer::{MemberReport, PeerCause, ReportKind, SignOfLife};
-use crate::types::{NodeId, Term};
+use crate::types::{NodeId, Term, Time};
 
 #[derive(Serialize)]
 pub(super) struct ReportLine<'a> {
@@ -28,6 +30,14 @@ pub(super) struct ReportLine<'a> {
     /// Omitted if it equals the leader, or if there is neither a vote nor a leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     vote: Option<&'a Option<NodeId>>,
+}
+
+#[derive(Serialize)]
+pub(super) struct SummaryLine<'a> {
+    v: u64,
+    run: RunWithStartId,
+    #[serde(flatten)]
+    summary: &'a Summary,
 }
 
 /// The term's field name. Newer kinds of report use `in_term`, because the reader in the released
@@ -124,12 +134,27 @@ enum Body<'a> {
     },
 }
 
+impl RunWithStartId {
+    fn new(who: &Identity, at: Time, anchor: Anchor) -> RunWithStartId {
+        let run = Run::new(who, Anchor { wall: anchor.wall(at), at });
+        RunWithStartId { run, start: format!("{:016x}", who.start_id.0) }
+    }
+}
+
+impl SummaryLine<'_> {
+    pub(super) fn of(summary: &Summary, anchor: Anchor) -> SummaryLine<'_> {
+        let run = RunWithStartId::new(&summary.who, summary.at, anchor);
+        SummaryLine { v: JOURNAL_VERSION, run, summary }
+    }
+}
+
 impl ReportLine<'_> {
-    pub(super) fn of(report: &MemberReport, anchor: Anchor) -> ReportLine<'_> {
+    /// Returns `None` for an attempt of a job, which goes into a [`SummaryLine`].
+    pub(super) fn of(report: &MemberReport, anchor: Anchor) -> Option<ReportLine<'_>> {
         let MemberReport { at, who, term, leader, voted_for, .. } = report;
-        let run = Run::new(who, Anchor { wall: anchor.wall(*at), at: *at });
         let role = report.role.code();
         let body = match &report.kind {
+            ReportKind::JobAttempt(_) => return None,
             ReportKind::Alive(sign) => alive_body(report, sign),
             ReportKind::PeerLost { peer, cause, silent_for } => {
                 let silent_ms = silent_for.map(millis);
@@ -179,14 +204,14 @@ impl ReportLine<'_> {
             | ReportKind::HandoverReceived { .. } => TermField::InTerm(*term),
             _ => TermField::Term(*term),
         };
-        ReportLine {
+        Some(ReportLine {
             v: JOURNAL_VERSION,
-            run: RunWithStartId { run, start: format!("{:016x}", who.start_id.0) },
+            run: RunWithStartId::new(who, *at, anchor),
             body,
             term,
             leader: leader.as_ref().filter(|_| report.role != Role::Leader),
             vote: (voted_for != leader).then_some(voted_for),
-        }
+        })
     }
 }
 
@@ -215,7 +240,7 @@ fn alive_body<'a>(report: &MemberReport, sign: &SignOfLife) -> Body<'a> {
     }
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -10,15 +10,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde::Serialize;
 
 use super::reader::Run;
-use super::report::ReportLine;
+use super::report::{ReportLine, SummaryLine};
 use super::sink::Sink;
+use super::summary::{AttemptFields, Summary};
 use super::{Entry, JOURNAL_VERSION, Shared};
 use crate::clock::Anchor;
-use crate::event::Event;
+use crate::event::{Event, EventKind, Role};
+use crate::job_table::Outcome;
 use crate::message::Identity;
-use crate::observer::MemberReport;
 use crate::observer::repeats::{Output, RepeatFilter, Repeated};
-use crate::types::{Time, nanos};
+use crate::observer::{JobAttempt, MemberReport, ReportKind};
+use crate::types::{Term, Time, nanos};
 
 #[derive(Serialize)]
 struct JournalLine<'a> {
@@ -140,6 +142,8 @@ struct Writer<S> {
     last: Option<Arc<Identity>>,
     buffer: Vec<u8>,
     repeats: RepeatFilter<()>,
+    /// The summaries that are not written yet: at most one for each start of a node in a group.
+    summaries: Vec<Summary>,
     /// The number of entries that `buffer` covers, including counted repeats.
     buffered: u64,
     /// The result of preparing the sink for this batch; `None` until the batch has a line.
@@ -158,6 +162,7 @@ impl<S: Sink> Writer<S> {
             last: None,
             buffer: Vec::new(),
             repeats: RepeatFilter::default(),
+            summaries: Vec::new(),
             buffered: 0,
             opened: None,
         }
@@ -172,13 +177,18 @@ impl<S: Sink> Writer<S> {
         let mut repeats = std::mem::take(&mut self.repeats);
         for entry in batch.drain(..) {
             match entry {
-                Entry::Event(event) => repeats.observe(&event, (), &mut |item| self.emit(&item)),
+                Entry::Event(event) => {
+                    self.push_summary_if(&event.who, |_| true);
+                    repeats.observe(&event, (), &mut |item| self.emit(&item));
+                }
+                Entry::Routine(event) => self.summarize(&event),
                 // Reports bypass the repeat filter, so that they do not end a count.
                 Entry::Report(report) => self.push_report(&report),
             }
         }
         if flush || dropped > 0 {
             repeats.flush(&mut |item| self.emit(&item));
+            std::mem::take(&mut self.summaries).iter().for_each(|it| self.push_summary(it));
         }
         self.repeats = repeats;
         self.push_dropped(dropped);
@@ -236,9 +246,55 @@ impl<S: Sink> Writer<S> {
     }
 
     fn push_report(&mut self, report: &MemberReport) {
+        self.push_summary_if(&report.who, |summary| summary.attempt.is_some());
+        if let ReportKind::JobAttempt(attempt) = &report.kind {
+            return self.push_attempt(report, attempt);
+        }
+
         self.buffered += 1;
         self.prepare_sink();
         let line = ReportLine::of(report, self.anchor());
+        self.push_line(&line);
+    }
+
+    fn push_attempt(&mut self, report: &MemberReport, attempt: &JobAttempt) {
+        let summary = self.summary(&report.who, report.at, report.term);
+        summary.at = report.at;
+        summary.attempt = Some(AttemptFields::of(attempt));
+
+        // A success waits for the member's next line, which is usually that of its commit.
+        self.push_summary_if(&report.who, |_| attempt.outcome != Outcome::Succeeded.code());
+    }
+
+    fn summarize(&mut self, event: &Event) {
+        self.push_summary_if(&event.who, |summary| !summary.continues_with(event));
+        self.summary(&event.who, event.at, event.term).add(event);
+
+        // `check` needs every commit, even if all members are killed next. One witness is enough.
+        if event.role == Role::Leader && matches!(event.kind, EventKind::Committed { .. }) {
+            self.push_summary_if(&event.who, |_| true);
+        }
+    }
+
+    fn summary(&mut self, who: &Arc<Identity>, at: Time, term: Term) -> &mut Summary {
+        let index = self.summaries.iter().position(|it| it.is_of(who)).unwrap_or_else(|| {
+            self.summaries.push(Summary::new(who, at, term));
+            self.summaries.len() - 1
+        });
+        &mut self.summaries[index]
+    }
+
+    fn push_summary_if(&mut self, who: &Identity, is_due: impl Fn(&Summary) -> bool) {
+        if let Some(index) = self.summaries.iter().position(|it| it.is_of(who) && is_due(it)) {
+            let summary = self.summaries.swap_remove(index);
+            self.push_summary(&summary);
+        }
+    }
+
+    fn push_summary(&mut self, summary: &Summary) {
+        self.buffered += 1;
+        self.prepare_sink();
+        let line = SummaryLine::of(summary, self.anchor());
         self.push_line(&line);
     }
 

@@ -3,6 +3,7 @@
 //! past instants; to *sweep* is to end stale spans and forget them.
 
 mod dormant;
+mod routine;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +46,7 @@ pub(super) struct Group {
     calls: Calls,
     writes: Writes,
     command: Command,
+    omitted: routine::Omitted,
     /// The span in which the leader was lost, until this node campaigns.
     lost_in: TraceContext,
     /// Whether the election in progress began while the group was [dormant].
@@ -73,6 +75,7 @@ impl Group {
             calls: Calls::default(),
             writes: Writes::default(),
             command: Command::default(),
+            omitted: routine::Omitted::default(),
             lost_in: TraceContext::NONE,
             skips_election: false,
             swept: Time::ZERO,
@@ -102,7 +105,7 @@ impl Group {
 
     /// Records the event, and returns the context of the span that its log line belongs to.
     // tidy: a table: one arm for each kind of event that is more than a note
-    pub(super) fn observe(&mut self, event: &Event) -> TraceContext {
+    fn observe(&mut self, event: &Event) -> TraceContext {
         use EventKind as E;
         self.settle(event);
         if self.skips(event) {

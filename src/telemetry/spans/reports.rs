@@ -5,11 +5,20 @@ use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;
 
 use super::trace::Trace;
+use crate::job_table::WallTime;
 use crate::observer::report::{causes_text, conditions_text, peers_text};
-use crate::observer::{MemberReport, ReportKind, SignOfLife};
+use crate::observer::{JobAttempt, MemberReport, ReportKind, SignOfLife};
 use crate::telemetry::keys::{self, span};
 
 pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
+    // Each attempt has the span `raft.job`. But that may be unsampled, or lost with its process.
+    if let ReportKind::JobAttempt(attempt) = &report.kind
+        && matches!(attempt.outcome, "succeeded" | "stopped")
+        && !attempt.gave_up
+    {
+        return;
+    }
+
     let (name, attributes) = describe(&report.kind);
     let mut plan = trace.plan_at(&report.who, report.at, name, SpanKind::Internal);
     plan.attributes.extend(keys::in_term(&report.who, report.term));
@@ -32,6 +41,7 @@ pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
 fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
     match kind {
         ReportKind::Alive(sign) => (span::ALIVE, alive_attributes(sign)),
+        ReportKind::JobAttempt(attempt) => ("raft.job.failed", attempt_attributes(attempt)),
         ReportKind::PeerLost { peer, cause, silent_for } => {
             let silence = silent_for.map(|silence| keys::seconds("raft.peer.silence", silence));
             let lost =
@@ -90,6 +100,19 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
             (span::HANDOVER_RECEIVED, sent.into_iter().chain(stall).collect())
         }
     }
+}
+
+fn attempt_attributes(attempt: &JobAttempt) -> Vec<KeyValue> {
+    let due = attempt.due.map(|due| WallTime::from(due).to_string());
+    let mut attributes = vec![
+        KeyValue::new("raft.job.name", attempt.job.clone()),
+        keys::count("raft.job.attempt", attempt.attempt.into()),
+        keys::code("raft.job.outcome", attempt.outcome),
+        keys::flag("raft.job.gave_up", attempt.gave_up),
+    ];
+    attributes.extend(due.map(|due| KeyValue::new("raft.job.due", due)));
+    attributes.extend(attempt.error.clone().map(|error| KeyValue::new("raft.work.error", error)));
+    attributes
 }
 
 fn alive_attributes(sign: &SignOfLife) -> Vec<KeyValue> {

@@ -188,7 +188,7 @@ impl Trace {
         keys.into_iter().flatten().find(|key| self.tree.is_open(*key))
     }
 
-    fn transition(&mut self, event: &Event) -> Key {
+    pub(super) fn transition(&mut self, event: &Event) -> Key {
         if let Some((_, key)) = self.transition.filter(|(at, _)| *at == event.at) {
             return key;
         }

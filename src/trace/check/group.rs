@@ -160,7 +160,9 @@ impl Group {
             Fact::Appended { entry, .. }
             | Fact::Accepted { entry, .. }
             | Fact::Adopted { entry, .. } => self.add_entry(record, *entry),
-            Fact::Committed { entry } => self.add_commit(record, *entry),
+            Fact::Committed { entry } | Fact::RoutineCommits { committed: Some(entry), .. } => {
+                self.add_commit(record, *entry)
+            }
             Fact::Alarm { alarm, about } if self.alarms.len() < ALARMS_MAX => {
                 let (by, source) = (Arc::clone(&record.who), record.source.clone());
                 self.alarms.push(Alarm { by, alarm: alarm.clone(), about: about.clone(), source });

@@ -117,11 +117,19 @@ impl Process {
     }
 
     pub(super) fn add(&mut self, record: &Record, findings: &mut Findings) {
+        // A summary stands for a range of events, none of which concerns a vote.
+        let first = match record.fact {
+            Fact::RoutineCommits { first, .. } => Some(first),
+            _ => None,
+        };
         if let Some(sequence) = record.sequence.filter(|_| self.is_journal) {
-            self.seen.add((sequence, record.local.unwrap_or_default()));
+            let at = record.local.unwrap_or_default();
+            self.seen.add((first.unwrap_or(sequence), at), (sequence, at));
         }
         if let (Some(term), Some(sequence)) = (record.term, record.sequence) {
-            self.note_term(record, term, sequence, findings);
+            for sequence in first.into_iter().chain([sequence]) {
+                self.note_term(record, term, sequence, findings);
+            }
         }
         match &record.fact {
             Fact::Started { .. } => self.starts += 1,

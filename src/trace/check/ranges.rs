@@ -10,15 +10,15 @@ type Event = (u64, u64);
 pub(super) struct Ranges(Vec<(Event, Event)>);
 
 impl Ranges {
-    pub(super) fn add(&mut self, event: Event) {
+    pub(super) fn add(&mut self, first: Event, last: Event) {
         // Merge before growing, so that memory is proportional to the gaps.
         if self.0.len() == self.0.capacity() {
             self.join();
             self.0.reserve_exact(self.0.len() + 2);
         }
         match self.0.last_mut() {
-            Some((_, last)) if last.0.checked_add(1) == Some(event.0) => *last = event,
-            _ => self.0.push((event, event)),
+            Some((_, end)) if end.0.checked_add(1) == Some(first.0) => *end = last,
+            _ => self.0.push((first, last)),
         }
     }
 

@@ -11,6 +11,7 @@ use super::cause::list;
 use super::eras::Era;
 use super::history::History;
 use super::intervals::IntervalKind;
+use super::jobs::{JobProblems, is_job_condition};
 use super::members::SILENCE_MAX;
 use super::moment::{Moment, iso, spoken};
 use super::work::WorkStatus;
@@ -49,6 +50,7 @@ pub struct Health {
     pub silent_for: Option<Duration>,
     pub(super) interval: Option<Duration>,
     pub(super) work: WorkStatus,
+    pub(super) jobs: JobProblems,
     drained: Vec<Name>,
 }
 
@@ -58,7 +60,8 @@ pub struct Health {
 pub enum Status {
     /// There is a leader, and every voter is in contact.
     Healthy,
-    /// There is a leader, but a voter is missing or faulty, or the work fails or does not run.
+    /// There is a leader, but a voter is missing or faulty, or the work or a job fails or does not
+    /// run.
     Degraded,
     /// There is no leader.
     Leaderless,
@@ -106,12 +109,14 @@ impl History {
         let gone = self.members.nodes().filter(has_left).chain(missing.iter().copied()).collect();
         let (conditions, in_contact) = reported(recent, era, &gone);
         let work = WorkStatus::of(self);
+        let jobs = JobProblems::of(self);
         let status = match era {
             _ if self.is_stopped() && self.silent().is_empty() => Status::Stopped,
             Some(_)
                 if !missing.is_empty()
                     || work.state == "failing"
                     || work.advice().is_some()
+                    || jobs.need_action()
                     || FAULTS.iter().any(|code| conditions.contains_key(*code)) =>
             {
                 Status::Degraded
@@ -133,6 +138,7 @@ impl History {
             silent_for: None,
             interval,
             work,
+            jobs,
             drained,
         }
     }
@@ -207,8 +213,11 @@ impl Health {
         if self.status == Status::Stopped {
             return Some("start the members when the service is needed again.".to_owned());
         }
-        let conditions: Vec<&Name> =
-            self.conditions.keys().filter(|code| !OF_WORK.contains(&&***code)).collect();
+        let conditions: Vec<&Name> = self
+            .conditions
+            .keys()
+            .filter(|code| !OF_WORK.contains(&&***code) && !is_job_condition(code))
+            .collect();
         let mut new_disks = self.conditions.get("disk_not_admitted").into_iter().flatten();
         let awaits_admission = new_disks.any(|node| !self.missing.contains(node));
         Some(match (self.silent_for, self.status) {
@@ -238,6 +247,7 @@ impl Health {
             "missing": names(&self.missing),
             "drained": names(&self.drained),
             "work": self.work.to_json(),
+            "jobs": self.jobs.to_json(),
             "conditions": conditions.collect::<Value>(),
             "silent_for_s": self.silent_for.map(|silent| silent.as_secs_f64()),
         })
@@ -276,10 +286,15 @@ impl fmt::Display for Health {
         if !self.drained.is_empty() {
             write!(f, "; drained: {}", list(&self.drained))?;
         }
-        let is_covered = |code: &Name| **code == *"no_leader" || OF_WORK.contains(&&**code);
+        let is_covered = |code: &Name| {
+            **code == *"no_leader" || OF_WORK.contains(&&**code) || is_job_condition(code)
+        };
         for (code, nodes) in self.conditions.iter().filter(|(code, _)| !is_covered(code)) {
             let or_worse = if *code == EXPIRING { " or expired" } else { "" };
             write!(f, "; {}{or_worse} on {}", plain(code), list(nodes))?;
+        }
+        if self.jobs.need_action() {
+            f.write_str("; a job needs attention")?;
         }
 
         f.write_str(".")

@@ -140,13 +140,18 @@ impl Histories {
 }
 
 impl GroupRecords {
-    /// Thins out old signs of life under a leader, and drops the older half if still too many.
+    /// Thins out old signs of life under a leader and old successes of jobs, and drops the older
+    /// half if still too many.
     fn make_room(&mut self) {
         const THINNED_TO: u64 = 600_000_000_000;
         self.events.sort_unstable_by_key(|event| std::cmp::Reverse(event.at));
         let recent = self.events[RECORDS_MAX / 10].at;
         let mut kept = HashSet::new();
+        let mut kept_jobs = HashSet::new();
         self.events.retain(|Event { at, record }| match &record.fact {
+            Fact::JobAttempt(attempt) if *at < recent && attempt.outcome == "succeeded" => {
+                kept_jobs.insert((attempt.job.clone(), at.0 / THINNED_TO))
+            }
             Fact::Alive(sign) if *at < recent && sign.leader.is_some() => {
                 kept.insert((record.who.clone(), record.term, at.0 / THINNED_TO))
             }
@@ -161,8 +166,15 @@ impl GroupRecords {
 
 /// Log replication matters here only for estimating clock offsets.
 fn is_replication(fact: &Fact) -> bool {
-    use Fact::{Accepted, Adopted, Appended, Committed};
-    matches!(fact, Accepted { .. } | Appended { .. } | Committed { .. } | Adopted { .. })
+    use Fact::{Accepted, Adopted, Appended, Committed, RoutineCommits};
+    matches!(
+        fact,
+        Accepted { .. }
+            | Appended { .. }
+            | Committed { .. }
+            | Adopted { .. }
+            | RoutineCommits { .. }
+    )
 }
 
 impl History {

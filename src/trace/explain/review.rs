@@ -354,6 +354,7 @@ impl Review {
         actions.extend(self.pause.map(|pause| pauses::advice(pause) + "."));
         let is_vague = self.state.status == Status::Unknown && self.state.silent_for.is_none();
         actions.extend(self.state.advice().filter(|_| actions.is_empty() || !is_vague));
+        actions.extend(self.state.jobs.advice().map(str::to_owned));
         actions.dedup();
 
         // A measured pause has already given the advice for a lost lease, with a value.
@@ -397,8 +398,10 @@ impl Review {
 
     fn text(&self, in_full: bool) -> String {
         let Review { cluster, group, state, .. } = self;
-        let head =
-            format!("{cluster}/{group} at the end of the evidence, {} UTC\n{state}\n", state.at);
+        let head = format!(
+            "{cluster}/{group} at the end of the evidence, {} UTC\n{state}{}\n",
+            state.at, state.jobs
+        );
         let Some(explanation) = &self.explanation else {
             let advice = self.advice();
             return format!(
@@ -408,6 +411,10 @@ impl Review {
         let is_routine = self.causes.iter().chain(&self.also).all(Finding::is_routine)
             && self.dropped.is_empty();
         let title = match explanation.cause.cause {
+            Cause::ColdStart if is_routine && state.jobs.need_action() => {
+                "No member fault since the start"
+            }
+            _ if is_routine && state.jobs.need_action() => "Planned change",
             Cause::ColdStart if is_routine => "No incident since the start",
             _ if is_routine => "No incident. Planned change",
             _ => "Incident",

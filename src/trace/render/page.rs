@@ -209,6 +209,9 @@ fn without_folder(files: &[String]) -> Vec<String> {
 
 /// Whether a fact is listed even outside elections in a long trace.
 fn is_rare(fact: &Fact) -> bool {
+    if let Fact::JobAttempt(attempt) = fact {
+        return attempt.gave_up;
+    }
     matches!(
         fact,
         Fact::Started { .. }

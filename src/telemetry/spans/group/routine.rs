@@ -1,0 +1,57 @@
+//! Reduces a routine commit of the job table to one span on the leader, and none on a follower.
+
+use super::Group;
+use crate::event::{Event, EventKind, Role};
+use crate::observer::RoutineEvents;
+use crate::types::TraceContext;
+
+/// The omitted events that matter if anything else happens next.
+#[derive(Debug, Default)]
+pub(super) struct Omitted {
+    announced: Option<RoutineEvents>,
+    /// A follower's newest commit: a leader that is killed does not export its last spans.
+    commit: Option<Box<Event>>,
+    /// The start of the write in progress, which may turn out slow, or fail.
+    write: Option<Box<Event>>,
+}
+
+impl Group {
+    pub(in crate::telemetry::spans) fn announce_routine(&mut self, events: &RoutineEvents) {
+        self.omitted.announced = Some(events.clone());
+    }
+
+    /// Like [`Group::observe`], but omits routine events.
+    pub(in crate::telemetry::spans) fn record_event(&mut self, event: &Event) -> TraceContext {
+        if !self.omitted.announced.as_ref().is_some_and(|routine| routine.contains(event)) {
+            self.record_omitted();
+            return self.observe(event);
+        }
+
+        match event.kind {
+            EventKind::Committed { .. } if event.role == Role::Leader => {
+                return self.observe(event);
+            }
+            EventKind::Committed { .. } => self.omitted.commit = Some(Box::new(event.clone())),
+            EventKind::PersistStarted { .. } => self.omitted.write = Some(Box::new(event.clone())),
+            EventKind::PersistEnded { .. } => {
+                self.omitted.write = None;
+                // The write has a span if another event came while it was in progress.
+                return self.observe(event);
+            }
+            _ => {}
+        }
+        TraceContext::NONE
+    }
+
+    fn record_omitted(&mut self) {
+        if let Some(commit) = self.omitted.commit.take() {
+            self.observe(&commit);
+        }
+        if let Some(write) = self.omitted.write.take() {
+            // A write's span needs a parent.
+            self.settle(&write);
+            self.trace.transition(&write);
+            self.observe(&write);
+        }
+    }
+}
