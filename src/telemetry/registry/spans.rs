@@ -473,6 +473,7 @@ pub const SPANS: &[Span] = {
         reports::WORK_DROPPED,
         reports::WORK_FINISHED,
         reports::WORK_FAILED,
+        reports::JOB_FAILED,
         reports::WORK_STALLED,
         reports::WORK_RESUMED,
         reports::HANDOVER,

@@ -120,6 +120,26 @@ pub(super) const WORK_FAILED: Span = span(
 const PROGRESS: &[&str] =
     &["raft.election.id", "raft.role", "raft.leader.id", "raft.term.work", "raft.work.silence"];
 
+pub(super) const JOB_FAILED: Span = span(
+    "raft.job.failed",
+    Internal,
+    "",
+    "an attempt of a job failed, timed out or was interrupted, or a new leader found it without an \
+     outcome",
+    &[
+        "raft.election.id",
+        "raft.role",
+        "raft.leader.id",
+        "raft.job.name",
+        "raft.job.due",
+        "raft.job.attempt",
+        "raft.job.outcome",
+        "raft.job.gave_up",
+        "raft.work.error",
+    ],
+    &[],
+);
+
 pub(super) const WORK_STALLED: Span = span(
     "raft.work.stalled",
     Internal,
