@@ -12,6 +12,10 @@ use serde::{Deserialize, Serialize};
 const PREFIX: &[u8] = br#"{"hustings_jobs":"#;
 pub(crate) const VERSION: u64 = 1;
 
+/// The bounds of the wait before a retry, which doubles. Readers need them to tell what is overdue.
+pub(crate) const FIRST_BACKOFF_MAX: Duration = Duration::from_secs(10);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(300);
+
 /// Fields that a later release added, which are written back unchanged.
 type UnknownFields = serde_json::Map<String, serde_json::Value>;
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::event::Event;
-use crate::message::RequestId;
+use crate::message::{Identity, RequestId};
 use crate::types::{GroupId, TraceContext};
 
 mod collective;
@@ -39,7 +39,7 @@ pub(crate) use jobs::{JobProblem, JobSummary, StoredTable};
 pub(crate) use lifecycle::HandoverNote;
 pub use lifecycle::{HandoverReason, WorkFailure, WorkState};
 pub use peers::{PeerGauges, Peers};
-pub use report::{MemberReport, PeerContact, ReportKind, SignOfLife};
+pub use report::{JobAttempt, MemberReport, PeerContact, ReportKind, SignOfLife};
 pub use reservation::Reservation;
 pub use sample::{ClockOffset, HeartbeatSample, SampleKind};
 pub use work::RunningWork;
@@ -69,7 +69,7 @@ pub trait Observer: Send + 'static {
             Notice::Heartbeat(sample) => self.beat(sample),
             Notice::Command(command) => self.order(command),
             Notice::Collective(state) => self.collective(state),
-            Notice::Condition(_) | Notice::Report(_) => {}
+            Notice::Condition(_) | Notice::Report(_) | Notice::Routine(_) => {}
         }
     }
 
@@ -110,6 +110,24 @@ pub enum Notice {
     /// A liveness report, a peer that was lost or regained, or a change of a condition. An observer
     /// that wraps a [`Journal`](journal::Journal) or `Spans` must pass it on.
     Report(Box<MemberReport>),
+    #[doc(hidden)]
+    Routine(RoutineEvents),
+}
+
+/// Announces that a member's next events belong to a routine commit of the job table. Journals and
+/// spans summarize them. Other observers, such as metrics, need every event.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct RoutineEvents {
+    pub(crate) who: Arc<Identity>,
+    /// The sequence number of the last of them.
+    pub(crate) last: u64,
+}
+
+impl RoutineEvents {
+    pub(crate) fn contains(&self, event: &Event) -> bool {
+        event.sequence <= self.last && event.who == self.who
+    }
 }
 
 impl<F: FnMut(&Event) + Send + 'static> Observer for F {

@@ -11,11 +11,11 @@ use bytes::Bytes;
 use super::due_times::FAR;
 use super::plan::{Plan, Spec};
 use crate::elector::{RETRY_MAX, RETRY_MIN};
-use crate::job_table::{ClockFault, Entry, Outcome, Table, WallTime};
+use crate::job_table::{
+    BACKOFF_MAX, ClockFault, Entry, FIRST_BACKOFF_MAX, Outcome, Table, WallTime,
+};
 use crate::types::{Time, TraceContext};
 
-const FIRST_BACKOFF_MAX: Duration = Duration::from_secs(10);
-const BACKOFF_MAX: Duration = Duration::from_secs(300);
 /// A continuous job has recovered after twice the length of its failed attempt, within these bounds.
 const RECOVERY_MIN: Duration = Duration::from_secs(15);
 const RECOVERY_MAX: Duration = Duration::from_secs(600);

@@ -272,8 +272,8 @@ fn conditions<'a>(
 fn is_fault(status: &Status, condition: &ConditionStatus) -> bool {
     match condition.kind.as_str() {
         "other_timing" | "job_gave_up" | "job_clock" => false,
-        // Failed runs can count as failed work too, and must not block the rollout of their fix.
-        "work_failing" => !jobs::are_all_scheduled(status),
+        // A failed run can count as failed work too, and must not block the rollout of its fix.
+        "work_failing" => !jobs::only_single_runs_failed(status),
         _ => true,
     }
 }

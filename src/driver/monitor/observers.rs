@@ -21,6 +21,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::heartbeats::HeartbeatSampler;
 use super::members::MemberMonitor;
+use super::routine::RoutineSteps;
 use crate::clock::Clock;
 use crate::config::Timing;
 use crate::driver::lease::lease_cell::LeaseCell;
@@ -136,6 +137,8 @@ pub(crate) struct Observers {
     tracing: Vec<(Arc<Published>, Tracing)>,
     /// By group: the sequence number of its latest `ElectionStarted`, and the ids reserved for it.
     elections: Vec<(u64, Option<Reservation>)>,
+    /// By group.
+    routine: Vec<RoutineSteps>,
     /// When the oldest event among the items happened.
     oldest: Option<Time>,
     /// The latest event among the items belongs to an election in progress.
@@ -157,6 +160,7 @@ impl Observers {
         let groups: Vec<_> = groups.map(|group| (group, Arc::new(Published::default()))).collect();
         let tracing = groups.iter().map(|(_, cell)| (cell.clone(), Tracing::default())).collect();
         let (has_propagator, elections) = (propagator.is_some(), vec![(0, None); groups.len()]);
+        let routine = vec![RoutineSteps::default(); groups.len()];
         let thread =
             ObserverThread { observers, propagator, groups, driver_gauges: driver_gauges.clone() };
         let body = async move {
@@ -172,6 +176,7 @@ impl Observers {
             has_propagator,
             tracing,
             elections,
+            routine,
             oldest: None,
             is_held: false,
             clock,
@@ -184,6 +189,13 @@ impl Observers {
     }
 
     pub(crate) fn push_output(&mut self, now: Time, group: &mut Observed<'_>, out: &Output) {
+        if !out.events.is_empty()
+            && let Some(steps) = self.routine.get_mut(group.index)
+            && let Some(routine) = steps.classify(group.node, &out.events)
+        {
+            self.push(|| Item::Notice(Notice::Routine(routine)));
+        }
+
         out.events.iter().for_each(|event| group.members.record_event(event));
         for event in &out.events {
             self.push(|| Item::Event(event.clone()));

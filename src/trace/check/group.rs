@@ -161,7 +161,7 @@ impl Group {
             | Fact::Accepted { entry, .. }
             | Fact::Adopted { entry, .. } => self.add_entry(record, *entry),
             Fact::Committed { entry } | Fact::RoutineCommits { committed: Some(entry), .. } => {
-                self.add_commit(record, *entry)
+                self.add_commit(record, *entry);
             }
             Fact::Alarm { alarm, about } if self.alarms.len() < ALARMS_MAX => {
                 let (by, source) = (Arc::clone(&record.who), record.source.clone());

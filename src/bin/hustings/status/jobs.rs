@@ -27,10 +27,11 @@ pub(super) fn headline(leader: &Status) -> String {
     words
 }
 
-/// Whether the group's work consists of scheduled jobs only.
-pub(super) fn are_all_scheduled(status: &Status) -> bool {
+/// Whether the group's work consists of scheduled jobs, none of which failed in two runs in a row.
+pub(super) fn only_single_runs_failed(status: &Status) -> bool {
     let mut declared = status.jobs.iter().filter(|job| job.declared).peekable();
-    declared.peek().is_some() && declared.all(|job| job.next_due.is_some())
+    declared.peek().is_some()
+        && declared.all(|job| job.next_due.is_some() && job.failures <= job.attempt)
 }
 
 /// Prints the leader's table, or that of another member if the leader has none.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::conditions::Finding;
 use crate::clock::Clock;
 use crate::event::Role;
-use crate::job_table::{Entry, Outcome, WallTime, is_table};
+use crate::job_table::{BACKOFF_MAX, Entry, FIRST_BACKOFF_MAX, Outcome, WallTime, is_table};
 use crate::node::Node;
 use crate::observer::{ConditionKind, JobProblem, JobSummary, RunningWork, StoredTable};
 use crate::record::RecordId;
@@ -22,9 +22,6 @@ const GRACE_MAX: Duration = Duration::from_secs(60);
 /// The end of the grace is measured on the monotonic clock, so that the scheduler can catch up
 /// after a clock step or an election.
 const CONFIRMATION: Duration = Duration::from_secs(3);
-/// Upper bounds of the scheduler's backoff, which doubles.
-const FIRST_BACKOFF_MAX: Duration = Duration::from_secs(10);
-const BACKOFF_MAX: Duration = Duration::from_secs(300);
 /// These conditions can last for days.
 const REPORT_EVERY: Duration = Duration::from_secs(3600);
 /// Each new detail is logged and journaled, so one about the same jobs is kept for this long.
