@@ -89,3 +89,19 @@ fn other_values_are_told_apart() {
     assert_eq!(Table::decode(br#"{"hustings_jobs":2,"jobs":7}"#), Err(Unreadable::Version(2)));
     assert!(matches!(Table::decode(br#"{"hustings_jobs":1"#), Err(Unreadable::Damaged(_))));
 }
+
+#[test]
+fn version_1_opens_whole_and_its_interrupted_run_is_retried() {
+    let stored = include_bytes!("../../../tests/storage/formats/jobs-v1/table.json");
+    let mut table = Table::decode(stored).unwrap();
+    assert_eq!(table.encode(), stored[..]);
+    assert!(table.jobs.values().all(|entry| entry.unknown.is_empty()));
+
+    let mut leaders = Leaders::new(&Plan::default());
+    leaders.now.wall = table.jobs["done"].at.unwrap();
+    leaders.committed = table.clone();
+    leaders.elect(&plan(&[("done", "1s"), ("slow", "1s")]));
+
+    let starts: Vec<_> = leaders.start().iter().map(|it| (it.job, it.due, it.attempt)).collect();
+    assert_eq!(starts, [(1, table.jobs["slow"].due, 2)]);
+}
