@@ -110,7 +110,7 @@ pub(super) struct Report {
 
 impl Machine {
     /// Takes over the table from the leaders before.
-    pub(super) fn new(plan: &Plan, table: Table, term: u64, now: Now) -> Machine {
+    pub(super) fn new(plan: &Plan, table: &Table, term: u64, now: Now) -> Machine {
         let mut machine = Machine {
             table: table.clone(),
             term,
@@ -126,7 +126,7 @@ impl Machine {
         machine.slots = plan.jobs.iter().map(|spec| machine.declare(spec, now)).collect();
         machine.align(now.wall);
 
-        machine.is_dirty = machine.table != table;
+        machine.is_dirty = machine.table != *table;
         machine
     }
 

@@ -100,7 +100,7 @@ impl<'a> Scheduler<'a> {
 
         let table = store.load();
         log::dropped_jobs(session, &table, plan);
-        let machine = Machine::new(plan, table, session.lease.term.0, read_clocks(lead));
+        let machine = Machine::new(plan, &table, session.lease.term.0, read_clocks(lead));
         if let [first, others @ ..] = machine.excluded().as_slice() {
             let others = others.len();
             let problem = format!("the job table has no room for job {first} and {others} more");

@@ -41,7 +41,7 @@ impl Leaders {
     fn new(plan: &Plan) -> Leaders {
         let now = Now { wall: at("2026-01-01T00:00:00Z"), monotonic: Time::ZERO };
         let committed = Table { version: VERSION, ..Table::default() };
-        let machine = Machine::new(plan, committed.clone(), 1, now);
+        let machine = Machine::new(plan, &committed, 1, now);
 
         let mut leaders = Leaders { machine, committed, term: 1, now };
         leaders.commit();
@@ -50,7 +50,7 @@ impl Leaders {
 
     fn elect(&mut self, plan: &Plan) {
         self.term += 1;
-        self.machine = Machine::new(plan, self.committed.clone(), self.term, self.now);
+        self.machine = Machine::new(plan, &self.committed, self.term, self.now);
         self.commit();
     }
 
