@@ -5,6 +5,7 @@
 mod attempt;
 mod capacity;
 mod due_times;
+mod isolation;
 mod log;
 mod machine;
 mod plan;

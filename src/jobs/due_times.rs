@@ -84,8 +84,11 @@ impl Entry {
             return false;
         }
 
-        // A job that has overrun several due times is behind for reasons of its own.
-        let is_owed = self.is_held(now) || now < schedule.after(next);
+        // A second due time may pass during a slow commit. One that passed long ago, or during the
+        // job's last run, shows downtime or an overrun instead.
+        let second = schedule.after(next);
+        let was_on_time = self.at < Some(second) && now.since(second) <= HANDOVER_MAX;
+        let is_owed = self.is_held(now) || was_on_time;
         if is_owed {
             self.held = Some(now);
         }

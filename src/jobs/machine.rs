@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::due_times::FAR;
+use super::isolation::Risk;
 use super::plan::{Plan, Spec};
 use crate::elector::{RETRY_MAX, RETRY_MIN};
 use crate::job_table::{
@@ -238,15 +239,17 @@ impl Machine {
                     continue;
                 }
             }
-            ready.push((entry.unfinished().is_none(), slot.period, job));
+            ready.push((entry.next.is_none(), entry.unfinished().is_none(), slot.period, job));
         }
 
-        // Of the suspects, retries go first, and then frequent jobs, which tend to be short.
+        // Where jobs take turns, continuous ones go last and retries first. Otherwise frequent jobs,
+        // which tend to be short, go before rare ones.
         ready.sort_unstable();
         let mut starts = Vec::new();
-        for (_, _, job) in ready {
-            let is_suspect = is_suspect(entry_of(&mut self.table, &self.slots[job]));
-            if !is_suspect || !self.slots.iter().any(Slot::runs_suspect) {
+        for (.., job) in ready {
+            let slot = &self.slots[job];
+            let risk = Risk::of(&slot.spec, entry_of(&mut self.table, slot));
+            if !self.slots.iter().any(|other| other.holds_up(risk, now)) {
                 starts.push(self.start(job, now));
             }
         }
@@ -328,7 +331,6 @@ impl Machine {
                 entry.span = None;
             }
             Outcome::Stopped => {}
-            Outcome::Interrupted if entry.due.is_none() => {}
             _ => {
                 entry.failures = entry.failures.saturating_add(1);
                 entry.error = end.error;
@@ -418,8 +420,10 @@ impl Slot {
         first.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(max)
     }
 
-    fn runs_suspect(&self) -> bool {
-        matches!(&self.phase, Phase::Started(started) if is_suspect(&started.before))
+    /// Whether this job's running attempt keeps one with that risk from starting.
+    fn holds_up(&self, risk: Risk, now: Now) -> bool {
+        let Phase::Started(started) = &self.phase else { return false };
+        risk.waits_for(Risk::of(&self.spec, &started.before), now.monotonic.since(started.at))
     }
 }
 
@@ -438,13 +442,6 @@ impl Report {
             duration: None,
         }
     }
-}
-
-/// Whether a scheduled job may have killed its process. Only one suspect runs at a time. A job that
-/// gave up that way stays one, or its next run would interrupt the others' retries again.
-fn is_suspect(entry: &Entry) -> bool {
-    let was_interrupted = matches!(entry.outcome, Some(Outcome::Unknown | Outcome::Interrupted));
-    was_interrupted && entry.due.is_some() && (entry.unfinished().is_some() || entry.failures > 1)
 }
 
 fn entry_of<'a>(table: &'a mut Table, slot: &Slot) -> &'a mut Entry {

@@ -140,6 +140,8 @@ pub struct JobAttempt {
     pub error: Option<Box<str>>,
     /// Whether the run has used up its attempts.
     pub gave_up: bool,
+    /// The due times that were missed just before this one. Only journals have them.
+    pub(super) missed: u64,
 }
 
 /// An event on a node. Reasons, causes and outcomes are telemetry codes, such as `already_voted`.

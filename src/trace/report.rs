@@ -75,6 +75,7 @@ pub(super) fn attempt_of_line(line: &Fields<'_>, names: &mut Names) -> Option<Fa
         outcome: names.get(line.text("outcome")?),
         error: line.text("error").map(Into::into),
         gave_up: line.flag("gave_up").unwrap_or(false),
+        missed: line.number("missed").unwrap_or(0),
     })))
 }
 
@@ -127,6 +128,7 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
             outcome: name("raft.job.outcome")?,
             error: attributes.text("raft.work.error").map(Into::into),
             gave_up: attributes.flag("raft.job.gave_up").unwrap_or(false),
+            missed: 0,
         })),
         "raft.handover" => Fact::Handover { reason: name("raft.handover.reason")? },
         "raft.handover.received" => Fact::HandoverReceived {

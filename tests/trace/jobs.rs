@@ -200,6 +200,17 @@ async fn why_names_an_overdue_run_and_a_continuous_job_that_keeps_failing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn why_counts_missed_due_times() {
+    let group = Recorded::start(3, [Job::scheduled("report", "1h", succeed)]).await;
+
+    group.cluster.set_date(SystemTime::UNIX_EPOCH + MIDNIGHT + 4 * 3600 * SECOND);
+    sleep(2 * SECOND).await;
+
+    let brief = why(&group.journal()).brief();
+    assert!(brief.contains("job report had missed 3 of its due times"), "{brief}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn why_names_a_clock_fault() {
     let group = Recorded::start(3, [Job::scheduled("report", "1s", succeed)]).await;
 

@@ -65,6 +65,7 @@ test("bad jobs are refused at start, with the cause", async (t) => {
     [[job({ schedule: "500ms" })], /shortest period/],
     [[job({ schedule: "0 0 30 2 *" })], /no such date/],
     [[job({ schedule: "@daily Europe/Atlantis" })], /time zone/],
+    [[job({ schedule: "*/90 * * * *" })], /use 0 to 59/],
     [[job({ schedule: "0 0 L * *" })], /FakeMember cannot read "l"/],
   ]) {
     await assert.rejects(whileLeader(jobs, { socket: member.socket }), { message });

@@ -74,6 +74,7 @@ def test_due_times_are_those_of_the_member(case):
         ({"schedule": "500ms"}, "shortest period"),
         ({"schedule": "0 0 30 2 *"}, "no such date"),
         ({"schedule": "@daily Europe/Atlantis"}, "is unknown"),
+        ({"schedule": "*/90 * * * *"}, "use 0 to 59"),
         ({"schedule": "0 0 L * *"}, "FakeMember cannot read 'l'"),
         *(({"timeout": it}, "seconds above 0") for it in (0, math.nan, math.inf, True, "soon")),
         *(({"attempts": it}, "an int from 1") for it in (0, 1.5, 2**32)),

@@ -239,10 +239,8 @@ fn the_due_times_that_a_handover_held_back_all_run_even_if_that_is_slow() {
     let plan = plan(&[("a", "1s")]);
     let mut leaders = Leaders::new(&plan);
     let began = leaders.now.wall;
-    for _ in 0..3 {
-        leaders.advance(SECOND);
-        leaders.machine.hold(leaders.now);
-    }
+    leaders.advance(SECOND * 3);
+    leaders.machine.hold(leaders.now);
     leaders.commit();
     leaders.elect(&plan);
 
@@ -255,4 +253,42 @@ fn the_due_times_that_a_handover_held_back_all_run_even_if_that_is_slow() {
     }
 
     assert_eq!(seconds, [1, 2, 3, 9, 11]);
+}
+
+#[test]
+fn a_hung_retry_holds_up_another_for_half_a_minute_unless_that_is_its_last() {
+    let plan = plan(&[("hung", "1h"), ("other", "2h")]);
+    let mut leaders = Leaders::new(&plan);
+    leaders.advance(HOUR * 2);
+    leaders.start();
+
+    for later_starts in [1, 0] {
+        leaders.elect(&plan);
+        assert_eq!(leaders.start().len(), 1);
+        leaders.advance(SECOND * 29);
+        assert_eq!(leaders.start().len(), 0);
+        leaders.advance(SECOND);
+        assert_eq!(leaders.start().len(), later_starts);
+    }
+}
+
+#[test]
+fn after_two_crashes_a_run_is_kept_apart_from_continuous_jobs_and_last_attempts() {
+    let mut plan = plan(&[("bill", "1h")]);
+    plan.add("relay", None, None, None).unwrap();
+    plan.add("once", Some("61m"), None, Some(1)).unwrap();
+    let mut leaders = Leaders::new(&plan);
+    leaders.advance(HOUR);
+    leaders.start();
+
+    leaders.elect(&plan);
+    assert_eq!(leaders.start().len(), 2, "one crash does not delay the continuous job");
+
+    leaders.advance(HOUR * 2);
+    leaders.elect(&plan);
+    let [alone] = leaders.start()[..] else { panic!("several jobs started") };
+    assert_eq!((alone.job, alone.attempt), (0, 3));
+
+    leaders.end(alone, Outcome::Succeeded);
+    assert_eq!(leaders.start().len(), 3);
 }

@@ -150,7 +150,7 @@ impl GroupRecords {
         let mut kept_jobs = HashSet::new();
         self.events.retain(|Event { at, record }| match &record.fact {
             Fact::JobAttempt(attempt) if *at < recent && attempt.outcome == "succeeded" => {
-                kept_jobs.insert((attempt.job.clone(), at.0 / THINNED_TO))
+                attempt.missed > 0 || kept_jobs.insert((attempt.job.clone(), at.0 / THINNED_TO))
             }
             Fact::Alive(sign) if *at < recent && sign.leader.is_some() => {
                 kept.insert((record.who.clone(), record.term, at.0 / THINNED_TO))

@@ -40,6 +40,8 @@ pub(super) struct JobProblems {
     conditions: BTreeMap<(Name, Name), (Moment, Option<Name>)>,
     /// By job: its last run that gave up, or else its last failed attempt.
     failures: BTreeMap<Name, Failure>,
+    /// By job: the due times that it missed, and when it last reported some.
+    missed: BTreeMap<Name, (u64, Moment)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,6 +79,12 @@ impl JobProblems {
     }
 
     fn add_attempt(&mut self, event: &Event, attempt: &JobAttempt) {
+        if attempt.missed > 0 {
+            let (count, at) = self.missed.entry(attempt.job.clone()).or_default();
+            *count = count.saturating_add(attempt.missed);
+            *at = event.at;
+        }
+
         let known = self.failures.get_mut(&attempt.job);
         let before = known.as_ref().map_or(0, |failure| failure.runs_given_up);
         let has_failed = matches!(&*attempt.outcome, "failed" | "timed_out");
@@ -146,6 +154,7 @@ impl JobProblems {
     pub(super) fn to_json(&self) -> Value {
         json!({
             "conditions": self.texts(),
+            "missed": self.missed.iter().map(|(job, (count, _))| (&**job, *count)).collect::<Value>(),
             "failures": self.failures.values().map(Failure::to_json).collect::<Value>(),
         })
     }
@@ -178,6 +187,17 @@ impl fmt::Display for JobProblems {
         }
         if failures.len() > LINES_MAX {
             write!(f, "\n--json lists all {} jobs that failed.", failures.len())?;
+        }
+
+        for (job, (count, at)) in self.missed.iter().take(LINES_MAX) {
+            write!(
+                f,
+                "\nBy {}, job {job} had missed {count} of its due times, after downtime, long runs or a clock step.",
+                at.clock()
+            )?;
+        }
+        if self.missed.len() > LINES_MAX {
+            write!(f, "\n--json lists all {} jobs that missed due times.", self.missed.len())?;
         }
         Ok(())
     }

@@ -46,6 +46,7 @@ fn a_run_that_is_stopped_at_the_drain_limit_starts_again_whatever_it_does() {
         assert_eq!(cluster.exit_code("a"), Some(0));
         assert!(!exists(cluster.note("stop", 0).pid));
         assert!(cluster.log("a").contains("Set drain_limit above the longest run"));
+        assert!(cluster.read("data/hustings.journal").contains(r#""work_dropped":"drain_limit""#));
 
         cluster.start("a", &flags, &script);
         assert_eq!(run(&cluster, 1), (due, 2));

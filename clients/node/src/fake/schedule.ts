@@ -139,11 +139,12 @@ function valuesOf(field: string, low: number, high: number, names: string[] = []
     const match = /^(\d+)(?:-(\d+)(?:\/([1-9]\d*))?)?$/.exec(range);
     const first = Number(match?.[1]);
     const last = Number(match?.[2] ?? first);
-    if (match === null || first < low || last < first || high < last) {
+    const step = Number(match?.[3] ?? 1);
+    if (match === null || first < low || last < first || high < last || step > high - low + 1) {
       const remedy = `use ${low} to ${high}, \`*\`, lists, ranges and steps`;
       throw new Error(`FakeMember cannot read "${field}": ${remedy}`);
     }
-    for (let value = first; value <= last; value += Number(match[3] ?? 1)) values.push(value);
+    for (let value = first; value <= last; value += step) values.push(value);
   }
   return values;
 }

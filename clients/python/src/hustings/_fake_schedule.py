@@ -127,7 +127,8 @@ def _values(field: str, low: int, high: int, names: str = "") -> set[int]:
 
         first = int(match[1])
         last = int(match[2] or first)
-        if not low <= first <= last <= high:
+        step = int(match[3] or 1)
+        if not low <= first <= last <= high or step > high - low + 1:
             raise ValueError(problem)
-        values.update(range(first, last + 1, int(match[3] or 1)))
+        values.update(range(first, last + 1, step))
     return values

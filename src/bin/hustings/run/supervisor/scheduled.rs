@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::Supervisor;
-use crate::run::attempt::Purpose;
+use crate::run::attempt::{Purpose, RUN_CLEANUP};
 use crate::run::channel::Ending;
 
 /// Several reports fit into the shortest useful `work_timeout`.
@@ -89,6 +89,13 @@ impl Supervisor {
                      hustings process: under systemd, set KillMode=mixed"
                 );
                 return WorkEnd::Stopped;
+            }
+            Ending::Stopped if attempt.lead.is_valid() => {
+                drop(attempt);
+                // If the drain limit stopped the run, the member's own limit is about to pass. Only
+                // then is the work recorded as dropped for that reason.
+                sleep(RUN_CLEANUP).await;
+                return if lead.holds_lease() { WorkEnd::Stopped } else { WorkEnd::Killed };
             }
             Ending::Stopped | Ending::Killed | Ending::Lapsed => {
                 return self.work_end_of(lead, ending).await;
