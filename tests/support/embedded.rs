@@ -1,5 +1,10 @@
 //! A member with embedded work, for the incidents of `tests/chaos/work`. Its settings come from the
 //! environment. The work follows the same files and writes the same log as `worker.py` there.
+//! With the variable `JOBS`, it runs the jobs of `tests/chaos/jobs` instead.
+
+#[cfg(feature = "jobs")]
+#[path = "../chaos/jobs/worker.rs"]
+mod jobs;
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -19,6 +24,16 @@ async fn main() -> Result<(), BoxError> {
     #[cfg(windows)]
     let mut shutdown = signal::windows::ctrl_c()?;
     let elector = Settings::from_env()?.builder()?.start().await?;
+
+    #[cfg(feature = "jobs")]
+    if let Ok(list) = std::env::var("JOBS") {
+        // The benchmark compares idle jobs with plain idle work.
+        if list.is_empty() {
+            return Ok(elector.while_leader_until(shutdown.recv(), jobs::idle).await?);
+        }
+        let jobs = jobs::declare(&list)?;
+        return Ok(elector.while_leader_until(shutdown.recv(), |lead| jobs.run(lead)).await?);
+    }
     Ok(elector.while_leader_until(shutdown.recv(), work).await?)
 }
 

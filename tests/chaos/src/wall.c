@@ -1,5 +1,6 @@
 /* A wall clock that is CHAOS_WALL_AHEAD_S seconds ahead. Compiled as the second part of disk.c. */
 #include <dlfcn.h>
+#include <sys/time.h>
 #include <time.h>
 
 static int (*real_clock_gettime)(clockid_t, struct timespec *);
@@ -14,5 +15,12 @@ __attribute__((constructor)) static void set_wall_clock(void) {
 int clock_gettime(clockid_t clock, struct timespec *now) {
     int failed = real_clock_gettime ? real_clock_gettime(clock, now) : (int)syscall(SYS_clock_gettime, clock, now);
     if (!failed && clock == CLOCK_REALTIME) now->tv_sec += ahead;
+    return failed;
+}
+
+/* Bash and Node read the wall clock this way. */
+int gettimeofday(struct timeval *now, void *zone) {
+    int failed = (int)syscall(SYS_gettimeofday, now, zone);
+    if (!failed) now->tv_sec += ahead;
     return failed;
 }

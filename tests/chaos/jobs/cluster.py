@@ -1,0 +1,164 @@
+"""Three real members that run the same jobs, in one of the ways in."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any, TypeVar
+
+from evidence import Disk, Job, Line, parse_line, read_disk
+from harness import PROGRAM, Lab, descendants
+
+T = TypeVar("T")
+
+HERE = Path(__file__).resolve().parent
+EMBEDDED = Path(os.environ.get("HUSTINGS_EMBEDDED", Path(PROGRAM).parent / "examples/embedded"))
+APPLICATIONS = {
+    "python": [sys.executable, "-B", str(HERE / "worker.py")],
+    "blocking": [sys.executable, "-B", str(HERE / "worker.py"), "--blocking"],
+    "node": ["node", str(HERE / "worker.mjs")],
+}
+WAYS = ["embedded", "command", *APPLICATIONS]
+NODES = "abc"
+TIMEOUT = 60
+
+
+def until(condition: Callable[[], T | None], what: str, timeout: float = TIMEOUT) -> T:
+    deadline = time.monotonic() + timeout
+    while not (value := condition()):
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"waited {timeout} s for {what}")
+        time.sleep(0.02)
+    return value
+
+
+class Cluster:
+    def __init__(self, lab: Lab, name: str, way: str, jobs: Sequence[Job]) -> None:
+        self.lab = lab
+        self.way = way
+        self.jobs = jobs
+        self.members = {member.name: member for member in lab.cluster()}
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.settings: dict[str, str] = {}
+
+        self.folder: Path = lab.directory / name
+        for node in NODES:
+            (self.folder / node).mkdir(parents=True)
+        for job in jobs:
+            self.order(job, "")
+        self._log = lab.keep((self.folder / "runs.txt").open("a+"))
+        self._unread = ""
+        self._lines: list[Line] = []
+
+    def start(self, nodes: str, without: Job | None = None, ahead: int = 0) -> None:
+        jobs = [",".join(map(str, job)) for job in self.jobs if job != without]
+        for node in nodes:
+            environment = self.settings | {
+                "HUSTINGS_CLUSTER": self.folder.name,
+                "HUSTINGS_ID": node,
+                "HUSTINGS_DATA": node,
+                "HUSTINGS_JOURNAL": f"{node}.journal",
+                "HUSTINGS_PEERS": ",".join(f"{peer}={self.address(peer)}" for peer in NODES),
+                "OTEL_TRACES_EXPORTER": "none",
+                "OTEL_METRICS_EXPORTER": "none",
+                "JOBS": " ".join(jobs),
+                "JOBS_HOST": f"{node} {ahead}",
+                "LC_ALL": "C",
+            }
+            if ahead:
+                environment.update(LD_PRELOAD=self._clock_library(), CHAOS_WALL_AHEAD_S=str(ahead))
+
+            command = ["env", "--chdir", str(self.folder), *self.command()]
+            log = f"{self.folder.name}/{node}"
+            self.processes[node] = self.lab.spawn(log, command, environment)
+
+    def command(self) -> list[str]:
+        if self.way == "embedded":
+            return [str(EMBEDDED.resolve())]
+        if self.way == "command":
+            [job] = self.jobs
+            options = [f"--schedule={job.period}s", f"--attempts={job.attempts}"]
+            return [PROGRAM, "run", *options, "--", "bash", str(HERE / "worker.sh")]
+        return [PROGRAM, "run", "--standby", "--", *APPLICATIONS[self.way]]
+
+    def stop(self, nodes: str) -> None:
+        self.signal(nodes, signal.SIGTERM)
+        for node in nodes:
+            if status := self.processes[node].wait(TIMEOUT):
+                raise RuntimeError(f"{self.folder.name}: {node} exited with {status} after SIGTERM")
+
+    def kill(self, nodes: str, whole_host: bool = True) -> None:
+        self.signal(nodes, signal.SIGKILL, whole_host)
+        for node in nodes:
+            self.processes[node].wait()
+
+    def signal(self, nodes: str, number: int, whole_host: bool = False) -> None:
+        # The members come first, or one could see its application end and hand over.
+        pids = [self.processes[node].pid for node in nodes if node not in self.exited()]
+        if whole_host:
+            pids += [child for pid in pids for child in descendants(pid)]
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
+
+    def order(self, job: Job, order: str) -> None:
+        (self.folder / "order").write_text(order)
+        (self.folder / "order").rename(self.folder / f"{job.name}.order")
+
+    def address(self, node: str) -> str:
+        return f"127.0.0.1:{self.members[node].port}"
+
+    def exited(self) -> str:
+        return "".join(node for node, it in self.processes.items() if it.poll() is not None)
+
+    def is_ready(self, node: str) -> bool:
+        return self._get(node, "/ready") is not None
+
+    def wait_until_ready(self) -> None:
+        deadline = time.monotonic() + TIMEOUT
+        for node in NODES:
+            while not self.is_ready(node):
+                if self.exited() or time.monotonic() > deadline:
+                    raise RuntimeError(f"{node} is not ready; exited: {self.exited() or 'none'}")
+                time.sleep(0.2)
+
+    def status(self, node: str) -> dict[str, Any]:
+        return self._get(node, "/status") or {}
+
+    def leader(self) -> str:
+        def leaders() -> list[str]:
+            return [node for node in NODES if self.status(node).get("role") == "leader"]
+
+        return until(leaders, "a leader")[0]
+
+    def disk(self, node: str) -> Disk:
+        return read_disk(self.folder / node / "group-main.state")
+
+    def lines(self) -> list[Line]:
+        *complete, self._unread = (self._unread + self._log.read()).split("\n")
+        self._lines += map(parse_line, complete)
+        return self._lines
+
+    def _get(self, node: str, path: str) -> Any:
+        try:
+            code, body = self.members[node].get(path)
+        except json.JSONDecodeError:
+            # A member that is still starting answers without JSON.
+            return None
+        return body if code == 200 else None
+
+    def _clock_library(self) -> str:
+        """Builds the chaos harness's offset of the wall clock. The monotonic clocks stay true."""
+        library = self.folder / "wall.so"
+        if not library.exists():
+            headers = [f"-include{name}.h" for name in ("stdlib", "unistd", "sys/syscall")]
+            command = ["cc", "-shared", "-fPIC", "-D_GNU_SOURCE", *headers, "-o", str(library)]
+            subprocess.run([*command, str(HERE.parent / "src/wall.c")], check=True)
+        return str(library)

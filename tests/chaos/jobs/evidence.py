@@ -1,0 +1,111 @@
+"""Reads the jobs' log and the job tables in state files. Times are seconds since 1970."""
+
+from __future__ import annotations
+
+import json
+import struct
+import zlib
+from datetime import datetime
+from functools import lru_cache
+from pathlib import Path
+from typing import NamedTuple
+
+SLOT_BYTES = 128 * 1024
+HEADER = struct.Struct("<8xII4xQ")
+
+
+class Job(NamedTuple):
+    name: str
+    period: int
+    attempts: int
+    length_ms: int
+
+
+class Line(NamedTuple):
+    """A line of runs.txt. `time` is the true time, and the host's clock was `ahead` of it."""
+
+    time: float
+    node: str
+    ahead: int
+    pid: int
+    job: str
+    due: int
+    attempt: int
+    event: str
+
+
+class Entry(NamedTuple):
+    """A job's entry in the table. A missing time is 0."""
+
+    due: int
+    attempt: int
+    outcome: str
+    at: float = 0
+    next: int = 0
+    gave_up: int = 0
+    missed: int = 0
+
+
+class Disk(NamedTuple):
+    """A member's current term, and the term, index and table of its record."""
+
+    term: int
+    record: tuple[int, int]
+    table: dict[str, Entry]
+
+
+def parse_line(text: str) -> Line:
+    clock, node, ahead, pid, job, due, attempt, event = text.split()
+    seconds = int(due) if due.isdigit() else int(datetime.fromisoformat(due).timestamp())
+    time = float(clock) - int(ahead)
+    return Line(time, node, int(ahead), int(pid), job, seconds, int(attempt), event)
+
+
+def read_disk(path: Path) -> Disk:
+    """Returns the newest intact slot of a state file (docs/formats.md)."""
+    frames = []
+    with path.open("rb") as file:
+        for offset in (0, SLOT_BYTES):
+            file.seek(offset)
+            header = file.read(HEADER.size)
+            checksum, length, sequence = HEADER.unpack(header)
+            body = file.read(length)
+            if zlib.crc32(header[12:] + body) == checksum:
+                frames.append((sequence, body))
+
+    # A running member can be in the middle of each slot just when it is read.
+    return parse_body(max(frames)[1]) if frames else read_disk(path)
+
+
+@lru_cache(maxsize=8)
+def parse_body(body: bytes) -> Disk:
+    offset = 0
+    for _ in ("cluster", "group", "node"):
+        offset += 1 + body[offset]
+    term, vote_length = struct.unpack_from("<41xQB", body, offset)
+
+    table_offset = body.find(b'{"hustings_jobs":')
+    if table_offset < 0:
+        return Disk(term, (0, 0), {})
+
+    record = struct.unpack_from(f"<50x{vote_length}x16xQQ", body, offset)
+    value, _ = json.JSONDecoder().raw_decode(body[table_offset:].decode(errors="replace"))
+    table = {
+        name: Entry(
+            due=entry.get("due", 0) // 1000,
+            attempt=entry.get("attempt", 0),
+            outcome=entry.get("outcome", ""),
+            at=entry.get("at", 0) / 1000,
+            next=entry.get("next", 0) // 1000,
+            gave_up=entry.get("gave_up", 0) // 1000,
+            missed=entry.get("missed", 0),
+        )
+        for name, entry in value["jobs"].items()
+    }
+    return Disk(term, record, table)
+
+
+def committed(disks: list[Disk]) -> dict[str, Entry]:
+    """Returns the table that two of three members stored in its own term, or an empty one."""
+    current = [disk for disk in disks if disk.term == disk.record[0]]
+    return next((disk.table for disk in current if current.count(disk) >= 2), {})

@@ -1,0 +1,99 @@
+"""The jobs for the Python clients. `worker.mjs`, `worker.rs` and `worker.sh` do the same.
+
+JOBS lists each job as NAME,PERIOD,ATTEMPTS,LENGTH_MS. An attempt logs its start, its steps and its
+successful end to runs.txt. The file NAME.order makes it `fail`, `die` with its process, or `hold`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import sys
+import time
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import hustings
+from hustings import blocking
+
+STEP = 0.05
+
+
+class Attempt:
+    def __init__(self, job: str, length: float, lead: hustings.Leadership | blocking.Leadership):
+        self.job = job
+        self.lead = lead
+        self.deadline = time.time() + length
+        self.log(time.time(), "start")
+
+    def step(self, now: float) -> bool:
+        """Returns whether the attempt goes on. The lease was confirmed after `now`."""
+        order = Path(f"{self.job}.order").read_text()
+        if order == "fail":
+            raise RuntimeError("the job is broken")
+        if order == "die":
+            os._exit(9)
+
+        goes_on = order == "hold" or now < self.deadline
+        self.log(now, "step" if goes_on else "end")
+        return goes_on
+
+    def log(self, now: float, event: str) -> None:
+        assert self.lead.due is not None, "every job here is scheduled"
+        run = f"{self.job} {self.lead.due.isoformat()} {self.lead.attempt}"
+        with open("runs.txt", "a") as log:
+            log.write(f"{now} {os.environ['JOBS_HOST']} {os.getpid()} {run} {event}\n")
+
+
+async def work(job: str, length: float, lead: hustings.Leadership) -> None:
+    attempt = Attempt(job, length, lead)
+    while True:
+        now = time.time()
+        await lead.confirm()
+        if not attempt.step(now):
+            return
+        await asyncio.sleep(STEP)
+
+
+def work_blocking(job: str, length: float, lead: blocking.Leadership) -> None:
+    attempt = Attempt(job, length, lead)
+    while True:
+        now = time.time()
+        lead.confirm()
+        if not attempt.step(now):
+            return
+        time.sleep(STEP)
+
+
+def declare(function: Callable[..., Any]) -> list[Any]:
+    jobs = []
+    for spec in os.environ["JOBS"].split():
+        name, period, attempts, length_ms = spec.split(",")
+        bound = partial(function, name, int(length_ms) / 1000)
+        jobs.append(hustings.Job(name, bound, schedule=f"{period}s", attempts=int(attempts)))
+    return jobs
+
+
+async def idle(lead: hustings.Leadership) -> None:
+    """Plain work, with which the benchmark compares idle jobs."""
+    await lead.sleep(float("inf"))
+
+
+async def main() -> None:
+    jobs = declare(work)
+    task = asyncio.create_task(hustings.while_leader(jobs) if jobs else hustings.while_leader(idle))
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
+    with contextlib.suppress(asyncio.CancelledError):
+        await task
+
+
+if "--blocking" in sys.argv:
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+    with blocking.start(declare(work_blocking)):
+        signal.sigwait([signal.SIGTERM])
+else:
+    asyncio.run(main())

@@ -1,0 +1,20 @@
+# shellcheck shell=bash
+# The job of worker.py as a command. It confirms no lease: its member must end it in time.
+
+log() {
+    echo "$EPOCHREALTIME $JOBS_HOST $$ command $HUSTINGS_DUE $HUSTINGS_ATTEMPT $1" >>runs.txt
+}
+
+log start
+deadline_us=$((${EPOCHREALTIME/./} + ${JOBS##*,} * 1000))
+while true; do
+    read -r order <command.order
+    case $order in
+    fail) exit 3 ;;
+    die) kill -KILL $$ ;;
+    "") ((${EPOCHREALTIME/./} >= deadline_us)) && break ;;
+    esac
+    log step
+    sleep 0.05
+done
+log end
