@@ -14,6 +14,8 @@ from idle import WARM_UP, cpu_seconds
 
 EACH_SECOND = Job("command", 1, 3, 0)
 IDLE_JOBS = [Job(f"idle-{number}", 365 * 86400, 3, 0) for number in range(100)]
+# Two equal clusters differ by several percent, so each figure is a mean.
+COPIES = 4
 
 
 def lateness(runs: int) -> None:
@@ -73,7 +75,8 @@ def overhead(seconds: float) -> None:
     ways = ("embedded", "python")
     with Lab() as lab:
         clusters = {
-            (way, kind): Cluster(lab, f"{way}-{kind}", way, jobs)
+            (way, kind, copy): Cluster(lab, f"{way}-{kind}-{copy}", way, jobs)
+            for copy in range(COPIES)
             for way in ways
             for kind, jobs in lists.items()
         }
@@ -92,12 +95,15 @@ def overhead(seconds: float) -> None:
     )
     print("|---" * 6 + "|")
     for way in ways:
-        plain, idle, busy = (usages[way, kind] for kind in lists)
+        plain, idle, busy = ([usages[way, kind, copy] for copy in range(COPIES)] for kind in lists)
         for role in ("leader", "follower"):
-            shares = " | ".join(f"{100 * it.cpu[role] / seconds:.3f}" for it in (plain, idle))
-            ratio = idle.cpu[role] / plain.cpu[role]
-            journal = (busy.journal[role] - plain.journal[role]) / busy.runs
-            print(f"| {way} | {role} | {shares} | {ratio:.2f} | {journal:,.0f} |")
+            cpu = [mean(it.cpu[role] for it in copies) for copies in (plain, idle)]
+            shares = " | ".join(f"{100 * used / seconds:.3f}" for used in cpu)
+            ratio = cpu[1] / cpu[0]
+
+            idle_bytes = mean(it.journal[role] for it in plain)
+            journal = mean((it.journal[role] - idle_bytes) / it.runs for it in busy)
+            print(f"| {way} | {role} | {shares} | {ratio:.2f} | {round(journal):,} |")
 
 
 class Usage:

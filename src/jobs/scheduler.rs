@@ -22,6 +22,9 @@ use crate::types::Time;
 
 /// Timers follow the monotonic clock, so the wall clock is read this often to notice its steps.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Each wake-up costs a tenth of an idle member's CPU time in that second, so a waiting leader on a
+/// real clock reads it less often. A run must still start before it is confirmed as overdue.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(2500);
 /// With `StartWhen::Elected`, scheduled jobs check this often whether the lease is exclusive yet.
 const EXCLUSIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -240,11 +243,15 @@ impl<'a> Scheduler<'a> {
     }
 
     fn wake_at(&self, now: Now) -> Time {
-        // A lease that became exclusive after `now` has not been used yet.
-        let interval = match self.lead.session.lease.has_begun(now.monotonic) {
-            true => CLOCK_CHECK_INTERVAL,
-            false => EXCLUSIVE_CHECK_INTERVAL,
+        let lease = &self.lead.session.lease;
+        let interval = if !lease.has_begun(now.monotonic) {
+            EXCLUSIVE_CHECK_INTERVAL
+        } else if lease.clock().is_real() && !self.is_stopping() {
+            IDLE_CHECK_INTERVAL
+        } else {
+            CLOCK_CHECK_INTERVAL
         };
+
         let wait = self.machine.next_ready_in(now).map_or(interval, |wait| wait.min(interval));
         self.running.values().map(Running::deadline).fold(now.monotonic + wait, Time::min)
     }

@@ -294,10 +294,9 @@ impl Recorded {
     fn assert_degraded(&self, expected: &[&str]) {
         for review in self.reviews() {
             let brief = review.brief();
-            println!("{brief}");
-            assert_eq!(review.state.status, Status::Degraded);
+            assert_eq!(review.state.status, Status::Degraded, "{brief}");
             assert!(!review.is_nothing_to_do() && !brief.contains('\u{1b}'));
-            expected.iter().for_each(|text| assert!(brief.contains(text), "{text}"));
+            expected.iter().for_each(|text| assert!(brief.contains(text), "{text}: {brief}"));
         }
     }
 }
