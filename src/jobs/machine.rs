@@ -384,6 +384,16 @@ impl Machine {
         declared.filter_map(|(name, entry)| Some((entry.next?, name.as_str()))).min()
     }
 
+    /// Whether no job is recovering from a failure, or is ready and kept waiting.
+    pub(super) fn is_steady(&self, now: Now) -> bool {
+        self.slots.iter().all(|slot| {
+            let entry = self.table.jobs.get(&slot.spec.name);
+            entry.is_none_or(|entry| {
+                entry.failures == 0 && slot.wait(entry, now) != Some(Duration::ZERO)
+            })
+        })
+    }
+
     /// Whether no job runs, and each one's last attempt in this term has failed.
     pub(super) fn have_all_failed(&self) -> bool {
         self.slots.iter().all(|slot| slot.has_failed && matches!(slot.phase, Phase::Idle { .. }))

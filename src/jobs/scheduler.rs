@@ -22,9 +22,9 @@ use crate::types::Time;
 
 /// Timers follow the monotonic clock, so the wall clock is read this often to notice its steps.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Each wake-up costs a tenth of an idle member's CPU time in that second, so a waiting leader on a
-/// real clock reads it less often. A run must still start before it is confirmed as overdue.
-const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(2500);
+/// A wake-up each second adds more than a tenth to an idle member's CPU time. So on a real clock, a
+/// leader that only waits for due times reads it less often.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// With `StartWhen::Elected`, scheduled jobs check this often whether the lease is exclusive yet.
 const EXCLUSIVE_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -246,7 +246,7 @@ impl<'a> Scheduler<'a> {
         let lease = &self.lead.session.lease;
         let interval = if !lease.has_begun(now.monotonic) {
             EXCLUSIVE_CHECK_INTERVAL
-        } else if lease.clock().is_real() && !self.is_stopping() {
+        } else if lease.clock().is_real() && !self.is_stopping() && self.machine.is_steady(now) {
             IDLE_CHECK_INTERVAL
         } else {
             CLOCK_CHECK_INTERVAL

@@ -48,7 +48,7 @@ With --data, the member keeps a journal of at most 16 MiB there, which `hustings
 reads. --journal-bytes-max off turns it off.",
     examples: &[
         ("run --single -- python3 worker.py", "a cluster of one, for development"),
-        ("run --single --data data --schedule '30 2 * * *' -- ./backup.sh", "every night, in UTC"),
+        ("run --single --data data --schedule @daily -- ./backup.sh", "at midnight, in UTC"),
         (
             "run --id a --listen 127.0.0.1:7301 --data data/a \\
     --peer b=127.0.0.1:7302 --peer c=127.0.0.1:7303 -- python3 worker.py",

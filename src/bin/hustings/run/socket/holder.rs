@@ -8,6 +8,7 @@ use hustings::elector::{Leadership, LossCause, WorkEnd, WorkFailure};
 use hustings::jobs::internal::schedule;
 use hustings::types::Time;
 use tokio::sync::mpsc::unbounded_channel;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::Policy;
@@ -75,9 +76,18 @@ pub(super) async fn hold(
 
     let (sender, attempts) = unbounded_channel();
     holder.jobs = Some(RemoteJobs::new(&client.plan, attempts));
-    let (end, result) =
-        tokio::join!(holder.serve(&client.process), schedule(lead, &client.plan, sender));
-    result.map_or_else(WorkEnd::Failed, |()| end)
+
+    // In its own task, an idle scheduler is not polled at each of the holder's ticks.
+    let mut scheduler = JoinSet::new();
+    let lead = lead.clone();
+    let plan = client.plan.clone();
+    scheduler.spawn(async move { schedule(&lead, &plan, sender).await });
+
+    let end = holder.serve(&client.process).await;
+    match scheduler.join_all().await.pop() {
+        Some(Err(failure)) => WorkEnd::Failed(failure),
+        _ => end,
+    }
 }
 
 impl Holder<'_> {
