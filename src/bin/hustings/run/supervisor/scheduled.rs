@@ -5,7 +5,7 @@ use std::time::Duration;
 use hustings::elector::{Elector, Leadership, WorkEnd, WorkFailure};
 use hustings::jobs::internal::{self as jobs, Attempt, Plan};
 use tokio::sync::mpsc::unbounded_channel;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::Supervisor;
@@ -90,11 +90,11 @@ impl Supervisor {
                 );
                 return WorkEnd::Stopped;
             }
-            Ending::Stopped if attempt.lead.is_valid() => {
+            Ending::Stopped | Ending::Killed if attempt.lead.is_valid() => {
                 drop(attempt);
                 // If the drain limit stopped the run, the member's own limit is about to pass. Only
                 // then is the work recorded as dropped for that reason.
-                sleep(RUN_CLEANUP).await;
+                let _ = timeout(RUN_CLEANUP, lead.lease_lost()).await;
                 return if lead.holds_lease() { WorkEnd::Stopped } else { WorkEnd::Killed };
             }
             Ending::Stopped | Ending::Killed | Ending::Lapsed => {
