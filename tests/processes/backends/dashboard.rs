@@ -1,10 +1,16 @@
 //! Every query of the dashboard, the alert rules and the guide finds data in its backend.
 
+use hustings::Elector;
+use hustings::jobs::{Job, Jobs};
+use hustings::transport::memory::MemoryNetwork;
+use tokio::runtime::Runtime;
+
 use super::queries::{self, Query};
 use super::{MEMBERS, agents, tempo_search};
 use crate::processes::member::{Cluster, wait_for};
 use crate::support::backends::prometheus::Prometheus;
 use crate::support::backends::servers::{jaeger, tempo};
+use crate::support::electors::node;
 use crate::support::process::passed_in_child;
 
 #[test]
@@ -35,6 +41,7 @@ fn prometheus_answers_every_query_when_it_scrapes() {
 #[expect(clippy::print_stdout, reason = "the harness shows the values if the test fails")]
 fn assert_every_query_is_answered(cluster: &mut Cluster, prometheus: &Prometheus) -> String {
     let _agents = agents::Office::open(prometheus);
+    let _jobs = run_jobs();
     let stopped = stage_incidents(cluster, prometheus);
     let mut asked = 0;
     for query in queries::all() {
@@ -79,6 +86,26 @@ fn live_tempo_answers_every_query_of_dashboard_and_guide() {
             })
         });
     }
+}
+
+/// Runs a member with jobs until the result is dropped. It uses the agents' global meter provider.
+fn run_jobs() -> Runtime {
+    let jobs = Jobs::new([
+        Job::scheduled("report", "@daily", |_, _| async { Ok(()) }),
+        Job::continuous("relay", |_| std::future::pending()),
+    ])
+    .expect("valid jobs");
+
+    let runtime = Runtime::new().expect("a runtime");
+    runtime.spawn(async move {
+        let name = node(0);
+        let network = MemoryNetwork::new(0);
+        let builder =
+            Elector::builder().cluster("jobs").node(name.as_str()).members([name.as_str()]);
+        let builder = builder.transport(network.transport(&name)).volatile();
+        builder.start().await.expect("it starts").while_leader(|lead| jobs.run(lead)).await
+    });
+    runtime
 }
 
 /// Kills a leader, starts a member with the wrong cluster name, and suspends the second leader, whose
