@@ -1,7 +1,7 @@
 """Compares the time without work under hustings, an etcd lock and locks in PostgreSQL.
 
 It needs Linux, Python 3.11, psycopg, `etcd` on PATH and Debian's PostgreSQL. The method is in
-benches/README.md. It exits with 1 if hustings ever has two holders at once, or does not recover.
+benches/README.md. It exits with 1 if hustings does not recover, or its exclusive work overlaps.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ sys.path.insert(1, str(Path(__file__).resolve().parents[2] / "clients/python/src
 
 from batches import Trial, run_batch
 from faults import FAULTS
-from groups import SYSTEMS
+from groups import START_WHEN, SYSTEMS
 from outcomes import Outcome
 from report import cores, table
 from servers import Servers, scratch_folder
@@ -53,10 +53,17 @@ def main() -> None:
     failures = [
         f"hustings failed: {trial}, {outcome}"
         for trial, outcome in outcomes.items()
-        if trial.system == "hustings" and (outcome.has_overlap or outcome.without_work_ms is None)
+        if breaks_a_promise(trial, outcome)
     ]
     if failures:
         raise SystemExit("\n".join(failures))
+
+
+def breaks_a_promise(trial: Trial, outcome: Outcome) -> bool:
+    if trial.system not in START_WHEN:
+        return False
+    is_exclusive = START_WHEN[trial.system] == "exclusive"
+    return outcome.without_work_ms is None or (is_exclusive and outcome.has_overlap)
 
 
 def parse_arguments() -> argparse.Namespace:

@@ -15,11 +15,13 @@ from work import Log, Work
 
 SYSTEMS = {
     "hustings": "hustings",
+    "hustings-elected": "hustings, fenced work",
     "etcd": "etcd lock",
     "advisory": "advisory lock",
     "advisory-timeout": "advisory lock, session timeout",
     "row": "lease row",
 }
+START_WHEN = {"hustings": "exclusive", "hustings-elected": "elected"}
 
 
 @dataclass
@@ -56,8 +58,8 @@ class Groups:
 
     def start(self, system: str, name: str, needs_own_servers: bool) -> Group:
         contenders: list[Contend]
-        if system == "hustings":
-            servers, ports, sockets = self._servers.hustings()
+        if system in START_WHEN:
+            servers, ports, sockets = self._servers.hustings(START_WHEN[system])
             contenders = [partial(under_hustings, socket) for socket in sockets]
         else:
             servers, ports = self._lock_servers(system == "etcd", needs_own_servers)
@@ -66,7 +68,7 @@ class Groups:
         log = Log()
         self._servers.callback(log.close)
         jobs = [self._fork(contend, Work(log, at)) for at, contend in enumerate(contenders)]
-        return Group(log, jobs, servers, ports, has_members=system == "hustings")
+        return Group(log, jobs, servers, ports, has_members=system in START_WHEN)
 
     def _lock_servers(self, is_etcd: bool, are_own: bool) -> tuple[list[Server], list[int]]:
         start = self._servers.etcd if is_etcd else self._servers.postgres

@@ -66,7 +66,7 @@ class Servers(contextlib.ExitStack):
         super().__init__()
         self._program, self._template = program, template
 
-    def hustings(self) -> tuple[list[Server], list[int], list[str]]:
+    def hustings(self, start_when: str) -> tuple[list[Server], list[int], list[str]]:
         """Returns three members, their ports and their sockets."""
         folder = self._folder()
         ports = [free_port() for _ in NAMES]
@@ -75,7 +75,7 @@ class Servers(contextlib.ExitStack):
             self._start(
                 folder,
                 *(self._program, "run", f"--id={name}", f"--data={name}", f"--socket={name}.sock"),
-                *(*peers, *HUSTINGS_OPTIONS),
+                *(*peers, *HUSTINGS_OPTIONS, f"--start-when={start_when}"),
             )
             for name in NAMES
         ]
