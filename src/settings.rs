@@ -94,6 +94,8 @@ pub struct Settings {
     pub stop_signal: Option<String>,
     /// For `hustings run`: `group` or `command`, the processes that get the stop signal.
     pub stop_target: Option<String>,
+    /// For `hustings run` with a socket: kills a client whose work outlasts the drain limit.
+    pub kill_holder: bool,
     /// Votes, and never runs work.
     pub witness: bool,
     /// A member with a higher priority is preferred as successor.

@@ -268,3 +268,18 @@ def test_a_member_without_a_quorum_grants_no_more(members):
     cut = now()
     while (answer := holder.ask("renew")) != IDLE:
         assert holder.lease_end(answer) < cut + SHORT_LEASE_SECONDS
+
+
+def test_any_idle_connection_learns_who_leads(lab):
+    members = lab.cluster(SHORT_LEASE)
+    for member in members:
+        member.arguments.append(f"--advertise=http://{member.name}:8000")
+    asker = members[0].start().connect()
+    assert asker.ask("leader") == IDLE | {"node": "a", "leader": None, "advertised": None}
+
+    members[2].start()
+    holder, _ = lead(members[1].start())
+
+    known = IDLE | {"node": "a", "leader": "b", "advertised": "http://b:8000"}
+    wait_until(lambda: asker.ask("leader") == known, "a knows the leader")
+    assert holder.ask("leader")["error"] == "already_leading"

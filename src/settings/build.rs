@@ -24,7 +24,9 @@ impl Settings {
                 self.fence_floor.unwrap_or(0) + 1
             );
         }
-        for key in ["stop_signal", "stop_target"].into_iter().filter(|key| self.has(key)) {
+        for key in
+            ["stop_signal", "stop_target", "kill_holder"].into_iter().filter(|key| self.has(key))
+        {
             tracing::warn!(
                 target: "hustings::election",
                 "{} has no effect in this program: only `hustings run` sends signals", self.cite(key)

@@ -73,6 +73,7 @@ static KEYS: &[Key] = keys! {
     work_timeout as OrOff: "5m", "off", "Stop work that shows no progress for this long, and hand it over";
     stop_signal as StopSignal: "INT", "TERM", "For hustings run: the signal that asks the command to stop";
     stop_target as StopTarget: "command", "group", "For hustings run: group signals the command's process group, command only its own process";
+    kill_holder: "true", "false", "For hustings run with a socket: kill a client's process if its work outlasts drain_limit";
     witness: "true", "false", "Vote, but never run work";
     priority: "200", "100", "0 to 255; the member with the higher priority is preferred as successor";
     failback_after: "1m", "never", "Hand leadership back to the highest priority after this stable period";

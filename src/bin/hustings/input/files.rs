@@ -55,7 +55,13 @@ pub(super) fn is_member_file(path: impl AsRef<Path>) -> bool {
     is_state_file(name)
         || matches!(
             name,
-            "lock" | "command.lock" | "addresses.json" | "drained" | "probe" | "lost+found"
+            "lock"
+                | "command.lock"
+                | "client-lease.ms"
+                | "addresses.json"
+                | "drained"
+                | "probe"
+                | "lost+found"
         )
 }
 

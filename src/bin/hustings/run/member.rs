@@ -16,7 +16,7 @@ use tracing_subscriber::filter::{FilterExt, filter_fn};
 use tracing_subscriber::prelude::*;
 
 use super::attempt::RUN_CLEANUP;
-use super::socket::{self, Server};
+use super::socket::{self, Listener, Server};
 use super::supervisor::Supervisor;
 use super::{Arguments, Restart, command, fail, stderr};
 
@@ -33,8 +33,10 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     let settings = arguments.settings.resolve()?;
     let mut elector_settings = settings.clone();
     (elector_settings.stop_signal, elector_settings.stop_target) = (None, None);
+    elector_settings.kill_holder = false;
     let socket = socket_path(arguments);
-    let has_clients = arguments.standby || socket.is_some();
+    let has_fixed_socket = socket.is_some();
+    let has_clients = arguments.standby || has_fixed_socket;
     if has_clients && settings.work_timeout.is_none_or(|limit| limit.is_zero()) {
         elector_settings.work_timeout = Some(socket::RENEWAL_TIMEOUT_DEFAULT);
     }
@@ -51,19 +53,27 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     let bind = || {
         let path = socket.or(supervisor.runtime_dir().map(|directory| directory.join("socket")));
         let path = path.ok_or("--standby needs a writable TMPDIR, or a path in --socket")?;
-        Server::bind(&path, arguments.socket_mode)
+        Listener::bind(&path, arguments.socket_mode)
     };
-    let mut server = has_clients.then(bind).transpose()?;
+    let listener = has_clients.then(bind).transpose()?;
     supervisor.wait_for_orphans().await;
     if supervisor.is_shutting_down() {
         return Ok(ExitCode::SUCCESS);
     }
     let builder = if exporter.is_some() { builder } else { builder.without_telemetry() };
     let elector = builder.start().await.map_err(|error| error.to_string())?;
-    if let Err(error) = supervisor.prepare().await {
-        elector.shutdown().await;
-        return Err(error);
-    }
+    let prepared = async {
+        supervisor.prepare().await?;
+        let Some(listener) = listener else { return Ok(None) };
+        listener.into_server(&elector, &settings, has_fixed_socket).await.map(Some)
+    };
+    let mut server = match prepared.await {
+        Ok(server) => server,
+        Err(error) => {
+            elector.shutdown().await;
+            return Err(error);
+        }
+    };
 
     let mut is_removed = false;
     let until_removed = async {
@@ -71,11 +81,19 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         is_removed = true;
     };
     match &mut server {
-        Some(server) => serve(server, &mut supervisor, &elector, &settings, until_removed).await,
+        Some(server) => serve(server, &mut supervisor, &elector, until_removed).await,
         None => supervisor.run(&elector, plan.as_ref(), until_removed).await,
     }
     elector.shutdown().await;
-    let code = match elector.view().cause {
+    let code = exit_code(&elector, &supervisor, is_removed);
+
+    // Flushes the remaining telemetry.
+    drop(exporter);
+    Ok(code)
+}
+
+fn exit_code(elector: &Elector, supervisor: &Supervisor, is_removed: bool) -> ExitCode {
+    match elector.view().cause {
         Cause::Stopped(StopCause::DuplicateNode) => fail(
             3,
             "another process runs on a copy of this member's data directory. Give each member a \
@@ -88,10 +106,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         ),
         _ if supervisor.is_shutting_down() => ExitCode::SUCCESS,
         _ => fail(1, "the member stopped unexpectedly: see the log above, and start it again"),
-    };
-    // Flushes the remaining telemetry.
-    drop(exporter);
-    Ok(code)
+    }
 }
 
 /// Returns when the command has ended, the elector has stopped, and no client's lease runs.
@@ -99,7 +114,6 @@ async fn serve(
     server: &mut Server,
     supervisor: &mut Supervisor,
     elector: &Elector,
-    settings: &Settings,
     removed: impl Future<Output = ()>,
 ) {
     let path = server.path().to_owned();
@@ -110,7 +124,7 @@ async fn serve(
         }
     };
     tokio::select! {
-        () = server.serve(elector, settings) => {}
+        () = server.serve(elector) => {}
         () = supervisor.run_standby(elector, &path, until) => {}
     }
     elector.shutdown().await;
@@ -192,6 +206,11 @@ fn check(settings: &Settings, arguments: &Arguments, has_clients: bool) -> Resul
                 .to_owned());
         }
         (Some(program), false) => command::check(program)?,
+    }
+    if settings.kill_holder && !has_clients && !settings.witness {
+        warn!(
+            "kill_holder has no effect without --standby or --socket: a command that outlasts the drain_limit is always killed"
+        );
     }
     if settings.start_when == Some(StartWhen::Elected) {
         warn!(

@@ -1,12 +1,8 @@
-//! One client's connection: reads bounded lines, writes without blocking, and detects the exit of
-//! the client's process.
+//! One client's connection: reads bounded lines, and writes without blocking.
 
-use std::future::pending;
 use std::io::ErrorKind;
-use std::os::fd::OwnedFd;
 
 use socket2::SockRef;
-use tokio::io::unix::AsyncFd;
 use tokio::net::UnixStream;
 
 use super::protocol::{LINE_MAX, Refusal, Request, Response};
@@ -22,10 +18,6 @@ pub(super) struct Connection {
     /// The rest of a line that was too long is skipped.
     is_skipping: bool,
 }
-
-/// The process that made a connection.
-#[derive(Debug)]
-pub(super) struct Process(Option<AsyncFd<OwnedFd>>);
 
 impl Connection {
     pub(super) fn new(stream: UnixStream) -> Connection {
@@ -99,36 +91,4 @@ impl Connection {
         let _ = rustix::io::write(stream, &[&line[written..], &refusal.to_line()].concat());
         (self.stream, self.unread) = (None, Vec::new());
     }
-}
-
-impl Process {
-    #[allow(deprecated, reason = "it is sound for an `OwnedFd`, and its successor is unsafe")]
-    pub(super) fn of(stream: &UnixStream) -> Process {
-        Process(pidfd(stream).and_then(|pidfd| AsyncFd::new(pidfd).ok()))
-    }
-
-    /// Completes only when the kernel has proved that the process has ended.
-    pub(super) async fn ended(&self) {
-        match &self.0 {
-            Some(pidfd) if pidfd.readable().await.is_ok() => {}
-            _ => pending().await,
-        }
-    }
-}
-
-/// Before Linux 6.5 this fails for a peer in another container, whose process ID reads as 0.
-#[cfg(target_os = "linux")]
-fn pidfd(stream: &UnixStream) -> Option<OwnedFd> {
-    use nix::sys::socket::{getsockopt, sockopt::PeerPidfd};
-    use rustix::process::{Pid, PidfdFlags, pidfd_open};
-
-    getsockopt(stream, PeerPidfd).ok().or_else(|| {
-        let pid = Pid::from_raw(stream.peer_cred().ok()?.pid()?)?;
-        pidfd_open(pid, PidfdFlags::empty()).ok()
-    })
-}
-
-#[cfg(not(target_os = "linux"))]
-fn pidfd(_: &UnixStream) -> Option<OwnedFd> {
-    None
 }

@@ -1,127 +1,145 @@
-//! The Unix socket on which `hustings run` grants leases to local clients, and its lock file.
-//!
-//! Those clients can outlive a killed member. So the lock file holds the longest lease granted, in
-//! milliseconds, and is emptied at a clean exit. A member that finds a number waits that long.
+//! The Unix socket on which `hustings run` grants leases to local clients, and the lock file that
+//! keeps other members off it. Both are made again if a cleaner of temporary files removes them.
 
-use std::fs::{self, File, Permissions};
-use std::io::{self, Read};
-use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::fs::{self, DirBuilder, File, Metadata, Permissions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use rustix::fs::{FlockOperation, OFlags, flock};
+use rustix::fs::{FlockOperation, flock};
+use rustix::process::geteuid;
 use tokio::net::{UnixListener, UnixSocket};
+use tracing::warn;
 
-use crate::run::deadline::Timestamp;
+use super::lease_record::{self, LeaseRecord};
 
 pub(super) const PRIVATE_MODE: u32 = 0o600;
-/// The largest valid value in a lock file. `tolerate_pauses` is at most five minutes.
-const LEASE_MAX: Duration = Duration::from_secs(3600);
 
 /// The listening socket, whose file is removed on drop.
 #[derive(Debug)]
-pub(in crate::run) struct Endpoint {
+pub(super) struct Endpoint {
     pub(super) listener: UnixListener,
     path: PathBuf,
     pub(super) mode: u32,
-    inode: u64,
+    socket_id: FileId,
+    lock_id: FileId,
+    /// The socket's directory, as it was at the start.
+    directory: Metadata,
+    /// There was no lock file at the start.
+    pub(super) is_new: bool,
 }
 
-#[derive(Debug)]
-pub(super) struct LockFile {
-    file: File,
-    longest: Duration,
-    /// The time by which all leases of the previous process have ended.
-    pub(super) free_at: Timestamp,
-}
+/// A file's device and inode.
+type FileId = (u64, u64);
 
 impl Endpoint {
-    pub(super) fn open(path: &Path, mode: u32) -> Result<(Endpoint, LockFile), String> {
-        let opened = std::path::absolute(path).and_then(|path| {
-            // Before the lock file is created, so that a refused path changes nothing.
-            std::os::unix::net::SocketAddr::from_pathname(&path).map_err(|_| {
-                io::Error::other("the path is longer than a socket's may be (about 100 bytes)")
-            })?;
-            if fs::symlink_metadata(&path).is_ok_and(|found| !found.file_type().is_socket()) {
-                return Err(io::Error::other("it exists, and is no socket"));
-            }
-            let lock = LockFile::open(&path)?;
-            let (listener, inode) = bind(&path, mode)?;
-            Ok((Endpoint { listener, path, mode, inode }, lock))
-        });
-        opened.map_err(|error| {
-            format!("cannot listen on {path:?}: {error}. Give --socket a path of its own, in a directory that exists and is writable")
-        })
+    pub(super) fn open(path: &Path, mode: u32) -> io::Result<(Endpoint, LeaseRecord)> {
+        // Before the lock file is created, so that a refused path changes nothing.
+        let path = std::path::absolute(path)?;
+        std::os::unix::net::SocketAddr::from_pathname(&path).map_err(|_| {
+            io::Error::other("the path is longer than a socket's may be (about 100 bytes)")
+        })?;
+        refuse_other_file(&path)?;
+        let directory = fs::metadata(parent(&path))?;
+
+        let is_new = !lock_path(&path).exists();
+        let (lock_file, lock_id) = lock(&path)?;
+        let leases = LeaseRecord::new(lock_file, &lock_path(&path))?;
+
+        let (listener, socket_id) = bind(&path, mode)?;
+        Ok((Endpoint { listener, path, mode, socket_id, lock_id, directory, is_new }, leases))
     }
 
-    pub(in crate::run) fn path(&self) -> &Path {
+    pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Listens again if the file was removed, as a cleaner of temporary files may do.
-    pub(super) fn restore(&mut self) {
-        if fs::symlink_metadata(&self.path).is_err()
-            && let Ok(bound) = bind(&self.path, self.mode)
-        {
-            (self.listener, self.inode) = bound;
+    /// Makes the directory, the lock file and the socket again, if they were removed.
+    pub(super) fn restore(&mut self, leases: &mut LeaseRecord) -> io::Result<()> {
+        if !is_at(&lock_path(&self.path), self.lock_id) {
+            self.restore_directory()?;
+            let (lock_file, lock_id) = lock(&self.path)?;
+            self.lock_id = lock_id;
+            leases.replace_lock_file(lock_file)?;
         }
+
+        if !is_at(&self.path, self.socket_id) {
+            refuse_other_file(&self.path)?;
+            (self.listener, self.socket_id) = bind(&self.path, self.mode)?;
+            warn!("the socket {:?} was removed, and this member has made it again", self.path);
+        }
+        Ok(())
+    }
+
+    fn restore_directory(&self) -> io::Result<()> {
+        let directory = parent(&self.path);
+
+        // In a shared temporary directory, anybody could have taken the name meanwhile.
+        if let Ok(found) = fs::symlink_metadata(directory) {
+            if ![self.directory.uid(), geteuid().as_raw(), 0].contains(&found.uid()) {
+                return Err(io::Error::other("its directory now belongs to another user"));
+            }
+            return Ok(());
+        }
+
+        fs::create_dir_all(parent(directory))?;
+        DirBuilder::new().mode(0o700).create(directory)?;
+        // This fails if the member is not in that group. Its own group then stays.
+        let _ = chown(directory, None, Some(self.directory.gid()));
+        fs::set_permissions(directory, self.directory.permissions())
     }
 }
 
 impl Drop for Endpoint {
     fn drop(&mut self) {
-        if fs::symlink_metadata(&self.path).is_ok_and(|found| found.ino() == self.inode) {
+        if is_at(&self.path, self.socket_id) {
             let _ = fs::remove_file(&self.path);
         }
     }
 }
 
-fn bind(path: &Path, mode: u32) -> io::Result<(UnixListener, u64)> {
+fn refuse_other_file(path: &Path) -> io::Result<()> {
+    if fs::symlink_metadata(path).is_ok_and(|found| !found.file_type().is_socket()) {
+        return Err(io::Error::other("it exists, and is no socket"));
+    }
+    Ok(())
+}
+
+fn lock(socket: &Path) -> io::Result<(File, FileId)> {
+    let file = lease_record::open(&lock_path(socket))?;
+    if flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
+        return Err(io::Error::other("another member serves it"));
+    }
+
+    let id = id_of(&file.metadata()?);
+    Ok((file, id))
+}
+
+fn bind(path: &Path, mode: u32) -> io::Result<(UnixListener, FileId)> {
     const BACKLOG: u32 = 4096;
     let _ = fs::remove_file(path);
     let socket = UnixSocket::new_stream()?;
     socket.bind(path)?;
+
     // Set the mode before listening, or the umask would decide who can connect in between.
     fs::set_permissions(path, Permissions::from_mode(mode))?;
-    Ok((socket.listen(BACKLOG)?, fs::symlink_metadata(path)?.ino()))
+    Ok((socket.listen(BACKLOG)?, id_of(&fs::symlink_metadata(path)?)))
 }
 
-impl LockFile {
-    fn open(socket: &Path) -> io::Result<LockFile> {
-        let mut path = socket.as_os_str().to_owned();
-        path.push(".lock");
-        let mut options = File::options();
-        options.read(true).write(true).create(true).mode(PRIVATE_MODE);
-        let file = options.custom_flags(OFlags::NOFOLLOW.bits().cast_signed()).open(&path)?;
-        if flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
-            return Err(io::Error::other("another member serves it"));
-        }
-        let mut text = String::new();
-        (&file).take(64).read_to_string(&mut text)?;
-        let longest = match text.trim() {
-            "" => Some(Duration::ZERO),
-            number => number.parse().ok().map(Duration::from_millis).filter(|it| *it <= LEASE_MAX),
-        };
-        let longest = longest
-            .ok_or_else(|| io::Error::other(format!("{path:?} is another program's file")))?;
-        Ok(LockFile { file, longest, free_at: Timestamp::now().after(longest) })
-    }
+fn lock_path(socket: &Path) -> PathBuf {
+    let mut path = socket.as_os_str().to_owned();
+    path.push(".lock");
+    path.into()
+}
 
-    /// Stores `lease` if it is the longest so far; call it before granting. No sync is needed,
-    /// because a host crash also ends the clients.
-    pub(super) fn record(&mut self, lease: Duration) -> io::Result<()> {
-        if lease > self.longest {
-            let rounded = (lease.as_millis() / 50 + 1) * 50;
-            self.file.write_all_at(format!("{rounded:>10}\n").as_bytes(), 0)?;
-            self.longest = Duration::from_millis(u64::try_from(rounded).unwrap_or(u64::MAX));
-        }
-        Ok(())
-    }
+fn parent(path: &Path) -> &Path {
+    path.parent().unwrap_or(path)
+}
 
-    /// Empties the file. Call it once all leases of this process have ended.
-    pub(super) fn clear(&mut self) {
-        if self.free_at.has_passed() && self.file.set_len(0).is_ok() {
-            self.longest = Duration::ZERO;
-        }
-    }
+fn id_of(file: &Metadata) -> FileId {
+    (file.dev(), file.ino())
+}
+
+fn is_at(path: &Path, id: FileId) -> bool {
+    fs::symlink_metadata(path).is_ok_and(|found| id_of(&found) == id)
 }

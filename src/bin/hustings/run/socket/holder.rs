@@ -8,13 +8,14 @@ use hustings::elector::{Leadership, LossCause, WorkEnd, WorkFailure};
 use hustings::jobs::internal::schedule;
 use hustings::types::Time;
 use tokio::sync::mpsc::unbounded_channel;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
 use super::Policy;
-use super::connection::{Connection, Process};
-use super::endpoint::LockFile;
+use super::client::{Client, cancel_kill};
+use super::connection::Connection;
 use super::jobs::RemoteJobs;
+use super::process::Process;
 use super::protocol::{Grant, Renewal, Request, Response, millis};
 use crate::run::deadline::{Deadline, TICK, Timestamp};
 
@@ -27,7 +28,8 @@ pub(super) struct Holder<'a> {
     lead: &'a Leadership,
     policy: &'a Policy,
     connection: &'a mut Connection,
-    lock: &'a mut LockFile,
+    /// See [`Client::pending_kill`].
+    pending_kill: &'a mut Option<AbortHandle>,
     /// Sent in the first response only.
     grant: Option<Grant>,
     /// The arrival time of the request that awaits a response.
@@ -45,8 +47,7 @@ pub(super) struct Holder<'a> {
 pub(super) async fn hold(
     lead: &Leadership,
     policy: &Policy,
-    client: &mut super::Client,
-    lock: &mut LockFile,
+    client: &mut Client,
     requested_at: Timestamp,
 ) -> WorkEnd {
     let grant = Grant {
@@ -62,7 +63,7 @@ pub(super) async fn hold(
         lead,
         policy,
         connection: &mut client.connection,
-        lock,
+        pending_kill: &mut client.pending_kill,
         grant: Some(grant),
         requested_at: Some(requested_at),
         granted: None,
@@ -96,6 +97,11 @@ impl Holder<'_> {
         if self.requested_at.is_some() {
             self.connection.send(&Response::Idle);
         }
+
+        // A client that never got its grant has nothing to release.
+        if self.granted.is_none() {
+            cancel_kill(self.pending_kill);
+        }
         end
     }
 
@@ -121,8 +127,8 @@ impl Holder<'_> {
                 request = self.connection.next(), if self.connection.is_open() => match request {
                     Some(Ok(Request::Release { error, finished })) => return self.release(error, finished),
                     Some(Ok(Request::Renew(renewal))) => self.renew(renewal),
-                    Some(Ok(Request::Lead {} | Request::Job { .. })) => {
-                        self.refuse(&Response::refused("already_leading", "send release before the next lead"));
+                    Some(Ok(Request::Lead {} | Request::Leader {} | Request::Job { .. })) => {
+                        self.refuse(&Response::refused("already_leading", "send release first, or use another connection"));
                     }
                     Some(Err(refusal)) => self.refuse(&Response::Refused(refusal)),
                     None => {}
@@ -153,7 +159,7 @@ impl Holder<'_> {
         if !(is_forced || has_grown || has_orders || matches!(self.stop, Some((_, false)))) {
             return Ok(());
         }
-        self.lock.record(deadline.kill.remaining())?;
+        self.policy.leases().record(deadline.kill.remaining())?;
         self.granted = self.granted.into_iter().chain([deadline]).max_by_key(|it| it.kill);
         self.requested_at = None;
         self.stop.iter_mut().for_each(|(_, is_notified)| *is_notified = true);
@@ -202,6 +208,8 @@ impl Holder<'_> {
     }
 
     fn release(&mut self, error: Option<String>, finished: bool) -> WorkEnd {
+        cancel_kill(self.pending_kill);
+
         if self.requested_at.take().is_some() {
             self.connection.send(&Response::Idle);
         }
@@ -226,7 +234,7 @@ impl Holder<'_> {
             match request {
                 Request::Release { error, finished } => return self.release(error, finished),
                 Request::Renew(renewal) => self.record(renewal),
-                Request::Lead {} | Request::Job { .. } => {}
+                Request::Lead {} | Request::Leader {} | Request::Job { .. } => {}
             }
         }
         self.end_unreleased("the holder's process ended without a release")

@@ -19,6 +19,8 @@ pub(super) enum Request {
         attempts: Option<u32>,
     },
     Lead {},
+    /// Asks which member leads.
+    Leader {},
     Renew(Renewal),
     Release {
         /// The work has failed, for this reason.
@@ -56,6 +58,13 @@ pub(super) struct EndedAttempt {
 pub(super) enum Response {
     /// The connection holds no leadership, and does not wait for one.
     Idle,
+    /// The response to `leader`, which only an idle connection gets.
+    #[serde(rename = "idle")]
+    Leader {
+        node: String,
+        leader: Option<String>,
+        advertised: Option<String>,
+    },
     Leading {
         /// Counted from before the request was sent.
         lease_ms: u64,

@@ -1,0 +1,75 @@
+"""`--kill-holder` kills a process whose work hangs, and no other."""
+
+import signal
+import socket
+import subprocess
+import sys
+
+import pytest
+
+from harness import SHORT_LEASE, TIMEOUT, Connection, now, wait_until
+from test_member import IDLE
+
+DRAIN_LIMIT = 0.5
+CLEANUP = 2.0
+CONNECT = """
+import signal, socket, sys
+with socket.socket(fileno=int(sys.argv[1])) as connection:
+    connection.connect(sys.argv[2])
+print(flush=True)
+signal.pause()
+"""
+
+
+def start(lab, *arguments, drain_limit=DRAIN_LIMIT):
+    """Returns a member, a connection that leads, and the process that the member sees behind it."""
+    member = lab.member(SHORT_LEASE, f"--drain-limit={drain_limit}s", *arguments)
+    member.connect()
+
+    holder = Connection(lab.keep(socket.socket(socket.AF_UNIX)))
+    descriptor = holder.socket.fileno()
+    command = [sys.executable, "-c", CONNECT, str(descriptor), member.socket]
+    process = lab.keep(subprocess.Popen(command, pass_fds=[descriptor], stdout=subprocess.PIPE))
+    lab.callback(process.kill)
+    process.stdout.readline()
+
+    assert holder.ask("lead")["state"] == holder.ask("renew")["state"] == "leading"
+    return member, holder, process
+
+
+@pytest.mark.parametrize("cause", ["stall", "shutdown", "closed connection"])
+def test_a_holder_that_does_not_release_is_killed(lab, cause):
+    timeout = "1s" if cause == "stall" else "1m"
+    member, holder, process = start(lab, "--kill-holder", f"--work-timeout={timeout}")
+
+    began = now()
+    if cause == "shutdown":
+        member.signal(signal.SIGTERM)
+    if cause == "closed connection":
+        holder.socket.close()
+
+    assert process.wait(TIMEOUT) == -signal.SIGKILL
+    assert now() - began > DRAIN_LIMIT + CLEANUP
+    wait_until(lambda: "killed the client's process" in lab.logs(), "the member logs it")
+
+
+@pytest.mark.parametrize("when", ["in time", "after its lease"])
+def test_a_holder_that_releases_lives(lab, when):
+    member, holder, process = start(lab, "--kill-holder", "--work-timeout=1s", drain_limit=5)
+    if when == "after its lease":
+        wait_until(lambda: "leads no more" in lab.logs(), "the holder is replaced")
+    assert holder.ask("release") == IDLE
+
+    # A member that stops carries out its pending kills first.
+    member.signal(signal.SIGTERM)
+    assert member.process.wait(TIMEOUT) == 0
+    assert process.poll() is None and "killed the" not in lab.logs()
+
+
+def test_without_the_setting_the_log_recommends_it(lab):
+    member, _, process = start(lab)
+
+    member.signal(signal.SIGTERM)
+
+    assert member.process.wait(TIMEOUT) == 0
+    assert process.poll() is None and "--kill-holder" in lab.logs()

@@ -1,0 +1,216 @@
+//! Serves one client of the socket: answers it while it is idle, and campaigns for it in its turn.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hustings::elector::{Elector, Leadership, LossCause, WorkEnd, WorkFailure};
+use hustings::jobs::internal::Plan;
+use hustings::message::Willingness;
+use hustings::types::NodeId;
+use tokio::net::UnixStream;
+use tokio::sync::Mutex;
+use tokio::task::AbortHandle;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::connection::Connection;
+use super::process::Process;
+use super::protocol::{self, Request, Response};
+use super::{Policy, holder};
+use crate::run::deadline::Timestamp;
+
+#[derive(Debug)]
+pub(super) struct Client {
+    pub(super) connection: Connection,
+    pub(super) process: Arc<Process>,
+    pub(super) plan: Plan,
+    /// With `kill_holder`, the task that kills the process unless it releases. It outlives the
+    /// connection, since closing that does not end the work.
+    pub(super) pending_kill: Option<AbortHandle>,
+}
+
+/// Locked by the one client for which the member campaigns or leads.
+#[derive(Debug, Default)]
+pub(super) struct LeaderSlot {
+    /// The newest fencing token granted to a client.
+    fence: Option<u64>,
+    /// The last client released, and no other member was willing to take over.
+    is_vacant: bool,
+}
+
+impl Client {
+    pub(super) fn new(stream: UnixStream, policy: &Policy) -> Client {
+        let mut plan = Plan::default();
+        if policy.work_timeout.is_none() {
+            plan.ignore_work_timeout();
+        }
+
+        let process = Arc::new(Process::of(&stream));
+        Client { connection: Connection::new(stream), process, plan, pending_kill: None }
+    }
+
+    pub(super) async fn serve(
+        mut self,
+        elector: Elector,
+        policy: Arc<Policy>,
+        slot: Arc<Mutex<LeaderSlot>>,
+    ) {
+        let mut next = self.connection.next().await;
+        while let Some(request) = next {
+            match request {
+                Ok(Request::Job { name, schedule, timeout_ms, attempts }) => {
+                    let timeout = timeout_ms.map(Duration::from_millis);
+                    let response =
+                        match self.plan.add(&name, schedule.as_deref(), timeout, attempts) {
+                            Ok(()) => Response::Idle,
+                            Err(error) => Response::refused("invalid_job", error.to_string()),
+                        };
+                    self.connection.send(&response);
+                }
+                Ok(Request::Lead {}) => {
+                    // A client that asks again has ended its former work.
+                    cancel_kill(&mut self.pending_kill);
+                    if policy.kills_holder
+                        && let Err(cause) = self.process.kill_handle()
+                    {
+                        warn!("kill_holder cannot kill this client if it hangs: {cause}");
+                    }
+
+                    let _declared = policy.compare_jobs(&self.plan);
+                    if let Some(interruption) = self.lead(&elector, &policy, &slot).await {
+                        self.connection.send(&Response::Idle);
+                        next = interruption;
+                        continue;
+                    }
+                }
+                Ok(Request::Leader {}) => self.connection.send(&known_leader(&elector, &policy)),
+                Ok(Request::Renew(_)) => self.connection.send(&Response::Idle),
+                Ok(Request::Release { .. }) => {
+                    cancel_kill(&mut self.pending_kill);
+                    self.connection.send(&Response::Idle);
+                }
+                Err(refusal) => self.connection.send(&Response::Refused(refusal)),
+            }
+            next = self.connection.next().await;
+        }
+    }
+
+    /// Waits for leadership, and holds it for the client. If a request or a disconnect interrupts
+    /// the wait, returns `Some` of what [`Connection::next`] would have returned.
+    async fn lead(
+        &mut self,
+        elector: &Elector,
+        policy: &Policy,
+        slot: &Mutex<LeaderSlot>,
+    ) -> Option<Option<Result<Request, protocol::Refusal>>> {
+        let requested_at = Timestamp::now();
+        let elected = async {
+            let mut slot = slot.lock().await;
+            let free_at = policy.leases().free_at();
+            while !free_at.has_passed() {
+                sleep(free_at.remaining()).await;
+            }
+            // After resigning, the member would otherwise wait an election timeout for the others.
+            if std::mem::take(&mut slot.is_vacant) {
+                elector.campaign_now().ok()?;
+            }
+            loop {
+                let lead = elector.campaign().await.ok()?;
+                // Never grant a fencing token twice: resign, and win a new term instead.
+                if Some(lead.fence().get()) != slot.fence {
+                    return Some((slot, lead));
+                }
+                lead.resign();
+                lead.end(WorkEnd::Stopped);
+            }
+        };
+
+        let elected = tokio::select! {
+            biased;
+            request = self.connection.next() => return Some(request),
+            // A child may have inherited the connection.
+            () = self.process.ended() => return Some(None),
+            elected = elected => elected,
+        };
+        let Some((mut slot, lead)) = elected else {
+            self.connection
+                .send(&Response::refused("shutting_down", "the member shuts down: connect again"));
+            return None;
+        };
+
+        slot.fence = Some(lead.fence().get());
+        if policy.kills_holder {
+            self.schedule_kill(elector, lead.fence().get(), policy);
+        }
+        let end = self.hold(&lead, policy, requested_at).await;
+
+        let has_resigned = !lead.is_valid() && lead.lost().await == LossCause::Resigning;
+        let has_released = matches!(end, WorkEnd::Finished) || has_resigned;
+        slot.is_vacant = has_released && !is_another_willing(elector, lead.node()).await;
+        match end {
+            WorkEnd::Failed(WorkFailure::Error(text)) => lead.fail(text),
+            end => lead.end(end),
+        }
+        None
+    }
+
+    async fn hold(
+        &mut self,
+        lead: &Leadership,
+        policy: &Policy,
+        requested_at: Timestamp,
+    ) -> WorkEnd {
+        let fence = lead.fence().get();
+        info!(fence, "a client leads");
+
+        let end = holder::hold(lead, policy, self, requested_at).await;
+        if matches!(end, WorkEnd::Killed) {
+            let remedy =
+                if policy.kills_holder { "" } else { ". --kill-holder ends such a process" };
+            warn!(
+                fence,
+                "the client did not release within its lease or the drain_limit: its work may still run{remedy}"
+            );
+        }
+        info!(fence, "the client leads no more");
+        end
+    }
+
+    fn schedule_kill(&mut self, elector: &Elector, fence: u64, policy: &Policy) {
+        // Unlike a clone, this handle does not keep the leadership alive.
+        let lead = elector.leadership();
+        let process = self.process.clone();
+        let drain_limit = policy.drain_limit;
+        let pending = policy.pending_kills.subscribe();
+
+        let task = tokio::spawn(async move {
+            if let Some(lead) = lead {
+                lead.lost().await;
+            }
+            process.kill_when_overdue(fence, drain_limit).await;
+            drop(pending);
+        });
+        self.pending_kill = Some(task.abort_handle());
+    }
+}
+
+pub(super) fn cancel_kill(pending_kill: &mut Option<AbortHandle>) {
+    if let Some(task) = pending_kill.take() {
+        task.abort();
+    }
+}
+
+fn known_leader(elector: &Elector, policy: &Policy) -> Response {
+    let leader = elector.leader();
+    Response::Leader {
+        node: policy.node.clone(),
+        leader: leader.as_ref().map(|leader| leader.node.to_string()),
+        advertised: leader.and_then(|leader| leader.advertised),
+    }
+}
+
+async fn is_another_willing(elector: &Elector, own: &NodeId) -> bool {
+    let members = elector.collective_state().await.into_iter().flat_map(|state| state.members);
+    let mut others = members.filter(|it| it.node != *own && it.in_contact == Some(true));
+    others.any(|it| it.willingness == Some(Willingness::Willing))
+}

@@ -1,0 +1,109 @@
+//! The process of a socket's client: detects its exit, and kills it for the setting `kill_holder`.
+
+use std::future::pending;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::time::Duration;
+
+use rustix::process::{Pid, test_kill_process};
+use tokio::io::unix::AsyncFd;
+use tokio::net::UnixStream;
+use tokio::time::sleep;
+use tracing::{error, warn};
+
+/// A client cancels its work at the drain limit, and then has this long to release.
+const CLEANUP: Duration = Duration::from_secs(2);
+/// That time is waited in steps, so that a pause of this member or its host cannot use all of it.
+const CLEANUP_STEPS: u32 = 4;
+
+/// The process that made a connection.
+#[derive(Debug)]
+pub(super) struct Process {
+    /// `None` for a process in another container.
+    pid: Option<Pid>,
+    pidfd: Option<AsyncFd<OwnedFd>>,
+}
+
+impl Process {
+    #[allow(deprecated, reason = "it is sound for an `OwnedFd`, and its successor is unsafe")]
+    pub(super) fn of(stream: &UnixStream) -> Process {
+        let pid = stream.peer_cred().ok().and_then(|peer| Pid::from_raw(peer.pid()?));
+        let pidfd = pidfd(stream, pid).and_then(|pidfd| AsyncFd::new(pidfd).ok());
+        Process { pid, pidfd }
+    }
+
+    /// Completes only when the kernel has proved that the process has ended.
+    pub(super) async fn ended(&self) {
+        match &self.pidfd {
+            Some(pidfd) if pidfd.readable().await.is_ok() => {}
+            _ => pending().await,
+        }
+    }
+
+    /// Returns the handle by which the process can be killed, or why it cannot, with the remedy.
+    pub(super) fn kill_handle(&self) -> Result<&OwnedFd, &'static str> {
+        let pid = self.pid.ok_or(
+            "it is in another container. Share the process namespace (shareProcessNamespace), or \
+             use --standby",
+        )?;
+        if pid.is_init() {
+            return Err("it is process 1, which ignores SIGKILL. Start it under an init process");
+        }
+        if test_kill_process(pid) == Err(rustix::io::Errno::PERM) {
+            return Err("it runs as another user. Run it and the member as one user");
+        }
+
+        // A process ID alone could have passed to another process by the time of the kill.
+        self.pidfd.as_ref().map(AsyncFd::get_ref).ok_or("this takes pidfd, of Linux 5.3 or later")
+    }
+
+    /// Kills the process after the drain limit and the cleanup time. Drop this at its release.
+    pub(super) async fn kill_when_overdue(&self, fence: u64, drain_limit: Duration) {
+        let overdue = async {
+            sleep(drain_limit).await;
+            for _ in 0..CLEANUP_STEPS {
+                sleep(CLEANUP / CLEANUP_STEPS).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.ended() => return,
+            () = overdue => {}
+        }
+
+        let pid = self.pid.map(Pid::as_raw_pid);
+        match self.kill_handle().map_err(io::Error::other).and_then(kill) {
+            Ok(()) => warn!(
+                fence,
+                pid,
+                "killed the client's process: its work did not end within the drain_limit of \
+                 {drain_limit:?}"
+            ),
+            Err(cause) => error!(fence, pid, "cannot kill the client whose work hangs: {cause}"),
+        }
+    }
+}
+
+/// Before Linux 6.5 this fails for a peer in another container.
+#[cfg(target_os = "linux")]
+fn pidfd(stream: &UnixStream, pid: Option<Pid>) -> Option<OwnedFd> {
+    use nix::sys::socket::{getsockopt, sockopt::PeerPidfd};
+    use rustix::process::{PidfdFlags, pidfd_open};
+
+    getsockopt(stream, PeerPidfd).ok().or_else(|| pidfd_open(pid?, PidfdFlags::empty()).ok())
+}
+
+#[cfg(target_os = "linux")]
+fn kill(pidfd: &OwnedFd) -> io::Result<()> {
+    Ok(rustix::process::pidfd_send_signal(pidfd, rustix::process::Signal::KILL)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn pidfd(_: &UnixStream, _: Option<Pid>) -> Option<OwnedFd> {
+    None
+}
+
+#[cfg(not(target_os = "linux"))]
+fn kill(_: &OwnedFd) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
