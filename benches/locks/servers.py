@@ -39,20 +39,20 @@ class Server:
         self, folder: Path, *command: object, fatal: int = signal.SIGKILL, **options: Any
     ) -> None:
         self._command = [str(word) for word in command]
-        self._folder, self._fatal, self._options = folder, fatal, options
+        self.folder, self._fatal, self._options = folder, fatal, options
         self.start()
 
     def start(self) -> None:
-        with (self._folder / "log").open("ab") as log:
+        with (self.folder / "log").open("ab") as log:
             self.process = subprocess.Popen(
-                self._command, cwd=self._folder, stdout=log, stderr=log, **self._options
+                self._command, cwd=self.folder, stdout=log, stderr=log, **self._options
             )
 
     def crash(self) -> None:
         self.process.send_signal(self._fatal)
 
     def log_tail(self) -> str:
-        return (self._folder / "log").read_text(errors="replace")[-2000:]
+        return (self.folder / "log").read_text(errors="replace")[-2000:]
 
     def close(self) -> None:
         self.crash()

@@ -113,9 +113,14 @@ impl Listener {
             );
             leases.wait_for(single_lease);
         }
-        leases.allocate().map_err(|error| cannot_listen(endpoint.path(), &error))?;
 
         let status = elector.status().await;
+        let usual_lease = match status.promise_ms {
+            Some(promise) if !settings.single => Duration::from_millis(promise),
+            _ => single_lease,
+        };
+        leases.allocate(usual_lease).map_err(|error| cannot_listen(endpoint.path(), &error))?;
+
         let policy = Arc::new(Policy {
             cluster: status.cluster.to_string(),
             group: status.group.to_string(),

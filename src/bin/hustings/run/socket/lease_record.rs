@@ -67,14 +67,15 @@ impl LeaseRecord {
         self.free_at
     }
 
-    /// Writes both copies now, so that a grant needs no free space.
-    pub(super) fn allocate(&self) -> io::Result<()> {
+    /// Writes both copies now, so that a grant needs no free space, and seldom waits for a disk.
+    pub(super) fn allocate(&mut self, usual_lease: Duration) -> io::Result<()> {
+        self.longest = self.longest.max(usual_lease);
         self.write(self.longest)
     }
 
     pub(super) fn replace_lock_file(&mut self, lock_file: File) -> io::Result<()> {
         self.lock_file = lock_file;
-        self.allocate()
+        self.write(self.longest)
     }
 
     /// Stores `lease` if it is the longest so far; call it before granting. No sync is needed,
