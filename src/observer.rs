@@ -43,7 +43,7 @@ pub use report::{JobAttempt, MemberReport, PeerContact, ReportKind, SignOfLife};
 pub use reservation::Reservation;
 pub use sample::{ClockOffset, HeartbeatSample, SampleKind};
 pub use work::RunningWork;
-pub(crate) use work::{FailedRun, Liveness, WorkSummary};
+pub(crate) use work::{ApplicationFault, CommandSummary, FailedRun, Liveness, WorkSummary};
 
 /// Receives every event of a node, in order. A closure `FnMut(&Event)` is an observer.
 ///

@@ -119,7 +119,8 @@ pub struct MemberStatus {
     pub willingness: Option<String>,
     /// The application's status text ([`Elector::set_status`](crate::Elector::set_status)). A
     /// member knows its own, and the leader knows everyone's. It begins with `[drained]` or
-    /// `[witness]` for such a member.
+    /// `[witness]` for such a member, and with `[command_failing]` or `[work_absent]` under those
+    /// conditions.
     pub says: Option<String>,
 }
 
@@ -135,6 +136,21 @@ pub struct WorkStatus {
     pub last_failure: Option<FailureStatus>,
     /// The milliseconds since work was last killed for stopping too slowly or outlasting its lease.
     pub killed_ago_ms: Option<u64>,
+    /// The command of `hustings run --standby`. Absent in JSON if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<CommandStatus>,
+}
+
+/// The state of the command that `hustings run --standby` keeps running on a member.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CommandStatus {
+    /// Whether its process runs.
+    pub running: bool,
+    /// The number of times that it has ended unasked since the member started.
+    pub exits: u64,
+    /// The newest of those exits. Its status may be 0.
+    pub last_exit: Option<FailureStatus>,
 }
 
 /// The last run and the next due time of a named job. Times are in RFC 3339, in UTC.

@@ -61,6 +61,21 @@ pub enum WorkEnd {
     Killed,
 }
 
+/// News of an application in another process. Public only for `hustings run`, and not part of the
+/// API.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ApplicationEvent {
+    /// The member serves a socket, and expects a client to ask for leadership.
+    SocketOpened,
+    /// The standby command has started.
+    CommandStarted,
+    /// The standby command has ended unasked or could not start, and will be started again.
+    CommandExited(WorkFailure),
+    /// The standby command has exited with 0, and will not be started again.
+    CommandFinished,
+}
+
 #[derive(Debug)]
 pub(crate) struct EndedRun {
     pub(crate) term: Term,
@@ -98,6 +113,7 @@ pub(crate) enum Command {
     /// Report stalled or dropped work to the observers.
     Report(crate::observer::ReportKind),
     WorkPanicked,
+    Application(ApplicationEvent),
     /// A guard has lapsed while the core still leads, or work has stalled or recovered.
     Recheck,
     /// Campaign at once, under the caller's trace context.

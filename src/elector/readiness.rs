@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::{Elector, Shared};
+use crate::driver::{ApplicationEvent, Command};
 use crate::transport::{Health, HealthWatch, Unready};
 use crate::types::{GroupId, NodeId};
 
@@ -79,9 +80,29 @@ impl Elector {
     /// itself.
     #[must_use]
     pub fn readiness(&self) -> Readiness {
+        self.readiness_with(self.shared.handle.health.unready())
+    }
+
+    /// Returns the response to the probe that gates a rollout, as `GET /ready/work` does.
+    ///
+    /// It passes if the member is [ready](Elector::readiness), and in each of its groups work waits
+    /// for leadership, runs, or has finished without an error. Work that waits to be retried counts.
+    /// A witness or a drained member needs no work.
+    #[must_use]
+    pub fn work_readiness(&self) -> Readiness {
+        self.readiness_with(self.shared.handle.health.work_unready())
+    }
+
+    /// Reports news of an application in another process. Only for `hustings run`.
+    #[doc(hidden)]
+    pub fn report_application(&self, event: ApplicationEvent) {
+        self.shared.handle.send(Command::Application(event));
+    }
+
+    fn readiness_with(&self, reason: Option<Unready>) -> Readiness {
         let Shared { handle, group, clock, .. } = &*self.shared;
         let (view, leads) = (self.view(), self.leadership().is_some());
-        let (health, reason) = (handle.health.current(), handle.health.unready());
+        let health = handle.health.current();
         let (work, now) = (handle.gauges.running_work(), clock.now());
         let since = work.silent_since();
         Readiness {

@@ -10,7 +10,8 @@ use crate::job_table::{Entry, Outcome, WallTime};
 use crate::observer::explain::ElectionSummary;
 use crate::observer::{Condition, DiskState, FailedRun, JobSummary, WorkSummary};
 use crate::status::{
-    ConditionStatus, ElectionStatus, FailureStatus, JobStatus, MemberStatus, Status, WorkStatus,
+    CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, JobStatus, MemberStatus, Status,
+    WorkStatus,
 };
 use crate::types::{Term, Time};
 
@@ -117,19 +118,27 @@ impl Elector {
 }
 
 fn work_status(summary: WorkSummary, now: Time) -> WorkStatus {
-    let last_failure = summary.last_failure.map(|FailedRun { at, term, failure }| FailureStatus {
-        kind: failure.code().to_owned(),
-        message: failure.to_string(),
-        exit_status: failure.exit_status(),
-        signal: failure.signal(),
-        term: term.0,
-        ago_ms: millis(now.since(at)),
-    });
     WorkStatus {
         state: summary.state.code().to_owned(),
         failures: summary.failures,
-        last_failure,
+        last_failure: summary.last_failure.map(|run| failure_status(&run, now)),
         killed_ago_ms: summary.last_killed.map(|at| millis(now.since(at))),
+        command: summary.command.map(|command| CommandStatus {
+            running: command.is_running,
+            exits: command.exits,
+            last_exit: command.last_exit.map(|run| failure_status(&run, now)),
+        }),
+    }
+}
+
+fn failure_status(run: &FailedRun, now: Time) -> FailureStatus {
+    FailureStatus {
+        kind: run.failure.code().to_owned(),
+        message: run.failure.to_string(),
+        exit_status: run.failure.exit_status(),
+        signal: run.failure.signal(),
+        term: run.term.0,
+        ago_ms: millis(now.since(run.at)),
     }
 }
 

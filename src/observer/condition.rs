@@ -100,6 +100,10 @@ kinds! {
     JobClock "job_clock" "a job ran for a future time, so a leader's clock is or was wrong",
     /// This leader cannot read or extend the job table.
     JobTable "job_table" "jobs do not run, because the job table is unusable",
+    /// The command of `hustings run --standby` has exited twice or more, and has not recovered.
+    CommandFailing "command_failing" "the command keeps exiting",
+    /// This member serves a socket, and no client has asked for leadership for a long time.
+    WorkAbsent "work_absent" "no work waits here, so this member cannot take over",
 }
 
 impl ConditionKind {

@@ -116,6 +116,17 @@ pub enum ReportKind {
     },
     /// An attempt of a job has ended, or a new leader has found one without an outcome.
     JobAttempt(Box<JobAttempt>),
+    /// The command of `hustings run --standby` has started.
+    #[non_exhaustive]
+    CommandStarted,
+    /// The command of `hustings run --standby` has ended unasked, or could not be started.
+    #[non_exhaustive]
+    CommandExited {
+        /// The duration of the run, in whole milliseconds.
+        ran: Duration,
+        /// The exit status, which may be 0, or the signal or error.
+        exit: WorkFailure,
+    },
 }
 
 /// The outcome of one attempt of a job. It is reported before it is committed.

@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{JobSummary, WorkFailure, WorkState};
-use crate::types::{Term, Time};
+use super::{ConditionKind, JobSummary, STATUS_LEN_MAX, WorkFailure, WorkState};
+use crate::types::{Term, Time, truncated};
 
 /// The progress of the application's leader-only code (*work*) in one group on this node. Several
 /// instances of that code run only if several calls of `while_leader` or `campaign` overlap.
@@ -31,6 +31,26 @@ pub(crate) struct WorkSummary {
     pub(crate) last_killed: Option<Time>,
     /// Whether the condition `work_failing` holds.
     pub(crate) is_failing: bool,
+    /// `None` without a standby command.
+    pub(crate) command: Option<Box<CommandSummary>>,
+    pub(crate) application_fault: Option<ConditionKind>,
+}
+
+/// The state of the command that `hustings run --standby` keeps running.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct CommandSummary {
+    pub(crate) is_running: bool,
+    pub(crate) exits: u64,
+    pub(crate) last_exit: Option<FailedRun>,
+}
+
+/// A lasting reason why a member that serves a socket could not take over the work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ApplicationFault {
+    /// The standby command keeps exiting, most recently in this way.
+    CrashLoop(WorkFailure),
+    CommandFinished,
+    NoClient,
 }
 
 #[derive(Debug, Clone)]
@@ -139,6 +159,30 @@ impl RunningWork {
 
     fn running(&self) -> MutexGuard<'_, Vec<Arc<Liveness>>> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl ApplicationFault {
+    pub(crate) fn kind(&self) -> ConditionKind {
+        match self {
+            ApplicationFault::CrashLoop(_) => ConditionKind::CommandFailing,
+            ApplicationFault::CommandFinished | ApplicationFault::NoClient => {
+                ConditionKind::WorkAbsent
+            }
+        }
+    }
+
+    pub(crate) fn detail(&self) -> String {
+        match self {
+            ApplicationFault::CrashLoop(exit) => exit.to_string(),
+            ApplicationFault::CommandFinished => "the command exited with 0".to_owned(),
+            ApplicationFault::NoClient => "no client asks for leadership".to_owned(),
+        }
+    }
+
+    /// `[command_failing] exit status 1`
+    pub(crate) fn status_text(&self) -> Arc<str> {
+        truncated(&format!("[{}] {}", self.kind(), self.detail()), STATUS_LEN_MAX).into()
     }
 }
 

@@ -105,6 +105,8 @@ impl Checker {
         | Fact::JobAttempt(_)
         | Fact::Handover { .. }
         | Fact::HandoverReceived { .. }
+        | Fact::CommandStarted
+        | Fact::CommandExited { .. }
         | Fact::PeerLost { .. }
         | Fact::PeerRegained { .. } = record.fact
         {

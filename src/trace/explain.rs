@@ -24,6 +24,7 @@
 //! the evidence excludes its rivals; otherwise it is [unknown](Cause::Unknown), with the candidates.
 
 mod agent_state;
+mod applications;
 mod campaign;
 mod cause;
 mod context;

@@ -598,6 +598,15 @@ pub enum Fact {
         /// The number of omitted elections, by outcome.
         elections: Box<[(Name, u64)]>,
     },
+    /// The command of `hustings run --standby` started.
+    #[non_exhaustive]
+    CommandStarted,
+    /// The command of `hustings run --standby` ended unasked, or could not be started.
+    #[non_exhaustive]
+    CommandExited {
+        /// Its exit status, signal or error.
+        exit: Box<str>,
+    },
     /// Events were dropped because the journal's queue was full.
     Dropped {
         /// The number of events.

@@ -97,10 +97,13 @@ impl LineParser<'_> {
             }
 
             // Only a report has a term.
-            let term = line.number("term").or_else(|| line.number("in_term"));
+            let term = ["term", "in_term", "at_term"].into_iter().find_map(|key| line.number(key));
             let Some(term) = term else { return Some(()) };
             let state = report::state(line, &self.processes.current()?.who.node, self.names)?;
-            let fact = report::of_line(line, &state, self.names)?;
+            let Some(fact) = report::of_line(line, &state, self.names) else {
+                // Later releases may add kinds of report that have `at_term`.
+                return line.number("at_term").map(drop);
+            };
             Record {
                 term: Some(term),
                 state: Some(state),

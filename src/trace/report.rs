@@ -37,6 +37,10 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
         let failure = if work == "finished" { None } else { Some(line.text("text")?.into()) };
         let (term, ran) = (line.number("work_term")?, millis("ran_ms")?);
         return Some(Fact::WorkOutcome { term, ran, failure });
+    } else if line.text("command") == Some("started") {
+        return Some(Fact::CommandStarted);
+    } else if line.text("command") == Some("exited") {
+        return Some(Fact::CommandExited { exit: line.text("text")?.into() });
     } else if let Some(reason) = name("handover") {
         return Some(Fact::Handover { reason });
     } else if let Some(from) = name("handover_from") {
@@ -130,6 +134,10 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
             gave_up: attributes.flag("raft.job.gave_up").unwrap_or(false),
             missed: 0,
         })),
+        "raft.command.started" => Fact::CommandStarted,
+        "raft.command.exited" => {
+            Fact::CommandExited { exit: attributes.text("raft.work.error")?.into() }
+        }
         "raft.handover" => Fact::Handover { reason: name("raft.handover.reason")? },
         "raft.handover.received" => Fact::HandoverReceived {
             from: name("raft.peer.id")?,

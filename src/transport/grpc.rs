@@ -18,7 +18,8 @@
 //! restart does not fix unreadiness. The kubelet probes the pod's address in plaintext, so the
 //! member must listen there.
 //!
-//! The port serves `/leader`, `/ready`, `/live`, `/status` and `/journal` over HTTP/1.1 and HTTP/2:
+//! The port serves `/leader`, `/ready`, `/ready/work`, `/live`, `/status` and `/journal`
+//! over HTTP/1.1 and HTTP/2:
 //! see [the guide](crate::guide::http). [`status`] is a client for the status and admin commands.
 //!
 //! The trace context travels as `traceparent`. `tracestate` is ignored: it has no fixed size, and

@@ -84,6 +84,8 @@ pub(crate) struct HealthCell {
 struct State {
     health: Health,
     unready: BTreeMap<usize, Unready>,
+    /// Groups in which no work waits or runs, though it should.
+    work_unready: BTreeMap<usize, Unready>,
     /// Groups whose work panicked, and was not started again.
     panicked: BTreeSet<usize>,
     ready: BTreeSet<usize>,
@@ -99,6 +101,7 @@ impl Default for HealthCell {
             state: watch::Sender::new(State {
                 health: Health::Serving,
                 unready: BTreeMap::new(),
+                work_unready: BTreeMap::new(),
                 panicked: BTreeSet::new(),
                 ready: BTreeSet::new(),
                 waived: BTreeSet::new(),
@@ -148,6 +151,18 @@ impl HealthCell {
         });
     }
 
+    /// Sets why a group fails the probe of the work; `None` if it passes.
+    pub(crate) fn set_work_unready(&self, group: usize, reason: Option<Unready>) {
+        // Watchers are not woken, because neither health nor readiness has changed.
+        self.state.send_if_modified(|state| {
+            match reason {
+                Some(reason) => state.work_unready.insert(group, reason),
+                None => state.work_unready.remove(&group),
+            };
+            false
+        });
+    }
+
     /// Sets whether a panic has left a group without work.
     pub(crate) fn set_panicked(&self, group: usize, panicked: bool) {
         self.state.send_if_modified(|state| set_contains(&mut state.panicked, group, panicked));
@@ -162,6 +177,7 @@ impl HealthCell {
     pub(crate) fn leave(&self, group: usize) {
         self.state.send_modify(|state| {
             state.unready.remove(&group);
+            state.work_unready.remove(&group);
             state.ready.remove(&group);
             state.panicked.remove(&group);
         });
@@ -230,6 +246,11 @@ impl HealthWatch {
     #[must_use]
     pub fn unready(&self) -> Option<Unready> {
         self.condition.unready(self.condition.clock.now())
+    }
+
+    /// Like [`HealthWatch::unready`], but work must also wait or run in every group.
+    pub(crate) fn work_unready(&self) -> Option<Unready> {
+        self.unready().or_else(|| self.state.borrow().work_unready.values().copied().min())
     }
 
     /// Waits until the health or the readiness changes, and returns the health. A stalled election

@@ -272,6 +272,8 @@ fn conditions<'a>(
 fn is_fault(status: &Status, condition: &ConditionStatus) -> bool {
     match condition.kind.as_str() {
         "other_timing" | "job_gave_up" | "job_clock" => false,
+        // Nothing depends on the application of a drained member.
+        "command_failing" | "work_failing" if status.drained => false,
         // A failed run can count as failed work too, and must not block the rollout of its fix.
         "work_failing" => !jobs::only_single_runs_failed(status),
         _ => true,

@@ -63,7 +63,7 @@ impl Group {
     /// When work may start, failed work is handed over, a failure is forgotten, or a requested
     /// transfer must be decided.
     pub(super) fn work_due(&self, now: Time) -> Time {
-        let mut due = self.lifecycle.expires_at();
+        let mut due = self.lifecycle.expires_at().min(self.lifecycle.application.changes_at(now));
         let Some(lease) = self.node.lease() else { return due };
         let mut consider = |at: Time| due = if at > now { due.min(at) } else { due };
         if self.waiters.iter().any(|waiter| matches!(waiter, Waiter::Lead { .. })) {

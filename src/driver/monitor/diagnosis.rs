@@ -26,7 +26,9 @@ use crate::node::{Input, Node, Output};
 use crate::observer::condition::{
     Condition, ConditionKind, ConditionNews, PeerCause, same_bootstrap,
 };
-use crate::observer::{ClockOffset, DriverGauges, ReportKind, RunningWork, WorkFailure};
+use crate::observer::{
+    ApplicationFault, ClockOffset, DriverGauges, ReportKind, RunningWork, WorkFailure,
+};
 use crate::transport::Unready;
 use crate::types::{NodeId, StartId, Time};
 use anomalies::Anomalies;
@@ -197,6 +199,11 @@ impl Diagnosis {
         if self.symptoms.failing != failing {
             (self.symptoms.failing, self.is_stale) = (failing, true);
         }
+    }
+
+    pub(crate) fn record_application(&mut self, fault: Option<ApplicationFault>) {
+        self.is_stale |= self.symptoms.application != fault;
+        self.symptoms.application = fault;
     }
 
     pub(crate) fn record_certificates(&mut self, gauges: &DriverGauges) {

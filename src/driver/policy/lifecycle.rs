@@ -3,13 +3,18 @@
 //! After a failure, leadership moves on at once. The next leader backs off only if its own work has
 //! been failing. So a healthy member never waits, and more members do not mean more attempts.
 
+mod application;
+
 use std::sync::Arc;
 use std::time::Duration;
 
+use self::application::{Application, Demand, Verdict};
 use super::backoff::{FULL_RUN, RECENT, RETRY_MAX, backoff};
 use super::short_terms::ShortTerms;
-use crate::driver::command::{EndedRun, WorkEnd};
-use crate::observer::{FailedRun, RunningWork, WorkFailure, WorkState, WorkSummary};
+use crate::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
+use crate::observer::{
+    ApplicationFault, FailedRun, ReportKind, RunningWork, WorkFailure, WorkState, WorkSummary,
+};
 use crate::types::{Term, Time};
 
 /// The lower bound of a streak's `recovery`.
@@ -28,6 +33,8 @@ pub(crate) struct Lifecycle {
     /// Consecutive short runs that finished and were to run again in the same term.
     short_runs: u32,
     pub(crate) short_terms: ShortTerms,
+    pub(crate) application: Application,
+    verdict: Option<Verdict>,
 }
 
 #[derive(Debug)]
@@ -81,7 +88,45 @@ impl Lifecycle {
             streak: None,
             short_runs: 0,
             short_terms: ShortTerms::default(),
+            application: Application::default(),
+            verdict: None,
         }
+    }
+
+    /// Returns the event's report for the observers, if it has one.
+    pub(crate) fn record_application(
+        &mut self,
+        now: Time,
+        term: Term,
+        event: ApplicationEvent,
+    ) -> Option<ReportKind> {
+        let report = self.application.record(now, term, event);
+        self.summary.command = self.application.command().map(Box::new);
+        self.published.publish(self.summary.clone());
+        report
+    }
+
+    /// Returns the verdict on the application if it has changed. Call [`Lifecycle::update`] first.
+    pub(crate) fn judge_application(
+        &mut self,
+        now: Time,
+        is_wanted: bool,
+        is_excused: bool,
+    ) -> Option<Verdict> {
+        let demand = match self.summary.state {
+            _ if is_wanted => Demand::Present,
+            WorkState::Finished => Demand::Finished,
+            _ => Demand::Absent,
+        };
+        let verdict = self.application.update(now, demand, is_excused);
+        if self.verdict.as_ref() == Some(&verdict) {
+            return None;
+        }
+
+        self.summary.application_fault = verdict.fault.as_ref().map(ApplicationFault::kind);
+        self.published.publish(self.summary.clone());
+        self.verdict = Some(verdict.clone());
+        Some(verdict)
     }
 
     /// `others_failed`: the number of other members whose work has failed recently.

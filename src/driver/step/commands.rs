@@ -43,6 +43,7 @@ impl GroupMut<'_> {
                 self.note_panic();
                 Ok(())
             }
+            Command::Application(event) => self.record_application(event),
             Command::Unclaimed { guard } => self.redeliver_guard(guard),
             Command::WaiterGone => self.drive_willingness(),
             Command::SetFit { fit, why } => {
@@ -85,7 +86,7 @@ impl GroupMut<'_> {
         }
     }
 
-    fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<Term>) {
+    pub(super) fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<Term>) {
         match of_work {
             None => self.group.members.set_status(status),
             Some(term) if self.group.works_in(term) => {

@@ -69,7 +69,7 @@ impl GroupMut<'_> {
         match self.group.willingness_input(now) {
             Some(input) => self.step(input),
             None => {
-                self.group.update_lifecycle(now);
+                self.update_lifecycle(now);
                 self.schedule(now);
                 Ok(())
             }

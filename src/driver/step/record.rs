@@ -100,6 +100,9 @@ impl GroupMut<'_> {
 
     /// Publishes readiness, conditions and reports, and sends the probes that are due.
     pub(in crate::driver) fn drive_diagnosis(&mut self, now: Time) {
+        // First, so that a new group is never ready without a verdict on its work.
+        self.update_lifecycle(now);
+
         let GroupMut { group, io } = self;
         group.diagnosis.is_stale |= group.peers.take_contact_changed();
         if group.diagnosis.may_change_readiness() {
@@ -108,7 +111,6 @@ impl GroupMut<'_> {
             io.inbox.condition().set_unready(group.index, reason);
         }
         let idle_reason = group.idle_reason();
-        group.update_lifecycle(now);
         let Group { index, node, peers, diagnosis, lifecycle, heartbeats, .. } = &mut **group;
         diagnosis.record_failing(lifecycle.failing());
         diagnosis.record_work(heartbeats.gauges().running_work().stalled_since());

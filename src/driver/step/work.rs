@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::{GroupMut, HasLeft};
-use crate::driver::command::{EndedRun, WorkEnd};
+use crate::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
 use crate::driver::error::LossCause;
 use crate::driver::lease::guard::Guard;
 use crate::driver::monitor::diagnosis;
@@ -13,8 +13,8 @@ use crate::driver::policy::backoff::RETRY_MAX;
 use crate::event::{Event, EventKind, Revocation};
 use crate::message::{Request, Willingness};
 use crate::node::Input;
-use crate::observer::{HandoverNote, HandoverReason, ReportKind, WorkFailure};
-use crate::types::{Millis, NodeId, Term};
+use crate::observer::{ApplicationFault, HandoverNote, HandoverReason, ReportKind, WorkFailure};
+use crate::types::{Millis, NodeId, Term, Time};
 
 impl GroupMut<'_> {
     /// Records the end of one call's work. The leadership lasts until the last call's work ends.
@@ -37,6 +37,35 @@ impl GroupMut<'_> {
         self.log_failure(work_term, Millis(ran), failure.clone());
         self.report(ReportKind::WorkOutcome { work_term, ran, failure: Some(failure) });
         self.drive_willingness()
+    }
+
+    pub(super) fn record_application(&mut self, event: ApplicationEvent) -> Result<(), HasLeft> {
+        let now = self.io.clock.now();
+        let term = self.group.node.term();
+        if let Some(report) = self.group.lifecycle.record_application(now, term, event) {
+            self.report(report);
+        }
+        self.receive(Input::Tick)
+    }
+
+    /// Updates the state of the work, and publishes a changed verdict on the application.
+    pub(super) fn update_lifecycle(&mut self, now: Time) {
+        self.group.update_lifecycle(now);
+
+        let is_wanted = self.group.is_wanted();
+        let is_excused = self.group.maintenance.standby().is_some();
+        let Some(verdict) = self.group.lifecycle.judge_application(now, is_wanted, is_excused)
+        else {
+            return;
+        };
+        self.io.inbox.condition().set_work_unready(self.group.index, verdict.unready);
+
+        // Heartbeat replies have no field for conditions. The leader learns of this one by a mark,
+        // as of `[drained]`, for an operator who can reach only the leader.
+        if self.group.lifecycle.application.has_clients() {
+            self.set_status(verdict.fault.as_ref().map(ApplicationFault::status_text), None);
+        }
+        self.group.diagnosis.record_application(verdict.fault);
     }
 
     fn back_off_if_short(&mut self, run: &EndedRun) {

@@ -13,7 +13,7 @@ use crate::clock::Anchor;
 use crate::event::Role;
 use crate::message::Identity;
 use crate::observer::report::{ALIVE_INTERVAL, causes_text, conditions_text, peers_text};
-use crate::observer::{MemberReport, PeerCause, ReportKind, SignOfLife};
+use crate::observer::{MemberReport, PeerCause, ReportKind, SignOfLife, WorkFailure};
 use crate::types::{NodeId, Term, Time};
 
 #[derive(Serialize)]
@@ -47,6 +47,8 @@ pub(super) struct SummaryLine<'a> {
 enum TermField {
     Term(Term),
     InTerm(Term),
+    /// Release 0.1.1 likewise complains of `in_term`. Readers skip an unknown report with this name.
+    AtTerm(Term),
 }
 
 #[derive(Serialize)]
@@ -108,18 +110,25 @@ enum Body<'a> {
         work: &'static str,
         work_term: Term,
         ran_ms: u64,
-        failure: &'static str,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        exit_status: Option<i32>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        signal: Option<i32>,
-        text: String,
+        #[serde(flatten)]
+        failure: FailureFields,
         role: &'static str,
     },
     WorkStalled {
         work: &'static str,
         work_term: Term,
         silent_ms: u64,
+        role: &'static str,
+    },
+    CommandStarted {
+        command: &'static str,
+        role: &'static str,
+    },
+    CommandExited {
+        command: &'static str,
+        ran_ms: u64,
+        #[serde(flatten)]
+        exit: FailureFields,
         role: &'static str,
     },
     Handover {
@@ -132,6 +141,27 @@ enum Body<'a> {
         stalled: bool,
         role: &'static str,
     },
+}
+
+#[derive(Serialize)]
+struct FailureFields {
+    failure: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    exit_status: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    signal: Option<i32>,
+    text: String,
+}
+
+impl FailureFields {
+    fn of(failure: &WorkFailure) -> FailureFields {
+        FailureFields {
+            failure: failure.code(),
+            exit_status: failure.exit_status(),
+            signal: failure.signal(),
+            text: failure.to_string(),
+        }
+    }
 }
 
 impl RunWithStartId {
@@ -180,16 +210,18 @@ impl ReportLine<'_> {
                     work: "failed",
                     work_term: *work_term,
                     ran_ms: millis(*ran),
-                    failure: failure.code(),
-                    exit_status: failure.exit_status(),
-                    signal: failure.signal(),
-                    text: failure.to_string(),
+                    failure: FailureFields::of(failure),
                     role,
                 }
             }
             &ReportKind::WorkStalled { work_term, silent_for, holds } => {
                 let work = if holds { "stalled" } else { "resumed" };
                 Body::WorkStalled { work, work_term, silent_ms: millis(silent_for), role }
+            }
+            ReportKind::CommandStarted => Body::CommandStarted { command: "started", role },
+            ReportKind::CommandExited { ran, exit } => {
+                let exit = FailureFields::of(exit);
+                Body::CommandExited { command: "exited", ran_ms: millis(*ran), exit, role }
             }
             ReportKind::Handover { reason } => Body::Handover { handover: reason.code(), role },
             ReportKind::HandoverReceived { from, reason, has_stalled } => {
@@ -202,6 +234,9 @@ impl ReportLine<'_> {
             | ReportKind::WorkStalled { .. }
             | ReportKind::Handover { .. }
             | ReportKind::HandoverReceived { .. } => TermField::InTerm(*term),
+            ReportKind::CommandStarted | ReportKind::CommandExited { .. } => {
+                TermField::AtTerm(*term)
+            }
             _ => TermField::Term(*term),
         };
         Some(ReportLine {

@@ -285,6 +285,20 @@ fn observe_leadership(meter: &Meter, nodes: &Nodes) {
 }
 
 fn observe_work(meter: &Meter, nodes: &Nodes) {
+    for (name, kind) in [
+        ("raft.work.absent", ConditionKind::WorkAbsent),
+        ("raft.command.failing", ConditionKind::CommandFailing),
+    ] {
+        gauge(
+            meter,
+            name,
+            nodes.reader(move |node, holds| {
+                let is_stopped = node.gauges.role() == Role::Stopped;
+                let fault = node.gauges.running_work().summary().application_fault;
+                holds.put(f64::from(u8::from(!is_stopped && fault == Some(kind))));
+            }),
+        );
+    }
     gauge(
         meter,
         "raft.work.status",

@@ -241,6 +241,20 @@ pub const METRICS: &[Metric] = {
             "1 while this node has the condition `work_failing`, otherwise 0",
         ),
         metric(
+            "raft.work.absent",
+            Gauge,
+            "{work}",
+            &[],
+            "1 while this node has the condition `work_absent`, otherwise 0",
+        ),
+        metric(
+            "raft.command.failing",
+            Gauge,
+            "{command}",
+            &[],
+            "1 while this node has the condition `command_failing`, otherwise 0",
+        ),
+        metric(
             "raft.job.gave_up",
             Gauge,
             "{job}",

@@ -476,6 +476,8 @@ pub const SPANS: &[Span] = {
         reports::JOB_FAILED,
         reports::WORK_STALLED,
         reports::WORK_RESUMED,
+        reports::COMMAND_STARTED,
+        reports::COMMAND_EXITED,
         reports::HANDOVER,
         reports::HANDOVER_RECEIVED,
         reports::JOB,

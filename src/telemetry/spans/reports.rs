@@ -7,7 +7,7 @@ use opentelemetry::trace::SpanKind;
 use super::trace::Trace;
 use crate::job_table::WallTime;
 use crate::observer::report::{causes_text, conditions_text, peers_text};
-use crate::observer::{JobAttempt, MemberReport, ReportKind, SignOfLife};
+use crate::observer::{JobAttempt, MemberReport, ReportKind, SignOfLife, WorkFailure};
 use crate::telemetry::keys::{self, span};
 
 pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
@@ -74,11 +74,7 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
                 keys::seconds("raft.work.duration", *ran),
             ];
             let Some(failure) = failure else { return (span::WORK_FINISHED, attributes) };
-            let number = |key, value: Option<i32>| Some(KeyValue::new(key, i64::from(value?)));
-            attributes.push(keys::code("raft.work.failure", failure.code()));
-            attributes.push(KeyValue::new("raft.work.error", failure.to_string()));
-            attributes.extend(number("raft.work.exit_status", failure.exit_status()));
-            attributes.extend(number("raft.work.signal", failure.signal()));
+            attributes.extend(failure_attributes(failure));
             (span::WORK_FAILED, attributes)
         }
         ReportKind::WorkStalled { work_term, silent_for, holds } => (
@@ -88,6 +84,12 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
                 keys::seconds("raft.work.silence", *silent_for),
             ],
         ),
+        ReportKind::CommandStarted => ("raft.command.started", Vec::new()),
+        ReportKind::CommandExited { ran, exit } => {
+            let mut attributes = failure_attributes(exit);
+            attributes.push(keys::seconds("raft.work.duration", *ran));
+            ("raft.command.exited", attributes)
+        }
         ReportKind::Handover { reason } => {
             (span::HANDOVER, vec![keys::code("raft.handover.reason", reason.code())])
         }
@@ -100,6 +102,17 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
             (span::HANDOVER_RECEIVED, sent.into_iter().chain(stall).collect())
         }
     }
+}
+
+fn failure_attributes(failure: &WorkFailure) -> Vec<KeyValue> {
+    let number = |key, value: Option<i32>| Some(KeyValue::new(key, i64::from(value?)));
+    let mut attributes = vec![
+        keys::code("raft.work.failure", failure.code()),
+        KeyValue::new("raft.work.error", failure.to_string()),
+    ];
+    attributes.extend(number("raft.work.exit_status", failure.exit_status()));
+    attributes.extend(number("raft.work.signal", failure.signal()));
+    attributes
 }
 
 fn attempt_attributes(attempt: &JobAttempt) -> Vec<KeyValue> {

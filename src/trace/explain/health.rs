@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::applications::{DownApplications, Fault};
 use super::cause::list;
 use super::eras::Era;
 use super::history::History;
@@ -28,8 +29,9 @@ const FAULTS: [&str; 6] = [
 ];
 
 const EXPIRING: &str = "certificate_expiring";
-/// Conditions that the state of the work covers.
-const OF_WORK: [&str; 3] = ["leads_without_work", "work_failing", "work_stalled"];
+/// Conditions that the state of the work or of the applications covers.
+const OF_WORK: [&str; 5] =
+    ["command_failing", "work_absent", "leads_without_work", "work_failing", "work_stalled"];
 
 /// The health of a group at the time of its last record. Its `Display` is one sentence.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,6 +53,7 @@ pub struct Health {
     pub(super) interval: Option<Duration>,
     pub(super) work: WorkStatus,
     pub(super) jobs: JobProblems,
+    pub(super) down: DownApplications,
     drained: Vec<Name>,
 }
 
@@ -110,6 +113,7 @@ impl History {
         let (conditions, in_contact) = reported(recent, era, &gone);
         let work = WorkStatus::of(self);
         let jobs = JobProblems::of(self);
+        let down = DownApplications::at(self, at);
         let status = match era {
             _ if self.is_stopped() && self.silent().is_empty() => Status::Stopped,
             Some(_)
@@ -117,6 +121,7 @@ impl History {
                     || work.state == "failing"
                     || work.advice().is_some()
                     || jobs.need_action()
+                    || !down.nodes().is_empty()
                     || FAULTS.iter().any(|code| conditions.contains_key(*code)) =>
             {
                 Status::Degraded
@@ -139,6 +144,7 @@ impl History {
             interval,
             work,
             jobs,
+            down,
             drained,
         }
     }
@@ -186,7 +192,7 @@ fn reported<'h>(
                 let Some((_, _, codes)) = signs.get_mut(event.node()) else { continue };
                 if !holds {
                     codes.remove(condition);
-                } else if FAULTS.contains(&&**condition) {
+                } else if FAULTS.contains(&&**condition) || Fault::of(condition).is_some() {
                     codes.insert(condition);
                 }
             }
@@ -248,6 +254,7 @@ impl Health {
             "drained": names(&self.drained),
             "work": self.work.to_json(),
             "jobs": self.jobs.to_json(),
+            "applications_down": self.down.to_json(),
             "conditions": conditions.collect::<Value>(),
             "silent_for_s": self.silent_for.map(|silent| silent.as_secs_f64()),
         })
@@ -286,6 +293,7 @@ impl fmt::Display for Health {
         if !self.drained.is_empty() {
             write!(f, "; drained: {}", list(&self.drained))?;
         }
+        self.down.fmt(f)?;
         let is_covered = |code: &Name| {
             **code == *"no_leader" || OF_WORK.contains(&&**code) || is_job_condition(code)
         };

@@ -351,6 +351,11 @@ impl Review {
         };
         let due = self.causes.iter().chain(&self.also).filter(is_due);
         let mut actions: Vec<String> = due.map(|finding| finding.advice.clone()).take(2).collect();
+        if let Some(advice) = self.state.down.advice() {
+            // A rollout that is still under way makes this the most urgent action.
+            actions.retain(|action| *action != advice);
+            actions.insert(0, advice);
+        }
         actions.extend(self.pause.map(|pause| pauses::advice(pause) + "."));
         let is_vague = self.state.status == Status::Unknown && self.state.silent_for.is_none();
         actions.extend(self.state.advice().filter(|_| actions.is_empty() || !is_vague));

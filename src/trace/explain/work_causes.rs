@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Name;
+use super::applications::DownApplications;
 use super::cause::{Cause, Finding, list};
 use super::eras::Era;
 use super::history::History;
@@ -63,6 +64,14 @@ impl History {
                  {leads} not start it again"
             );
             return Some(Finding::new(Cause::WorkFinished, &[by], gap.from, text));
+        }
+        let down = DownApplications::at(self, at);
+        if let Some(advice) = down.advice()
+            && (standby.is_some() || down.nodes().contains(&leader))
+        {
+            let text = format!("{leader} leads, and no work runs or waits there{down}");
+            let finding = Finding::new(Cause::NoWorker, &down.nodes(), gap.from, text);
+            return Some(Finding { advice, ..finding });
         }
         if standby.is_none() && !gap.failures.is_empty() {
             return None;

@@ -152,6 +152,8 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::PeerLost { peer, cause, .. } => {
             format!("loses contact with {peer}: {}", plain(cause))
         }
+        Fact::CommandStarted => "starts its command".to_owned(),
+        Fact::CommandExited { exit } => format!("its command ended: {}", printable(exit)),
         Fact::WorkOutcome { term, failure: None, .. } => format!("work of T{term} finished"),
         Fact::WorkOutcome { term, failure: Some(failure), .. } => {
             format!("work of T{term} failed: {}", printable(failure))

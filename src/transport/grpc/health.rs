@@ -22,14 +22,15 @@ use crate::wire::{self, WireError};
 
 const PREFIX: &str = "/grpc.health.v1.Health/";
 /// The services that `List` returns. `Check` and `Watch` also accept `leader/GROUP`.
-const SERVICES: [&str; 5] = ["", SERVICE_NAME, READINESS, LIVENESS, LEADER];
+const SERVICES: [&str; 6] = ["", SERVICE_NAME, READINESS, WORK, LIVENESS, LEADER];
 const READINESS: &str = "readiness";
+const WORK: &str = "work";
 const LIVENESS: &str = "liveness";
 const LEADER: &str = "leader";
 /// The maximum request length, in bytes. A request holds only a service name.
 const REQUEST_LEN_MAX: usize = 1024;
 /// The interval at which `Watch` polls for changes that send no notification: a stalled election
-/// loop, and the application starting or ceasing to act as leader.
+/// loop, and the application starting or ceasing to wait or to act as leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, PartialEq, Message)]
@@ -180,6 +181,7 @@ async fn next(
 fn status(inbox: &Inbox, service: &str) -> Option<ServingStatus> {
     let serves = match service {
         "" | SERVICE_NAME | READINESS => inbox.health().unready().is_none(),
+        WORK => inbox.health().work_unready().is_none(),
         LIVENESS => inbox.health().current().is_alive(),
         _ => {
             let rest = service.strip_prefix(LEADER)?;

@@ -22,11 +22,13 @@ use crate::transport::{Inbox, Unready};
 
 const LEADER: &str = "/leader";
 const READY: &str = "/ready";
+const READY_WORK: &str = "/ready/work";
 const LIVE: &str = "/live";
 
 /// The maximum length of an admin command, in bytes.
 const ORDER_LEN_MAX: usize = 4 * 1024;
-const NO_ROUTE: &str = "no such path: a member serves /leader, /ready, /live, /status and /journal";
+const NO_ROUTE: &str =
+    "no such path: a member serves /leader, /ready, /ready/work, /live, /status and /journal";
 const NO_ORIGIN: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";
 const NO_HTTP1: &str = "admin commands are not accepted over HTTP/1, so that web pages cannot send them: use the `hustings` command, or curl --http2-prior-knowledge";
 const OTHER_HOST: &str = "this member listens on loopback, and the Host header names another host: use localhost or an IP address";
@@ -40,7 +42,7 @@ pub(super) fn is_grpc(request: &Request<Incoming>) -> bool {
     request.version() == Version::HTTP_2
         && request.method() == Method::POST
         && !headers.contains_key(header::ORIGIN)
-        && !matches!(path, LEADER | READY | LIVE | STATUS | JOURNAL | ORDER)
+        && !matches!(path, LEADER | READY | READY_WORK | LIVE | STATUS | JOURNAL | ORDER)
         && (kind.starts_with(b"application/grpc") || is_service())
 }
 
@@ -104,12 +106,12 @@ async fn route(
             text_response(StatusCode::FORBIDDEN, NO_HTTP1)
         }
         ORDER => run_admin_command(inbox, rights, group, request.into_body()).await,
-        LEADER | READY | LIVE | STATUS | JOURNAL if !reads => {
+        LEADER | READY | READY_WORK | LIVE | STATUS | JOURNAL if !reads => {
             wrong_method("GET, HEAD, OPTIONS", "use GET for this path")
         }
         STATUS => status(inbox, rights, group).await,
         JOURNAL => journal::answer(inbox, rights, group.as_deref(), downloads).await,
-        path @ (LEADER | READY | LIVE) => {
+        path @ (LEADER | READY | READY_WORK | LIVE) => {
             let answer = probe(inbox, path, group.as_deref(), rights.check_read().is_ok());
             let (is_yes, text) =
                 answer.unwrap_or_else(|| (false, json!({ "error": NO_GROUP }).to_string()));
@@ -196,8 +198,9 @@ fn probe(
             let (leads, detail) = inbox.admin_service()?.leader(group)?;
             ("leads", leads, detail)
         }
-        READY => {
-            let unready = inbox.health().unready();
+        READY | READY_WORK => {
+            let health = inbox.health();
+            let unready = if path == READY { health.unready() } else { health.work_unready() };
             let (reason, message) = (unready.map(Unready::code), unready.map(Unready::sentence));
             ("ready", unready.is_none(), json!({ "reason": reason, "message": message }))
         }

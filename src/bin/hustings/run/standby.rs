@@ -6,28 +6,30 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
-use hustings::elector::{Elector, WorkFailure, WorkState};
+use hustings::elector::{ApplicationEvent, Elector, WorkFailure, WorkState};
 use hustings::event::Role;
 use hustings::types::Time;
 use rustix::process::{Pid, Signal};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
 use super::attempt::{REPORT_LIMIT, Runner};
-use super::channel::{Channel, Ending, GuardCommand, GuardReport, Launch};
-use super::deadline::Deadline;
+use super::channel::{Channel, Ending, GuardCommand, GuardReport, Launch, StopPolicy};
+use super::deadline::{Deadline, Timestamp};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// A run of this length resets the backoff.
 const STABLE_PERIOD: Duration = Duration::from_secs(15);
+/// The command has this long to exit after the drain limit, which its work may have used up.
+const EXIT_TIME: Duration = Duration::from_secs(1);
 
 /// The number of exits since the command last ran for [`STABLE_PERIOD`].
 #[derive(Debug, Default)]
 pub(super) struct RestartBackoff(u32);
 
 impl RestartBackoff {
-    /// Logs an unrequested exit, and publishes it as the member's status. Returns the delay before
+    /// Logs an unrequested exit, and reports it to the elector. Returns the delay before
     /// the restart, or `None` for no restart.
     pub(super) fn record(
         &mut self,
@@ -42,23 +44,27 @@ impl RestartBackoff {
                 warn!(
                     "the command exited with 0: this member only votes now. To run it again, use --restart always"
                 );
-                let _ = elector.set_status("the command exited with 0");
+                elector.report_application(ApplicationEvent::CommandFinished);
                 return None;
             }
-            Ending::Exited(status) => WorkFailure::Exit(status).to_string(),
-            Ending::Signaled(signal) => WorkFailure::Signal(signal).to_string(),
-            Ending::Error(text) => text,
-            Ending::Stopped | Ending::Killed | Ending::Lapsed => "it was stopped".to_owned(),
+            Ending::Exited(status) => WorkFailure::Exit(status),
+            Ending::Signaled(signal) => WorkFailure::Signal(signal),
+            Ending::Error(text) => WorkFailure::Error(text.into()),
+            Ending::Stopped | Ending::Killed | Ending::Lapsed => {
+                WorkFailure::Error("it was stopped".into())
+            }
         };
         let wait = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(self.0 - 1)).min(BACKOFF_MAX);
         warn!("the command ended ({cause}), and starts again in {wait:?}");
-        let _ = elector.set_status(format!("the command ended ({cause}); restart {}", self.0));
+        elector.report_application(ApplicationEvent::CommandExited(cause));
         Some(wait)
     }
 }
 
 /// Begins the elector's shutdown, and returns once no socket client here can have work to finish.
-async fn hand_over(elector: &Elector) {
+///
+/// The command is not signalled sooner, because a server that exits ends the work inside it.
+async fn hand_over(elector: &Elector, drain_limit: Duration) {
     // A follower may stay up for the leader's work. Its own command need not wait for that.
     let follows_without_work = async {
         let has_work = matches!(
@@ -74,13 +80,14 @@ async fn hand_over(elector: &Elector) {
         biased;
         () = elector.shutdown() => {}
         () = follows_without_work => {}
+        () = sleep(drain_limit) => {}
     }
 }
 
 impl Runner {
     /// Runs the command once, and returns when its processes are gone. After a stop signal or
     /// `until`, the command is stopped only once this member has handed over, so that the socket
-    /// client that leads can finish its work.
+    /// client that leads can finish its work. The work and the command share one drain limit.
     pub(super) async fn run_standby(
         &mut self,
         elector: &Elector,
@@ -117,19 +124,22 @@ impl Runner {
     ) -> io::Result<Ending> {
         guard.send(&GuardCommand::Start {
             launch,
-            stop: self.stop,
+            stop: StopPolicy { drain_limit: self.stop.drain_limit.max(EXIT_TIME), ..self.stop },
             deadline: Deadline::of_lease(Time::NEVER),
         })?;
-        let (mut until, mut recovery) = (pin!(until), pin!(sleep(STABLE_PERIOD)));
-        let mut has_recovered = false;
-        let mut handed_over = pin!(hand_over(elector));
-        let (mut signal, mut stopped) = (self.stop.signal, None);
+        let mut until = pin!(until);
+        let mut handed_over = pin!(hand_over(elector, self.stop.drain_limit));
+        let mut signal = self.stop.signal;
+        let mut drained_at = Timestamp::NEVER;
+        let mut kill_at: Option<Timestamp> = None;
+
         loop {
             while let Some(report) = guard.receive()? {
                 match report {
                     GuardReport::Started(pid) => {
                         *group = Pid::from_raw(pid);
                         info!(pid, "the command started");
+                        elector.report_application(ApplicationEvent::CommandStarted);
                     }
                     GuardReport::Ended { ending, survivors } => {
                         if survivors {
@@ -140,7 +150,7 @@ impl Runner {
                     GuardReport::Hello(_) | GuardReport::Renewed(_) => {}
                 }
             }
-            let overdue = stopped.map(|at: Instant| at + self.stop.drain_limit + REPORT_LIMIT);
+            let overdue = kill_at.map(|at| at.after(REPORT_LIMIT).remaining());
             let mut should_stop = false;
             tokio::select! {
                 biased;
@@ -153,19 +163,24 @@ impl Runner {
                     false => guard.send(&GuardCommand::Forward(next.as_raw()))?,
                 },
                 () = &mut until, if !self.is_shutting_down => self.is_shutting_down = true,
-                () = &mut handed_over, if self.is_shutting_down && stopped.is_none() => should_stop = true,
+                () = &mut handed_over, if self.is_shutting_down && kill_at.is_none() => should_stop = true,
                 () = guard.readable() => {}
                 () = self.reaper.reap_next() => {}
-                () = &mut recovery, if !has_recovered => {
-                    has_recovered = true;
-                    let _ = elector.set_status("");
-                }
-                () = sleep_until(overdue.unwrap_or_else(Instant::now)), if overdue.is_some() => {
+                () = sleep(overdue.unwrap_or_default()), if overdue.is_some() => {
                     return Err(io::ErrorKind::TimedOut.into());
                 }
             }
+
+            let now = Timestamp::now();
+            if self.is_shutting_down {
+                drained_at = drained_at.min(now.after(self.stop.drain_limit));
+            }
             if should_stop {
-                stopped.get_or_insert_with(Instant::now);
+                let kill = *kill_at.get_or_insert(drained_at.max(now).after(EXIT_TIME));
+                guard.send(&GuardCommand::Renew(Deadline {
+                    kill,
+                    ..Deadline::of_lease(Time::NEVER)
+                }))?;
                 guard.send(&GuardCommand::Stop(signal))?;
             }
         }

@@ -12,8 +12,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use hustings::Settings;
-use hustings::elector::{DRAIN_LIMIT, Elector, Leadership, WorkEnd, WorkFailure};
+use hustings::elector::{ApplicationEvent, DRAIN_LIMIT, Elector, Leadership, WorkEnd, WorkFailure};
 use hustings::jobs::internal::Plan;
+use hustings::status::Status;
 use hustings::types::TraceContext;
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
@@ -37,6 +38,7 @@ pub(super) struct Supervisor {
     command: Vec<OsString>,
     restart: Restart,
     enters_pwd: bool,
+    advertise: String,
     data: Option<PathBuf>,
     prefix: Prefix,
     runner: Runner,
@@ -79,6 +81,7 @@ impl Supervisor {
             command,
             restart: arguments.restart,
             enters_pwd,
+            advertise: settings.advertise.clone().unwrap_or_default(),
             data,
             prefix,
             runner,
@@ -117,7 +120,7 @@ impl Supervisor {
         plan: Option<&Plan>,
         until: impl Future<Output = ()>,
     ) {
-        let cluster = elector.status().await.cluster.to_string();
+        let member = elector.status().await;
         let mut until = pin!(until);
         loop {
             // A witness is never given leadership.
@@ -129,12 +132,12 @@ impl Supervisor {
             };
             let Some(Some(lead)) = self.idle(lead).await else { return };
             if let Some(plan) = plan {
-                let end = self.run_schedule(elector, &cluster, &lead, plan).await;
+                let end = self.run_schedule(elector, &member, &lead, plan).await;
                 lead.end(end);
                 continue;
             }
 
-            let launch = self.launch(&cluster, &lead, lead.election_context());
+            let launch = self.launch(&member, &lead, lead.election_context());
             let ending = self.runner.run(elector, &lead, Purpose::Work, launch).await;
             if let Ending::Signaled(signal) = ending {
                 self.notice_shared_signal(elector, signal).await;
@@ -152,6 +155,7 @@ impl Supervisor {
         socket: &Path,
         until: impl Future<Output = ()>,
     ) {
+        elector.report_application(ApplicationEvent::SocketOpened);
         let status = elector.status().await;
         let (mut until, mut backoff) = (pin!(until), RestartBackoff::default());
         let mut wait = (!self.command.is_empty()).then_some(Duration::ZERO);
@@ -175,7 +179,10 @@ impl Supervisor {
             }
             match ending {
                 Ending::Killed => {
-                    return warn!("the command was killed: it did not end within the drain_limit");
+                    return warn!(
+                        "the command was killed: it did not end within the drain_limit. Set that above the time \
+                         that the work and then the command need to stop"
+                    );
                 }
                 _ if self.runner.is_shutting_down => return info!("the command stopped"),
                 _ => wait = backoff.record(elector, ending, began, self.restart == Restart::Always),
@@ -280,7 +287,7 @@ impl Supervisor {
         Ok(())
     }
 
-    fn launch(&self, cluster: &str, lead: &Leadership, parent: TraceContext) -> Launch {
+    fn launch(&self, member: &Status, lead: &Leadership, parent: TraceContext) -> Launch {
         // An election that is not traced gives the command a new trace, never an inherited one.
         let fresh = || TraceContext { trace_id: rand::random(), span_id: rand::random(), flags: 1 };
         let traceparent = parent.to_traceparent().or_else(|| fresh().to_traceparent());
@@ -288,8 +295,12 @@ impl Supervisor {
         let variables = [
             ("HUSTINGS_FENCE", fence.get().to_string()),
             ("HUSTINGS_TERM", fence.term().0.to_string()),
-            ("HUSTINGS_CLUSTER", cluster.to_owned()),
+            ("HUSTINGS_CLUSTER", member.cluster.to_string()),
             ("HUSTINGS_NODE", lead.node().to_string()),
+            // These lack our prefix: a command that embeds release 0.1.1 refuses unknown
+            // `HUSTINGS_*` variables, and would take `HUSTINGS_GROUP` for its own group.
+            ("RAFT_FENCE_GROUP", member.group.to_string()),
+            ("RAFT_LEADER_ADDRESS", self.advertise.clone()),
             ("TRACEPARENT", traceparent.unwrap_or_default()),
         ];
         self.launch_with(variables.map(|(name, value)| (name, value.into())))

@@ -117,9 +117,17 @@ pub(super) fn problems(group: &Group) -> Vec<String> {
                 Some(format!("{node} does not vote: its disk is {}", printable(&member.disk)))
             }
             (Contact::Recent, _) if !member.voter => Some(format!("{node} is not a voter yet")),
-            _ => None,
+            (Contact::Recent, _) => application_fault(member),
+            (Contact::Unknown, _) => None,
         }
     };
     let absent = group.absent().into_iter().filter(|_| group.partial.is_some());
     absent.filter_map(problem).collect()
+}
+
+/// Reads the mark by which a member tells the leader that its application is down.
+fn application_fault(member: &MemberStatus) -> Option<String> {
+    let text = member.says.as_deref()?;
+    let is_marked = text.starts_with("[command_failing]") || text.starts_with("[work_absent]");
+    is_marked.then(|| format!("{} cannot take over the work: {}", member.node, printable(text)))
 }

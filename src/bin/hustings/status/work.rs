@@ -27,15 +27,12 @@ pub(super) fn headline(group: &Group, leader: &Status) -> String {
     }
 }
 
-/// Lists past failures, kills, dropped log lines and missing standbys. None counts as unhealthy.
+/// Lists past failures, exits, kills, dropped log lines and missing standbys. None is a fault.
 pub(super) fn notes(group: &Group) -> Vec<String> {
     let failures = |status: &Status| {
         let work = status.work.as_ref()?;
         let last = work.last_failure.as_ref()?;
-        let count = match work.failures {
-            1 => "once,".to_owned(),
-            count => format!("{count} times since the member started, last"),
-        };
+        let count = how_often(work.failures);
         let (node, message) = (&status.node, printable(&last.message));
         Some(format!(
             "the work failed on {node} {count} {} ago: {message}",
@@ -56,10 +53,31 @@ pub(super) fn notes(group: &Group) -> Vec<String> {
     };
     let members = group.statuses.values();
     members
-        .flat_map(|status| [failures(status), killed(status), dropped(status)])
+        .flat_map(|status| {
+            [failures(status), command_exits(status), killed(status), dropped(status)]
+        })
         .flatten()
         .chain(no_standby(group))
         .collect()
+}
+
+fn command_exits(status: &Status) -> Option<String> {
+    let command = status.work.as_ref()?.command.as_ref()?;
+    let last = command.last_exit.as_ref()?;
+    Some(format!(
+        "the command exited on {} {} {} ago: {}",
+        status.node,
+        how_often(command.exits),
+        format_age(last.ago_ms),
+        printable(&last.message)
+    ))
+}
+
+fn how_often(count: u64) -> String {
+    match count {
+        1 => "once,".to_owned(),
+        count => format!("{count} times since the member started, last"),
+    }
 }
 
 /// Returns a warning if one member runs work and all others report that no work waits there.

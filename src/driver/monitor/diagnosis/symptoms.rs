@@ -14,8 +14,8 @@ use crate::driver::policy::addresses::LISTEN_TIME_WITH_RULE;
 use crate::driver::policy::standby::NoWork;
 use crate::event::{Alarm, Event, EventKind, Outcome};
 use crate::node::Node;
-use crate::observer::WorkFailure;
 use crate::observer::condition::{ConditionKind, PeerCause, PeerState};
+use crate::observer::{ApplicationFault, WorkFailure};
 use crate::types::{NodeId, Time};
 
 /// For this long after a stall of this process, late replies are put down to a busy host.
@@ -43,6 +43,7 @@ pub(super) struct Symptoms {
     campaigns: u64,
     /// While the work keeps failing: its last failure, and how long a leader must last to end that.
     pub(super) failing: Option<(WorkFailure, Duration)>,
+    pub(super) application: Option<ApplicationFault>,
 }
 
 impl Symptoms {
@@ -146,6 +147,9 @@ impl Symptoms {
                 recovery.as_secs_f64().ceil()
             ))
         }));
+        if let Some(fault) = &self.application {
+            findings.push(Finding::new(fault.kind()).with_detail(fault.detail()));
+        }
         if self.work_stalled_since.is_some() {
             findings.push(Finding::new(ConditionKind::WorkStalled).since(self.work_stalled_since));
         }

@@ -117,6 +117,33 @@ pub(super) const WORK_FAILED: Span = span(
     &[],
 );
 
+pub(super) const COMMAND_STARTED: Span = span(
+    "raft.command.started",
+    Internal,
+    "",
+    "the command of `hustings run --standby` started",
+    &["raft.election.id", "raft.role", "raft.leader.id"],
+    &[],
+);
+
+pub(super) const COMMAND_EXITED: Span = span(
+    "raft.command.exited",
+    Internal,
+    "",
+    "the command of `hustings run --standby` ended unasked, or could not be started",
+    &[
+        "raft.election.id",
+        "raft.role",
+        "raft.leader.id",
+        "raft.work.duration",
+        "raft.work.failure",
+        "raft.work.error",
+        "raft.work.exit_status",
+        "raft.work.signal",
+    ],
+    &[],
+);
+
 const PROGRESS: &[&str] =
     &["raft.election.id", "raft.role", "raft.leader.id", "raft.term.work", "raft.work.silence"];
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hustings::elector::{Elector, Leadership, WorkEnd, WorkFailure};
 use hustings::jobs::internal::{self as jobs, Attempt, Plan};
+use hustings::status::Status;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
@@ -20,7 +21,7 @@ impl Supervisor {
     pub(super) async fn run_schedule(
         &mut self,
         elector: &Elector,
-        cluster: &str,
+        member: &Status,
         lead: &Leadership,
         plan: &Plan,
     ) -> WorkEnd {
@@ -29,7 +30,7 @@ impl Supervisor {
         let run_attempts = async {
             let mut end = WorkEnd::Stopped;
             while let Some(Some(attempt)) = self.idle(attempts.recv()).await {
-                end = self.run_attempt(elector, cluster, lead, attempt).await;
+                end = self.run_attempt(elector, member, lead, attempt).await;
             }
 
             if self.runner.is_shutting_down {
@@ -61,12 +62,12 @@ impl Supervisor {
     async fn run_attempt(
         &mut self,
         elector: &Elector,
-        cluster: &str,
+        member: &Status,
         lead: &Leadership,
         attempt: Attempt,
     ) -> WorkEnd {
         let due = attempt.due_text().unwrap_or_default();
-        let mut launch = self.launch(cluster, lead, attempt.context);
+        let mut launch = self.launch(member, lead, attempt.context);
         launch.environment.push(("HUSTINGS_DUE".into(), due.as_str().into()));
         launch.environment.push(("HUSTINGS_ATTEMPT".into(), attempt.number.to_string().into()));
 

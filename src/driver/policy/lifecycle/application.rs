@@ -1,0 +1,217 @@
+//! Tracks whether a member's application is there to run the work, also while the member follows.
+//!
+//! A follower runs no work, so a broken release shows only in two ways: nothing waits for
+//! leadership, or the *command* that `hustings run --standby` keeps running exits.
+
+use std::time::Duration;
+
+use crate::driver::command::ApplicationEvent;
+use crate::observer::{ApplicationFault, CommandSummary, FailedRun, ReportKind, WorkFailure};
+use crate::transport::Unready;
+use crate::types::{Term, Time, whole_millis};
+
+/// A client has this long to ask for leadership again, before its work counts as absent.
+const RECONNECT_TIME: Duration = Duration::from_secs(2);
+/// A longer absence is a fault. A shorter one is taken for a start.
+const START_TIME: Duration = Duration::from_secs(30);
+/// A command or a client that ends sooner has not started properly.
+const STABLE_PERIOD: Duration = Duration::from_secs(10);
+/// A restarted command that exits again within this time is in a crash loop.
+const CRASH_LOOP_PERIOD: Duration = Duration::from_secs(120);
+
+#[derive(Debug, Default)]
+pub(crate) struct Application {
+    /// The work comes from clients of the socket. An embedding program may have no work at all.
+    has_clients: bool,
+    presence: Presence,
+    /// Since when work has been absent, apart from brief returns.
+    absent_since: Option<Time>,
+    /// The consecutive times that clients left within [`STABLE_PERIOD`], and stayed away.
+    brief_stays: u32,
+    command: Option<CommandSummary>,
+    started_at: Time,
+    record: CommandRecord,
+}
+
+/// The application's demand for leadership at one moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Demand {
+    /// Work waits or runs.
+    Present,
+    /// The last work ended without an error, and nothing waits.
+    Finished,
+    Absent,
+}
+
+/// The result of the probe `/ready/work` for one group, and the fault to report.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Verdict {
+    pub(crate) unready: Option<Unready>,
+    pub(crate) fault: Option<ApplicationFault>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+enum Presence {
+    #[default]
+    Absent,
+    Present {
+        since: Time,
+    },
+    Reconnecting {
+        since: Time,
+        left_at: Time,
+    },
+}
+
+/// The conclusion from the command's exits. It is `Good` again once a run has lasted `must_last`.
+#[derive(Debug, Default)]
+enum CommandRecord {
+    #[default]
+    Good,
+    ExitedOnce {
+        must_last: Duration,
+    },
+    Failing {
+        must_last: Duration,
+        exit: WorkFailure,
+    },
+    /// It exited with 0, and is not started again.
+    Finished,
+}
+
+impl Application {
+    /// Applies the event, and returns its report for the observers.
+    pub(super) fn record(
+        &mut self,
+        now: Time,
+        term: Term,
+        event: ApplicationEvent,
+    ) -> Option<ReportKind> {
+        match event {
+            ApplicationEvent::SocketOpened => {
+                self.has_clients = true;
+                None
+            }
+            ApplicationEvent::CommandStarted => {
+                self.command.get_or_insert_default().is_running = true;
+                self.started_at = now;
+                Some(ReportKind::CommandStarted)
+            }
+            ApplicationEvent::CommandExited(exit) => Some(self.record_exit(now, term, exit)),
+            ApplicationEvent::CommandFinished => {
+                let report = self.record_exit(now, term, WorkFailure::Exit(0));
+                self.record = CommandRecord::Finished;
+                Some(report)
+            }
+        }
+    }
+
+    fn record_exit(&mut self, now: Time, term: Term, exit: WorkFailure) -> ReportKind {
+        let command = self.command.get_or_insert_default();
+        let ran = if command.is_running { now.since(self.started_at) } else { Duration::ZERO };
+        command.is_running = false;
+        command.exits += 1;
+        command.last_exit = Some(FailedRun { at: now, term, failure: exit.clone() });
+
+        // The next run must outlast this one, or the probe would pass between two crashes.
+        self.record = if command.exits > 1 && ran < CRASH_LOOP_PERIOD {
+            CommandRecord::Failing { must_last: STABLE_PERIOD + ran * 3 / 2, exit: exit.clone() }
+        } else {
+            CommandRecord::ExitedOnce { must_last: RECONNECT_TIME + ran.min(STABLE_PERIOD) }
+        };
+
+        ReportKind::CommandExited { ran: whole_millis(ran), exit }
+    }
+
+    pub(super) fn command(&self) -> Option<CommandSummary> {
+        self.command.clone()
+    }
+
+    pub(crate) fn has_clients(&self) -> bool {
+        self.has_clients
+    }
+
+    /// `is_excused`: the member is drained or a witness, so it needs no work.
+    pub(super) fn update(&mut self, now: Time, demand: Demand, is_excused: bool) -> Verdict {
+        // A client that has finished and does not ask again looks the same as one that has died.
+        let is_present =
+            demand == Demand::Present || demand == Demand::Finished && !self.has_clients;
+        self.update_presence(now, is_present);
+        if now >= self.recovers_at() {
+            self.record = CommandRecord::Good;
+        }
+
+        let fault = match &self.record {
+            CommandRecord::Failing { exit, .. } => Some(ApplicationFault::CrashLoop(exit.clone())),
+            _ if is_excused => None,
+            CommandRecord::Finished => Some(ApplicationFault::CommandFinished),
+            _ => (now >= self.overdue_at()).then_some(ApplicationFault::NoClient),
+        };
+        let unready = match self.record {
+            _ if is_excused => None,
+            CommandRecord::Good => self.absent_since.map(|_| Unready::WorkAbsent),
+            _ => Some(Unready::CommandExited),
+        };
+        Verdict { unready, fault }
+    }
+
+    fn update_presence(&mut self, now: Time, is_present: bool) {
+        self.presence = match (self.presence, is_present) {
+            (Presence::Absent, true) => Presence::Present { since: now },
+            (Presence::Reconnecting { since, .. }, true) => Presence::Present { since },
+            (Presence::Present { since }, false) => Presence::Reconnecting { since, left_at: now },
+            (Presence::Reconnecting { since, left_at }, false)
+                if now >= left_at + RECONNECT_TIME =>
+            {
+                let was_brief = self.has_clients && left_at.since(since) < STABLE_PERIOD;
+                self.brief_stays = if was_brief { self.brief_stays.saturating_add(1) } else { 0 };
+                Presence::Absent
+            }
+            (unchanged, _) => unchanged,
+        };
+
+        match self.presence {
+            Presence::Absent => self.absent_since = self.absent_since.or(Some(now)),
+            Presence::Present { since } if now >= self.trusted_at(since) => {
+                self.absent_since = None
+            }
+            _ => {}
+        }
+    }
+
+    /// When work that has waited since `since` ends an absence. Clients that come and go may be in
+    /// a crash loop under another supervisor, where this member sees no exits.
+    fn trusted_at(&self, since: Time) -> Time {
+        if self.brief_stays > 1 { since + STABLE_PERIOD } else { since }
+    }
+
+    fn recovers_at(&self) -> Time {
+        let is_running = self.command.as_ref().is_some_and(|command| command.is_running);
+        match self.record {
+            CommandRecord::ExitedOnce { must_last } | CommandRecord::Failing { must_last, .. }
+                if is_running =>
+            {
+                self.started_at + must_last
+            }
+            _ => Time::NEVER,
+        }
+    }
+
+    fn overdue_at(&self) -> Time {
+        match self.absent_since {
+            Some(since) if self.has_clients => since + START_TIME,
+            _ => Time::NEVER,
+        }
+    }
+
+    /// When the verdict may next change without an input.
+    pub(crate) fn changes_at(&self, now: Time) -> Time {
+        let presence = match self.presence {
+            Presence::Absent => Time::NEVER,
+            Presence::Present { since } => self.trusted_at(since),
+            Presence::Reconnecting { left_at, .. } => left_at + RECONNECT_TIME,
+        };
+        let deadlines = [presence, self.recovers_at(), self.overdue_at()];
+        deadlines.into_iter().filter(|at| *at > now).min().unwrap_or(Time::NEVER)
+    }
+}
