@@ -27,6 +27,7 @@ mod telemetry {
     mod outcomes;
     mod plays;
     mod registry;
+    mod rollout;
     mod sampling;
     mod setup;
     #[cfg(feature = "otlp")]

@@ -123,6 +123,22 @@ mod long {
 
     #[test]
     #[ignore = "needs root, etcd, kube-apiserver, kube-controller-manager and kubectl"]
+    fn a_standby_command_that_cannot_start_stops_the_rollout_at_the_first_pod() {
+        let Some(mut node) = started() else { return };
+        node.api.apply(&MANIFEST.replace("run, --, planner]", r#"run, --standby, --, "false"]"#));
+        node.until("the first pod to stop", |node| !node.stopped.is_empty());
+
+        // The backoff reaches its cap after 6 s. Three more exits outlast minReadySeconds.
+        node.until("a crash loop", |node| node.runtime.log().contains("starts again in 5s"));
+        node.until("more exits", |node| {
+            node.runtime.log().matches("starts again in 5s").count() > 3
+        });
+        assert_eq!(node.stopped, ["planner-2"]);
+        assert_eq!(node.ready().len(), 2);
+    }
+
+    #[test]
+    #[ignore = "needs root, etcd, kube-apiserver, kube-controller-manager and kubectl"]
     fn a_rollout_keeps_the_quorum_and_the_guard_holds_it_while_a_pod_is_unready() {
         let Some(mut node) = started() else { return };
         node.begin_rollout(2);

@@ -8,6 +8,7 @@ mod journal;
 mod logs;
 mod orphans;
 mod parent;
+mod rollout;
 mod schedule;
 mod scratch;
 mod socket;

@@ -146,7 +146,7 @@ pub(crate) async fn the_survivors_know_why_their_leader_handed_over() {
 }
 
 /// From the journal, and from the spans.
-fn histories(file: &Path, exported: &Exported) -> [History; 2] {
+pub(super) fn histories(file: &Path, exported: &Exported) -> [History; 2] {
     let (mut journal, mut spans) = (Histories::lean(), Histories::lean());
     let lines = std::fs::read(file).expect("a journal");
     Reader::new().read("journal", &lines[..], &mut |read| journal.add(read.expect("a line")));

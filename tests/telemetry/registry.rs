@@ -16,7 +16,7 @@ use super::audit::Audit;
 use super::stage::*;
 use super::{
     application, budget, collective, dropped, elections, evidence, jobs, leaderships, live,
-    outcomes, plays, sampling, traps,
+    outcomes, plays, rollout, sampling, traps,
 };
 
 /// Everything that the tests of the trace play.
@@ -65,6 +65,7 @@ const PLAYS: &[fn()] = &[
     evidence::a_leader_reports_a_follower_that_is_cut_off_returns_and_dies,
     dropped::work_that_is_dropped_at_the_drain_limit_is_reported,
     dropped::work_that_is_dropped_with_its_lease_is_reported,
+    rollout::why_names_the_exit_that_left_no_worker,
     outcomes::a_stall_counts_from_the_last_progress_until_the_next,
     outcomes::the_survivors_know_why_their_leader_handed_over,
     outcomes::outcomes_of_work_are_in_spans_and_journals,

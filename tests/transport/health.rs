@@ -93,6 +93,7 @@ async fn members_report_serving_in_any_role_and_without_a_leader() {
             .map(|name| (name.to_owned(), serving.clone()))
             .into();
         statuses.insert("leader".to_owned(), CheckResponse { status: NOT_SERVING });
+        statuses.insert("work".to_owned(), CheckResponse { status: NOT_SERVING });
         assert_eq!(list.statuses, statuses, "no work leads");
         let readiness = elector.readiness();
         assert_eq!((readiness.http_status(), readiness.is_ready()), (200, true));

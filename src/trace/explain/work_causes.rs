@@ -65,12 +65,15 @@ impl History {
             );
             return Some(Finding::new(Cause::WorkFinished, &[by], gap.from, text));
         }
-        let down = DownApplications::at(self, at);
+
+        // A shutdown that ends the leadership also ends the member's conditions.
+        let before_end = era.until.map_or(at, |_| at.min(era.led_until().before(PASSING / 2)));
+        let down = DownApplications::at(self, before_end);
         if let Some(advice) = down.advice()
             && (standby.is_some() || down.nodes().contains(&leader))
         {
             let text = format!("{leader} leads, and no work runs or waits there{down}");
-            let finding = Finding::new(Cause::NoWorker, &down.nodes(), gap.from, text);
+            let finding = Finding::new(Cause::NoWorker, &[], gap.from, text);
             return Some(Finding { advice, ..finding });
         }
         if standby.is_none() && !gap.failures.is_empty() {

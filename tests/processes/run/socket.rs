@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::cluster::{Cluster, HUSTINGS, is_running, signal, with_signals};
 use crate::support::waiting::{PATIENCE, wait_for};
 
-struct Client {
+pub(super) struct Client {
     stream: BufReader<UnixStream>,
     sent: Instant,
     /// The end of the newest lease.
@@ -21,7 +21,7 @@ struct Client {
 }
 
 impl Client {
-    fn of(path: &Path) -> Client {
+    pub(super) fn of(path: &Path) -> Client {
         let stream = wait_for("the socket", || UnixStream::connect(path).ok());
         stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
         Client { stream: BufReader::new(stream), sent: Instant::now(), until: Instant::now() }
@@ -42,13 +42,13 @@ impl Client {
         answer
     }
 
-    fn ask(&mut self, op: &str) -> Value {
+    pub(super) fn ask(&mut self, op: &str) -> Value {
         self.send(&json!({ "v": 1, "op": op }).to_string());
         self.read()
     }
 
     /// Returns the fence.
-    fn lead(&mut self) -> u64 {
+    pub(super) fn lead(&mut self) -> u64 {
         let fence = self.ask("lead")["fence"].as_u64().expect("a grant");
         assert_eq!(self.ask("renew")["state"], "leading");
         fence

@@ -116,8 +116,10 @@ impl Application {
         // The next run must outlast this one, or the probe would pass between two crashes.
         self.record = if command.exits > 1 && ran < CRASH_LOOP_PERIOD {
             CommandRecord::Failing { must_last: STABLE_PERIOD + ran * 3 / 2, exit: exit.clone() }
+        } else if ran < STABLE_PERIOD {
+            CommandRecord::ExitedOnce { must_last: RECONNECT_TIME + ran }
         } else {
-            CommandRecord::ExitedOnce { must_last: RECONNECT_TIME + ran.min(STABLE_PERIOD) }
+            CommandRecord::ExitedOnce { must_last: RECONNECT_TIME }
         };
 
         ReportKind::CommandExited { ran: whole_millis(ran), exit }
