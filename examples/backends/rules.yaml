@@ -53,6 +53,25 @@ groups:
           summary: "The work of {{ $labels.raft_cluster_id }} keeps failing"
           runbook: docs/alerts.md#raftworkfailing
 
+      - alert: RaftCommandFailing
+        expr: max by (raft_cluster_id, raft_group_id, raft_node_id) (raft_command_failing unless raft:gone) > 0
+        for: 1m
+        labels:
+          severity: page
+        annotations:
+          summary: "The command on {{ $labels.raft_node_id }} of {{ $labels.raft_cluster_id }} keeps exiting"
+          runbook: docs/alerts.md#raftcommandfailing
+
+      # Raise `for` if your application takes longer to start.
+      - alert: RaftWorkAbsent
+        expr: max by (raft_cluster_id, raft_group_id, raft_node_id) (raft_work_absent unless raft:gone) > 0
+        for: 2m
+        labels:
+          severity: page
+        annotations:
+          summary: "No application asks for leadership on {{ $labels.raft_node_id }} of {{ $labels.raft_cluster_id }}"
+          runbook: docs/alerts.md#raftworkabsent
+
       # The members whose view of the jobs counts: the leader, or all if there is none. A member that is cut off has an old job table.
       - record: raft:knows_jobs
         expr: raft:leads or on (raft_cluster_id, raft_group_id) (raft_node_term unless raft:gone)

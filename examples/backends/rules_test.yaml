@@ -321,6 +321,35 @@ tests:
         eval_time: 7m
         exp_samples: []
 
+  # The applications of `loop` and `gone` are down for five minutes. `twice` recovers, `slow` starts in two minutes, and `dead` is killed.
+  - interval: 10s
+    input_series:
+      - series: 'raft_command_failing{raft_cluster_id="deploy", raft_group_id="main", raft_node_id="loop"}'
+        values: '0x5 1x29 0x30'
+      - series: 'raft_work_absent{raft_cluster_id="deploy", raft_group_id="main", raft_node_id="gone"}'
+        values: '0x5 1x29 0x30'
+      - series: 'raft_command_failing{raft_cluster_id="deploy", raft_group_id="main", raft_node_id="twice"}'
+        values: '0x17 1x1 0x46'
+      - series: 'raft_work_absent{raft_cluster_id="deploy", raft_group_id="main", raft_node_id="slow"}'
+        values: '0x11 1x8 0x45'
+      - series: 'raft_command_failing{raft_cluster_id="deploy", raft_group_id="main", raft_node_id="dead"}'
+        values: '0x5 1'
+      - series: 'raft_work_absent{raft_cluster_id="deploy", raft_group_id="main", raft_node_id="dead"}'
+        values: '0x5 1'
+      - series: 'raft_node_term{raft_cluster_id="deploy", raft_group_id="main", raft_node_id="dead"}'
+        values: '1x6'
+    promql_expr_test:
+      - expr: count by (alertname, raft_node_id) (ALERTS{alertname=~"RaftCommandFailing|RaftWorkAbsent", alertstate="firing"})
+        eval_time: 3m10s
+        exp_samples:
+          - labels: '{alertname="RaftCommandFailing", raft_node_id="loop"}'
+            value: 1
+          - labels: '{alertname="RaftWorkAbsent", raft_node_id="gone"}'
+            value: 1
+      - expr: count by (alertname, raft_node_id) (ALERTS{alertname=~"RaftCommandFailing|RaftWorkAbsent", alertstate="firing"})
+        eval_time: 7m
+        exp_samples: []
+
   # The jobs of `broken` have every problem for three minutes. `leaderless` cannot start a run. In `cut` only a member that is cut off sees problems.
   - interval: 10s
     input_series:

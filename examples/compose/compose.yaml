@@ -17,8 +17,14 @@ x-member: &member
   read_only: true
   cap_drop: [ALL]
   restart: unless-stopped
-  # The drain limit (10 s) plus time to hand over. The default is 10 s.
-  stop_grace_period: 20s
+  # The drain limit (10 s) plus 20 s: see "Time to shut down" in docs/operations.md.
+  stop_grace_period: 30s
+  # `up --wait` waits for this. Do not let one member depend on another's health: they start together.
+  healthcheck:
+    test: [CMD, curl, -fsS, "http://localhost:7300/ready/work"]
+    interval: 2s
+    timeout: 3s
+    start_period: 2m
 
 # One service and one volume per member. `--scale` would give several containers the same name and disk.
 services:

@@ -38,7 +38,8 @@ spec:
   # OrderedReady would wait forever for the first pod, which is not ready without the others.
   # With Parallel, a rollout may go on while a pod is unready. rollout-guard.yaml prevents that.
   podManagementPolicy: Parallel
-  # A version that crashes within this time stops the rollout at its first pod.
+  # A version that fails the readiness probe within this time stops the rollout at its first pod.
+  # Without --standby only the leader starts the program: see "Stop a bad release" in the guide.
   minReadySeconds: 10
   selector:
     matchLabels: {app: planner}
@@ -53,8 +54,8 @@ spec:
       enableServiceLinks: false
       # Members do not use the Kubernetes API.
       automountServiceAccountToken: false
-      # The drain limit (10 s) plus 5.6 s to hand over with pauses of 2 s tolerated. Raise it with either.
-      terminationGracePeriodSeconds: 20
+      # The drain limit (10 s) plus 20 s: see "Time to shut down" in docs/operations.md.
+      terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -92,9 +93,11 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
-        # Ready: the member has a vote and has reached a quorum since it started.
+        # Ready: the member has a vote, and work waits or runs here. The same as /ready/work over HTTP.
         readinessProbe:
-          grpc: {port: 7300}
+          grpc: {port: 7300, service: work}
+          # With the default of 3, a crash late in minReadySeconds would go unnoticed.
+          failureThreshold: 1
           periodSeconds: 2
           # Longer than the tolerated pause of 2 s. The default is 1 s.
           timeoutSeconds: 3
