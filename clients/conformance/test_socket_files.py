@@ -23,6 +23,10 @@ def sidecar(lab, *arguments):
     return member, directory
 
 
+def is_work_absent(member):
+    return any(it["kind"] == "work_absent" for it in member.get("/status")[1]["conditions"])
+
+
 @pytest.mark.parametrize("has_data", [True, False])
 def test_a_crash_and_a_new_directory_never_give_two_holders(lab, has_data):
     member, directory = sidecar(lab)
@@ -82,11 +86,12 @@ def test_a_socket_that_cannot_be_made_again_is_reported(lab):
 
     (directory / "other").write_text("another program's")
     (directory / "other").replace(member.socket)
-    wait_until(lambda: "no client can connect" in lab.logs(), "the member reports it")
+    wait_until(lambda: is_work_absent(member), "the member reports it")
     assert Path(member.socket).read_text() == "another program's"
 
     os.remove(member.socket)
     assert member.connect().ask("renew") == IDLE
+    wait_until(lambda: not is_work_absent(member), "the condition has ended")
 
 
 def test_a_full_disk_does_not_prevent_a_grant(lab):

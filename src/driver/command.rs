@@ -68,6 +68,10 @@ pub enum WorkEnd {
 pub enum ApplicationEvent {
     /// The member serves a socket, and expects a client to ask for leadership.
     SocketOpened,
+    /// The socket was removed and cannot be made again, so no client can reconnect.
+    SocketLost,
+    /// The member has killed a client whose work hung.
+    HolderKilled,
     /// The standby command has started.
     CommandStarted,
     /// The standby command has ended unasked or could not start, and will be started again.

@@ -51,6 +51,7 @@ pub(crate) enum ApplicationFault {
     CrashLoop(WorkFailure),
     CommandFinished,
     NoClient,
+    SocketLost,
 }
 
 #[derive(Debug, Clone)]
@@ -166,9 +167,9 @@ impl ApplicationFault {
     pub(crate) fn kind(&self) -> ConditionKind {
         match self {
             ApplicationFault::CrashLoop(_) => ConditionKind::CommandFailing,
-            ApplicationFault::CommandFinished | ApplicationFault::NoClient => {
-                ConditionKind::WorkAbsent
-            }
+            ApplicationFault::CommandFinished
+            | ApplicationFault::NoClient
+            | ApplicationFault::SocketLost => ConditionKind::WorkAbsent,
         }
     }
 
@@ -177,6 +178,7 @@ impl ApplicationFault {
             ApplicationFault::CrashLoop(exit) => exit.to_string(),
             ApplicationFault::CommandFinished => "the command exited with 0".to_owned(),
             ApplicationFault::NoClient => "no client asks for leadership".to_owned(),
+            ApplicationFault::SocketLost => "its socket cannot be made again".to_owned(),
         }
     }
 

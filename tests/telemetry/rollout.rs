@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hustings::elector::ApplicationEvent::{
-    CommandExited, CommandFinished, CommandStarted, SocketOpened,
+    CommandExited, CommandFinished, CommandStarted, HolderKilled, SocketOpened,
 };
 use hustings::elector::{ConditionKind, Elector, ElectorBuilder, Unready, WorkFailure};
 use hustings::trace::explain::{Wanted, review};
@@ -83,6 +83,23 @@ async fn a_crash_loop_never_passes_the_probe_and_ends_with_a_longer_run() {
         sleep(11 * SECOND + length * 3 / 2).await;
         assert!(member.work_readiness().is_ready());
         assert_eq!(conditions(member), []);
+    }
+}
+
+#[tokio::test]
+async fn kills_of_hung_holders_are_no_crash_loop() {
+    let electors = members().await;
+    let member = &electors[1];
+    client(member);
+
+    for _ in 0..4 {
+        member.report_application(CommandStarted);
+        sleep(3 * SECOND).await;
+        assert!(!probes(member, 20 * SECOND).await.contains(&false));
+        assert_eq!(conditions(member), []);
+
+        member.report_application(HolderKilled);
+        member.report_application(CommandExited(WorkFailure::Signal(9)));
     }
 }
 

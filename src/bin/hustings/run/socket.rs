@@ -16,7 +16,7 @@ use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use hustings::Settings;
-use hustings::elector::{DRAIN_LIMIT, Elector};
+use hustings::elector::{ApplicationEvent, DRAIN_LIMIT, Elector};
 use hustings::jobs::internal::Plan;
 use hustings::settings::TOLERATE_PAUSES;
 use rustix::process::geteuid;
@@ -164,14 +164,14 @@ impl Server {
         let was_unreachable = std::mem::replace(&mut self.is_unreachable, restored.is_err());
 
         match restored {
-            Ok(()) if was_unreachable => _ = elector.set_status(""),
+            Ok(()) if was_unreachable => elector.report_application(ApplicationEvent::SocketOpened),
             Err(cause) if !was_unreachable => {
                 error!(
                     "no client can connect: the socket {:?} was removed, and cannot be made again: \
                      {cause}. Repair its directory, or restart the member",
                     self.path()
                 );
-                let _ = elector.set_status("its socket was removed: no client can connect");
+                elector.report_application(ApplicationEvent::SocketLost);
             }
             _ => {}
         }

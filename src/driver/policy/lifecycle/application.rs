@@ -23,6 +23,8 @@ const CRASH_LOOP_PERIOD: Duration = Duration::from_secs(120);
 pub(crate) struct Application {
     /// The work comes from clients of the socket. An embedding program may have no work at all.
     has_clients: bool,
+    is_socket_lost: bool,
+    holder_killed_at: Option<Time>,
     presence: Presence,
     /// Since when work has been absent, apart from brief returns.
     absent_since: Option<Time>,
@@ -90,6 +92,15 @@ impl Application {
         match event {
             ApplicationEvent::SocketOpened => {
                 self.has_clients = true;
+                self.is_socket_lost = false;
+                None
+            }
+            ApplicationEvent::SocketLost => {
+                self.is_socket_lost = true;
+                None
+            }
+            ApplicationEvent::HolderKilled => {
+                self.holder_killed_at = Some(now);
                 None
             }
             ApplicationEvent::CommandStarted => {
@@ -113,8 +124,12 @@ impl Application {
         command.exits += 1;
         command.last_exit = Some(FailedRun { at: now, term, failure: exit.clone() });
 
-        // The next run must outlast this one, or the probe would pass between two crashes.
-        self.record = if command.exits > 1 && ran < CRASH_LOOP_PERIOD {
+        let was_killed = self.holder_killed_at.take().is_some_and(|at| now < at + RECONNECT_TIME);
+        self.record = if was_killed {
+            // Calls hang on all members alike, which must not take them all out of a load balancer.
+            CommandRecord::ExitedOnce { must_last: RECONNECT_TIME }
+        } else if command.exits > 1 && ran < CRASH_LOOP_PERIOD {
+            // The next run must outlast this one, or the probe would pass between two crashes.
             CommandRecord::Failing { must_last: STABLE_PERIOD + ran * 3 / 2, exit: exit.clone() }
         } else if ran < STABLE_PERIOD {
             CommandRecord::ExitedOnce { must_last: RECONNECT_TIME + ran }
@@ -147,6 +162,7 @@ impl Application {
             CommandRecord::Failing { exit, .. } => Some(ApplicationFault::CrashLoop(exit.clone())),
             _ if is_excused => None,
             CommandRecord::Finished => Some(ApplicationFault::CommandFinished),
+            _ if self.is_socket_lost => Some(ApplicationFault::SocketLost),
             _ => (now >= self.overdue_at()).then_some(ApplicationFault::NoClient),
         };
         let unready = match self.record {

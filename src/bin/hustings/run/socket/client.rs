@@ -179,6 +179,7 @@ impl Client {
     fn schedule_kill(&mut self, elector: &Elector, fence: u64, policy: &Policy) {
         // Unlike a clone, this handle does not keep the leadership alive.
         let lead = elector.leadership();
+        let elector = elector.clone();
         let process = self.process.clone();
         let drain_limit = policy.drain_limit;
         let pending = policy.pending_kills.subscribe();
@@ -187,7 +188,7 @@ impl Client {
             if let Some(lead) = lead {
                 lead.lost().await;
             }
-            process.kill_when_overdue(fence, drain_limit).await;
+            process.kill_when_overdue(&elector, fence, drain_limit).await;
             drop(pending);
         });
         self.pending_kill = Some(task.abort_handle());

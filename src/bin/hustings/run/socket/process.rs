@@ -5,6 +5,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
+use hustings::elector::{ApplicationEvent, Elector};
 use rustix::process::{Pid, test_kill_process};
 use tokio::io::unix::AsyncFd;
 use tokio::net::UnixStream;
@@ -58,7 +59,12 @@ impl Process {
     }
 
     /// Kills the process after the drain limit and the cleanup time. Drop this at its release.
-    pub(super) async fn kill_when_overdue(&self, fence: u64, drain_limit: Duration) {
+    pub(super) async fn kill_when_overdue(
+        &self,
+        elector: &Elector,
+        fence: u64,
+        drain_limit: Duration,
+    ) {
         let overdue = async {
             sleep(drain_limit).await;
             for _ in 0..CLEANUP_STEPS {
@@ -73,12 +79,15 @@ impl Process {
 
         let pid = self.pid.map(Pid::as_raw_pid);
         match self.kill_handle().map_err(io::Error::other).and_then(kill) {
-            Ok(()) => warn!(
-                fence,
-                pid,
-                "killed the client's process: its work did not end within the drain_limit of \
+            Ok(()) => {
+                elector.report_application(ApplicationEvent::HolderKilled);
+                warn!(
+                    fence,
+                    pid,
+                    "killed the client's process: its work did not end within the drain_limit of \
                  {drain_limit:?}"
-            ),
+                );
+            }
             Err(cause) => error!(fence, pid, "cannot kill the client whose work hangs: {cause}"),
         }
     }
