@@ -12,7 +12,7 @@ CLIENTS = Path(__file__).resolve().parent.parent / "clients"
 
 # The file, its text before and after the edit, and the expected complaint.
 BREAKING = [
-    ("__init__.py", '"leading",', "", "hustings.leading is gone"),
+    ("hustings/__init__.py", '"leading",', "", "hustings.leading is gone"),
     ("_leadership.py", "def alive(", "def beat(", "blocking.Leadership.alive is gone"),
     ("_leadership.py", "async def confirm(self", "async def confirm(self, x", "now requires x"),
     ("_errors.py", "Lost(HustingsError)", "Lost(Exception)", "is caught as HustingsError"),

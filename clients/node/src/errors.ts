@@ -8,12 +8,13 @@ import { inspect } from "node:util";
  * | `NO_SOCKET` | No member's socket is configured, or nothing listens on it. |
  * | `REFUSED` | The member refuses this client or one of its jobs, and trying again cannot help. |
  * | `LEADERSHIP_LOST` | Another process may lead. Let it propagate out of the work. |
+ * | `FENCE_REFUSED` | A newer leader or another group has the resource, or the attempt is over. |
  */
 export class HustingsError extends Error {
   override readonly name = "HustingsError";
 
   constructor(
-    readonly code: "NO_SOCKET" | "REFUSED" | "LEADERSHIP_LOST",
+    readonly code: "NO_SOCKET" | "REFUSED" | "LEADERSHIP_LOST" | "FENCE_REFUSED",
     message: string,
     options?: { cause?: unknown },
   ) {

@@ -48,10 +48,13 @@ export interface Leadership {
   readonly span: <T>(name: string, body: () => T | PromiseLike<T>) => Promise<T>;
 }
 
+/** The lease behind each `lead`, for the fence. */
+export const leases = new WeakMap<Leadership, Lease>();
+
 export function leadershipOf(lease: Lease): Leadership {
   const { fence, node, traceparent } = lease.grant;
   const start = lease instanceof Attempt ? lease.start : undefined;
-  return Object.freeze<Leadership>({
+  const lead = Object.freeze<Leadership>({
     fence,
     node,
     traceparent,
@@ -69,6 +72,8 @@ export function leadershipOf(lease: Lease): Leadership {
     confirm: () => confirm(lease),
     span: (name, body) => inLinkedSpan(name, lease.grant, body),
   });
+  leases.set(lead, lease);
+  return lead;
 }
 
 async function confirm(lease: Lease): Promise<void> {
