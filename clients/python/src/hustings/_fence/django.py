@@ -1,0 +1,81 @@
+"""The driver for Django's connections."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import AsyncIterator
+from typing import Any
+
+from django.db import connections  # type: ignore[import-untyped]
+from django.db.transaction import atomic  # type: ignore[import-untyped]
+from django.utils.connection import ConnectionProxy  # type: ignore[import-untyped]
+
+from .._errors import HustingsError
+from .driver import Driver, State, broken_error, savepoint_error
+
+
+class Django(Driver):
+    def __init__(self, db: Any) -> None:
+        super().__init__(connections[db.alias])
+        if not isinstance(db, ConnectionProxy) and db is not self.db:
+            raise HustingsError(
+                "Django's models do not use this connection in this thread. "
+                f"Look up connections[{db.alias!r}] inside the work"
+            )
+        if db.vendor not in ("postgresql", "sqlite"):
+            raise TypeError(f"db uses {db.vendor}: the fence needs PostgreSQL or SQLite")
+        self.is_postgres = db.vendor == "postgresql"
+
+    async def state(self) -> State:
+        if self._callers_blocks():
+            return State.EXPLICIT
+        if self.is_in_test_case() or self.db.get_autocommit():
+            return State.IDLE
+        return State.IMPLICIT
+
+    async def execute(self, statement: str, *parameters: object) -> int:
+        with self.db.cursor() as cursor:
+            cursor.execute(re.sub(r"\$\d", "(%s)", statement), parameters or None)
+            return int(cursor.rowcount)
+
+    @contextlib.asynccontextmanager
+    async def transaction(self) -> AsyncIterator[None]:
+        if await self.state() is State.IDLE:
+            with atomic(self.db.alias):
+                yield
+            return
+
+        # Without autocommit, `atomic` commits nothing.
+        try:
+            with atomic(self.db.alias, savepoint=False):
+                yield
+            self.db.commit()
+        except BaseException:
+            with contextlib.suppress(Exception):
+                self.db.rollback()
+            raise
+
+    async def fail_transaction(self) -> None:
+        self.db.set_rollback(True)
+
+    @contextlib.asynccontextmanager
+    async def guard(self, state: State) -> AsyncIterator[None]:
+        # Django's own savepoint also drops the `on_commit` callbacks of a failed block.
+        with atomic(self.db.alias, savepoint=state is State.EXPLICIT):
+            yield
+            # `atomic` would roll back in silence.
+            if self.db.needs_rollback:
+                raise broken_error()
+
+    def refuse_savepoint(self) -> None:
+        # Without autocommit, the outermost block is a savepoint too.
+        nested = self._callers_blocks()[1 if self.db.commit_on_exit else 0 :]
+        if any(block.savepoint for block in nested):
+            raise savepoint_error()
+
+    def is_in_test_case(self) -> bool:
+        return any(block._from_testcase for block in self.db.atomic_blocks)
+
+    def _callers_blocks(self) -> list[Any]:
+        return [block for block in self.db.atomic_blocks if not block._from_testcase]

@@ -1,0 +1,109 @@
+"""The interface between the fence and a database library.
+
+The fence is written once, as coroutines. On a blocking library they never suspend, so `finish`
+runs them without an event loop.
+"""
+
+from __future__ import annotations
+
+import abc
+import contextlib
+import enum
+from collections.abc import AsyncIterator, Coroutine
+from contextlib import AbstractAsyncContextManager
+from typing import Any, TypeVar, cast
+
+from .._errors import HustingsError
+
+_T = TypeVar("_T")
+
+
+class State(enum.Enum):
+    """The transaction that a call finds on its connection."""
+
+    IDLE = enum.auto()
+    # The library began it for an earlier statement. Nobody may mean to commit it, so the block does.
+    IMPLICIT = enum.auto()
+    # The caller began it, and will commit it.
+    EXPLICIT = enum.auto()
+
+
+class Driver(abc.ABC):
+    is_postgres = True
+
+    def __init__(self, db: Any) -> None:
+        self.db = db
+
+    @abc.abstractmethod
+    async def state(self) -> State: ...
+
+    @abc.abstractmethod
+    async def execute(self, statement: str, *parameters: object) -> int:
+        """Returns the number of rows that were changed or, in PostgreSQL, selected."""
+
+    @abc.abstractmethod
+    def transaction(self) -> AbstractAsyncContextManager[object]:
+        """Begins a transaction or adopts the implicit one, and commits it or rolls it back."""
+
+    @abc.abstractmethod
+    async def fail_transaction(self) -> None:
+        """Keeps the earlier and later writes of the caller's transaction from committing."""
+
+    @contextlib.asynccontextmanager
+    async def guard(self, state: State) -> AsyncIterator[None]:
+        """Surrounds the user's statements, to forbid commits and keep an ORM's state in step."""
+        yield
+
+    def refuse_savepoint(self) -> None:
+        """Raises if the library knows of an open savepoint."""
+        return
+
+    async def verify_no_savepoint(self, resource: str) -> None:
+        """Raises if the server says that the fence was taken in a savepoint."""
+        return
+
+    def has_unsent_writes(self) -> bool:
+        return False
+
+    def forget_reads(self) -> None:
+        return
+
+    def is_in_test_case(self) -> bool:
+        """Whether a test framework holds a transaction open, and will roll it back."""
+        return False
+
+
+def savepoint_error() -> HustingsError:
+    return HustingsError(
+        "the fenced block is inside a savepoint, whose rollback would drop the fence. Open the "
+        "block outside the nested atomic(), begin_nested() or transaction()"
+    )
+
+
+def broken_error() -> HustingsError:
+    return HustingsError(
+        "the fenced transaction was ended or has failed inside the block. Do not commit or roll "
+        "back there, and catch a database error only around a savepoint"
+    )
+
+
+def finish(coroutine: Coroutine[Any, Any, _T]) -> _T:
+    """Runs a coroutine that never suspends."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return cast("_T", end.value)
+    raise AssertionError("a blocking driver has suspended")
+
+
+class Blocking:
+    """Adapts an async context manager that never suspends to `with`."""
+
+    def __init__(self, scope: AbstractAsyncContextManager[None]) -> None:
+        self._scope = scope
+
+    def __enter__(self) -> None:
+        finish(self._scope.__aenter__())
+
+    def __exit__(self, *error: Any) -> bool | None:  # noqa: PYI036 - passed on as they are
+        return finish(self._scope.__aexit__(*error))

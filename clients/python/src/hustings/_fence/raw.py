@@ -1,0 +1,189 @@
+"""The drivers for plain connections of sqlite3, psycopg and asyncpg."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import sys
+from collections.abc import AsyncIterator
+from typing import Any
+
+from .._errors import HustingsError
+from . import sql
+from .driver import Driver, State, savepoint_error
+
+# The ids of the sqlite3 connections that a failed fence has made read-only.
+_read_only: set[int] = set()
+
+
+class Sqlite(Driver):
+    is_postgres = False
+
+    def __init__(self, db: Any) -> None:
+        super().__init__(db)
+        # Python 3.12 added it. Unless it is a bool, `isolation_level` decides.
+        self._autocommit = getattr(db, "autocommit", None)
+
+        if id(db) in _read_only:
+            self._allow_writes()
+
+    async def state(self) -> State:
+        if not self.db.in_transaction:
+            return State.IDLE
+        if isinstance(self._autocommit, bool):
+            return State.EXPLICIT if self._autocommit else State.IMPLICIT
+        return State.EXPLICIT if self.db.isolation_level is None else State.IMPLICIT
+
+    async def execute(self, statement: str, *parameters: object) -> int:
+        named = {str(number): value for number, value in enumerate(parameters, 1)}
+        return int(self.db.execute(statement, named).rowcount)
+
+    @contextlib.asynccontextmanager
+    async def transaction(self) -> AsyncIterator[None]:
+        if not self.db.in_transaction:
+            self.db.execute("BEGIN IMMEDIATE")
+
+        # `commit` and `rollback` do nothing on a connection with `autocommit=True`.
+        try:
+            yield
+            self.db.execute("COMMIT")
+        finally:
+            if self.db.in_transaction:
+                self.db.execute("ROLLBACK")
+            if self._autocommit is False:
+                self.db.execute("BEGIN")
+
+    async def fail_transaction(self) -> None:
+        # SQLite has no failed state. The caller gets an empty transaction that cannot write.
+        if self.db.in_transaction:
+            self.db.execute("ROLLBACK")
+        self.db.execute("PRAGMA query_only = ON")
+        _read_only.add(id(self.db))
+        self.db.execute("BEGIN")
+        self.db.execute("SAVEPOINT hustings_failed")
+
+    def _allow_writes(self) -> None:
+        """Undoes `fail_transaction`, once the caller has ended that transaction."""
+        try:
+            self.db.execute("ROLLBACK TO hustings_failed")
+        except self.db.OperationalError:
+            self.db.execute("PRAGMA query_only = OFF")
+            _read_only.discard(id(self.db))
+
+
+class _Postgres(Driver):
+    async def verify_no_savepoint(self, resource: str) -> None:
+        if not await self.execute(sql.IS_OUTSIDE_SAVEPOINT, resource):
+            raise savepoint_error()
+
+    async def fail_transaction(self) -> None:
+        # A new transaction has no savepoint through which the caller could recover.
+        for statement in ("ROLLBACK", "BEGIN", sql.FAIL):
+            await self.execute(statement)
+
+
+class Asyncpg(_Postgres):
+    async def state(self) -> State:
+        return State.EXPLICIT if self.db.is_in_transaction() else State.IDLE
+
+    async def execute(self, statement: str, *parameters: object) -> int:
+        tag = await self.db.execute(statement, *parameters)
+        rows = tag.rpartition(" ")[2]
+        return int(rows) if rows.isdecimal() else 0
+
+    @contextlib.asynccontextmanager
+    async def transaction(self) -> AsyncIterator[None]:
+        transaction = self.db.transaction()
+        try:
+            await transaction.start()
+        except BaseException:
+            # A cancelled BEGIN still takes effect, and asyncpg still counts it. The next block
+            # would join a transaction that nobody commits.
+            with contextlib.suppress(Exception):
+                self.db.terminate()
+            raise
+
+        try:
+            yield
+        except BaseException:
+            with contextlib.suppress(Exception):
+                await transaction.rollback()
+            raise
+        await transaction.commit()
+
+
+class Psycopg(_Postgres):
+    """Serves both `Connection` and `AsyncConnection`."""
+
+    def __init__(self, db: Any, cursor_class: str) -> None:
+        super().__init__(db)
+        # Unlike psycopg's default cursor, a raw one accepts $1.
+        self._cursor: Any = getattr(sys.modules["psycopg"], cursor_class, None)
+        if self._cursor is None:
+            raise HustingsError("this psycopg is too old: install version 3.2 or later")
+
+    async def state(self) -> State:
+        await self._sync_pipeline()
+        if self.db.info.transaction_status.name not in ("INTRANS", "INERROR"):
+            return State.IDLE
+        if self.db.autocommit or self.db._num_transactions:
+            return State.EXPLICIT
+        return State.IMPLICIT
+
+    async def execute(self, statement: str, *parameters: object) -> int:
+        async with _entered(self._cursor(self.db)) as cursor:
+            try:
+                await _result(cursor.execute(statement, parameters))
+            finally:
+                await self._sync_pipeline()
+            return int(cursor.rowcount)
+
+    @contextlib.asynccontextmanager
+    async def transaction(self) -> AsyncIterator[None]:
+        if await self.state() is State.IDLE:
+            async with contextlib.AsyncExitStack() as stack:
+                try:
+                    await stack.enter_async_context(_entered(self.db.transaction()))
+                except BaseException:
+                    # As in asyncpg, a cancelled BEGIN leaves a transaction that nobody commits.
+                    await _result(self.db.close())
+                    raise
+                yield
+            return
+
+        try:
+            yield
+        except BaseException:
+            try:
+                await _result(self.db.rollback())
+            except Exception:  # noqa: BLE001 - the first error is the one to report
+                await _result(self.db.close())
+            raise
+        await _result(self.db.commit())
+
+    @contextlib.asynccontextmanager
+    async def guard(self, state: State) -> AsyncIterator[None]:
+        # psycopg forbids `commit` and `rollback` in a transaction block. An idle connection got one.
+        scope = contextlib.nullcontext() if state is State.IDLE else self.db.transaction()
+        async with _entered(scope):
+            yield
+
+    async def _sync_pipeline(self) -> None:
+        """In pipeline mode, results and errors arrive at the end of a nested pipeline."""
+        if not self.db.closed and self.db.pgconn.pipeline_status:
+            async with _entered(self.db.pipeline()):
+                pass
+
+
+async def _result(value: Any) -> Any:
+    return await value if inspect.isawaitable(value) else value
+
+
+@contextlib.asynccontextmanager
+async def _entered(scope: Any) -> AsyncIterator[Any]:
+    if hasattr(scope, "__aenter__"):
+        async with scope as value:
+            yield value
+    else:
+        with scope as value:
+            yield value

@@ -1,0 +1,220 @@
+"""LangGraph checkpointers for PostgreSQL that refuse the writes of former leaders.
+
+For example, in the work:
+
+    with FencedPostgresSaver.from_conn_string(url, "chat", lead) as saver:
+        saver.setup()
+        builder.compile(checkpointer=saver).invoke(question, config)
+
+This module needs the package `langgraph-checkpoint-postgres`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import dataclasses
+import enum
+from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
+from typing import Any, TypeVar
+
+from . import fence
+from ._leadership import BaseLeadership
+
+try:
+    from langgraph.checkpoint.base import CheckpointTuple
+    from langgraph.checkpoint.postgres import Conn, PostgresSaver
+    from langgraph.checkpoint.postgres.aio import AsyncPostgresSaver
+    from langgraph.checkpoint.postgres.aio import Conn as AsyncConn
+    from langgraph.checkpoint.serde.base import SerializerProtocol
+    from psycopg import AsyncPipeline, IsolationLevel, Pipeline
+except ModuleNotFoundError as error:
+    raise ModuleNotFoundError(
+        f"{error}: for hustings.langgraph, install langgraph-checkpoint-postgres", name=error.name
+    ) from error
+
+__all__ = ["AsyncFencedPostgresSaver", "FencedPostgresSaver"]
+
+# Every statement of LangGraph's savers goes through this method. Without it, nothing is fenced.
+if not (hasattr(PostgresSaver, "_cursor") and hasattr(AsyncPostgresSaver, "_cursor")):
+    raise ImportError("hustings cannot fence this langgraph-checkpoint-postgres: install version 3")
+
+_Saver = TypeVar("_Saver", "FencedPostgresSaver", "AsyncFencedPostgresSaver")
+
+
+class _Access(enum.Enum):
+    # The default, so that a method which LangGraph adds later is fenced.
+    WRITE = enum.auto()
+    # LangGraph prunes under REPEATABLE READ, which must be set before the fence's first statement.
+    PRUNE = enum.auto()
+    # Reads, and migrations: CREATE INDEX CONCURRENTLY cannot run in a transaction.
+    UNFENCED = enum.auto()
+
+
+@dataclasses.dataclass
+class _Fence:
+    """The state that a saver shares with its copies."""
+
+    resource: str
+    lead: BaseLeadership | None
+    wait_max: float
+    has_entered: bool = False
+
+
+class FencedPostgresSaver(PostgresSaver):
+    """A `PostgresSaver` for one leadership, or one attempt of a job.
+
+    It enters the fence at its first use. Once a newer leader has done so, each write raises
+    `FenceRefused`. `conn` is a connection or a pool of psycopg. `resource`, `lead` and `wait_max`
+    are those of `hustings.fence.transaction`.
+    """
+
+    _access = _Access.WRITE
+
+    def __init__(
+        self,
+        conn: Conn,
+        resource: str,
+        lead: BaseLeadership | None = None,
+        *,
+        pipe: Pipeline | None = None,
+        serde: SerializerProtocol | None = None,
+        wait_max: float = 2.0,
+    ) -> None:
+        super().__init__(conn, pipe, serde)
+        self._fence = _Fence(resource, lead, wait_max)
+
+    @classmethod
+    @contextlib.contextmanager
+    def from_conn_string(  # type: ignore[override]
+        cls,
+        conn_string: str,
+        resource: str,
+        lead: BaseLeadership | None = None,
+        *,
+        pipeline: bool = False,
+        serde: SerializerProtocol | None = None,
+        wait_max: float = 2.0,
+    ) -> Iterator[FencedPostgresSaver]:
+        """Returns a saver on a new connection, which is closed at the end of the block."""
+        with PostgresSaver.from_conn_string(conn_string, pipeline=pipeline) as plain:
+            yield cls(plain.conn, resource, lead, pipe=plain.pipe, serde=serde, wait_max=wait_max)
+
+    def setup(self) -> None:
+        PostgresSaver.setup(_with(self, _Access.UNFENCED))
+
+    def get_tuple(self, *args: Any, **kwargs: Any) -> CheckpointTuple | None:
+        return PostgresSaver.get_tuple(_with(self, _Access.UNFENCED), *args, **kwargs)
+
+    def list(self, *args: Any, **kwargs: Any) -> Iterator[CheckpointTuple]:
+        return PostgresSaver.list(_with(self, _Access.UNFENCED), *args, **kwargs)
+
+    def get_delta_channel_history(self, **kwargs: Any) -> Any:
+        reader = _with(self, _Access.UNFENCED)
+        return PostgresSaver.get_delta_channel_history(reader, **kwargs)
+
+    def prune(self, *args: Any, **kwargs: Any) -> None:
+        PostgresSaver.prune(_with(self, _Access.PRUNE), *args, **kwargs)
+
+    @contextlib.contextmanager
+    def _cursor(self, *, pipeline: bool = False) -> Generator[Any, None, None]:
+        own = self._fence
+        with super()._cursor() as cursor, contextlib.ExitStack() as stack:
+            db = cursor.connection
+            if not own.has_entered:
+                fence.enter(db, own.resource, own.lead, wait_max=own.wait_max)
+                own.has_entered = True
+
+            if self._access is _Access.PRUNE:
+                if self.pipe:
+                    self.pipe.sync()
+                stack.callback(db.set_isolation_level, db.isolation_level)
+                db.set_isolation_level(IsolationLevel.REPEATABLE_READ)
+
+            if self._access is not _Access.UNFENCED:
+                block = fence.transaction(db, own.resource, own.lead, wait_max=own.wait_max)
+                stack.enter_context(block)
+            yield cursor
+
+
+class AsyncFencedPostgresSaver(AsyncPostgresSaver):
+    """An `AsyncPostgresSaver` for one leadership, or one attempt of a job.
+
+    It enters the fence at its first use. Once a newer leader has done so, each write raises
+    `FenceRefused`. `conn` is a connection or a pool of psycopg. `resource`, `lead` and `wait_max`
+    are those of `hustings.fence.transaction`.
+    """
+
+    _access = _Access.WRITE
+
+    def __init__(
+        self,
+        conn: AsyncConn,
+        resource: str,
+        lead: BaseLeadership | None = None,
+        *,
+        pipe: AsyncPipeline | None = None,
+        serde: SerializerProtocol | None = None,
+        wait_max: float = 2.0,
+    ) -> None:
+        super().__init__(conn, pipe, serde)
+        self._fence = _Fence(resource, lead, wait_max)
+
+    @classmethod
+    @contextlib.asynccontextmanager
+    async def from_conn_string(  # type: ignore[override]
+        cls,
+        conn_string: str,
+        resource: str,
+        lead: BaseLeadership | None = None,
+        *,
+        pipeline: bool = False,
+        serde: SerializerProtocol | None = None,
+        wait_max: float = 2.0,
+    ) -> AsyncIterator[AsyncFencedPostgresSaver]:
+        """Returns a saver on a new connection, which is closed at the end of the block."""
+        async with AsyncPostgresSaver.from_conn_string(conn_string, pipeline=pipeline) as plain:
+            yield cls(plain.conn, resource, lead, pipe=plain.pipe, serde=serde, wait_max=wait_max)
+
+    async def setup(self) -> None:
+        await AsyncPostgresSaver.setup(_with(self, _Access.UNFENCED))
+
+    async def aget_tuple(self, *args: Any, **kwargs: Any) -> CheckpointTuple | None:
+        return await AsyncPostgresSaver.aget_tuple(_with(self, _Access.UNFENCED), *args, **kwargs)
+
+    def alist(self, *args: Any, **kwargs: Any) -> AsyncIterator[CheckpointTuple]:
+        return AsyncPostgresSaver.alist(_with(self, _Access.UNFENCED), *args, **kwargs)
+
+    async def aget_delta_channel_history(self, **kwargs: Any) -> Any:
+        reader = _with(self, _Access.UNFENCED)
+        return await AsyncPostgresSaver.aget_delta_channel_history(reader, **kwargs)
+
+    async def aprune(self, *args: Any, **kwargs: Any) -> None:
+        await AsyncPostgresSaver.aprune(_with(self, _Access.PRUNE), *args, **kwargs)
+
+    @contextlib.asynccontextmanager
+    async def _cursor(self, *, pipeline: bool = False) -> AsyncGenerator[Any, None]:
+        own = self._fence
+        async with super()._cursor() as cursor, contextlib.AsyncExitStack() as stack:
+            db = cursor.connection
+            if not own.has_entered:
+                await fence.enter_async(db, own.resource, own.lead, wait_max=own.wait_max)
+                own.has_entered = True
+
+            if self._access is _Access.PRUNE:
+                if self.pipe:
+                    await self.pipe.sync()
+                stack.push_async_callback(db.set_isolation_level, db.isolation_level)
+                await db.set_isolation_level(IsolationLevel.REPEATABLE_READ)
+
+            if self._access is not _Access.UNFENCED:
+                block = fence.transaction_async(db, own.resource, own.lead, wait_max=own.wait_max)
+                await stack.enter_async_context(block)
+            yield cursor
+
+
+def _with(saver: _Saver, access: _Access) -> _Saver:
+    """Returns a copy for one call, because parallel nodes use the saver at the same time."""
+    view = copy.copy(saver)
+    view._access = access
+    return view
