@@ -72,31 +72,31 @@ async function begin(session: Session, claim: Claim, block: { isEmpty: boolean }
 }
 
 async function join<T>(session: Session, claim: Claim, body: Body<T>): Promise<T> {
-  let isStillFenced = false;
-  try {
-    await claim.lock(session, WAITS);
-    await claim.check(session);
-    if (!session.outer && !(await session.run(sql.IS_OUTSIDE_SAVEPOINT, claim.resource))) {
-      throw new Error(
-        "the fenced block is inside a savepoint, whose rollback would drop the fence. " +
-          "Open the block outside the savepoint",
-      );
-    }
-
-    await session.run(sql.MARK);
-    let result: T;
-    try {
-      result = await session.lend(body);
-    } catch (error) {
-      isStillFenced = codeOf(error) !== "FENCE_REFUSED" && (await undo(session, claim));
-      throw error;
-    }
-    await verify(session, claim);
-    return result;
-  } catch (error) {
-    if (!isStillFenced) await failTransaction(session, error);
+  const fail = async (error: unknown): Promise<never> => {
+    await failTransaction(session, error);
     throw error;
+  };
+
+  await claim.lock(session, WAITS).catch(fail);
+  await claim.check(session).catch(fail);
+  if (!session.outer && !(await session.run(sql.IS_OUTSIDE_SAVEPOINT, claim.resource))) {
+    throw new Error(
+      "the fenced block is inside a savepoint, whose rollback would drop the fence. " +
+        "Open the block outside the savepoint",
+    );
   }
+
+  await session.run(sql.MARK);
+  let result: T;
+  try {
+    result = await session.lend(body);
+  } catch (error) {
+    if (codeOf(error) !== "FENCE_REFUSED" && (await undo(session, claim))) throw error;
+    return fail(error);
+  }
+
+  await verify(session, claim).catch(fail);
+  return result;
 }
 
 /** Rolls back the block's own writes. Resolves to whether the rest is still fit to commit. */

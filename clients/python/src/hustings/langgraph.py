@@ -101,7 +101,7 @@ class FencedPostgresSaver(PostgresSaver):
             yield cls(plain.conn, resource, lead, pipe=plain.pipe, serde=serde, wait_max=wait_max)
 
     def setup(self) -> None:
-        PostgresSaver.setup(_with(self, _Access.UNFENCED))
+        PostgresSaver.setup(_for_migrations(self))
 
     def get_tuple(self, *args: Any, **kwargs: Any) -> CheckpointTuple | None:
         return PostgresSaver.get_tuple(_with(self, _Access.UNFENCED), *args, **kwargs)
@@ -177,7 +177,7 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
             yield cls(plain.conn, resource, lead, pipe=plain.pipe, serde=serde, wait_max=wait_max)
 
     async def setup(self) -> None:
-        await AsyncPostgresSaver.setup(_with(self, _Access.UNFENCED))
+        await AsyncPostgresSaver.setup(_for_migrations(self))
 
     async def aget_tuple(self, *args: Any, **kwargs: Any) -> CheckpointTuple | None:
         return await AsyncPostgresSaver.aget_tuple(_with(self, _Access.UNFENCED), *args, **kwargs)
@@ -211,6 +211,14 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
                 block = fence.transaction_async(db, own.resource, own.lead, wait_max=own.wait_max)
                 await stack.enter_async_context(block)
             yield cursor
+
+
+def _for_migrations(saver: _Saver) -> _Saver:
+    view = _with(saver, _Access.UNFENCED)
+    if view.pipe:
+        # PostgreSQL refuses CREATE INDEX CONCURRENTLY in a pipeline too.
+        view.MIGRATIONS = [step.replace(" CONCURRENTLY", "") for step in view.MIGRATIONS]
+    return view
 
 
 def _with(saver: _Saver, access: _Access) -> _Saver:

@@ -111,28 +111,36 @@ async def _join(driver: Driver, claim: Claim, use: _Use) -> AsyncIterator[None]:
     if is_outermost:
         driver.refuse_savepoint()
 
-    is_still_fenced = False
-    try:
+    async with _failing_transaction(driver, use):
         await claim.lock(driver, can_retry=False)
         await claim.check(driver)
-        if is_outermost:
-            await driver.verify_no_savepoint(claim.resource)
+    if is_outermost:
+        await driver.verify_no_savepoint(claim.resource)
 
-        try:
-            async with _body(driver, State.EXPLICIT, use):
-                yield
-        except Exception as error:
-            if not isinstance(error, FenceRefused):
-                is_still_fenced = await _undo(driver, claim, use)
-            raise
-        await _verify(driver, claim, use)
+    try:
+        async with _body(driver, State.EXPLICIT, use):
+            yield
     except BaseException as error:
-        if is_still_fenced:
+        is_ordinary = isinstance(error, Exception) and not isinstance(error, FenceRefused)
+        if is_ordinary and await _undo(driver, claim, use):
+            raise
+        async with _failing_transaction(driver, use):
             raise
 
-        use.failure = error
-        if is_outermost:
-            # Only a lost connection makes this fail, and that commits nothing either.
+    async with _failing_transaction(driver, use):
+        await _verify(driver, claim, use)
+
+
+@contextlib.asynccontextmanager
+async def _failing_transaction(driver: Driver, use: _Use) -> AsyncIterator[None]:
+    """On an error, keeps the caller's transaction from committing, even if the error is caught."""
+    try:
+        yield
+    except BaseException as error:
+        if use.open_blocks:
+            use.failure = error
+        else:
+            # PostgreSQL raises to fail a transaction, and a lost connection commits nothing either.
             with contextlib.suppress(Exception):
                 await driver.fail_transaction()
         raise

@@ -84,6 +84,9 @@ class _Postgres(Driver):
 
 class Asyncpg(_Postgres):
     async def state(self) -> State:
+        if self.db.is_in_transaction():
+            # After a cancelled COMMIT, the status is outdated until the next answer.
+            await self.db.execute("SHOW transaction_isolation")
         return State.EXPLICIT if self.db.is_in_transaction() else State.IDLE
 
     async def execute(self, statement: str, *parameters: object) -> int:

@@ -1,0 +1,260 @@
+// `hustings/fence` on a real PostgreSQL.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import process from "node:process";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+
+import { Job, whileLeader } from "hustings";
+import { enter, transaction } from "hustings/fence";
+import { FakeMember } from "hustings/testing";
+import pg from "pg";
+
+import { groupKey } from "../dist/fence/claim.js";
+import * as sql from "../dist/fence/sql.js";
+import { leadershipOf } from "../dist/leadership.js";
+import { Attempt, Lease } from "../dist/lease.js";
+import { startPostgres } from "./postgres.mjs";
+
+const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
+const SERVER = startPostgres();
+const PATIENT = { waitMax: 60_000 };
+const REFUSED = { name: "HustingsError", code: "FENCE_REFUSED" };
+/** `Fence::group_key` of the cluster "planner" and the group "main". */
+const GROUP_KEY = "4287676800676651889";
+
+const leaseOf = (fence, group = "main") => new Lease({ fence, cluster: "planner", group });
+const leader = (fence, group) => leadershipOf(leaseOf(fence, group));
+const add = (db, number) => db.query("INSERT INTO orders VALUES ($1)", [number]);
+const fenced = (db, lead, body) => transaction(db, "orders", lead, body, PATIENT);
+const write = (db, lead) => fenced(db, lead, (client) => add(client, lead.fence));
+
+async function addAndFail(client) {
+  await add(client, 9);
+  throw new RangeError("the work failed");
+}
+
+/** An empty table `orders`, on which leader 1 has entered. Nothing listens for errors. */
+async function database(t, level = "read committed") {
+  const options = `-c default_transaction_isolation=${level.replace(" ", "\\ ")}`;
+  const pool = new pg.Pool({ ...SERVER, options });
+  const client = new pg.Client({ ...SERVER, options });
+  await client.connect();
+  t.after(() => Promise.all([pool.end(), client.end()]));
+
+  await pool.query("DROP SCHEMA public CASCADE; CREATE SCHEMA public");
+  await pool.query("CREATE TABLE orders (number INT)");
+  await enter(pool, "orders", leader(1), PATIENT);
+
+  const committed = async (text = "SELECT number FROM orders ORDER BY 1") =>
+    (await pool.query({ text, rowMode: "array" })).rows.flat();
+  return { pool, client, committed };
+}
+
+for (const kind of ["pool", "client"]) {
+  test(`${kind}: only the newest leader of the group writes`, async (t) => {
+    const { [kind]: db, committed } = await database(t);
+    assert.equal((await write(db, leader(1))).rowCount, 1);
+    await enter(db, "orders", leader(2), PATIENT);
+
+    for (const lead of [leader(1), leader(2 ** 38 + 3), leader(3, "search")]) {
+      await assert.rejects(write(db, lead), REFUSED);
+    }
+    await assert.rejects(fenced(db, leader(2), addAndFail), RangeError);
+    await write(db, leader(2));
+    assert.deepEqual(await committed(), [1, 2]);
+  });
+
+  test(`${kind}: jobs of one leader do not fail each other under SERIALIZABLE`, async (t) => {
+    const { [kind]: db, committed } = await database(t, "serializable");
+    await add(db, 0);
+
+    const increment = (client) => client.query("UPDATE orders SET number = number + 1");
+    const failing = assert.rejects(fenced(db, leader(1), addAndFail), RangeError);
+    await Promise.all([failing, ...[1, 2, 3, 4].map(() => fenced(db, leader(1), increment))]);
+    assert.deepEqual(await committed(), [4]);
+  });
+
+  const losses = {
+    "while idle": (client) => new Promise((resolve) => client.once("end", resolve)),
+    "in a query": (client) => client.query("SELECT pg_terminate_backend(pg_backend_pid())"),
+  };
+  for (const [when, lose] of Object.entries(losses)) {
+    test(`${kind}: a connection that is dropped ${when} rejects the call`, async (t) => {
+      const { [kind]: db, pool } = await database(t);
+      const call = transaction(db, "orders", leader(1), lose, { waitMax: 600 });
+      await assert.rejects(call, /terminat/);
+      await write(pool, leader(1));
+    });
+  }
+}
+
+for (const level of ["read committed", "repeatable read", "serializable"]) {
+  test(`the fence keeps ${level}, and holds there`, async (t) => {
+    const { pool, client, committed } = await database(t, level);
+    await client.query("BEGIN; SELECT 1");
+    const { rows } = await fenced(pool, leader(1), (db) => db.query("SHOW transaction_isolation"));
+    assert.deepEqual(rows, [{ transaction_isolation: level }]);
+    await write(client, leader(1));
+    await client.query("COMMIT");
+
+    await client.query("BEGIN; SELECT 1");
+    await enter(pool, "orders", leader(2), PATIENT);
+    await assert.rejects(write(client, leader(1)), /was refused|could not serialize/);
+    await client.query("COMMIT");
+    assert.deepEqual(await committed(), [1]);
+  });
+}
+
+test("a joined block commits with the caller", async (t) => {
+  const { pool, committed } = await database(t);
+  const client = await pool.connect();
+  try {
+    await client.query("BEGIN");
+    await assert.rejects(enter(client, "orders", leader(1)), /cannot commit/);
+    await assert.rejects(fenced(client, leader(1), addAndFail), RangeError);
+    await fenced(client, leader(1), async (inner) => {
+      await write(inner, leader(1));
+      await write(client, leader(1));
+    });
+    assert.deepEqual(await committed(), []);
+    await client.query("COMMIT");
+  } finally {
+    client.release();
+  }
+  assert.deepEqual(await committed(), [1, 1]);
+});
+
+test("a swallowed refusal commits nothing", async (t) => {
+  const { pool, client, committed } = await database(t);
+  await enter(pool, "orders", leader(2), PATIENT);
+
+  await client.query("BEGIN; INSERT INTO orders VALUES (0); SAVEPOINT own");
+  await assert.rejects(write(client, leader(1)), REFUSED);
+  await assert.rejects(client.query("ROLLBACK TO own"));
+  await assert.rejects(add(client, 9));
+  await client.query("COMMIT");
+
+  const swallow = (db) => add(db, 0).then(() => assert.rejects(write(db, leader(1))));
+  await assert.rejects(transaction(pool, "other", leader(1), swallow, PATIENT), REFUSED);
+  assert.deepEqual(await committed(), []);
+});
+
+test("a savepoint works inside the block, and is refused around it", async (t) => {
+  const { client } = await database(t);
+  await fenced(client, leader(1), async (db) => {
+    await db.query("SAVEPOINT own");
+    await db.query("ROLLBACK TO SAVEPOINT own");
+  });
+
+  await client.query("BEGIN; SAVEPOINT own");
+  await assert.rejects(write(client, leader(1)), /inside a savepoint/);
+});
+
+test("no write is lost in silence, or escapes the block", async (t) => {
+  const { pool, committed } = await database(t);
+  for (const statement of ["COMMIT", "rollback", "SELECT 1; ROLLBACK", "SELECT 1 / 0"]) {
+    const body = async (client) => {
+      await add(client, 8);
+      await Promise.allSettled([client.query(statement)]);
+      await Promise.allSettled([add(client, 9)]);
+    };
+    await assert.rejects(fenced(pool, leader(1), body), /ended or has failed/, statement);
+  }
+
+  const leaked = await fenced(pool, leader(1), (client) => client);
+  await assert.rejects(add(leaked, 9), /has ended/);
+  assert.deepEqual(await committed(), []);
+});
+
+test("a successor ends the stalled transaction of a former leader", async (t) => {
+  const { pool, client } = await database(t);
+  const stall = () => enter(pool, "orders", leader(2), { waitMax: 600 });
+  await assert.rejects(fenced(client, leader(1), stall), { code: "57P01" });
+});
+
+test("an attempt that ends in the block commits nothing", async (t) => {
+  const { pool, committed } = await database(t);
+  const attempt = new Attempt(leaseOf(1), { job: "order", attempt: 1 });
+  const body = (client) => add(client, 1).then(() => attempt.lose("it has timed out"));
+
+  await assert.rejects(fenced(pool, leadershipOf(attempt), body), REFUSED);
+  assert.deepEqual(await committed(), []);
+});
+
+test("the documented work runs under the fake member", async (t) => {
+  const { pool, committed } = await database(t);
+  await pool.query("DROP TABLE raft_fence_group");
+  const [, block] = /```js\n(.*?)```/s.exec(readFileSync(`${ROOT}docs/fences.md`, "utf8"));
+  const source = block.replace("hustings/fence", import.meta.resolve("hustings/fence"));
+  const { order } = await import(`data:text/javascript,${encodeURIComponent(source)}`);
+
+  const member = await FakeMember.start({ timeout: 60_000 });
+  const closing = new AbortController();
+  const jobs = [new Job("order", (lead) => order(pool, lead), { schedule: "1m" })];
+  const leading = whileLeader(jobs, { socket: member.socket, signal: closing.signal });
+  await member.grant();
+  await member.advance(60_000);
+  closing.abort();
+  await Promise.all([member.close(), leading]);
+
+  assert.deepEqual(await committed(), [1]);
+});
+
+test("plain run binds the resource to its group, from CommonJS", async (t) => {
+  const { committed } = await database(t);
+  const script = `const pool = new (require("pg").Pool)(${JSON.stringify(SERVER)});
+    require("hustings/fence").enter(pool, "plain").finally(() => console.log("done"));`;
+  const program = process.env.HUSTINGS_PROGRAM ?? `${ROOT}target/debug/hustings`;
+  const settings = ["--single", "--cluster", "planner", "--data", `${SERVER.host}/member`];
+  const member = spawn(program, ["run", ...settings, "--", process.execPath, "-e", script], {
+    cwd: `${ROOT}clients/node`,
+    env: { PATH: process.env.PATH },
+  });
+
+  const exit = once(member, "exit");
+  await Promise.race([once(member.stdout, "data"), exit]);
+  member.kill();
+  await exit;
+
+  const keys = await committed("SELECT group_key FROM raft_fence_group WHERE resource = 'plain'");
+  assert.deepEqual(keys, [GROUP_KEY]);
+});
+
+test("mistakes get an error that names the remedy", async (t) => {
+  const { pool } = await database(t);
+  await assert.rejects(enter(pool, "orders"), /HUSTINGS_FENCE is not set. Pass/);
+  await assert.rejects(enter(pool, "orders", 1), /pass the work's argument itself/);
+  await assert.rejects(enter("a URL", "orders", leader(1)), /pass a Pool/);
+  await assert.rejects(enter(pool, "orders", leader(1), { waitMax: "2s" }), /pass milliseconds/);
+  await assert.rejects(transaction(pool, "orders", addAndFail), /fourth argument/);
+});
+
+// examples/agents/tests ties the guide's recipe and Python's group keys to the Rust library.
+test("Node, Python and the Rust recipe agree on statements and group keys", () => {
+  const groups = ["main", "search", "a", "b", "größe"];
+  const script = `import json, sys
+from hustings._fence import claim, sql
+times = dict(statement_ms=2000, idle_ms=1000, transaction_ms=4000)
+statements = {name: text.format(**times) for name, text in vars(sql).items() if name.isupper()}
+print(json.dumps([statements, [str(claim.group_key("planner", it)) for it in sys.argv[1:]]]))`;
+  const cwd = `${ROOT}clients/python/src`;
+  const printed = execFileSync("python3", ["-B", "-c", script, ...groups], { cwd });
+  const [python, keys] = JSON.parse(printed);
+  assert.deepEqual(groups.map((group) => groupKey("planner", group)), keys);
+
+  const node = { ...sql, LIMITS: sql.limits(2000, 1000), LOCK: sql.lock(4000, 1000) };
+  for (const name of Object.keys(python)) {
+    const isOnlyInPython = ["TABLE", "GROUP_TABLE", "HAS_WRITTEN"].includes(name);
+    if (!isOnlyInPython) assert.equal(node[name], python[name], name);
+  }
+
+  const words = (text) => text.replace(/\s+/g, " ");
+  const guide = words(readFileSync(`${ROOT}docs/guarantees.md`, "utf8"));
+  for (const name of ["POSTGRES_TABLES", "LIMITS", "LOCK", "BIND", "ENTER"]) {
+    assert.ok(guide.includes(`${words(node[name])};`), name);
+  }
+});

@@ -1,0 +1,128 @@
+"""The fenced checkpointers, under real graphs."""
+
+import asyncio
+import contextlib
+import contextvars
+import operator
+import runpy
+import sys
+from types import SimpleNamespace
+from typing import Annotated, TypedDict
+
+import pytest
+from databases import Store, entered, in_loop, leader, result
+from support import PATIENCE, copy_blocks
+
+from hustings.fence import FenceRefused
+
+pytestmark = pytest.mark.xdist_group("postgres")
+CONFIG = {"configurable": {"thread_id": "customer"}}
+QUESTION = {"messages": ["question"]}
+
+
+class State(TypedDict):
+    messages: Annotated[list, operator.add]
+
+
+def answer(state):
+    return {"messages": ["answer"]}
+
+
+def parallel(*nodes):
+    from langgraph.graph import START, StateGraph
+
+    builder = StateGraph(State)
+    for number, node in enumerate(nodes):
+        builder.add_node(f"node{number}", node).add_edge(START, f"node{number}")
+    return builder
+
+
+@pytest.fixture(params=["psycopg", "psycopg_async"])
+def store(request):
+    return Store(request.param, request)
+
+
+@pytest.fixture(params=["connection", "pipeline", "pool"])
+def open_saver(request, store):
+    from psycopg_pool import AsyncConnectionPool, ConnectionPool
+
+    from hustings.langgraph import AsyncFencedPostgresSaver, FencedPostgresSaver
+
+    saver_class = AsyncFencedPostgresSaver if store.is_async else FencedPostgresSaver
+    pool_class = AsyncConnectionPool if store.is_async else ConnectionPool
+
+    @contextlib.asynccontextmanager
+    async def connect(lead):
+        if request.param == "pool":
+            async with entered(pool_class(store.place, kwargs={"autocommit": True})) as pool:
+                yield saver_class(pool, "chat", lead, wait_max=PATIENCE)
+        else:
+            options = {"pipeline": request.param == "pipeline", "wait_max": PATIENCE}
+            scope = saver_class.from_conn_string(store.place, "chat", lead, **options)
+            async with entered(scope) as saver:
+                yield saver
+
+    return connect
+
+
+async def call(store, target, method, *arguments, **options):
+    name = f"a{method}" if store.is_async else method
+    return await result(getattr(target, name)(*arguments, **options))
+
+
+@in_loop
+async def test_a_late_answer_does_not_rewind_the_conversation(store, open_saver):
+    from hustings.langgraph import FencedPostgresSaver
+
+    def slow_model(state):
+        with FencedPostgresSaver.from_conn_string(
+            store.place, "chat", leader(2), wait_max=PATIENCE
+        ) as saver:
+            successor = parallel(answer).compile(checkpointer=saver)
+            for question in [None, *[QUESTION] * 4]:
+                # An empty context keeps it from counting as a subgraph.
+                contextvars.Context().run(successor.invoke, question, CONFIG)
+        return answer(state)
+
+    async with open_saver(leader(1)) as saver:
+        await result(saver.setup())
+        graph = parallel(slow_model).compile(checkpointer=saver)
+        with pytest.raises(FenceRefused):
+            await call(store, graph, "invoke", QUESTION, CONFIG, durability="sync")
+
+        state = await call(store, graph, "get_state", CONFIG)
+        assert len(state.values["messages"]) == 10
+
+
+@in_loop
+async def test_the_successors_first_read_fences_every_write(store, open_saver):
+    store.set_isolation("serializable")
+    async with open_saver(leader(1)) as old, open_saver(leader(2)) as new:
+        await result(old.setup())
+        graph = parallel(*[answer] * 6).compile(checkpointer=old)
+        await call(store, graph, "invoke", QUESTION, CONFIG)
+
+        latest = await call(store, new, "get_tuple", CONFIG)
+        assert len(latest.checkpoint["channel_values"]["messages"]) == 7
+        for method, arguments, options in [
+            ("put", (latest.config, latest.checkpoint, {}, {}), {}),
+            ("put_writes", (latest.config, [("messages", ["late"])], "task"), {}),
+            ("prune", (["customer"],), {}),
+            ("prune", (["customer"],), {"strategy": "delete"}),
+            ("delete_thread", ("customer",), {}),
+        ]:
+            with pytest.raises(FenceRefused):
+                await call(store, old, method, *arguments, **options)
+            await call(store, new, method, *arguments, **options)
+
+        assert store.committed("SELECT count(*) FROM checkpoints") == [0]
+
+
+def test_the_documented_work_stores_its_conversation(request, folder, monkeypatch):
+    store = Store("psycopg", request)
+    copy_blocks("docs/fences.md", folder)
+    monkeypatch.setenv("DATABASE_URL", store.place)
+    monkeypatch.setitem(sys.modules, "chat", SimpleNamespace(builder=parallel(answer)))
+
+    asyncio.run(runpy.run_path(str(folder / "with_langgraph.py"))["answer"](leader(1)))
+    assert store.committed("SELECT DISTINCT thread_id FROM checkpoints") == ["customer"]
