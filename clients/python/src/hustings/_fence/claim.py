@@ -16,8 +16,6 @@ WAITS = 3
 class FenceRefused(HustingsError):
     """A newer leader or another group has the resource. Let it propagate out of the work."""
 
-    __module__ = "hustings.fence"
-
 
 class Claim:
     def __init__(self, resource: str, lead: BaseLeadership | None, wait_max: float) -> None:
