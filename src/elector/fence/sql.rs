@@ -4,40 +4,34 @@ use std::time::Duration;
 
 use super::{FENCE_JUMP_MAX, Fence};
 
-macro_rules! fence_table {
-    () => {
-        "CREATE TABLE IF NOT EXISTS raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL)"
-    };
-}
-
-macro_rules! group_table {
-    () => {
-        "CREATE TABLE IF NOT EXISTS raft_fence_group \
-         (resource TEXT PRIMARY KEY, group_key BIGINT NOT NULL)"
-    };
-}
-
 impl Fence {
     /// SQL that creates the table for [`ENTER_SQL`](Fence::ENTER_SQL). In PostgreSQL it can fail
     /// when several sessions run it at once: use
     /// [`POSTGRES_TABLES_SQL`](Fence::POSTGRES_TABLES_SQL) there.
-    pub const TABLE_SQL: &str = fence_table!();
+    pub const TABLE_SQL: &str =
+        "CREATE TABLE IF NOT EXISTS raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL)";
 
     /// SQL that creates the table for [`BIND_SQL`](Fence::BIND_SQL).
-    pub const GROUP_TABLE_SQL: &str = group_table!();
+    pub const GROUP_TABLE_SQL: &str = "CREATE TABLE IF NOT EXISTS raft_fence_group \
+        (resource TEXT PRIMARY KEY, group_key BIGINT NOT NULL)";
 
     /// SQL that creates the fencing tables `raft_fence` and `raft_fence_group` in PostgreSQL, if
     /// missing. All members may run it at once. If both exist, it needs no privilege to create any.
-    pub const POSTGRES_TABLES_SQL: &str = concat!(
-        "DO $$ BEGIN IF (SELECT count(*) FROM pg_tables WHERE schemaname = current_schema() \
-         AND tablename IN ('raft_fence', 'raft_fence_group')) < 2 THEN ",
-        // The key of the lock is "hustings" in ASCII.
-        "PERFORM pg_advisory_xact_lock(7527049296041895795); ",
-        fence_table!(),
-        "; ",
-        group_table!(),
-        "; END IF; END $$"
-    );
+    ///
+    /// It finds the tables on the search path, as the other statements do. If it finds only one, it
+    /// creates the other in the same schema.
+    // The key of the lock is "hustings" in ASCII.
+    pub const POSTGRES_TABLES_SQL: &str = "DO $$ DECLARE home text; BEGIN \
+          IF to_regclass('raft_fence') IS NULL OR to_regclass('raft_fence_group') IS NULL THEN \
+            PERFORM pg_advisory_xact_lock(7527049296041895795); \
+            SELECT relnamespace::regnamespace || '.' INTO home FROM pg_class \
+              WHERE oid IN (to_regclass('raft_fence'), to_regclass('raft_fence_group')); \
+            EXECUTE concat('CREATE TABLE IF NOT EXISTS ', home, \
+              'raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL)'); \
+            EXECUTE concat('CREATE TABLE IF NOT EXISTS ', home, \
+              'raft_fence_group (resource TEXT PRIMARY KEY, group_key BIGINT NOT NULL)'); \
+          END IF; \
+        END $$";
 
     /// SQL that binds a resource to the first group that writes to it. Run it just before
     /// [`ENTER_SQL`](Fence::ENTER_SQL), with the same resource name and

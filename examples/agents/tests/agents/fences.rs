@@ -73,7 +73,7 @@ fn the_guide_shows_the_statements_that_are_tested() {
     let mut rest = &*guide;
     for statement in [
         Fence::POSTGRES_TABLES_SQL,
-        "BEGIN ISOLATION LEVEL READ COMMITTED",
+        "BEGIN",
         &Fence::postgres_limits_sql(FENCE_WAIT_MAX),
         &Fence::postgres_lock_sql(FENCE_WAIT_MAX),
         Fence::BIND_SQL,

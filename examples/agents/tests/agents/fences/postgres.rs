@@ -27,7 +27,7 @@ fn steps(fence: Fence, wait_max: Duration) -> [String; COMMITTED] {
     let (number, group_key) = (fence.as_i64(), fence.group_key());
     let if_changed = |statement| format!("\\if :ROW_COUNT\n{statement};\n\\endif");
     [
-        "BEGIN ISOLATION LEVEL READ COMMITTED;".to_owned(),
+        "BEGIN;".to_owned(),
         format!("{};", Fence::postgres_limits_sql(wait_max)),
         format!("{};", lock(fence, wait_max)),
         if_changed(format!("EXECUTE bind ('orders', {group_key})")),
@@ -176,9 +176,28 @@ fn behind_a_session_that_ignores_the_recipe_the_successor_times_out_until_it_is_
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn concurrent_writes_of_one_leader_queue_whatever_the_default_isolation() {
-    let server =
-        server_after("ALTER DATABASE postgres SET default_transaction_isolation = 'serializable'");
+fn a_snapshot_from_before_the_successor_does_not_pass_the_fence() {
+    let server = server_after("");
+    let (mut old, mut new) = (connect(&server), connect(&server));
+
+    for (level, outcome) in
+        [("READ COMMITTED", REFUSED), ("REPEATABLE READ", "40001 0"), ("SERIALIZABLE", "40001 0")]
+    {
+        server.query("TRUNCATE orders, raft_fence, raft_fence_group");
+        assert_eq!(write(&mut old, fence(1)), WRITTEN);
+        let read = format!("BEGIN ISOLATION LEVEL {level}; SELECT 1;\n\\echo :SQLSTATE");
+        assert_eq!(old.ask(&read), "00000");
+        assert_eq!(write(&mut new, fence(2)), WRITTEN);
+
+        assert_eq!(old.ask(&script(&steps(fence(1), PATIENCE)[1..])), outcome, "{level}");
+        assert_eq!(written(&server), "1 2", "{level}");
+    }
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn concurrent_writes_of_one_leader_queue() {
+    let server = server_after("");
     let mut pool = [(); 8].map(|()| connect(&server));
     let writes = vec![script(&steps(fence(1), PATIENCE)); 25];
     pool.iter_mut().for_each(|session| session.say(&writes.join("\n")));
@@ -213,7 +232,7 @@ fn only_missing_tables_need_the_privilege_to_create() {
     server.query("CREATE SCHEMA app AUTHORIZATION app");
     assert_eq!(member.ask(&create), "00000");
     let own = server.query("SELECT count(*) FROM pg_tables WHERE schemaname = 'app'");
-    assert_eq!(own, "2", "tables later in the search path do not count");
+    assert_eq!(own, "0", "new tables would hide those later in the search path");
     server.query("DROP SCHEMA app CASCADE; DROP TABLE raft_fence_group");
     assert_eq!(member.ask(&create), "42501");
 }

@@ -41,29 +41,36 @@ const INSERT: &str = "INSERT INTO jobs VALUES ($1, $2, $3) RETURNING job";
 #[ignore = "needs worker-python"]
 fn the_python_package_has_the_same_statements_and_group_keys() {
     let mut same = vec![
-        ("_TABLE".to_owned(), Fence::TABLE_SQL.to_owned()),
-        ("_GROUP_TABLE".to_owned(), Fence::GROUP_TABLE_SQL.to_owned()),
-        ("_POSTGRES_TABLES".to_owned(), Fence::POSTGRES_TABLES_SQL.to_owned()),
-        ("_BIND".to_owned(), Fence::BIND_SQL.to_owned()),
-        ("_ENTER".to_owned(), Fence::ENTER_SQL.to_owned()),
+        ("TABLE".to_owned(), Fence::TABLE_SQL.to_owned()),
+        ("GROUP_TABLE".to_owned(), Fence::GROUP_TABLE_SQL.to_owned()),
+        ("POSTGRES_TABLES".to_owned(), Fence::POSTGRES_TABLES_SQL.to_owned()),
+        ("BIND".to_owned(), Fence::BIND_SQL.to_owned()),
+        ("ENTER".to_owned(), Fence::ENTER_SQL.to_owned()),
         (
             "transaction.__wrapped__.__kwdefaults__['wait_max']".to_owned(),
             format!("{:?}", FENCE_WAIT_MAX.as_secs_f64()),
         ),
     ];
     for wait_max in [FENCE_WAIT_MAX, Duration::from_millis(7501)] {
-        let seconds = wait_max.as_secs_f64();
-        same.push((format!("_timed(_LIMITS, {seconds})"), Fence::postgres_limits_sql(wait_max)));
-        same.push((format!("_timed(_LOCK, {seconds})"), Fence::postgres_lock_sql(wait_max)));
+        let claim = format!("Claim('orders', None, {})", wait_max.as_secs_f64());
+        same.push((format!("{claim}._timed(LIMITS, 1)"), Fence::postgres_limits_sql(wait_max)));
+        same.push((format!("{claim}._timed(LOCK, 1)"), Fence::postgres_lock_sql(wait_max)));
     }
     let keys = ["main", "search", "a", "b"].map(|group| (group, fence_of(group, 1).group_key()));
     assert!(keys.iter().any(|(_, key)| *key < 0) && keys.iter().any(|(_, key)| *key > 0));
     for (group, key) in keys {
-        same.push((format!("_group_key('planner', '{group}')"), key.to_string()));
+        same.push((format!("group_key('planner', '{group}')"), key.to_string()));
     }
-    let script = "import sys, hustings\n\
-        for expression in sys.argv[1:]: print(eval(expression, vars(hustings.fence)), end='\\0')";
-    let output = python(script).args(same.iter().map(|it| &it.0)).output().unwrap();
+    let script = "import sys\n\
+        from hustings.fence import transaction\n\
+        from hustings._fence.claim import Claim, group_key\n\
+        from hustings._fence.sql import *\n\
+        for expression in sys.argv[1:]: print(eval(expression), end='\\0')";
+    let output = python(script)
+        .env("HUSTINGS_FENCE", "1")
+        .args(same.iter().map(|it| &it.0))
+        .output()
+        .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let printed = String::from_utf8(output.stdout).unwrap();
     let in_python: Vec<String> = printed.split_terminator('\0').map(words).collect();
@@ -197,7 +204,7 @@ impl<'a> Leaders<'a> {
             ("PGDATABASE", "postgres"),
             ("RESOURCE", &self.resource),
             ("HUSTINGS_CLUSTER", "planner"),
-            ("HUSTINGS_GROUP", "main"),
+            ("RAFT_FENCE_GROUP", "main"),
             ("HUSTINGS_FENCE", &token.to_string()),
             ("PREPARES", &prepares.to_string()),
             ("NEXT", NEXT),

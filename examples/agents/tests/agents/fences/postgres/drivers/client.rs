@@ -7,7 +7,7 @@ use hustings::elector::{FENCE_WAIT_MAX, Fence};
 use tokio::net::UnixStream;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::ToSql;
-use tokio_postgres::{Client, Config, IsolationLevel, NoTls, Transaction};
+use tokio_postgres::{Client, Config, NoTls, Transaction};
 
 use super::{INSERT, NEXT};
 use crate::fences::fence;
@@ -59,8 +59,7 @@ async fn enter<'a>(
     fence: Fence,
 ) -> Result<Transaction<'a>, BoxError> {
     let (group_key, token) = (fence.group_key(), fence.as_i64());
-    let write =
-        db.build_transaction().isolation_level(IsolationLevel::ReadCommitted).start().await?;
+    let write = db.transaction().await?;
     write.execute(&Fence::postgres_limits_sql(FENCE_WAIT_MAX), &[]).await?;
     let lock = Fence::postgres_lock_sql(FENCE_WAIT_MAX);
     write.execute(&lock, &[&resource, &group_key, &token]).await?;
