@@ -142,5 +142,7 @@ def test_the_documented_program_works(start_standby, folder, page, command):
 
 def test_the_documented_test_passes(folder):
     copy_blocks("docs/python.md", folder)
-    with Process([sys.executable, "-m", "pytest", "test_app.py"], folder / "pytest.log") as pytest_:
+    with Process(
+        [sys.executable, "-m", "pytest", "test_app.py", "test_fenced.py"], folder / "pytest.log"
+    ) as pytest_:
         assert pytest_.child.wait() == 0

@@ -15,17 +15,21 @@ from . import blocking, fence
 from ._errors import HustingsError, LeadershipLost, NoSocketError, RefusedError
 from ._job import Job
 from ._leadership import Leadership
+from ._who_leads import Leader, is_leader, leader
 from ._work import leading, while_leader
 
 __all__ = [
     "HustingsError",
     "Job",
+    "Leader",
     "Leadership",
     "LeadershipLost",
     "NoSocketError",
     "RefusedError",
     "blocking",
     "fence",
+    "is_leader",
+    "leader",
     "leading",
     "while_leader",
 ]

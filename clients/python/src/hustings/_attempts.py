@@ -10,20 +10,20 @@ import os
 from collections.abc import Awaitable, Callable
 from typing import Optional
 
+from . import _django
 from ._connection import Endpoint, Link
-from ._errors import LeadershipLost, describe, log
+from ._errors import STAY_IN_WORK, LeadershipLost, describe, log
+from ._execution import Execution
+from ._holder import Holder
 from ._job import NEEDS_ASYNC, Job
 from ._leadership import Attempt, Leadership, Lease
 from ._protocol import Ending
-
-# How long cancelled work may take to end, in seconds, before the caller goes on without it.
-CLEANUP_MAX = 1.0
 
 # Runs a job's code. Its exception is returned, since a task that raises SystemExit ends the loop.
 Call = Callable[[Job, Attempt], Awaitable[Optional[BaseException]]]
 
 # This process's attempts, each with its endpoint's key. They can outlast the call that began them.
-_running: dict[Attempt, tuple[object, asyncio.Task[None]]] = {}
+_running: dict[Attempt, tuple[object, asyncio.Task[object]]] = {}
 os.register_at_fork(after_in_child=_running.clear)
 
 
@@ -59,67 +59,52 @@ def traced(attempt: Attempt) -> contextlib.AbstractContextManager[object]:
     return attempt_scope(attempt)
 
 
-class JobRunner:
-    """Runs the jobs under one leadership."""
+class JobRunner(Holder):
+    """Runs the jobs under one leadership, and releases when all attempts have ended."""
 
     def __init__(self, endpoint: Endpoint, call: Call, link: Link, lease: Lease) -> None:
-        self._key = endpoint.key
+        super().__init__(link, lease)
+        self._endpoint = endpoint
         self._jobs = {job.name: job for job in endpoint.jobs}
         self._call = call
-        self._link = link
-        self._lease = lease
-        self._all_ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-
-    async def hold(self) -> None:
-        """Releases when all attempts have ended. A cancellation lets them finish first."""
-        lease = self._lease
-        lease.on_orders = lease.on_lost = self._follow_orders
+        lease.on_orders = self._follow_orders
         self._follow_orders()
 
-        try:
-            await asyncio.wait([self._all_ended])
-            if lease.is_lost:
-                log.warning("the leadership with fence %d was lost", lease.grant["fence"])
-        except asyncio.CancelledError:
-            await self._drain()
-            raise
-        finally:
-            # An attempt that still runs is not released: the member then waits for the lease.
-            if not lease.attempts:
-                self._link.release()
-
-    async def _drain(self) -> None:
-        lease = self._lease
-        self._link.leave()
-        lease.stop()
-        await asyncio.wait([self._all_ended], timeout=lease.grant["drain_limit_ms"] / 1000)
-
-        for attempt in lease.attempts.values():
-            log.warning("%s did not end within the drain_limit", attempt)
-        lease.lose()
-        await asyncio.wait([self._all_ended], timeout=CLEANUP_MAX)
+    def _on_lost(self) -> None:
+        super()._on_lost()
+        self._follow_orders()
 
     def _follow_orders(self) -> None:
-        lease = self._lease
+        lease = self.lease
         for attempt in lease.attempts.values():
             if attempt not in _running:
                 task = asyncio.create_task(self._run(attempt), name=f"hustings.job.{attempt.job}")
-                task.add_done_callback(functools.partial(self._end_task, attempt))
-                attempt.on_lost = task.cancel
-                _running[attempt] = (self._key, task)
+                on_end = functools.partial(self._end_task, attempt, task)
+                attempt.on_lost = Execution(task, attempt, on_end).cancel
+                _running[attempt] = (self._endpoint.key, task)
 
-        if (lease.is_done or lease.is_lost) and not lease.attempts and not self._all_ended.done():
-            self._all_ended.set_result(None)
+        if (lease.is_done or lease.is_lost) and not lease.attempts:
+            self._release()
 
-    async def _run(self, attempt: Attempt) -> None:
+    async def _run(self, attempt: Attempt) -> BaseException | None:
+        if self._endpoint.is_async:
+            await _django.close_dead_connections_async()
         await Leadership(attempt).confirm()
-        # Report in this step of the event loop, before another job can block it.
-        self._end(attempt, await self._call(self._jobs[attempt.job], attempt))
+        error = await self._call(self._jobs[attempt.job], attempt)
 
-    def _end_task(self, attempt: Attempt, task: asyncio.Task[None]) -> None:
-        error = asyncio.CancelledError("it was cancelled") if task.cancelled() else task.exception()
-        if attempt in _running:
+        # Report in this step of the event loop, before another job can block it. After a
+        # cancellation, a thread of the attempt may still run.
+        if not attempt.is_lost:
             self._end(attempt, error)
+        return error
+
+    def _end_task(self, attempt: Attempt, task: asyncio.Task[BaseException | None]) -> None:
+        if attempt not in _running:
+            return
+        if task.cancelled():
+            self._end(attempt, asyncio.CancelledError("it was cancelled"))
+        else:
+            self._end(attempt, task.exception() or task.result())
 
     def _end(self, attempt: Attempt, error: BaseException | None) -> None:
         ending = _judge(attempt, error)
@@ -127,7 +112,7 @@ class JobRunner:
         # Whatever the job has left running must find its leadership invalid before a retry starts.
         attempt.on_lost = lambda: None
         attempt.lose()
-        del self._lease.attempts[attempt.id]
+        del self.lease.attempts[attempt.id]
         _running.pop(attempt, None)
 
         self._link.report(ending)
@@ -136,6 +121,13 @@ class JobRunner:
 
 def _judge(attempt: Attempt, error: BaseException | None) -> Ending:
     """Decides the outcome, and logs a failure."""
+    if error is None and attempt.due is None and not attempt.is_stopping:
+        log.warning(
+            "%s returned without being asked to stop, and will start again. %s",
+            attempt,
+            STAY_IN_WORK,
+        )
+
     # Code that was told to stop may have returned early, so that is never a success.
     if error is None:
         return Ending(attempt.id, is_interrupted=attempt.is_stopping)

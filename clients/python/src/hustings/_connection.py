@@ -5,32 +5,38 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import math
 import os
+import select
 import weakref
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Protocol, cast
 
 from . import _protocol
-from ._errors import NoSocketError, RefusedError, log
+from ._errors import REMINDER_INTERVAL, NoSocketError, RefusedError, log
 from ._job import Job
 from ._leadership import Lease, now
 from ._protocol import Ending
+from ._without_member import LocalLink, chosen_mode
 
 # How long the first connection is tried, in seconds: a sidecar may start after its application.
 CONNECT_TIMEOUT = 10.0
 RETRY_MIN, RETRY_MAX = 0.05, 1.0
-# A timer that is later than LATE shows that this process was blocked. The member then gets GRACE
+# An answer that is read late shows that this process was blocked. The member then gets this long
 # to say whether the leadership has lasted.
-LATE, GRACE = 0.05, 0.5
+GRACE = 0.5
 # The renewal that the member holds back, and the report that ends its wait.
 UNANSWERED_MAX = 2
 LINE_MAX = 65_536
 REMEDY = (
     "Start this program with `hustings run --standby ... -- COMMAND` (for development: `hustings "
     "run --single --standby -- COMMAND`), or run `hustings run --socket PATH ...` beside it and "
-    "set HUSTINGS_SOCKET to that path"
+    "set HUSTINGS_SOCKET to that path. To run tests or a development server without a member, set "
+    "HUSTINGS_LEAD=never or HUSTINGS_LEAD=always"
 )
+PERMISSION_REMEDY = "Run as the member's user, or give the member --socket-mode"
+UPGRADE_REMEDY = "upgrade its `hustings` program to the release of this package"
 
 _endpoints_in_use: list[Endpoint] = []
 _connections: weakref.WeakSet[Connection] = weakref.WeakSet()
@@ -43,6 +49,7 @@ class Link(Protocol):
     def report(self, ending: Ending) -> None: ...
     def leave(self) -> None: ...
     def release(self, error: str | None = None, finished: bool = False) -> None: ...
+    def abandon(self) -> None: ...
     def close(self) -> None: ...
 
 
@@ -53,14 +60,27 @@ double: Callable[[Sequence[Job]], Link] | None = None
 class Endpoint:
     """The member of one call, and the jobs that each of its connections declares."""
 
-    def __init__(self, socket: str | os.PathLike[str] | None, jobs: Sequence[Job]) -> None:
-        path = os.environ.get("HUSTINGS_SOCKET", "") if socket is None else os.fspath(socket)
-        if not path and double is None:
-            cause = (
-                "HUSTINGS_SOCKET is not set" if socket is None else "the argument `socket` is empty"
+    def __init__(
+        self,
+        socket: str | os.PathLike[str] | None,
+        jobs: Sequence[Job],
+        *,
+        is_async: bool = True,
+        is_background: bool = False,
+    ) -> None:
+        self._mode = None if double else chosen_mode(socket)
+        path = "" if double or self._mode else socket_path(socket)
+        if self._mode == "always":
+            log.warning(
+                "HUSTINGS_LEAD=always: this process leads without an election, as does every other "
+                "with this setting. Use it only for development"
             )
-            raise NoSocketError(f"{cause}. {REMEDY}")
+        elif self._mode == "never":
+            log.warning("HUSTINGS_LEAD=never: no work or job runs in this process")
 
+        self.is_async = is_async
+        # No caller waits for the work's result, or for its exception.
+        self.is_background = is_background
         self.jobs = jobs
         # Equal for the calls that use one member.
         self.key = (double, os.path.realpath(path))
@@ -89,6 +109,8 @@ class Endpoint:
         """Connects, and declares the jobs. After a setback, the link is closed and never leads."""
         if self._double is not None:
             return self._double(self.jobs)
+        if self._mode is not None:
+            return LocalLink(self._mode, self.jobs, is_restart=timeout is None)
 
         connection = await _connect(self._path, timeout)
         try:
@@ -118,21 +140,39 @@ class Endpoint:
         return True
 
 
+def socket_path(socket: str | os.PathLike[str] | None) -> str:
+    path = os.environ.get("HUSTINGS_SOCKET", "") if socket is None else os.fspath(socket)
+    if not path:
+        cause = "HUSTINGS_SOCKET is not set" if socket is None else "the argument `socket` is empty"
+        raise NoSocketError(f"{cause}. {REMEDY}")
+    return path
+
+
 async def _connect(path: str, timeout: float | None) -> Connection:
     loop = asyncio.get_running_loop()
     began, pause, has_warned = now(), RETRY_MIN, False
+    remind_at = began + CONNECT_TIMEOUT
     while True:
         try:
             _, connection = await loop.create_unix_connection(Connection, path)
         except OSError as error:
             if timeout is not None and isinstance(error, PermissionError):
-                remedy = "Run as the member's user, or give the member --socket-mode"
+                remedy = PERMISSION_REMEDY
                 raise RefusedError(f"cannot connect to {path!r}: {error}. {remedy}") from error
             if timeout is not None and now() - began >= timeout:
                 raise NoSocketError(f"cannot connect to {path!r}: {error}. {REMEDY}") from error
             if not has_warned and now() - began >= RETRY_MAX:
                 log.warning("waiting for the member at %r: %s", path, error)
                 has_warned = True
+            if now() >= remind_at:
+                remind_at = now() + REMINDER_INTERVAL
+                log.error(
+                    "this process cannot lead: the member at %r has been unreachable for %.0f s "
+                    "(%s). Restart the member, or restore the socket's directory",
+                    path,
+                    now() - began,
+                    error,
+                )
             await asyncio.sleep(pause)
             pause = min(2 * pause, RETRY_MAX)
         else:
@@ -150,13 +190,15 @@ class Connection(asyncio.Protocol):
         # The time at which each unanswered request was sent.
         self._sent: deque[float] = deque()
         self._timer: asyncio.TimerHandle | None = None
-        self._grace_until = 0.0
-        self._has_grace = True
+        # The end of the lease, or of the grace.
+        self._cancel_at = math.inf
         self._granted: asyncio.Future[Lease | RefusedError | None] = self._loop.create_future()
         self._lease: Lease | None = None
         self._declared: asyncio.Future[None] | None = None
         self._endings: deque[Ending] = deque()
         self._must_send_stop = False
+        self._is_leaving = False
+        self._is_stop_refused = False
 
     async def declare(self, job: Job) -> bool:
         """Returns False if the member has gone, has no room, or does not answer."""
@@ -191,13 +233,20 @@ class Connection(asyncio.Protocol):
         self._renew()
 
     def leave(self) -> None:
-        """Asks the member to start no more attempts, and to say when it is done."""
+        """Asks the member to count the drain limit from now, and to start no more attempts."""
+        self._is_leaving = True
         self._must_send_stop = True
         self._renew()
 
     def release(self, error: str | None = None, finished: bool = False) -> None:
         """Tells the member that the work has ended."""
         self._send(_protocol.release_line(error, finished))
+
+    def abandon(self) -> None:
+        """The caller goes on while the work still runs. The connection stays for its release."""
+        # A member that counts no drain limit moves on only after a close. It kills no holder.
+        if self._is_stop_refused:
+            self.close()
 
     def close(self) -> None:
         self._is_closed = True
@@ -214,7 +263,10 @@ class Connection(asyncio.Protocol):
         self._transport = None
         self._settle(None)
         # The lease runs on, so the job in hand gets the rest of it.
-        if self._lease is not None:
+        if self._lease is not None and not self._lease.is_lost:
+            # No answer can come, so there is no grace.
+            self._cancel_at = self._lease.valid_until
+            self._arm()
             self._lease.stop()
             self._lease.take_orders({"done": True})
 
@@ -238,8 +290,12 @@ class Connection(asyncio.Protocol):
         elif self._declared is not None and answer.get("error") == "invalid_job":
             self._settle(RefusedError(answer["message"]))
         elif self._declared is not None and answer.get("error") == "invalid_request":
-            remedy = "upgrade its `hustings` program to the release of this package"
-            self._settle(RefusedError(f"the member is too old to run jobs: {remedy}"))
+            self._settle(RefusedError(f"the member is too old to run jobs: {UPGRADE_REMEDY}"))
+        elif self._is_leaving and answer.get("error") == "invalid_request":
+            # Release 0.1.1 does not know `stop`. The lease stays.
+            self._is_stop_refused = True
+            self._sent.popleft()
+            self._renew()
         elif answer["state"] == "refused" and answer["error"] != "shutting_down":
             text = f"the member refuses this client: {answer['message']}"
             if answer["error"] == "too_many_clients" or self._lease is not None:
@@ -256,7 +312,6 @@ class Connection(asyncio.Protocol):
         if self._lease is None:
             self._lease = Lease(answer)
             self._settle(self._lease)
-            self._arm(valid_until)
         lease = self._lease
         if lease.is_lost:
             return
@@ -266,9 +321,15 @@ class Connection(asyncio.Protocol):
         if answer["stop"] and not lease.is_stopping:
             lease.stop()
         lease.valid_until = max(lease.valid_until, valid_until)
-        self._has_grace = True
-
         self._renew()
+
+        # Only a blocked process reads an answer after the work was due to be cancelled.
+        asked = now()
+        was_blocked = asked >= min(self._cancel_at, lease.valid_until)
+        self._cancel_at = max(lease.valid_until, asked + GRACE if was_blocked else 0.0)
+        if had_ended:
+            self._arm()
+
         lease.take_orders(answer)
         if had_ended:
             lease.notify()
@@ -299,17 +360,24 @@ class Connection(asyncio.Protocol):
         if not self._granted.done():
             self._granted.set_result(outcome)
 
-    def _arm(self, due: float) -> None:
-        self._timer = self._loop.call_later(due - now(), self._check, due)
+    def _arm(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = self._loop.call_later(max(self._cancel_at - now(), 0), self._check)
 
-    def _check(self, due: float) -> None:
-        if self._has_grace and self._transport is not None and now() - due > LATE:
-            self._grace_until, self._has_grace = now() + GRACE, False
-        until = max(self._lease.valid_until if self._lease else 0.0, self._grace_until)
-        if now() < until:
-            self._arm(until)
+    def _check(self) -> None:
+        # After a blocked event loop, this can run before the answer in the socket is read.
+        if now() < self._cancel_at or self._is_readable():
+            self._arm()
         else:
             self._lose()
+
+    def _is_readable(self) -> bool:
+        if self._transport is None or self._transport.is_closing():
+            return False
+        poll = select.poll()
+        poll.register(self._transport.get_extra_info("socket").fileno(), select.POLLIN)
+        return bool(poll.poll(0))
 
     def _lose(self) -> None:
         if self._timer is not None:

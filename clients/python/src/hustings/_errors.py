@@ -5,13 +5,20 @@ import logging
 
 log = logging.getLogger("hustings")
 
+# How often a lasting fault is logged again, in seconds.
+REMINDER_INTERVAL = 60.0
+STAY_IN_WORK = (
+    "Any timer, task or thread that it started runs on without leadership. Stay in the work "
+    "until lead.stopping and then stop them, or use hustings.Job with a schedule"
+)
+
 
 class HustingsError(Exception):
     """The base class of this package's errors."""
 
 
 class NoSocketError(HustingsError):
-    """No member's socket is configured, or nothing listens on it."""
+    """No member's socket is configured, or nothing answers on it."""
 
 
 class RefusedError(HustingsError):

@@ -15,6 +15,7 @@ ERROR_CHARS_MAX = 256
 TEXT_CHARS_MAX = 300
 
 LEAD = b'{"v":1,"op":"lead"}\n'
+LEADER = b'{"v":1,"op":"leader"}\n'
 RENEW = b'{"v":1,"op":"renew"}\n'
 
 

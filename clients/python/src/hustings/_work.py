@@ -9,11 +9,12 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import TypeVar
 
 from . import _connection
-from ._attempts import CLEANUP_MAX, Call, JobRunner, call_in_task, overdue_attempt
+from ._attempts import Call, JobRunner, call_in_task, overdue_attempt
 from ._connection import Endpoint, Link
-from ._errors import LeadershipLost, describe, log
+from ._errors import log
 from ._job import Job, jobs_of
 from ._leadership import Leadership, Lease
+from ._single_loop import SingleLoop
 
 T = TypeVar("T")
 
@@ -30,6 +31,8 @@ async def while_leader(
     | returns after `lead.stopping`, or is cancelled by a loss | It waits for the next leadership. |
     | raises | The error is logged, and the work moves on. It waits for the next leadership. |
     | returns by itself | Leadership is handed over, and this returns the work's result. |
+
+    A return by itself logs a warning if the result is None, or a task, timer or thread is left.
 
     Cancelling this call sets `lead.stopping`, and waits up to the member's `drain_limit` for the
     work before it cancels that. A second cancellation does not wait.
@@ -62,16 +65,15 @@ async def leading(
     Entering the block raises if there is no member, or a job is invalid. Leaving it lets the job in
     hand finish.
     """
-    endpoint = Endpoint(socket, jobs_of(work, is_async=True))
+    endpoint = Endpoint(socket, jobs_of(work, is_async=True), is_background=True)
     link = await endpoint.connect(_connection.CONNECT_TIMEOUT)
     task = asyncio.create_task(contend(work, endpoint, link), name="hustings.leading")
-    # A task that is cancelled before its first step runs no `finally`.
-    task.add_done_callback(lambda _: link.close())
     task.add_done_callback(log_refusal)
     try:
         yield
     finally:
-        task.cancel()
+        # A task that is cancelled before its first step would not close the link.
+        task.get_loop().call_soon(task.cancel)
         await asyncio.wait([task])
 
 
@@ -89,16 +91,23 @@ async def contend(
     pause = _connection.RETRY_MIN
     with endpoint.in_use():
         while True:
-            with contextlib.closing(link):
+            try:
                 lease = await _wait_for_grant(endpoint, link)
-                if lease is not None:
-                    if not callable(work):
-                        await JobRunner(endpoint, call, link, lease).hold()
-                    elif (finished := await _hold(work, link, lease)) is not None:
-                        return finished.result()
+            except BaseException:
+                link.close()
+                raise
 
             if lease is None:
+                link.close()
                 await asyncio.sleep(pause)
+            elif callable(work):
+                single = SingleLoop(work, endpoint, link, lease)
+                await single.hold()
+                if single.has_finished:
+                    return single.task.result()
+            else:
+                await JobRunner(endpoint, call, link, lease).hold()
+
             pause = _connection.RETRY_MIN if lease else min(2 * pause, _connection.RETRY_MAX)
             link = await endpoint.connect(None)
 
@@ -122,52 +131,3 @@ async def _wait_for_grant(endpoint: Endpoint, link: Link) -> Lease | None:
         link.release()
         return None
     return lease
-
-
-async def _hold(
-    work: Callable[[Leadership], Awaitable[T]], link: Link, lease: Lease
-) -> asyncio.Task[T] | None:
-    """Runs the work, and releases once it has ended. Returns its task if it finished by itself."""
-    lead, was_asked, fence = Leadership(lease), True, lease.grant["fence"]
-
-    async def run() -> T:
-        nonlocal was_asked
-        await lead.confirm()
-        try:
-            return await work(lead)
-        finally:
-            was_asked = lease.is_stopping
-
-    task = asyncio.create_task(run(), name="hustings.work")
-    lease.on_lost = task.cancel
-    try:
-        await asyncio.wait([task])
-    except asyncio.CancelledError:
-        lease.stop()
-        await asyncio.wait([task], timeout=lease.grant["drain_limit_ms"] / 1000)
-        if task.cancel():
-            log.warning("the work with fence %d did not end within the drain_limit", fence)
-            await asyncio.wait([task], timeout=CLEANUP_MAX)
-        # `asyncio.run` cancels all tasks at its end, possibly the work first. That is no failure.
-        was_asked = True
-        raise
-    finally:
-        # Work that still runs is not released: the member then waits for its lease.
-        if task.done():
-            error = _failure(task, lease, was_asked)
-            link.release(error, finished=not was_asked)
-    return None if was_asked or error is not None else task
-
-
-def _failure(task: asyncio.Task[T], lease: Lease, was_asked: bool) -> str | None:
-    """Logs and returns the failure of the work, if it has failed."""
-    fence = lease.grant["fence"]
-    if lease.is_lost:
-        log.warning("the leadership with fence %d was lost", fence)
-    if task.cancelled():
-        return None if was_asked else "the work was cancelled"
-    error = task.exception()
-    if error is None or (lease.is_lost and isinstance(error, LeadershipLost)):
-        return None
-    log.error("the work with fence %d failed", fence, exc_info=error)
-    return describe(error)

@@ -14,9 +14,10 @@ Nothing can cancel a thread. After a lost leadership the work runs on until it r
 from __future__ import annotations
 
 import asyncio
-import atexit
 import contextlib
+import functools
 import inspect
+import math
 import os
 import sys
 import threading
@@ -25,13 +26,15 @@ from concurrent.futures import Future
 from queue import Empty, SimpleQueue
 from typing import Any, Generic, TypeVar
 
-from . import _attempts, _connection, _leadership, _work
+from . import _attempts, _connection, _django, _exit, _leadership, _who_leads, _work
 from ._errors import HustingsError
 from ._job import NEEDS_BLOCKING, Job, jobs_of
+from ._single_loop import WorkFailed
 
-__all__ = ["Background", "Leadership", "start", "while_leader"]
+__all__ = ["Background", "Leadership", "leader", "start", "while_leader"]
 
 T = TypeVar("T")
+R = TypeVar("R")
 
 
 class Leadership(_leadership.BaseLeadership):
@@ -81,15 +84,16 @@ def start(
     *,
     socket: str | os.PathLike[str] | None = None,
 ) -> Background:
-    """Runs `while_leader(work)` in a new thread, until `stop` or the interpreter's exit.
+    """Runs `while_leader(work)` in the background, until `stop` or the interpreter's exit.
 
-    A child that is forked later has no such thread, and does not lead.
+    Each leadership gets a new thread, where any exception is a failure, even SystemExit. A child
+    that is forked later does not lead.
 
     Raises:
         NoSocketError: There is no member.
         RefusedError: The member finds a job invalid, or is too old to run jobs.
     """
-    runner = _Runner(work, socket)
+    runner = _Runner(work, socket, is_background=True)
     with runner.leaving_if_interrupted():
         runner.connect()
         return Background(runner)
@@ -100,18 +104,13 @@ class Background:
 
     def __init__(self, runner: _Runner[object]) -> None:
         self._runner = runner
-        self._thread = threading.Thread(target=self._run, name="hustings.work", daemon=True)
-        self._thread.start()
-        atexit.register(self.stop)
+        _exit.register(self.stop)
 
     def stop(self) -> None:
         """Sets `lead.stopping`, and waits for the work to return, up to the `drain_limit`."""
-        atexit.unregister(self.stop)
+        _exit.unregister(self.stop)
         # The work cannot wait for its own end.
-        caller = threading.current_thread()
-        self._runner.stop(
-            wait=caller is not self._thread and caller not in self._runner.job_threads
-        )
+        self._runner.stop(wait=threading.current_thread() not in self._runner.work_threads)
 
     def __enter__(self) -> Background:
         return self
@@ -119,10 +118,11 @@ class Background:
     def __exit__(self, *_: object) -> None:
         self.stop()
 
-    def _run(self) -> None:
-        with self._runner.leaving_if_interrupted():
-            self._runner.serve()
-        _work.log_refusal(self._runner.task)
+
+def leader(*, socket: str | os.PathLike[str] | None = None) -> _who_leads.Leader | None:
+    """Asks the local member who leads. It returns and raises as `hustings.leader` does."""
+    answer = _who_leads.ask(socket)
+    return answer.result() if isinstance(answer, Future) else answer
 
 
 def _refuse_green_threads() -> None:
@@ -138,15 +138,18 @@ def _refuse_green_threads() -> None:
 
 
 class _Runner(Generic[T]):
-    """Runs the asyncio client in a thread, which passes each leadership to the thread of `serve`."""
+    """Runs the asyncio client in a thread, and the work in new threads or in that of `serve`."""
 
     def __init__(
-        self, work: Callable[[Leadership], T] | Sequence[Job], socket: str | os.PathLike[str] | None
+        self,
+        work: Callable[[Leadership], T] | Sequence[Job],
+        socket: str | os.PathLike[str] | None,
+        is_background: bool = False,
     ) -> None:
         jobs = jobs_of(work, is_async=False)
         _refuse_green_threads()
-        endpoint = _connection.Endpoint(socket, jobs)
-        self.job_threads: set[threading.Thread] = set()
+        endpoint = _connection.Endpoint(socket, jobs, is_async=False, is_background=is_background)
+        self.work_threads: set[threading.Thread] = set()
         self._work, self._pid, self._is_stopping = work, os.getpid(), False
         self._turns: SimpleQueue[tuple[Leadership, Future[Future[T]]] | None] = SimpleQueue()
         self._tried, self._ended = threading.Event(), threading.Event()
@@ -166,12 +169,16 @@ class _Runner(Generic[T]):
         while (turn := self._turns.get()) is not None:
             assert callable(self._work), "jobs run in their own threads"
             lead, ended = turn
-            # The outcome is wrapped, because an asyncio future cannot hold every exception.
-            outcome: Future[T] = Future()
-            try:
-                outcome.set_result(self._work(lead))
-            except Exception as error:  # noqa: BLE001 - the lease thread reports it
-                outcome.set_exception(error)
+            _django.close_dead_connections()
+            outcome = _outcome_of(functools.partial(self._work, lead))
+
+            error = outcome.exception()
+            if error is not None and not isinstance(error, Exception):
+                if os.getpid() == self._pid and not _is_orderly_exit(error):
+                    ended.set_result(outcome)
+                    # Wait for the release: the member counts no failure of a client that is leaving.
+                    lead.sleep(math.inf)
+                raise error
             if os.getpid() != self._pid:
                 raise SystemExit("a forked child returned from the work: end it with os._exit")
             ended.set_result(outcome)
@@ -214,28 +221,45 @@ class _Runner(Generic[T]):
         link = await endpoint.connect(_connection.CONNECT_TIMEOUT)
         self._is_connected = True
         self._tried.set()
+        if endpoint.is_background:
+            self.task.add_done_callback(_work.log_refusal)
+
+        single_loop = self._work_in_thread if endpoint.is_background else self._pass_on
         return await _work.contend(
-            endpoint.jobs or self._pass_on, endpoint, link, self._call_in_thread
+            endpoint.jobs or single_loop, endpoint, link, self._call_in_thread
         )
 
+    async def _work_in_thread(self, lead: _leadership.Leadership) -> T:
+        assert callable(self._work)
+        call = functools.partial(self._work, Leadership(lead._lease))
+        return _result_of(await self._in_new_thread("hustings.work", call))
+
     async def _call_in_thread(self, job: Job, attempt: _leadership.Attempt) -> BaseException | None:
-        ended: asyncio.Future[BaseException | None] = self._loop.create_future()
+        call = functools.partial(_call_job, job, attempt)
+        error = (await self._in_new_thread(f"hustings.job.{job.name}", call)).exception()
+        # As for a command, status 0 is a success: a script's `main` often ends that way.
+        return None if _is_exit_status_0(error) else error
+
+    async def _in_new_thread(self, name: str, call: Callable[[], R]) -> Future[R]:
+        """A new thread has no stale thread-local state, such as a dead database connection."""
+        ended: asyncio.Future[Future[R]] = self._loop.create_future()
 
         def run() -> None:
-            error = _call_job(job, attempt)
+            outcome = _outcome_of(call)
             if os.getpid() == self._pid:
-                self._post(lambda: ended.set_result(error))
+                _django.close_connections()
+                self._post(lambda: ended.set_result(outcome))
 
-        thread = threading.Thread(target=run, name=f"hustings.job.{job.name}", daemon=True)
-        self.job_threads.add(thread)
+        thread = threading.Thread(target=run, name=name, daemon=True)
+        self.work_threads.add(thread)
         try:
             thread.start()
-            # Cancellation cannot end a thread, and the attempt lasts until it does.
+            # Cancellation cannot end a thread, and the work lasts until it does.
             while not ended.done():
                 with contextlib.suppress(asyncio.CancelledError):
                     await asyncio.wait([ended])
         finally:
-            self.job_threads.remove(thread)
+            self.work_threads.remove(thread)
         return ended.result()
 
     async def _pass_on(self, lead: _leadership.Leadership) -> T:
@@ -249,21 +273,39 @@ class _Runner(Generic[T]):
                 raise asyncio.CancelledError
             with contextlib.suppress(asyncio.CancelledError):
                 await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
-        return ended.result().result()
+        return _result_of(ended.result())
 
 
-def _call_job(job: Job, attempt: _leadership.Attempt) -> BaseException | None:
-    """Runs an attempt in this thread. Returns its exception if it has failed."""
+def _outcome_of(call: Callable[[], T]) -> Future[T]:
+    """Wraps the result or the exception, because an asyncio future cannot hold every exception."""
+    outcome: Future[T] = Future()
     try:
-        with _attempts.traced(attempt):
-            result = job._work(Leadership(attempt))
-            if inspect.iscoroutine(result):
-                result.close()
-            if inspect.isawaitable(result):
-                raise TypeError(f"the work of job {job.name!r} {NEEDS_BLOCKING}")
-    except SystemExit as error:
-        # As for a command, status 0 is a success: a script's `main` often ends that way.
-        return None if error.code in (None, 0) else error
+        outcome.set_result(call())
     except BaseException as error:  # noqa: BLE001 - the lease thread reports it
-        return error
-    return None
+        outcome.set_exception(error)
+    return outcome
+
+
+def _result_of(outcome: Future[T]) -> T:
+    if (error := outcome.exception()) is not None:
+        raise WorkFailed from error
+    return outcome.result()
+
+
+def _is_orderly_exit(error: BaseException) -> bool:
+    """Outside the main thread, such an exception ends only the work, and the process lives on."""
+    is_main = threading.current_thread() is threading.main_thread()
+    return is_main and (isinstance(error, KeyboardInterrupt) or _is_exit_status_0(error))
+
+
+def _is_exit_status_0(error: BaseException | None) -> bool:
+    return isinstance(error, SystemExit) and error.code in (None, 0)
+
+
+def _call_job(job: Job, attempt: _leadership.Attempt) -> None:
+    with _attempts.traced(attempt):
+        result = job._work(Leadership(attempt))
+        if inspect.iscoroutine(result):
+            result.close()
+        if inspect.isawaitable(result):
+            raise TypeError(f"the work of job {job.name!r} {NEEDS_BLOCKING}")

@@ -317,6 +317,9 @@ class _Link:
         if error is not None:
             self._member.failures.append(error)
 
+    def abandon(self) -> None:
+        self.close()
+
     def close(self) -> None:
         member = self._member
         with member._changed:

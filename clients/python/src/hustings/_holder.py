@@ -1,0 +1,71 @@
+"""The part of holding a leadership that a single loop and jobs share."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+
+from ._connection import Link
+from ._errors import log
+from ._leadership import Lease
+
+# How long a caller that leaves waits for cancelled work, in seconds, before it goes on without it.
+CANCELLED_WAIT_MAX = 2.0
+
+# The leaderships whose work has not ended in this process.
+holders: set[Holder] = set()
+os.register_at_fork(after_in_child=holders.clear)
+
+
+class Holder:
+    """Owns the link from the grant to the release, which may come after the caller has left.
+
+    A member with --kill-holder kills this process unless the release arrives on that link.
+    """
+
+    def __init__(self, link: Link, lease: Lease) -> None:
+        self.lease = lease
+        self._link = link
+        self._released: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        lease.on_lost = self._on_lost
+        holders.add(self)
+
+    async def hold(self) -> None:
+        """Waits for the release. A cancellation lets the work finish first."""
+        try:
+            await asyncio.wait([self._released])
+        except asyncio.CancelledError:
+            try:
+                await self._drain()
+            finally:
+                self.lease.lose()
+                self._link.abandon()
+            raise
+
+    async def _drain(self) -> None:
+        lease = self.lease
+        lease.stop()
+        self._link.leave()
+        await asyncio.wait([self._released], timeout=lease.grant["drain_limit_ms"] / 1000)
+        if self._released.done():
+            return
+
+        for work in lease.attempts.values() or [f"the work with fence {lease.grant['fence']}"]:
+            log.warning("%s did not end within the drain_limit", work)
+        lease.lose()
+        await asyncio.wait([self._released], timeout=CANCELLED_WAIT_MAX)
+
+    def _on_lost(self) -> None:
+        log.warning("%s was lost", self.lease)
+
+    def _release(self, error: str | None = None, finished: bool = False) -> None:
+        if self._released.done():
+            return
+        self._released.set_result(None)
+        holders.discard(self)
+
+        # Other threads must see the end of the lease before a successor can start.
+        self.lease.on_lost = lambda: None
+        self.lease.lose()
+        self._link.release(error, finished)
+        self._link.close()

@@ -1,0 +1,102 @@
+"""Runs plain work, as opposed to jobs, under one leadership."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import os
+import threading
+from collections.abc import Awaitable, Callable
+from typing import Generic, TypeVar
+
+from . import _django
+from ._connection import Endpoint, Link
+from ._errors import STAY_IN_WORK, LeadershipLost, describe, log
+from ._execution import Execution
+from ._holder import Holder
+from ._leadership import Leadership, Lease
+from ._task_state import pending_contexts
+
+T = TypeVar("T")
+
+# The tasks and timers that the work starts inherit it.
+_started_under: contextvars.ContextVar[Lease] = contextvars.ContextVar("hustings.lease")
+# These threads belong to this package, or stay idle in a pool after their calls.
+_HARMLESS_THREADS = ("hustings.", "asyncio_", "ThreadPoolExecutor-", "AnyIO worker")
+
+
+class WorkFailed(Exception):
+    """Carries its cause through a task, where SystemExit or the like would end the event loop."""
+
+
+class SingleLoop(Holder, Generic[T]):
+    def __init__(
+        self,
+        work: Callable[[Leadership], Awaitable[T]],
+        endpoint: Endpoint,
+        link: Link,
+        lease: Lease,
+    ) -> None:
+        super().__init__(link, lease)
+        # The work has returned without being asked to, and `task` has its result.
+        self.has_finished = False
+        self._endpoint = endpoint
+        self._description = f"the work with fence {lease.grant['fence']}"
+        self.task = asyncio.create_task(self._run(work), name="hustings.work")
+        self._execution = Execution(self.task, lease, self._end)
+
+    async def _run(self, work: Callable[[Leadership], Awaitable[T]]) -> T:
+        if self._endpoint.is_async:
+            await _django.close_dead_connections_async()
+        lead = Leadership(self.lease)
+        await lead.confirm()
+
+        pid = os.getpid()
+        threads_before = set(threading.enumerate())
+        _started_under.set(self.lease)
+        try:
+            result = await work(lead)
+        except SystemExit as error:
+            if self._endpoint.is_background and os.getpid() == pid:
+                raise WorkFailed from error
+            raise
+
+        self.has_finished = not self.lease.is_stopping
+        is_result_used = result is not None and not self._endpoint.is_background
+        if self.has_finished and (not is_result_used or self._has_leftovers(threads_before)):
+            log.warning(
+                "%s returned without being asked to stop, so this process leads no more. %s",
+                self._description,
+                STAY_IN_WORK,
+            )
+        return result
+
+    def _has_leftovers(self, threads_before: set[threading.Thread]) -> bool:
+        threads = set(threading.enumerate()) - threads_before
+        if any(not thread.name.startswith(_HARMLESS_THREADS) for thread in threads):
+            return True
+        return any(context.get(_started_under) is self.lease for context in pending_contexts())
+
+    def _on_lost(self) -> None:
+        super()._on_lost()
+        self._execution.cancel()
+
+    def _end(self) -> None:
+        self._release(self._failure(), self.has_finished)
+
+    def _failure(self) -> str | None:
+        """Logs and returns the failure of the work, if it has failed."""
+        if self.task.cancelled():
+            # `asyncio.run` cancels all tasks at its end, and so stops the lease too.
+            if self.lease.is_stopping:
+                return None
+            log.error("%s was cancelled by other code", self._description)
+            return "the work was cancelled"
+
+        error = self.task.exception()
+        if isinstance(error, WorkFailed):
+            error = error.__cause__
+        if error is None or (self.lease.is_lost and isinstance(error, LeadershipLost)):
+            return None
+        log.error("%s failed", self._description, exc_info=error)
+        return describe(error)

@@ -1,0 +1,111 @@
+"""HUSTINGS_LEAD: runs an application without a member, on the test double's model of jobs."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import math
+import os
+import time
+from collections.abc import Sequence
+
+from ._errors import RefusedError
+from ._fake_jobs import FakeJob, declare
+from ._job import Job
+from ._leadership import WAIT_MAX, Lease
+from ._protocol import Ending
+
+NODE = "development"
+# A database accepts the same token again after a restart. The lowest one can never lock a real
+# leader out, and a resource that a real cluster has entered refuses this cluster's name.
+_GRANT = {
+    "fence": 1,
+    "cluster": "hustings-development",
+    "group": "main",
+    "node": NODE,
+    "drain_limit_ms": 10_000,
+}
+_TICK = 0.02
+_RESTART_PAUSE = 1.0
+
+
+def chosen_mode(socket: object = None) -> str | None:
+    """Returns "always" or "never", or None if a member decides who leads."""
+    mode = os.environ.get("HUSTINGS_LEAD")
+    if not mode:
+        return None
+    if mode not in ("always", "never"):
+        raise RefusedError(f"HUSTINGS_LEAD is {mode!r}: set it to always or never, or unset it")
+
+    members = [name for name in ("HUSTINGS_SOCKET", "HUSTINGS_FENCE") if os.environ.get(name)]
+    if socket is not None:
+        members.append("the argument `socket`")
+    if members:
+        raise RefusedError(
+            f"HUSTINGS_LEAD={mode} is for running without a member, but {members[0]} is set too. "
+            "Unset HUSTINGS_LEAD, so that the member decides who leads"
+        )
+    return mode
+
+
+class LocalLink:
+    """Grants leadership at once or never, and orders the attempts of jobs on the real clock."""
+
+    def __init__(self, mode: str, jobs: Sequence[Job], is_restart: bool) -> None:
+        self._mode = mode
+        self._is_restart = is_restart
+        self._jobs = declare(jobs, {})
+        self._running: dict[int, FakeJob] = {}
+        self._ids = itertools.count(1)
+        self._lease = Lease(_GRANT)
+        self._lease.valid_until = math.inf
+
+    async def lead(self) -> Lease:
+        # The timer keeps the waiting task from being collected as garbage.
+        while self._mode == "never":
+            await asyncio.sleep(WAIT_MAX)
+        if self._is_restart:
+            await asyncio.sleep(_RESTART_PAUSE)
+
+        for job in self._jobs:
+            job.resume(time.time())
+        self._tick()
+        return self._lease
+
+    def _tick(self) -> None:
+        lease = self._lease
+        if lease.is_lost or not self._jobs:
+            return
+        asyncio.get_running_loop().call_later(_TICK, self._tick)
+
+        now = time.time()
+        for number, job in self._running.items():
+            if lease.attempts[number].take_progress():
+                job.alive(now)
+            if job.deadline <= now:
+                job.time_out()
+                lease.take_orders({"cancel": [number]})
+
+        for job in self._jobs:
+            if (
+                not lease.is_stopping
+                and job.ready_at() <= now
+                and job not in self._running.values()
+            ):
+                number = next(self._ids)
+                self._running[number] = job
+                lease.take_orders({"start": [{"id": number, **job.start(now)}]})
+
+    def report(self, ending: Ending) -> None:
+        self._running.pop(ending.id).end(time.time(), ending.error, ending.is_interrupted)
+
+    def leave(self) -> None:
+        self._lease.take_orders({"done": True})
+
+    def release(self, error: str | None = None, finished: bool = False) -> None:
+        """No successor waits."""
+
+    def close(self) -> None:
+        self._lease.lose()
+
+    abandon = close
