@@ -1,6 +1,7 @@
 """Each client against a member that the test plays, for answers that are rare from a real one."""
 
 import json
+import signal
 import time
 
 import pytest
@@ -130,3 +131,18 @@ def test_after_shutting_down_the_client_connects_again(lab, listener, driver, me
 def test_another_program_s_socket_is_an_error(driver, member):
     member.socket.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
     assert driver.expect("raised")["kind"] == "REFUSED"
+
+
+def test_a_client_that_leaves_keeps_the_lease_of_a_member_that_refuses_stop(lab, listener, client):
+    driver = lab.driver(client.stoppable, listener.getsockname())
+    member = accept_lead(lab, listener)
+    member.send(GRANT)
+    driver.started()
+    assert member.receive() == RENEW
+
+    driver.signal(signal.SIGTERM)
+    assert member.receive() == RENEW | {"stop": True}
+    member.send(LEADING)
+    member.send(refusal("invalid_request"))
+    assert member.receive() == RENEW
+    assert driver.ask("confirm")

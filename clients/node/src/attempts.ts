@@ -1,15 +1,16 @@
 // Starts the attempts of jobs as the member orders, and reports how they ended.
 
-import type { Connection } from "./connection.js";
+import type { Link } from "./connection.js";
 import { describe, isCausedByAbort } from "./errors.js";
 import type { Job } from "./job.js";
 import { leadershipOf } from "./leadership.js";
 import type { Attempt, Lease } from "./lease.js";
 import type { Ending } from "./protocol.js";
 import { inAttemptSpan } from "./tracing.js";
+import { warningIfOverdue, warnOfReturn } from "./warnings.js";
 
 /** Resolves when no more orders will come, and every attempt has ended. */
-export function runAttempts(jobs: Job[], connection: Connection, lease: Lease): Promise<void> {
+export function runAttempts(jobs: Job[], connection: Link, lease: Lease): Promise<void> {
   return new Promise((resolve) => {
     function followOrders(): void {
       for (const attempt of lease.attempts.values()) {
@@ -45,12 +46,16 @@ async function run(jobs: Job[], attempt: Attempt): Promise<Ending> {
   const lead = leadershipOf(attempt);
   try {
     await lead.confirm();
-    await inAttemptSpan(attempt, () => job.work(lead));
+    await warningIfOverdue(attempt, () => inAttemptSpan(attempt, () => job.work(lead)));
   } catch (error) {
     if (!isCausedByAbort(error, attempt.signal)) {
       console.error(`hustings: ${attempt.description} failed:`, error);
       return { id, error: describe(error) };
     }
+  }
+
+  if (job.schedule === undefined && !attempt.isStopping) {
+    warnOfReturn(attempt.description, "and will start again");
   }
 
   // Code that was told to stop may have returned early, so that is never a success.

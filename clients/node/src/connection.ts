@@ -7,15 +7,15 @@ import { CLOCK_LAG_MAX, now } from "./clock.js";
 import { HustingsError } from "./errors.js";
 import type { Job } from "./job.js";
 import { Lease, testClocks, TIMER_MAX } from "./lease.js";
+import { UPGRADE_REMEDY } from "./member.js";
 import * as protocol from "./protocol.js";
 
 /** After this process was blocked, the member gets this long to confirm the lease. */
 const GRACE_MS = 500;
-const LINE_MAX = 65_536;
+export const LINE_MAX = 65_536;
 /** The renewal that the member holds back, and the report that ends its wait. */
 const UNANSWERED_MAX = 2;
-const TOO_OLD =
-  "the member is too old to run jobs: upgrade its `hustings` program to the release of this package";
+const TOO_OLD = `the member is too old to run jobs: ${UPGRADE_REMEDY}`;
 
 /** Why a connection brought no leadership. Another attempt may. */
 export interface Setback {
@@ -25,6 +25,9 @@ export interface Setback {
   /** The member does not accept the jobs. */
   refusesJobs?: true;
 }
+
+/** Waits for one leadership, and keeps it: a `Connection`, or a `LocalLink`. */
+export type Link = Pick<Connection, keyof Connection>;
 
 /** Has at most two requests under way, apart from the release. */
 export class Connection {
@@ -43,6 +46,7 @@ export class Connection {
   readonly #undeclared: Job[];
   readonly #endings: protocol.Ending[] = [];
   #mustSendStop = false;
+  #isLeaving = false;
   /** The end of the lease, or of the grace. */
   #cancelAt = Infinity;
   #timer: NodeJS.Timeout | undefined;
@@ -85,8 +89,9 @@ export class Connection {
     this.#renew();
   }
 
-  /** Asks the member to start no more attempts, and to say when it is done. */
+  /** Asks the member to count the drain limit from now, and to start no more attempts. */
   leave(): void {
+    this.#isLeaving = true;
     this.#mustSendStop = true;
     this.#renew();
   }
@@ -157,6 +162,10 @@ export class Connection {
       this.#settle({ cause: protocol.text(answer, "message"), refusesJobs: true });
     } else if (!this.hasAskedToLead && answer.error === "invalid_request") {
       this.#settle({ cause: TOO_OLD, refusesJobs: true });
+    } else if (this.#isLeaving && answer.error === "invalid_request") {
+      // Release 0.1.1 does not know `stop`. The lease stays.
+      this.#sent.shift();
+      this.#renew();
     } else if (state === "refused") {
       const cause = `the member refuses this client: ${protocol.text(answer, "message")}`;
       const isTemporary = answer.error === "shutting_down" || answer.error === "too_many_clients";
@@ -216,6 +225,6 @@ export class Connection {
 }
 
 /** Calls back once the event loop has read its sockets, whichever phase it is in now. */
-function afterPoll(callback: () => void): void {
+export function afterPoll(callback: () => void): void {
   setImmediate(() => setImmediate(callback));
 }

@@ -5,7 +5,7 @@ import { inspect } from "node:util";
  *
  * | `code` | cause |
  * |---|---|
- * | `NO_SOCKET` | No member's socket is configured, or nothing listens on it. |
+ * | `NO_SOCKET` | No member's socket is configured, or nothing answers on it. |
  * | `REFUSED` | The member refuses this client or one of its jobs, and trying again cannot help. |
  * | `LEADERSHIP_LOST` | Another process may lead. Let it propagate out of the work. |
  * | `FENCE_REFUSED` | A newer leader or another group has the resource, or the attempt is over. |

@@ -44,6 +44,9 @@ export interface TestClock {
 /** The clock of each `FakeMember` in this process, by the path of its socket. */
 export const testClocks = new Map<string, TestClock>();
 
+/** The leaderships whose work has not ended in this process. */
+export const heldLeases = new Set<Lease>();
+
 export class Lease {
   validUntil = -Infinity;
   hasProgress = false;

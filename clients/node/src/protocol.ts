@@ -10,6 +10,7 @@ const ERROR_CHARS_MAX = 256;
 const TEXT_CHARS_MAX = 300;
 
 export const LEAD = '{"v":1,"op":"lead"}\n';
+export const LEADER = '{"v":1,"op":"leader"}\n';
 
 export type Answer = Record<string, unknown>;
 

@@ -82,7 +82,7 @@ class Client {
  * in place: only the test moves leadership.
  */
 export class FakeMember {
-  /** Pass it to `whileLeader` as the option `socket`, or in `HUSTINGS_SOCKET`. */
+  /** For the option `socket`, or `HUSTINGS_SOCKET`. Without both, calls use the newest fake. */
   readonly socket: string;
   /** Each failure of plain work, as `"Error: text"`, and of a job, as `"name: Error: text"`. */
   readonly failures: string[] = [];
@@ -318,6 +318,7 @@ export class FakeMember {
     client.request();
     if (request.op === "job") this.declare(client, request);
     if (request.op === "lead") this.waiting.push(client);
+    if (request.op === "leader") client.send({ ...IDLE, leader: this.isHeld() ? NAMES.node : null });
     if (request.op === "renew") client.hasRenewed = true;
     if (request.stop) this.drain(client);
 

@@ -2,24 +2,22 @@
 
 import { resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { inspect } from "node:util";
 
 import { runAttempts } from "./attempts.js";
 import { now } from "./clock.js";
-import { Connection, type Setback } from "./connection.js";
+import { Connection, type Link, type Setback } from "./connection.js";
 import { describe, HustingsError, isCausedByAbort } from "./errors.js";
 import { type Job, jobsOf } from "./job.js";
 import { type Leadership, leadershipOf } from "./leadership.js";
-import { Lease, TIMER_MAX } from "./lease.js";
+import { heldLeases, Lease, TIMER_MAX } from "./lease.js";
+import { checkOptions, chosenMode, type Mode, PERMISSION_REMEDY, REMEDY, socketPath } from "./member.js";
+import { countTimers, isNoResult, REMINDER_INTERVAL_MS, warningIfOverdue, warnOfReturn } from "./warnings.js";
+import { LocalLink, MODE_WARNINGS } from "./without-member.js";
 
 /** How long the first connection is tried: a sidecar may start after its application. */
 const CONNECT_TIMEOUT_MS = 10_000;
 const RETRY_MIN_MS = 50;
 const RETRY_MAX_MS = 1000;
-const REMEDY =
-  "Start this program with `hustings run --standby ... -- COMMAND` (for development: `hustings " +
-  "run --single --standby -- COMMAND`), or run `hustings run --socket PATH ...` beside it and " +
-  "set HUSTINGS_SOCKET to that path";
 
 export interface WhileLeaderOptions {
   /** The member's socket. The default is `HUSTINGS_SOCKET`. */
@@ -37,6 +35,7 @@ type Work<T> = (lead: Leadership) => T | PromiseLike<T>;
 interface Call {
   /** The absolute path of its socket. */
   key: string;
+  mode: Mode | undefined;
   /** Set while it runs jobs. It resolves when all their attempts have ended. */
   holding?: Promise<void>;
 }
@@ -52,6 +51,8 @@ const calls = new Set<Call>();
  * | throws | The error is logged, and the work moves on. It waits for the next leadership. |
  * | returns by itself | Leadership is handed over, and this resolves to the work's result. |
  *
+ * A return by itself logs a warning if there is no result, or a timer is left.
+ *
  * With a list of jobs in place of the work, it runs until `signal` aborts. Scheduled runs then get
  * the `drain_limit` to finish, without `lead.stopping`.
  *
@@ -64,11 +65,13 @@ export async function whileLeader<T>(
   options: WhileLeaderOptions = {},
 ): Promise<T | undefined> {
   const checked = typeof work === "function" ? work : jobsOf(work);
-  checkOptions(options);
-  const { socket: path = process.env.HUSTINGS_SOCKET, signal } = options;
-  if (!path) throw new HustingsError("NO_SOCKET", `HUSTINGS_SOCKET is not set. ${REMEDY}`);
+  checkOptions("whileLeader", options, ["signal", "socket"]);
+  const { socket, signal } = options;
+  const mode = chosenMode(socket);
+  const path = mode === undefined ? socketPath(socket) : "";
+  if (mode !== undefined) console.warn(`hustings: HUSTINGS_LEAD=${mode}: ${MODE_WARNINGS[mode]}`);
 
-  const call = { key: resolve(path) };
+  const call = { key: resolve(path), mode };
   if (rivalsOf(call).length > 0) {
     console.warn(
       "hustings: this process already seeks leadership, and only one call leads at a time, so " +
@@ -96,9 +99,12 @@ async function contend<T>(
   signal: AbortSignal | undefined,
 ): Promise<T | undefined> {
   const retry = new Retry(path);
+  const jobs = Array.isArray(work) ? work : [];
   let wereJobsAccepted = false;
   while (!signal?.aborted) {
-    const connection = new Connection(path, Array.isArray(work) ? work : []);
+    const connection: Link = call.mode
+      ? new LocalLink(call.mode, jobs, wereJobsAccepted)
+      : new Connection(path, jobs);
     const granted = await waitForGrant(connection, signal);
     wereJobsAccepted ||= connection.hasAskedToLead;
 
@@ -128,26 +134,7 @@ async function contend<T>(
   return undefined;
 }
 
-function checkOptions(options: unknown): void {
-  if (typeof options !== "object" || options === null || options instanceof AbortSignal) {
-    throw new TypeError(`the options must be { signal, socket }, and are ${inspect(options)}`);
-  }
-  for (const [name, value] of Object.entries(options)) {
-    if (name !== "signal" && name !== "socket") {
-      const remedy = "The options are signal and socket: set limits on the member";
-      throw new TypeError(`whileLeader has no option "${name}". ${remedy}`);
-    }
-    const [isValid, kind] =
-      name === "signal"
-        ? [value instanceof AbortSignal, "an AbortSignal"]
-        : [typeof value === "string" && value !== "", "a path"];
-    if (!isValid && value !== undefined) {
-      throw new TypeError(`the option ${name} must be ${kind}, and is ${inspect(value)}`);
-    }
-  }
-}
-
-async function waitForGrant(connection: Connection, signal: AbortSignal | undefined) {
+async function waitForGrant(connection: Link, signal: AbortSignal | undefined) {
   const stopListening = onAbort(signal, () => {
     connection.release();
   });
@@ -165,17 +152,19 @@ async function waitForGrant(connection: Connection, signal: AbortSignal | undefi
 /** Runs the work, and releases once it has ended. Returns its result if it finished by itself. */
 async function hold<T>(
   work: Work<T>,
-  connection: Connection,
+  connection: Link,
   lease: Lease,
   signal: AbortSignal | undefined,
 ): Promise<{ value: T } | undefined> {
-  const stopWatching = watch(lease, signal);
+  const stopWatching = watch(connection, lease, signal);
   const lead = leadershipOf(lease);
+  // The release ends the link's own timer, and those of `lead.sleep`.
+  const timersBefore = countTimers() - 1;
   let finished: { value: T } | undefined;
   let failure: string | undefined;
   try {
     await lead.confirm();
-    if (!lease.isStopping) finished = { value: await work(lead) };
+    if (!lease.isStopping) finished = { value: await warningIfOverdue(lease, () => work(lead)) };
     if (lease.isStopping) finished = undefined;
   } catch (error) {
     if (!isCausedByAbort(error, lease.signal)) {
@@ -185,41 +174,42 @@ async function hold<T>(
   }
   stopWatching();
   connection.release(failure, finished !== undefined);
+
+  if (finished && (isNoResult(finished.value) || countTimers() > timersBefore)) {
+    warnOfReturn(`the work with fence ${lead.fence}`, "so this process leads no more");
+  }
   return finished;
 }
 
 /** Runs the jobs, and releases once all their attempts have ended. */
 async function holdJobs(
   jobs: Job[],
-  connection: Connection,
+  connection: Link,
   lease: Lease,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const stopWatching = watch(lease, signal);
-  const stopListening = onAbort(signal, () => {
-    connection.leave();
-  });
-
+  const stopWatching = watch(connection, lease, signal);
   await runAttempts(jobs, connection, lease);
-
-  stopListening();
   stopWatching();
   connection.release();
 }
 
 /** Drains the lease when `signal` aborts, and logs its loss, until the result is called. */
-function watch(lease: Lease, signal: AbortSignal | undefined): () => void {
+function watch(connection: Link, lease: Lease, signal: AbortSignal | undefined): () => void {
   let drain: NodeJS.Timeout | undefined;
   const stopListening = onAbort(signal, () => {
     lease.stop();
+    connection.leave();
     const expire = () => {
       lease.lose("the work did not return within the drain_limit");
     };
     drain = setTimeout(expire, Math.min(lease.grant.drainLimit, TIMER_MAX));
   });
   lease.signal.addEventListener("abort", warnOfLoss);
+  heldLeases.add(lease);
 
   return () => {
+    heldLeases.delete(lease);
     stopListening();
     clearTimeout(drain);
     lease.signal.removeEventListener("abort", warnOfLoss);
@@ -248,11 +238,13 @@ class Retry {
   #giveUpAt = now() + CONNECT_TIMEOUT_MS;
   #pause = RETRY_MIN_MS;
   #warned: string | undefined;
+  #remindAt: number | undefined;
 
   constructor(private readonly path: string) {}
 
   reset(): void {
     [this.#giveUpAt, this.#pause, this.#warned] = [Infinity, RETRY_MIN_MS, undefined];
+    this.#remindAt = undefined;
   }
 
   async after({ cause, error }: Setback, signal: AbortSignal | undefined): Promise<void> {
@@ -260,8 +252,7 @@ class Retry {
     if (error === undefined) {
       this.#giveUpAt = Infinity;
     } else if (error.code === "EACCES" && this.#giveUpAt < Infinity) {
-      const remedy = "Run as the member's user, or give the member --socket-mode";
-      throw new HustingsError("REFUSED", `${problem}. ${remedy}`, { cause: error });
+      throw new HustingsError("REFUSED", `${problem}. ${PERMISSION_REMEDY}`, { cause: error });
     } else if (now() >= this.#giveUpAt) {
       throw new HustingsError("NO_SOCKET", `${problem}. ${REMEDY}`, { cause: error });
     }
@@ -269,6 +260,14 @@ class Retry {
       console.warn(`hustings: waiting for the member at ${this.path}: ${cause}`);
       this.#warned = cause;
     }
+
+    this.#remindAt = error === undefined ? undefined : (this.#remindAt ?? now() + CONNECT_TIMEOUT_MS);
+    if (now() >= (this.#remindAt ?? Infinity)) {
+      const remedy = "Restart the member, or restore the socket's directory";
+      console.error(`hustings: this process cannot lead: it still ${problem}. ${remedy}`);
+      this.#remindAt = now() + REMINDER_INTERVAL_MS;
+    }
+
     // The caller checks the signal.
     await delay(this.#pause, undefined, { signal }).catch(() => undefined);
     this.#pause = Math.min(2 * this.#pause, RETRY_MAX_MS);

@@ -15,7 +15,7 @@ import { setTimeout as delay } from "node:timers/promises";
 
 import { SpanStatusCode, trace } from "@opentelemetry/api";
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
-import { HustingsError, Job, whileLeader } from "hustings";
+import { HustingsError, isLeader, Job, leader, whileLeader } from "hustings";
 import { FakeMember } from "hustings/testing";
 
 const require = createRequire(import.meta.url);
@@ -62,7 +62,7 @@ async function grantOnce(t, grant) {
 }
 
 test("import and require give the same few names", () => {
-  assert.deepEqual({ ...require("hustings") }, { HustingsError, Job, whileLeader });
+  assert.deepEqual({ ...require("hustings") }, { HustingsError, isLeader, Job, leader, whileLeader });
   assert.deepEqual({ ...require("hustings/testing") }, { FakeMember });
 });
 
@@ -243,4 +243,78 @@ test("the clock counts suspend, and is never ahead", { skip: process.platform !=
     const lag = awake + suspended - now();
     assert.ok(lag > -0.01 && lag <= CLOCK_LAG_MAX, `${lag} ms behind at step ${step}`);
   }
+});
+
+function setVariables(t, variables) {
+  Object.assign(process.env, variables);
+  t.after(() => Object.keys(variables).forEach((name) => Reflect.deleteProperty(process.env, name)));
+}
+
+function nextLog(level, pattern) {
+  return new Promise((resolve) => {
+    globalThis.console[level].mock.mockImplementation((text) => pattern.test(text) && resolve());
+  });
+}
+
+for (const [form, wrap] of Object.entries({ work: (work) => work, "a job": (work) => [new Job("a", work)] })) {
+  test(`${form} that outlasts its leadership is warned of`, { timeout: 30_000 }, async (t) => {
+    const work = (lead) => lead.sleep(Infinity).then(() => nextLog("warn", /still runs.*--kill-holder/));
+    const { member } = await start(t, wrap(work));
+    await member.grant();
+    await member.revoke();
+  });
+
+  test(`${form} that returns and leaves a timer is warned of`, async (t) => {
+    const work = () => {
+      const timer = globalThis.setInterval(() => undefined, 1000);
+      t.after(() => globalThis.clearInterval(timer));
+      return "started";
+    };
+    const { member, logged } = await start(t, wrap(work));
+    await member.grant();
+    assert.match(logged.warn.join(), /returned without being asked/);
+  });
+}
+
+test("work that returns a result is not warned of", async (t) => {
+  const { member, logged, result } = await start(t, (lead) => lead.sleep(1));
+  await member.grant();
+  assert.equal(await result, true);
+  assert.deepEqual(logged.warn, []);
+});
+
+test("a fake member says who leads, and wins over HUSTINGS_LEAD", async (t) => {
+  setVariables(t, { HUSTINGS_LEAD: "always" });
+  const { member } = await start(t, (lead) => lead.sleep(Infinity));
+  assert.deepEqual([isLeader(), await leader()], [false, null]);
+  await member.grant();
+  assert.deepEqual([isLeader(), await leader()], [true, { name: "test", address: null }]);
+  await member.revoke();
+  assert.deepEqual([isLeader(), await leader()], [false, null]);
+});
+
+test("HUSTINGS_LEAD=always runs, times out and retries jobs on the real clock", async (t) => {
+  setVariables(t, { HUSTINGS_LEAD: "always" });
+  const logged = captureLog(t);
+  const closing = new AbortController();
+  const work = (lead) => (lead.attempt === 1 ? lead.sleep(Infinity) : closing.abort(lead.due));
+
+  await whileLeader([new Job("a", work, { schedule: "1s", timeout: 50 })], { signal: closing.signal });
+  assert.ok(Math.abs(closing.signal.reason - Date.now()) < 60_000);
+  assert.match(logged.warn[0], /only for development/);
+});
+
+test("HUSTINGS_LEAD=never checks the jobs, and runs nothing", async (t) => {
+  setVariables(t, { HUSTINGS_LEAD: "never" });
+  captureLog(t);
+  await assert.rejects(whileLeader([new Job("a", () => 1, { schedule: "often" })]), /invalid schedule/);
+  assert.equal(await whileLeader(() => "ran", { signal: globalThis.AbortSignal.timeout(50) }), undefined);
+  assert.deepEqual([isLeader(), await leader()], [false, null]);
+});
+
+test("HUSTINGS_LEAD is refused with a member, or with another value", async (t) => {
+  setVariables(t, { HUSTINGS_LEAD: "always" });
+  await assert.rejects(whileLeader(() => 1, { socket: "unused" }), /Unset HUSTINGS_LEAD/);
+  process.env.HUSTINGS_LEAD = "yes";
+  await assert.rejects(whileLeader(() => 1), /always or never/);
 });

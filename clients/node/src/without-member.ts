@@ -1,0 +1,105 @@
+// HUSTINGS_LEAD: runs an application without a member, on the test double's model of jobs.
+
+import type { Link, Setback } from "./connection.js";
+import { HustingsError } from "./errors.js";
+import { type Declaration, FakeJob } from "./fake/job.js";
+import type { Job } from "./job.js";
+import { type Grant, Lease, TIMER_MAX } from "./lease.js";
+import type { Mode } from "./member.js";
+import { type Ending, jobLine, ordersOf } from "./protocol.js";
+
+/**
+ * A database accepts the same token again after a restart. The lowest one can never lock a real
+ * leader out, and a resource that a real cluster has entered refuses this cluster's name.
+ */
+export const LOCAL_GRANT: Grant = {
+  fence: 1,
+  cluster: "hustings-development",
+  group: "main",
+  node: "development",
+  traceparent: undefined,
+  drainLimit: 10_000,
+  workTimeout: undefined,
+};
+export const MODE_WARNINGS = {
+  always:
+    "this process leads without an election, as does every other with this setting. " +
+    "Use it only for development",
+  never: "no work or job runs in this process",
+};
+const TICK_MS = 20;
+const RESTART_PAUSE_MS = 1000;
+
+/** Grants leadership at once or never, and orders the attempts of jobs on the real clock. */
+export class LocalLink implements Link {
+  readonly granted: Promise<Lease | Setback>;
+  readonly hasAskedToLead = true;
+  #settle!: (outcome: Lease | Setback) => void;
+  readonly #lease = new Lease(LOCAL_GRANT, undefined);
+  readonly #jobs: FakeJob[] = [];
+  readonly #running = new Map<number, FakeJob>();
+  #lastId = 0;
+  #timer: NodeJS.Timeout;
+
+  constructor(mode: Mode, jobs: readonly Job[], isRestart: boolean) {
+    for (const job of jobs) this.#declare(job);
+    this.granted = new Promise((resolve) => (this.#settle = resolve));
+
+    if (mode === "never") {
+      // As a wait for a member does, this keeps the process alive until the call's signal aborts.
+      this.#timer = setInterval(() => undefined, TIMER_MAX);
+    } else {
+      this.#timer = setTimeout(this.#grant.bind(this), isRestart ? RESTART_PAUSE_MS : 0);
+    }
+  }
+
+  report(ending: Ending): void {
+    this.#running.get(ending.id)?.end(Date.now(), ending);
+    this.#running.delete(ending.id);
+  }
+
+  leave(): void {
+    this.#lease.takeOrders(ordersOf({ done: true }));
+  }
+
+  release(): void {
+    clearTimeout(this.#timer);
+    this.#settle({ cause: "the call has ended" });
+    this.#lease.lose("the work has returned");
+  }
+
+  #declare(job: Job): void {
+    try {
+      this.#jobs.push(new FakeJob(JSON.parse(jobLine(job)) as Declaration, this.#jobs, new Map()));
+    } catch (error) {
+      const problem = `job ${JSON.stringify(job.name)} ${(error as Error).message}`;
+      throw new HustingsError("REFUSED", problem);
+    }
+  }
+
+  #grant(): void {
+    for (const job of this.#jobs) job.resume(Date.now());
+    this.#timer = setInterval(this.#tick.bind(this), TICK_MS);
+    this.#lease.validUntil = Infinity;
+    this.#settle(this.#lease);
+  }
+
+  #tick(): void {
+    const lease = this.#lease;
+    const now = Date.now();
+    for (const [id, job] of this.#running) {
+      if (lease.attempts.get(id)?.takeProgress()) job.alive(now);
+      if (job.deadline > now) continue;
+      job.timeOut();
+      lease.takeOrders(ordersOf({ cancel: [id] }));
+    }
+
+    const running = new Set(this.#running.values());
+    for (const job of this.#jobs) {
+      if (lease.isStopping || running.has(job) || job.readyAt() > now) continue;
+      const id = ++this.#lastId;
+      this.#running.set(id, job);
+      lease.takeOrders(ordersOf({ start: [{ id, ...job.start(now) }] }));
+    }
+  }
+}
