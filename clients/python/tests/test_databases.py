@@ -1,12 +1,12 @@
 """Work on a real PostgreSQL: busy queries are cancelled, and Django's connections are renewed."""
 
-import itertools
+import asyncio
 import sys
-import threading
+import time
 
 import psycopg
 import pytest
-from support import PATIENCE, Process
+from support import Process
 from test_jobs import start_async
 
 from hustings.testing import FakeMember
@@ -66,18 +66,24 @@ def test_djangos_dead_connection_is_closed_and_replaced(postgres, folder, start)
         assert program.child.wait() == 0
 
 
-def test_work_that_is_busy_with_queries_ends_at_each_loss(postgres):
-    is_busy = threading.Semaphore(0)
+def test_busy_queries_end_in_whichever_turn_of_the_event_loop_the_lease_does(postgres, monkeypatch):
+    monkeypatch.setattr("hustings._execution.CLEANUP_MIN", 0.02)
+
+    def lose_after(turns, lead):
+        # Each turn is long enough for a result to arrive.
+        time.sleep(0.01)
+        if turns:
+            asyncio.get_running_loop().call_soon(lose_after, turns - 1, lead)
+        else:
+            lead._lease.lose()
 
     async def work(lead):
         async with await psycopg.AsyncConnection.connect(postgres, autocommit=True) as db:
-            for number in itertools.count():
-                await db.execute("SELECT 1")
-                if number == 20:
-                    is_busy.release()
+            lose_after(lead.fence, lead)
+            while True:
+                await db.execute("SELECT pg_sleep(0.002)")
 
     with FakeMember(timeout=20) as member, start_async(work):
-        for _ in range(6):
+        # A grant waits for the end of the former work.
+        for _ in range(8):
             member.grant()
-            assert is_busy.acquire(timeout=PATIENCE)
-            member.revoke()
