@@ -45,6 +45,10 @@ pub mod run {}
 pub mod python {}
 
 #[doc = include_str!("guide/links.md")]
+#[doc = include_str!("../docs/fences.md")]
+pub mod fences {}
+
+#[doc = include_str!("guide/links.md")]
 #[doc = include_str!("../docs/socket.md")]
 pub mod socket {}
 

@@ -75,6 +75,11 @@ impl Settings {
                 continue;
             }
             let source = Source::Variable(format!("{PREFIX}{name}"));
+            if name == "LEAD" {
+                let problem =
+                    "this lets a Python or Node client run without a member; unset it here";
+                return Err(SettingsError::new("lead", source, problem.to_owned()));
+            }
             let spelled = name.to_ascii_lowercase().replace("__", "_");
             let key =
                 Key::named(&spelled).ok_or_else(|| SettingsError::unknown(&spelled, &source))?;
