@@ -1,0 +1,141 @@
+"""Takes three services through releases and faults, and judges their rows.
+
+Start it with .ci/services. A run named with a hyphen is a control: it lacks one safeguard, and
+passes only if the judge finds the damage.
+"""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ProcessPoolExecutor
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+sys.path.append(str(Path(__file__).resolve().parents[3] / "clients/conformance"))
+sys.path.append(str(Path(__file__).resolve().parents[3] / "benches/locks"))
+
+import scenario
+from deployment import Deployment, Safeguards
+from harness import Lab
+from judge import JOBS, Row, Violation, judge_conversation, judge_rows
+from releases import DJANGO, EXPRESS, FASTAPI, Service
+
+
+class Run(NamedTuple):
+    service: Service
+    phases: Sequence[Callable[[Deployment], None]] = scenario.PHASES
+    safeguards: Safeguards = Safeguards()
+    # The start of each violation that a control must show.
+    expected: Sequence[str] = ()
+
+
+STALE_WRITE = ["repeated", "fence went back"]
+RUNS = {
+    "django": Run(DJANGO),
+    "fastapi": Run(FASTAPI),
+    "express": Run(EXPRESS),
+    "no-kill": Run(
+        EXPRESS,
+        [scenario.hung_calls],
+        Safeguards(kill_holder=False),
+        ["gap", "hung_calls: waited 20 s until a successor repeats"],
+    ),
+    "ready-gate": Run(
+        EXPRESS,
+        [scenario.bad_release],
+        Safeguards(probe="/ready"),
+        ["gap", "bad_release: the bad release passed the gate"],
+    ),
+    "django-unfenced": Run(DJANGO, [scenario.frozen_holder], Safeguards(fence=False), STALE_WRITE),
+    "express-unfenced": Run(
+        EXPRESS, [scenario.frozen_holder], Safeguards(fence=False), STALE_WRITE
+    ),
+    "fastapi-unfenced": Run(
+        FASTAPI, [scenario.frozen_holder], Safeguards(fence=False), ["conversation shrank"]
+    ),
+}
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog=".ci/services", description=__doc__)
+    parser.add_argument("runs", nargs="*", help=f"of {', '.join(RUNS)} (default: all)")
+    parser.add_argument("--parallel", type=int, default=4, help="runs at a time (default: 4)")
+    parser.add_argument("--node-modules", type=Path, required=True, help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    if unknown := set(options.runs) - set(RUNS):
+        parser.error(f"no run is named {min(unknown)}: choose from {', '.join(RUNS)}")
+
+    # A lab needs a process of its own.
+    with ProcessPoolExecutor(options.parallel) as pool:
+        passed = list(pool.map(partial(check, options.node_modules), options.runs or RUNS))
+    return 0 if all(passed) else 1
+
+
+def check(node_modules: Path, name: str) -> bool:
+    run = RUNS[name]
+    with Lab() as lab:
+        (lab.directory / "node_modules").symlink_to(node_modules.resolve())
+        site = Deployment(lab, run.service, run.safeguards)
+        violations = play(name, site)
+
+        ended = time.time()
+        rows = site.database.rows()
+        violations += judge_rows(rows, site.outages, ended)
+        if run.service is FASTAPI and any(row.job == "chat" for row in rows):
+            violations += judge_conversation(site.database.conversation(), rows)
+
+        found = [f"{it.rule}: {it.detail}" for it in violations]
+        unseen = [it for it in run.expected if not any(line.startswith(it) for line in found)]
+        passed = not unseen if run.expected else not found
+
+        report = [f"{name}: {'passed' if passed else 'FAILED'} with {len(rows)} rows", *found]
+        report += [f"expected, but not found: {it}" for it in unseen]
+        if not passed:
+            report.append(f"logs and rows: {save_evidence(site, rows)}")
+        print("\n    ".join(report), flush=True)
+        return passed
+
+
+def play(name: str, site: Deployment) -> list[Violation]:
+    """Runs the phases until one fails."""
+    for phase in (scenario.first_release, *RUNS[name].phases):
+        began = time.time()
+        try:
+            phase(site)
+            scenario.wait_for_work(site)
+        except (AssertionError, TimeoutError, subprocess.TimeoutExpired) as error:
+            return [Violation(phase.__name__, str(error))]
+
+        took = time.time() - began
+        gap = longest_gap(site.database.rows(), since=began)
+        print(f"{name}: {phase.__name__} took {took:.0f} s, longest gap {gap:.1f} s", flush=True)
+    return []
+
+
+def longest_gap(rows: list[Row], since: float) -> float:
+    gaps = [0.0]
+    for job in JOBS:
+        times = [row.written for row in rows if row.job == job]
+        gaps += [after - before for before, after in zip(times, times[1:]) if after > since]
+    return max(gaps)
+
+
+def save_evidence(site: Deployment, rows: list[Row]) -> Path:
+    folder = Path(tempfile.mkdtemp(prefix="hustings-services-"))
+    (folder / "rows.txt").write_text("".join(f"{it}\n" for it in (*site.outages, *rows)))
+    for log in site.lab.directory.glob("*.log"):
+        shutil.copy(log, folder)
+    for journal in site.lab.directory.glob("*/hustings.journal"):
+        shutil.copy(journal, folder / f"{journal.parent.name}.journal")
+    return folder
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,97 @@
+"""FastAPI with SQLAlchemy and LangGraph, as in docs/python.md and docs/fences.md."""
+
+import asyncio
+import os
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from functools import partial
+from urllib.request import urlopen
+
+from fastapi import FastAPI
+from hustings.langgraph import AsyncFencedPostgresSaver
+from langchain_core.messages import AIMessage, HumanMessage
+from langgraph.graph import START, MessagesState, StateGraph
+from sqlalchemy import BigInteger, select
+from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
+from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
+
+import hustings
+from hustings import Leadership, fence
+
+DATABASE_URL = os.environ["DATABASE_URL"]
+engine = create_async_engine(DATABASE_URL.replace("://", "+psycopg://"), pool_pre_ping=True)
+Session = async_sessionmaker(engine)
+
+
+class Base(DeclarativeBase):
+    pass
+
+
+class Effect(Base):
+    __tablename__ = "effects"
+
+    id: Mapped[int] = mapped_column(primary_key=True)
+    job: Mapped[str]
+    due: Mapped[int] = mapped_column(BigInteger)
+    fence: Mapped[int] = mapped_column(BigInteger)
+    release: Mapped[str] = mapped_column(default=os.environ["RELEASE"])
+
+
+async def call_upstream(job: str, due: int, lead: Leadership) -> None:
+    # A blocking library without a timeout: nothing can cancel this call.
+    url = f"{os.environ['UPSTREAM_URL']}/{job}/{due}/{lead.node}/{os.getpid()}"
+    await asyncio.to_thread(lambda: urlopen(url).close())
+
+
+async def converse(job: str, due: int, lead: Leadership) -> None:
+    # A repeated run has the same IDs, so it replaces its messages.
+    async def model(state: MessagesState) -> MessagesState:
+        await call_upstream(job, due, lead)
+        return {"messages": [AIMessage("answer", id=f"answer-{due}")]}
+
+    question: MessagesState = {"messages": [HumanMessage("question", id=f"question-{due}")]}
+    builder = StateGraph(MessagesState).add_node(model).add_edge(START, "model")
+    async with AsyncFencedPostgresSaver.from_conn_string(DATABASE_URL, "graph", lead) as saver:
+        await saver.setup()
+        graph = builder.compile(checkpointer=saver)
+        await graph.ainvoke(question, {"configurable": {"thread_id": "customer"}})
+
+
+async def run_once(
+    job: str, step: Callable[[str, int, Leadership], Awaitable[None]], lead: Leadership
+) -> None:
+    assert lead.due is not None
+    due = int(lead.due.timestamp())
+
+    async with Session() as session:
+        await fence.enter_async(session, job, lead)
+        if await session.scalar(select(Effect).filter_by(job=job, due=due)):
+            return
+
+    # The read's session is closed, because LangGraph's first `setup` waits for open transactions.
+    try:
+        await step(job, due, lead)
+        async with Session() as session, fence.transaction_async(session, job, lead):
+            session.add(Effect(job=job, due=due, fence=lead.fence))
+    finally:
+        print(f"ended {job} {due} in {os.getpid()}", flush=True)
+
+
+jobs = [
+    hustings.Job("bill", partial(run_once, "bill", call_upstream), schedule="2s", timeout=4),
+    hustings.Job("chat", partial(run_once, "chat", converse), schedule="2s", timeout=4),
+]
+
+
+@asynccontextmanager
+async def lifespan(app: FastAPI) -> AsyncIterator[None]:
+    async with hustings.leading(jobs):
+        yield
+
+
+app = FastAPI(lifespan=lifespan)
+
+
+@app.get("/")
+async def index() -> dict[str, str]:
+    return {"release": os.environ["RELEASE"]}

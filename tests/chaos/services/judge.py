@@ -1,0 +1,79 @@
+"""Judges a service by its rows. Times are seconds since 1970."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import NamedTuple
+
+# As the services declare them.
+JOBS = ("bill", "chat")
+PERIOD = 2
+JOB_TIMEOUT = 4
+# The delay of a row that a handover and a busy machine may cause.
+SLACK = 3
+
+
+class Row(NamedTuple):
+    job: str
+    due: int
+    fence: int
+    release: str
+    written: float
+
+
+class Outage(NamedTuple):
+    """A fault that may stop the work. A release is none: it may miss nothing."""
+
+    began: float
+    length_max: float
+    # Due times from `began` to this time may be missed.
+    missed_until: float
+
+
+class Violation(NamedTuple):
+    rule: str
+    detail: str
+
+
+def judge_rows(rows: list[Row], outages: list[Outage], ended: float) -> Iterator[Violation]:
+    for job in JOBS:
+        own = [row for row in rows if row.job == job]
+        if not own:
+            yield Violation("no rows", job)
+            continue
+
+        yield from judge_due_times(job, rows, outages)
+        yield from judge_gaps(job, [*(row.written for row in own), ended], outages)
+        for before, after in zip(own, own[1:]):
+            if after.fence < before.fence:
+                yield Violation("fence went back", f"{after} follows fence {before.fence}")
+
+
+def judge_due_times(job: str, rows: list[Row], outages: list[Outage]) -> Iterator[Violation]:
+    counts = Counter(row.due for row in rows if row.job == job)
+    # The jobs share a schedule, so each begins when the first does.
+    first = min(row.due for row in rows)
+    for due in range(first, max(counts) + 1, PERIOD):
+        if counts[due] > 1:
+            yield Violation("repeated", f"{job} has {counts[due]} rows for {due}")
+        if counts[due] == 0 and not any(it.began <= due <= it.missed_until for it in outages):
+            yield Violation("missed", f"{job} has no row for {due}")
+
+
+def judge_gaps(job: str, times: list[float], outages: list[Outage]) -> Iterator[Violation]:
+    for before, after in zip(times, times[1:]):
+        # The next row is expected after a period, or at the end of an outage that has begun.
+        ends = [it.began + it.length_max for it in outages if it.began < after]
+        if after > max([before + PERIOD, *ends]) + SLACK:
+            yield Violation("gap", f"{job} has no row for {after - before:.1f} s from {before:.0f}")
+
+
+def judge_conversation(checkpoints: list[list[str]], rows: list[Row]) -> Iterator[Violation]:
+    for before, after in zip(checkpoints, checkpoints[1:]):
+        if lost := set(before) - set(after):
+            yield Violation("conversation shrank", f"a checkpoint lost {sorted(lost)}")
+
+    for row in rows:
+        if row.job == "chat" and f"answer-{row.due}" not in checkpoints[-1]:
+            yield Violation("answer lost", f"the last checkpoint has none for {row.due}")

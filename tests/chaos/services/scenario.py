@@ -1,0 +1,171 @@
+"""The phases that every service goes through. Each asserts that its fault has happened."""
+
+from __future__ import annotations
+
+import os
+import signal
+import time
+from functools import partial
+from pathlib import Path
+
+from backends import Call
+from deployment import DRAIN_LIMIT, NODES, Deployment
+from harness import descendants, wait_until
+from judge import JOB_TIMEOUT, JOBS, PERIOD, Outage, Row
+
+START_LIMIT = 90
+# The gate passes after 10 s, but takes two minutes to give up.
+BAD_GATE_LIMIT = 20
+# From the manual: the default lease with an election, and the longest backoff after failed work.
+FAILOVER = 4
+BACKOFF_MAX = 5
+
+
+def first_release(site: Deployment) -> None:
+    for node in NODES:
+        site.deploy(node, "first")
+    wait_for_replicas(site)
+
+
+def good_release(site: Deployment) -> None:
+    for node in leader_first(site):
+        assert_healthy(site)
+        site.deploy(node, "good")
+        assert site.gate(node) and site.serves(node), f"the good release failed on {node}"
+
+    assert site.database.rows()[-1].release == "good", "the good release wrote nothing"
+
+
+def slow_release(site: Deployment) -> None:
+    for node in leader_first(site):
+        assert_healthy(site)
+        site.deploy(node, "slow")
+        wait_until(partial(site.passes, node, "/ready"), f"the member {node} is ready")
+        assert not site.passes(node, "/ready/work"), f"{node} passed before its application began"
+        assert site.gate(node) and site.serves(node), f"the slow release failed on {node}"
+
+    assert site.database.rows()[-1].release == "slow", "the slow release wrote nothing"
+
+
+def bad_release(site: Deployment) -> None:
+    assert_healthy(site)
+    first, second, third = leader_first(site)
+    previous = site.releases[first]
+
+    # As in Kubernetes, only the gate can stop this rollout.
+    for node in (first, second, third):
+        site.deploy(node, "bad")
+        if not site.gate(node, BAD_GATE_LIMIT):
+            break
+    assert "forgotten_dependency" in site.log(first), "the bad release did not crash"
+    assert site.releases[second] == previous, "the bad release passed the gate"
+
+    # The operator need not know which member to ask.
+    status = site.hustings("status", second)
+    assert status.returncode == 1, f"status missed the bad release: {status}"
+    why = site.hustings("why", second)
+    assert f"keeps exiting on {first}" in why.stdout, f"why missed it: {why}"
+
+    site.deploy(first, previous)
+    assert site.gate(first) and site.serves(first), "the rollback failed"
+    assert_healthy(site)
+
+
+def database_restart(site: Deployment) -> None:
+    def refusals() -> int:
+        logs = "".join(map(site.log, NODES))
+        return logs.count("ECONNREFUSED") + logs.count("connection failed")
+
+    # One run loses its connection between its read and its write.
+    before = refusals()
+    call = site.upstream.hold("chat")
+    site.database.stop()
+    call.answer.set()
+    try:
+        wait_until(lambda: refusals() > before, "a run finds the database down")
+    finally:
+        site.database.start()
+
+    # A run that was due meanwhile may have given up.
+    now = time.time()
+    site.outages.append(Outage(call.due, now - call.due + PERIOD, missed_until=now))
+
+
+def frozen_holder(site: Deployment) -> None:
+    # The member freezes too, as on a paused host. Otherwise it would kill the holder.
+    call = site.upstream.hold("chat")
+    member = site.processes[call.node].pid
+    application = descendants(member)
+    for pid in (member, *application):
+        os.kill(pid, signal.SIGSTOP)
+    call.answer.set()
+
+    wait_for_retry(site, call, FAILOVER)
+    wait_for_work(site)
+    ended = f"ended {call.job} {call.due} in {call.pid}"
+    assert ended not in site.log(call.node), "the run ended before the freeze"
+
+    # The member wakes last, so that it cannot warn the holder.
+    for pid in application:
+        os.kill(pid, signal.SIGCONT)
+    wait_until(lambda: ended in site.log(call.node), "the woken holder ends its run")
+    os.kill(member, signal.SIGCONT)
+    wait_for_replicas(site)
+
+
+def hung_calls(site: Deployment) -> None:
+    # With one hang more than there are workers, only restarted workers can go on.
+    hung = []
+    for number in range(len(NODES) * site.service.workers + 1):
+        call = site.upstream.hold(JOBS[number % len(JOBS)])
+        hung.append(Path(f"/proc/{call.pid}"))
+        retry = wait_for_retry(site, call, JOB_TIMEOUT + DRAIN_LIMIT + BACKOFF_MAX)
+        assert retry.written > call.due + JOB_TIMEOUT, "the call did not hang"
+        wait_for_work(site)
+
+    wait_until(lambda: not any(map(Path.exists, hung)), "every hung process is killed")
+    wait_for_replicas(site)
+
+
+PHASES = (good_release, slow_release, bad_release, database_restart, frozen_holder, hung_calls)
+
+
+def wait_for_work(site: Deployment) -> None:
+    now = time.time()
+
+    def have_all_run() -> bool:
+        return {row.job for row in site.database.rows() if row.due > now} == set(JOBS)
+
+    wait_until(have_all_run, "each job has run for a new due time")
+
+
+def wait_for_retry(site: Deployment, call: Call, length_max: float) -> Row:
+    """Waits for the row of an interrupted run, which may not be missed, and records the outage."""
+
+    def retries() -> list[Row]:
+        return [row for row in site.database.rows() if (row.job, row.due) == (call.job, call.due)]
+
+    # The outage counts also if it never ends.
+    site.outages.append(Outage(call.due, length_max, missed_until=call.due))
+    retry: Row = wait_until(retries, f"a successor repeats {call.job} for {call.due}")[0]
+
+    # The newest due time runs next, once the retry's outcome is committed. That gets a second.
+    site.outages[-1] = Outage(call.due, length_max, missed_until=retry.written + 1 - PERIOD)
+    return retry
+
+
+def wait_for_replicas(site: Deployment) -> None:
+    def are_all_up() -> bool:
+        return all(site.passes(node, "/ready/work") and site.serves(node) for node in NODES)
+
+    wait_until(are_all_up, "every replica is ready and answers HTTP", START_LIMIT)
+
+
+def leader_first(site: Deployment) -> list[str]:
+    """Orders a rollout so that it moves the work from its first step on."""
+    return sorted(NODES, key=lambda node: not site.passes(node, "/leader"))
+
+
+def assert_healthy(site: Deployment) -> None:
+    status = site.hustings("status", NODES[0])
+    assert status.returncode == 0, f"status blocks the rollout: {status}"
