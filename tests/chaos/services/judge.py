@@ -29,6 +29,7 @@ class Outage(NamedTuple):
     length_max: float
     # Due times from `began` to this time may be missed.
     missed_until: float
+    jobs: tuple[str, ...] = JOBS
 
 
 class Violation(NamedTuple):
@@ -43,8 +44,9 @@ def judge_rows(rows: list[Row], outages: list[Outage], ended: float) -> Iterator
             yield Violation("no rows", job)
             continue
 
-        yield from judge_due_times(job, rows, outages)
-        yield from judge_gaps(job, [*(row.written for row in own), ended], outages)
+        excuses = [it for it in outages if job in it.jobs]
+        yield from judge_due_times(job, rows, excuses)
+        yield from judge_gaps(job, [*(row.written for row in own), ended], excuses)
         for before, after in zip(own, own[1:]):
             if after.fence < before.fence:
                 yield Violation("fence went back", f"{after} follows fence {before.fence}")

@@ -16,9 +16,12 @@ from judge import JOB_TIMEOUT, JOBS, PERIOD, Outage, Row
 START_LIMIT = 90
 # The gate passes after 10 s, but takes two minutes to give up.
 BAD_GATE_LIMIT = 20
-# From the manual: the default lease with an election, and the longest backoff after failed work.
+# The default lease, and an election.
 FAILOVER = 4
-BACKOFF_MAX = 5
+# A hung run is cancelled, and has the drain limit to end. The other job goes on meanwhile.
+HANG_TOLERATED = JOB_TIMEOUT + DRAIN_LIMIT
+# Then its holder is asked to stop, and is killed 2 s after another drain limit.
+HANDOVER_AFTER_HANG = DRAIN_LIMIT + 2
 
 
 def first_release(site: Deployment) -> None:
@@ -100,7 +103,7 @@ def frozen_holder(site: Deployment) -> None:
         os.kill(pid, signal.SIGSTOP)
     call.answer.set()
 
-    wait_for_retry(site, call, FAILOVER)
+    wait_for_retry(site, call, stopped_after=0, stopped_for=FAILOVER)
     wait_for_work(site)
     ended = f"ended {call.job} {call.due} in {call.pid}"
     assert ended not in site.log(call.node), "the run ended before the freeze"
@@ -119,7 +122,7 @@ def hung_calls(site: Deployment) -> None:
     for number in range(len(NODES) * site.service.workers + 1):
         call = site.upstream.hold(JOBS[number % len(JOBS)])
         hung.append(Path(f"/proc/{call.pid}"))
-        retry = wait_for_retry(site, call, JOB_TIMEOUT + DRAIN_LIMIT + BACKOFF_MAX)
+        retry = wait_for_retry(site, call, HANG_TOLERATED, HANDOVER_AFTER_HANG)
         assert retry.written > call.due + JOB_TIMEOUT, "the call did not hang"
         wait_for_work(site)
 
@@ -139,18 +142,24 @@ def wait_for_work(site: Deployment) -> None:
     wait_until(have_all_run, "each job has run for a new due time")
 
 
-def wait_for_retry(site: Deployment, call: Call, length_max: float) -> Row:
-    """Waits for the row of an interrupted run, which may not be missed, and records the outage."""
+def wait_for_retry(site: Deployment, call: Call, stopped_after: int, stopped_for: int) -> Row:
+    """Waits for the row of an interrupted run, which may not be missed, and records the outage.
+
+    The other job stops `stopped_after` seconds later, for at most `stopped_for` seconds.
+    """
 
     def retries() -> list[Row]:
         return [row for row in site.database.rows() if (row.job, row.due) == (call.job, call.due)]
 
     # The outage counts also if it never ends.
-    site.outages.append(Outage(call.due, length_max, missed_until=call.due))
+    own = Outage(call.due, stopped_after + stopped_for, call.due, jobs=(call.job,))
+    site.outages.append(own)
     retry: Row = wait_until(retries, f"a successor repeats {call.job} for {call.due}")[0]
 
     # The newest due time runs next, once the retry's outcome is committed. That gets a second.
-    site.outages[-1] = Outage(call.due, length_max, missed_until=retry.written + 1 - PERIOD)
+    missed_until = retry.written + 1 - PERIOD
+    site.outages[-1] = own._replace(missed_until=missed_until)
+    site.outages.append(Outage(call.due + stopped_after, stopped_for, missed_until))
     return retry
 
 

@@ -18,6 +18,7 @@ def test_an_outage_excuses_only_its_own_due_times() -> None:
     assert broken_rules([0, 2, 10], outage) == set()
     assert broken_rules([0, 10], outage) == {"missed"}
     assert broken_rules([0, 2, 12], outage) == {"missed"}
+    assert broken_rules([0, 2, 10], outage._replace(jobs=("chat",))) == {"missed", "gap"}
 
 
 def test_an_outage_may_not_outlast_its_bound() -> None:
