@@ -39,8 +39,8 @@ FASTAPI = Service(
     "uvicorn app:app --port {port}",
     workers=1,
     unfenced={
-        "hustings.langgraph": "langgraph.checkpoint.postgres.aio",
-        "AsyncFencedPostgresSaver": "AsyncPostgresSaver",
+        "hustings.langgraph": "langgraph.checkpoint.postgres",
+        "FencedPostgresSaver": "PostgresSaver",
         ', "graph", lead': "",
     },
 )

@@ -2,13 +2,13 @@
 
 import asyncio
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 from urllib.request import urlopen
 
 from fastapi import FastAPI
-from hustings.langgraph import AsyncFencedPostgresSaver
+from hustings.langgraph import FencedPostgresSaver
 from langchain_core.messages import AIMessage, HumanMessage
 from langgraph.graph import START, MessagesState, StateGraph
 from sqlalchemy import BigInteger, select
@@ -37,28 +37,28 @@ class Effect(Base):
     release: Mapped[str] = mapped_column(default=os.environ["RELEASE"])
 
 
-async def call_upstream(job: str, due: int, lead: Leadership) -> None:
-    # A blocking library without a timeout: nothing can cancel this call.
+def call_upstream(job: str, due: int, lead: Leadership) -> None:
+    # Without a timeout, nothing can end this call.
     url = f"{os.environ['UPSTREAM_URL']}/{job}/{due}/{lead.node}/{os.getpid()}"
-    await asyncio.to_thread(lambda: urlopen(url).close())
+    urlopen(url).close()
 
 
-async def converse(job: str, due: int, lead: Leadership) -> None:
+def converse(job: str, due: int, lead: Leadership) -> None:
     # A repeated run has the same IDs, so it replaces its messages.
-    async def model(state: MessagesState) -> MessagesState:
-        await call_upstream(job, due, lead)
+    def model(state: MessagesState) -> MessagesState:
+        call_upstream(job, due, lead)
         return {"messages": [AIMessage("answer", id=f"answer-{due}")]}
 
     question: MessagesState = {"messages": [HumanMessage("question", id=f"question-{due}")]}
     builder = StateGraph(MessagesState).add_node(model).add_edge(START, "model")
-    async with AsyncFencedPostgresSaver.from_conn_string(DATABASE_URL, "graph", lead) as saver:
-        await saver.setup()
+    with FencedPostgresSaver.from_conn_string(DATABASE_URL, "graph", lead) as saver:
+        saver.setup()
         graph = builder.compile(checkpointer=saver)
-        await graph.ainvoke(question, {"configurable": {"thread_id": "customer"}})
+        graph.invoke(question, {"configurable": {"thread_id": "customer"}})
 
 
 async def run_once(
-    job: str, step: Callable[[str, int, Leadership], Awaitable[None]], lead: Leadership
+    job: str, step: Callable[[str, int, Leadership], None], lead: Leadership
 ) -> None:
     assert lead.due is not None
     due = int(lead.due.timestamp())
@@ -70,7 +70,8 @@ async def run_once(
 
     # The read's session is closed, because LangGraph's first `setup` waits for open transactions.
     try:
-        await step(job, due, lead)
+        # Nothing cancels a thread, so only the fence stops a former leader's checkpoints.
+        await asyncio.to_thread(step, job, due, lead)
         async with Session() as session, fence.transaction_async(session, job, lead):
             session.add(Effect(job=job, due=due, fence=lead.fence))
     finally:
