@@ -193,3 +193,44 @@ def test_fenced_work_runs_in_a_django_test_case(django_store, documented):
     outcome = unittest.TestSuite([Case("test_work")]).run(unittest.TestResult())
     assert outcome.errors + outcome.failures == []
     assert django_store.committed() == []
+
+
+def test_a_scoped_session_cannot_commit_in_another_scope(request):
+    from sqlalchemy.orm import scoped_session, sessionmaker
+
+    store = Store("psycopg", request)
+    scopes = ["job"]
+    db = scoped_session(sessionmaker(store.engine()), scopefunc=lambda: scopes[-1])
+    fence.enter(db, "orders", leader(1))
+
+    with fence.transaction(db, "orders", leader(1), wait_max=60):
+        db.add(sqlalchemy_order()(number=1))
+        scopes.append("helper")
+        db.add(sqlalchemy_order()(number=2))
+        with pytest.raises(HustingsError, match="would not be fenced"):
+            db.commit()
+        db.remove()
+        scopes.pop()
+
+    assert store.committed() == [1]
+
+
+def test_an_async_scoped_session_cannot_commit_in_another_task(request):
+    from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker
+
+    store = Store("psycopg_async", request)
+    db = async_scoped_session(async_sessionmaker(store.engine()), asyncio.current_task)
+
+    async def save():
+        async with db():
+            db.add(sqlalchemy_order()(number=1))
+            await db.commit()
+
+    async def work():
+        await fence.enter_async(db, "orders", leader(1))
+        async with fence.transaction_async(db, "orders", leader(1), wait_max=60):
+            await asyncio.create_task(save())
+
+    with pytest.raises(HustingsError, match="would not be fenced"):
+        asyncio.run(work())
+    assert store.committed() == []

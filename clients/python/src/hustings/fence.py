@@ -68,7 +68,8 @@ def transaction(
         FenceRefused: Nothing of the transaction commits, and the work must end. A job's attempt
             that was cancelled or has ended is refused too, also at the end of the block.
     """
-    with Blocking(block.transaction(lookup.blocking_driver(db), Claim(resource, lead, wait_max))):
+    fenced = block.transaction(lookup.blocking_driver(db), Claim(resource, lead, wait_max))
+    with lookup.scope_guard(db), Blocking(fenced):
         yield
 
 
@@ -100,8 +101,9 @@ async def transaction_async(
         from ._fence.sqlalchemy import InGreenlet
 
         driver = await proxy.run_sync(lookup.blocking_driver)
-        async with InGreenlet(proxy, block.transaction(driver, claim)):
-            yield
+        with lookup.scope_guard(db):
+            async with InGreenlet(proxy, block.transaction(driver, claim)):
+                yield
     else:
         async with block.transaction(lookup.async_driver(db), claim):
             yield

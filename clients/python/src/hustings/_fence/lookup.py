@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import sys
 from typing import Any
 
@@ -58,6 +59,15 @@ def async_sqlalchemy(db: Any) -> Any:
     if _is(db, module, "async_scoped_session"):
         return db()
     return db if _is(db, module, "AsyncSession") or _is(db, module, "AsyncConnection") else None
+
+
+def scope_guard(db: Any) -> contextlib.AbstractContextManager[None]:
+    is_async = _is(db, "sqlalchemy.ext.asyncio", "async_scoped_session")
+    if is_async or _is(db, "sqlalchemy.orm", "scoped_session"):
+        from .scoped import guard
+
+        return guard(db)
+    return contextlib.nullcontext()
 
 
 def _is(db: object, module: str, name: str) -> bool:
