@@ -87,7 +87,7 @@ impl Application {
                 self.fault = Fault::of(condition).or(self.fault);
             }
             Fact::Condition { condition, .. } if Fault::of(condition) == self.fault => {
-                self.fault = None
+                self.fault = None;
             }
             Fact::CommandExited { exit } => self.last_exit = Some(exit.clone()),
             _ => {}

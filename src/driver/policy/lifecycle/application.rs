@@ -191,7 +191,7 @@ impl Application {
         match self.presence {
             Presence::Absent => self.absent_since = self.absent_since.or(Some(now)),
             Presence::Present { since } if now >= self.trusted_at(since) => {
-                self.absent_since = None
+                self.absent_since = None;
             }
             _ => {}
         }
