@@ -8,7 +8,6 @@ from functools import partial
 from urllib.request import urlopen
 
 from fastapi import FastAPI
-from hustings.langgraph import FencedPostgresSaver
 from langchain_core.messages import AIMessage, HumanMessage
 from langgraph.graph import START, MessagesState, StateGraph
 from sqlalchemy import BigInteger, select
@@ -17,6 +16,7 @@ from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
 
 import hustings
 from hustings import Leadership, fence
+from hustings.langgraph import FencedPostgresSaver
 
 DATABASE_URL = os.environ["DATABASE_URL"]
 engine = create_async_engine(DATABASE_URL.replace("://", "+psycopg://"), pool_pre_ping=True)
