@@ -11,5 +11,7 @@ mod testing {
     mod lifecycle;
     #[cfg(feature = "jobs")]
     mod schedules;
+    #[cfg(feature = "jobs")]
+    mod stuck_jobs;
     mod time;
 }

@@ -10,13 +10,15 @@ use super::machine::{End, Start};
 use super::plan::Plan;
 use super::span::AttemptSpan;
 use super::store::Claim;
-use crate::driver::{OnHandover, OnStall, OwnedSession, Session};
+use crate::driver::{LossCause, OnHandover, OnStall, OwnedSession, Session, WorkEnd};
 use crate::elector::{Leadership, WorkFailure};
 use crate::job_table::{Outcome, WallTime};
 use crate::types::{Time, TraceContext};
 
 /// A cancelled attempt that takes longer to end cannot be stopped.
 const CANCEL_LIMIT: Duration = Duration::from_secs(10);
+/// A run without a limit may hang too, so it delays the handover for a stuck attempt only this long.
+const SPARE_LIMIT: Duration = Duration::from_secs(300);
 
 /// The permission to run one attempt. The leadership lasts until it is ended or dropped.
 #[derive(Debug)]
@@ -62,6 +64,7 @@ pub(super) struct Running {
     pub(super) span: AttemptSpan,
     session: Arc<Session>,
     limit: Option<Limit>,
+    is_last_attempt: bool,
     pub(super) stage: Stage,
 }
 
@@ -80,7 +83,9 @@ pub(super) enum Stage {
         at: Time,
     },
     /// It has not ended although it was cancelled. Its outcome is recorded.
-    Stuck,
+    Stuck {
+        since: Time,
+    },
 }
 
 impl Attempt {
@@ -158,7 +163,33 @@ impl Running {
             owner: Some((owner, claim)),
         };
         let stage = Stage::Running { since: session.lease.now() };
-        Some((Running { start, span: span.clone(), session, limit, stage }, attempt))
+        let is_last_attempt = start.attempt >= plan.jobs[start.job].attempts;
+        let running = Running { start, span: span.clone(), session, limit, is_last_attempt, stage };
+        Some((running, attempt))
+    }
+
+    pub(super) fn stuck_since(&self) -> Option<Time> {
+        match self.stage {
+            Stage::Stuck { since } => Some(since),
+            _ => None,
+        }
+    }
+
+    /// Whether the handover for another attempt, which got stuck at `stuck_at`, waits for this one.
+    ///
+    /// Waiting for every later run could go on for ever. Such a run gets the drain limit, as in a
+    /// deploy. Its retry starts before anything is stuck on the next leader, and so is spared.
+    pub(super) fn is_spared(&self, stuck_at: Time, now: Time) -> bool {
+        let (Stage::Running { since }, Some(_)) = (self.stage, self.start.due) else {
+            return false;
+        };
+
+        let is_recent = now.since(stuck_at) < SPARE_LIMIT;
+        if since <= stuck_at {
+            is_recent || self.limit.is_some()
+        } else {
+            is_recent && self.is_last_attempt
+        }
     }
 
     /// When the attempt moves on to the next stage, unless it ends or makes progress.
@@ -198,11 +229,28 @@ impl Running {
             Ending::Interrupted | Ending::NotStarted => (Outcome::Interrupted, None),
         };
 
-        let error = failure.as_ref().map(|failure| WorkFailure::of_error(failure).to_string());
+        let error = match &failure {
+            Some(failure) => Some(WorkFailure::of_error(failure).to_string()),
+            None if outcome == Outcome::Interrupted => self.interruption().map(str::to_owned),
+            None => None,
+        };
         (End { outcome, error, is_final }, failure)
     }
 
-    fn timeout_failure(&self) -> WorkFailure {
+    /// Why the attempt was interrupted, if this member knows.
+    fn interruption(&self) -> Option<&'static str> {
+        let work_end = self.session.parent.as_ref().and_then(|parent| parent.work_end());
+        if matches!(work_end, Some(WorkEnd::Failed(WorkFailure::Stalled))) {
+            return Some("its process stopped responding: look for a blocking call in async code");
+        }
+
+        Some(match self.session.lease.loss()? {
+            LossCause::DrainLimit => "it outlasted the drain_limit of a handover",
+            _ => "its leader lost the lease",
+        })
+    }
+
+    pub(super) fn timeout_failure(&self) -> WorkFailure {
         let cause = match self.limit {
             Some(Limit::Duration(limit)) => {
                 format!("it ran longer than {}", format_duration(limit))
@@ -212,7 +260,7 @@ impl Running {
             }
             None => "it was cancelled".to_owned(),
         };
-        let stuck = if self.stage == Stage::Stuck { ", and cannot be stopped" } else { "" };
+        let stuck = if self.stuck_since().is_some() { ", and cannot be stopped" } else { "" };
         WorkFailure::of_error(cause + stuck)
     }
 }

@@ -48,9 +48,7 @@ impl Entry {
         job_count: usize,
     ) -> u64 {
         let oldest = self.next.unwrap_or(now);
-        if !self.is_held(now) {
-            self.held = None;
-        }
+        self.expire_hold(now);
         let due = if self.held.is_some() { oldest } else { schedule.newest(now).max(oldest) };
         let missed = schedule.count(oldest, due, COUNT_MAX / job_count);
 
@@ -93,6 +91,13 @@ impl Entry {
             self.held = Some(now);
         }
         is_owed
+    }
+
+    /// Forgets a handover that was followed by downtime.
+    pub(super) fn expire_hold(&mut self, now: WallTime) {
+        if !self.is_held(now) {
+            self.held = None;
+        }
     }
 
     fn is_held(&self, now: WallTime) -> bool {

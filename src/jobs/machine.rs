@@ -54,6 +54,8 @@ struct Slot {
     phase: Phase,
     /// Its last attempt in this term has failed.
     has_failed: bool,
+    /// Its last attempt has an outcome, but its code still runs.
+    is_stuck: bool,
     recovery: Duration,
 }
 
@@ -163,6 +165,7 @@ impl Machine {
             period: schedule.map_or(Duration::ZERO, |schedule| schedule.period_at(now.wall)),
             phase: Phase::Excluded,
             has_failed: false,
+            is_stuck: false,
             recovery: RECOVERY_MIN,
         };
         if !self.table.admit(&spec.name, now.wall) {
@@ -276,7 +279,7 @@ impl Machine {
 
         match &slot.spec.schedule {
             None => entry.attempt = entry.failures,
-            Some(_) if entry.unfinished().is_some() => {}
+            Some(_) if entry.unfinished().is_some() => entry.expire_hold(now.wall),
             Some(schedule) => {
                 started.missed = entry.begin_run(schedule, now.wall, self.term, job_count);
                 // After a clock jump was undone, a run that gave up can come again.
@@ -344,7 +347,8 @@ impl Machine {
         // while it gains on its schedule, or it might never catch up.
         let gains = end.outcome == Outcome::Succeeded && duration < slot.period;
         let owed_until = if gains { now.wall } else { self.took_over };
-        let catches_up = entry.held.is_some() && entry.next <= Some(owed_until);
+        let has_overrun = end.outcome == Outcome::TimedOut;
+        let catches_up = entry.held.is_some() && entry.next <= Some(owed_until) && !has_overrun;
         entry.held = catches_up.then_some(now.wall);
 
         let report = Report::of(&slot.spec.name, entry);
@@ -356,6 +360,11 @@ impl Machine {
         slot.phase = Phase::Idle { until: now.monotonic + slot.backoff(entry) };
         self.is_dirty = true;
         gave_up
+    }
+
+    /// A stuck job starts no attempt.
+    pub(super) fn set_stuck(&mut self, job: usize, is_stuck: bool) {
+        self.slots[job].is_stuck = is_stuck;
     }
 
     /// Replaces `propose` while the leader drains: leaves the runs that are due to its successor.
@@ -411,6 +420,7 @@ impl Slot {
     fn wait(&self, entry: &Entry, now: Now) -> Option<Duration> {
         let Phase::Idle { until } = self.phase else { return None };
         match entry.next {
+            _ if self.is_stuck => None,
             Some(next) if entry.unfinished().is_none() => Some(next.since(now.wall)),
             _ => Some(until.since(now.monotonic)),
         }
@@ -440,13 +450,14 @@ impl Slot {
 impl Report {
     fn of(name: &str, entry: &Entry) -> Report {
         let outcome = entry.outcome.unwrap_or(Outcome::Unknown);
-        let has_failed = matches!(outcome, Outcome::Failed | Outcome::TimedOut);
+        let has_error =
+            matches!(outcome, Outcome::Failed | Outcome::TimedOut | Outcome::Interrupted);
         Report {
             job: name.to_owned(),
             due: entry.due,
             attempt: entry.attempt,
             outcome,
-            error: if has_failed { entry.error.clone() } else { None },
+            error: if has_error { entry.error.clone() } else { None },
             gave_up: entry.due.is_some() && entry.gave_up == entry.due,
             missed: 0,
             duration: None,

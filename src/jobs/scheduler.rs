@@ -46,7 +46,8 @@ struct Scheduler<'a> {
 }
 
 /// Sends each attempt to `attempts` when it is to start, until the work is asked to stop or that
-/// channel closes. Returns when every attempt has ended, and its outcome is committed if it can be.
+/// channel closes. Returns when every attempt has ended or is stuck, and its outcome is committed
+/// if it can be.
 ///
 /// # Errors
 /// The last failure, if all jobs have failed.
@@ -66,6 +67,7 @@ pub async fn schedule(
 
         let now = read_clocks(lead);
         scheduler.time_out(now);
+        scheduler.hand_over_if_stuck(now);
         let is_stopping = scheduler.is_stopping();
         if scheduler.write.is_none() {
             scheduler.propose(now);
@@ -73,7 +75,7 @@ pub async fn schedule(
         for outcome in scheduler.machine.reports.drain(..) {
             report(lead, &outcome);
         }
-        if is_stopping && scheduler.write.is_none() && scheduler.running.is_empty() {
+        if is_stopping && scheduler.write.is_none() && scheduler.finish_drain() {
             return scheduler.failure.map_or(Ok(()), Err);
         }
 
@@ -213,7 +215,7 @@ impl<'a> Scheduler<'a> {
     fn end(&mut self, job: usize, ending: Ending) {
         let Some(running) = self.running.remove(&job) else { return };
         match ending {
-            _ if running.stage == Stage::Stuck => {}
+            _ if running.stuck_since().is_some() => self.machine.set_stuck(job, false),
             Ending::NotStarted => self.withdraw(job, &running.span),
             ending => {
                 let failure = record(self.lead, self.plan, &mut self.machine, &running, ending);
@@ -224,7 +226,7 @@ impl<'a> Scheduler<'a> {
         }
     }
 
-    /// Cancels the attempts that are past their limit, and hands over if one does not end.
+    /// Cancels the attempts that are past their limit, and gives up on those that do not end.
     fn time_out(&mut self, now: Now) {
         for running in self.running.values_mut() {
             if now.monotonic < running.deadline() {
@@ -235,11 +237,31 @@ impl<'a> Scheduler<'a> {
                 continue;
             }
 
-            running.stage = Stage::Stuck;
-            let failure =
-                record(self.lead, self.plan, &mut self.machine, running, Ending::Interrupted);
-            self.lead.session.hand_over_stalled(failure.unwrap_or(WorkFailure::Stalled));
+            running.stage = Stage::Stuck { since: now.monotonic };
+            record(self.lead, self.plan, &mut self.machine, running, Ending::Interrupted);
+            self.machine.set_stuck(running.start.job, true);
         }
+    }
+
+    /// Only another process can retry a stuck attempt. The other jobs go on until the handover
+    /// would no longer cost their runs an attempt.
+    fn hand_over_if_stuck(&self, now: Now) {
+        let stuck = self.running.values().filter_map(|it| Some((it.stuck_since()?, it)));
+        let Some((stuck_at, stuck)) = stuck.min_by_key(|(since, _)| *since) else { return };
+
+        let must_wait = self.running.values().any(|it| it.is_spared(stuck_at, now.monotonic));
+        if !must_wait && self.lead.session.work_end().is_none() {
+            let failure = name_attempt(self.plan, stuck, stuck.timeout_failure());
+            self.lead.session.hand_over_stalled(failure);
+        }
+    }
+
+    /// Returns whether no attempt is left to wait for. Waiting for stuck ones would stop all jobs.
+    fn finish_drain(&self) -> bool {
+        if self.running.values().any(|running| running.stuck_since().is_none()) {
+            return false;
+        }
+        self.running.is_empty() || self.lead.session.abandon_attempts(self.running.len())
     }
 
     fn wake_at(&self, now: Now) -> Time {
@@ -265,14 +287,18 @@ fn record(
     running: &Running,
     ending: Ending,
 ) -> Option<WorkFailure> {
-    let Start { job, due, attempt, .. } = running.start;
     let (end, failure) = running.judge(ending);
-    let gave_up = machine.end(job, end.clone(), read_clocks(lead));
+    let gave_up = machine.end(running.start.job, end.clone(), read_clocks(lead));
     running.span.end(&end, gave_up);
 
-    let Some(WorkFailure::Error(text)) = failure else { return failure };
+    failure.map(|failure| name_attempt(plan, running, failure))
+}
+
+fn name_attempt(plan: &Plan, running: &Running, failure: WorkFailure) -> WorkFailure {
+    let WorkFailure::Error(text) = failure else { return failure };
+    let Start { job, due, attempt, .. } = running.start;
     let attempt = log::describe(&plan.jobs[job].name, due, attempt);
-    Some(WorkFailure::of_error(format!("{attempt}: {text}")))
+    WorkFailure::of_error(format!("{attempt}: {text}"))
 }
 
 fn report(lead: &Leadership, report: &Report) {

@@ -235,6 +235,14 @@ impl LeaseCell {
         }
     }
 
+    /// Brings the drain limit forward to now. The work must have been asked to stop.
+    #[cfg(feature = "jobs")]
+    pub(super) fn end_drain(&self) {
+        let now = self.now();
+        self.drain_until.fetch_min(now.0, Ordering::AcqRel);
+        self.tick(now);
+    }
+
     /// Asks the work to end shortly before the lease does, and ends it a little later.
     pub(crate) fn tick(&self, now: Time) {
         if self.phase() == Phase::Open && self.is_over() {

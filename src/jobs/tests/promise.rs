@@ -256,6 +256,32 @@ fn the_due_times_that_a_handover_held_back_all_run_even_if_that_is_slow() {
 }
 
 #[test]
+fn a_hang_or_downtime_after_a_handover_ends_the_making_up_of_due_times() {
+    for hangs in [true, false] {
+        let plan = plan(&[("a", "10s")]);
+        let mut leaders = Leaders::new(&plan);
+        leaders.advance(SECOND * 10);
+        leaders.machine.hold(leaders.now);
+        leaders.advance(SECOND * 12);
+        leaders.machine.hold(leaders.now);
+        leaders.commit();
+        leaders.elect(&plan);
+
+        let held_back = leaders.start()[0];
+        leaders.advance(HOUR);
+        if hangs {
+            leaders.end(held_back, Outcome::TimedOut);
+            leaders.commit();
+        }
+        leaders.elect(&plan);
+
+        let [retry, next] = leaders.run(2, SECOND)[..] else { panic!("two runs") };
+        assert_eq!(Some(retry), held_back.due);
+        assert!(leaders.now.wall.since(next) < SECOND * 10, "{next}, hangs: {hangs}");
+    }
+}
+
+#[test]
 fn a_hung_retry_holds_up_another_for_half_a_minute_unless_that_is_its_last() {
     let plan = plan(&[("hung", "1h"), ("other", "2h")]);
     let mut leaders = Leaders::new(&plan);

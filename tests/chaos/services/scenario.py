@@ -20,8 +20,8 @@ BAD_GATE_LIMIT = 20
 FAILOVER = 4
 # A hung run is cancelled, and has the drain limit to end. The other job goes on meanwhile.
 HANG_TOLERATED = JOB_TIMEOUT + DRAIN_LIMIT
-# Then its holder is asked to stop, and is killed 2 s after another drain limit.
-HANDOVER_AFTER_HANG = DRAIN_LIMIT + 2
+# Then its holder is killed after 2 s.
+HANDOVER_AFTER_HANG = 2
 
 
 def first_release(site: Deployment) -> None:

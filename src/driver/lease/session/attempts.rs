@@ -49,6 +49,18 @@ impl Session {
         self.invalidate(LossCause::WorkEnded);
     }
 
+    /// Stops a handover's wait for `stuck` attempts, unless other work drains beside them. Returns
+    /// whether it has.
+    pub(crate) fn abandon_attempts(&self, stuck: usize) -> bool {
+        if self.lease.stop_cause().is_none() || self.running_work.count() > stuck + 1 {
+            return false;
+        }
+
+        self.lease.end_drain();
+        self.send(Command::Recheck);
+        true
+    }
+
     pub(crate) fn alive_at(&self) -> Time {
         self.liveness.alive_at()
     }

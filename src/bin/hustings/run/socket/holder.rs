@@ -10,13 +10,14 @@ use hustings::types::Time;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
+use tracing::warn;
 
-use super::Policy;
 use super::client::{Client, cancel_kill};
 use super::connection::Connection;
 use super::jobs::RemoteJobs;
 use super::process::Process;
 use super::protocol::{Grant, Renewal, Request, Response, millis};
+use super::{Policy, RENEWAL_TIMEOUT_DEFAULT};
 use crate::run::deadline::{Deadline, TICK, Timestamp};
 
 /// A renewal gets its response once the lease has grown by an eighth, or by this if that is less.
@@ -96,6 +97,15 @@ impl Holder<'_> {
         let end = self.run(process).await;
         if self.requested_at.is_some() {
             self.connection.send(&Response::Idle);
+        }
+
+        if self.stop == Some((LossCause::WorkStalled, false)) {
+            let limit = self.policy.work_timeout.unwrap_or(RENEWAL_TIMEOUT_DEFAULT);
+            warn!(
+                "the client has stopped renewing its lease: it is frozen, or its event loop is \
+                 blocked. That is tolerated for at most {limit:?}, whatever a job's timeout. Move \
+                 blocking calls to a thread, or raise --work-timeout"
+            );
         }
 
         // A client that never got its grant has nothing to release.
