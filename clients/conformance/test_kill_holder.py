@@ -21,18 +21,23 @@ signal.pause()
 """
 
 
-def start(lab, *arguments, drain_limit=DRAIN_LIMIT):
-    """Returns a member, a connection that leads, and the process that the member sees behind it."""
-    member = lab.member(SHORT_LEASE, f"--drain-limit={drain_limit}s", *arguments)
-    member.connect()
-
-    holder = Connection(lab.keep(socket.socket(socket.AF_UNIX)))
-    descriptor = holder.socket.fileno()
+def connect_from_process(lab, member):
+    """Returns a connection, and the process that the member sees behind it."""
+    connection = Connection(lab.keep(socket.socket(socket.AF_UNIX)))
+    descriptor = connection.socket.fileno()
     command = [sys.executable, "-c", CONNECT, str(descriptor), member.socket]
     process = lab.keep(subprocess.Popen(command, pass_fds=[descriptor], stdout=subprocess.PIPE))
     lab.callback(process.kill)
     process.stdout.readline()
+    return connection, process
 
+
+def start(lab, *arguments, drain_limit=DRAIN_LIMIT):
+    """Returns a member, a connection that leads, and its process."""
+    member = lab.member(SHORT_LEASE, f"--drain-limit={drain_limit}s", *arguments)
+    member.connect()
+
+    holder, process = connect_from_process(lab, member)
     assert holder.ask("lead")["state"] == holder.ask("renew")["state"] == "leading"
     return member, holder, process
 
@@ -73,3 +78,22 @@ def test_without_the_setting_the_log_recommends_it(lab):
 
     assert member.process.wait(TIMEOUT) == 0
     assert process.poll() is None and "--kill-holder" in lab.logs()
+
+
+@pytest.mark.long
+def test_a_stuck_job_is_killed_long_before_the_drain_limit(lab):
+    member = lab.member(SHORT_LEASE, "--drain-limit=10m", "--kill-holder")
+    member.connect()
+    holder, process = connect_from_process(lab, member)
+    assert holder.ask("job", name="hung", schedule="1s", timeout_ms=500) == IDLE
+    holder.ask("lead")
+
+    wait_until(lambda: holder.ask("renew") == IDLE, "the lease ends")
+
+    assert process.wait(TIMEOUT) == -signal.SIGKILL
+
+
+def test_the_log_explains_a_holder_that_stops_renewing(lab):
+    start(lab, "--work-timeout=1s")
+
+    wait_until(lambda: "its event loop is blocked" in lab.logs(), "the member logs it")

@@ -72,6 +72,8 @@ pub enum ApplicationEvent {
     SocketLost,
     /// The member has killed a client whose work hung.
     HolderKilled,
+    /// The process of a waiting client has ended without a release, this long after it connected.
+    ClientCrashed(Duration),
     /// The standby command has started.
     CommandStarted,
     /// The standby command has ended unasked or could not start, and will be started again.

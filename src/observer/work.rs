@@ -49,6 +49,7 @@ pub(crate) struct CommandSummary {
 pub(crate) enum ApplicationFault {
     /// The standby command keeps exiting, most recently in this way.
     CrashLoop(WorkFailure),
+    ClientsCrash,
     CommandFinished,
     NoClient,
     SocketLost,
@@ -166,7 +167,9 @@ impl RunningWork {
 impl ApplicationFault {
     pub(crate) fn kind(&self) -> ConditionKind {
         match self {
-            ApplicationFault::CrashLoop(_) => ConditionKind::CommandFailing,
+            ApplicationFault::CrashLoop(_) | ApplicationFault::ClientsCrash => {
+                ConditionKind::CommandFailing
+            }
             ApplicationFault::CommandFinished
             | ApplicationFault::NoClient
             | ApplicationFault::SocketLost => ConditionKind::WorkAbsent,
@@ -176,6 +179,7 @@ impl ApplicationFault {
     pub(crate) fn detail(&self) -> String {
         match self {
             ApplicationFault::CrashLoop(exit) => exit.to_string(),
+            ApplicationFault::ClientsCrash => "its workers crash soon after they start".to_owned(),
             ApplicationFault::CommandFinished => "the command exited with 0".to_owned(),
             ApplicationFault::NoClient => "no client asks for leadership".to_owned(),
             ApplicationFault::SocketLost => "its socket cannot be made again".to_owned(),

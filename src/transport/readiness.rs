@@ -77,8 +77,8 @@ unready! {
     WorkPanicked "work_panicked" "its work panicked and was not started again: restart it",
     /// The member does not vote until any lease that it granted before its restart has expired.
     RestartQuarantine "restart_quarantine" "it has just started, and does not vote until any lease it granted before has expired",
-    /// Only for the probe of the work: the standby command has exited, and has not recovered.
-    CommandExited "command_exited" "its command has exited, and has not run steadily since: see `hustings status`",
+    /// Only for the probe of the work: the standby command or a client has exited recently.
+    CommandExited "command_exited" "its command or a worker has exited, and has not run steadily since: see `hustings status`",
     /// Only for the probe of the work: the application does not ask for leadership.
     WorkAbsent "work_absent" "no work waits or runs here: its application is starting, is down or does not ask to lead",
 }

@@ -180,6 +180,12 @@ fn the_error_for_a_mistyped_boolean_does_not_suggest_turning_it_on() {
 }
 
 #[test]
+fn a_member_refuses_the_variable_that_lets_clients_lead_without_it() {
+    let error = Settings::default().with_variables(variables("LEAD=always")).expect_err("refused");
+    assert!(error.to_string().contains("without a member; unset it"), "{error}");
+}
+
+#[test]
 fn variables_tolerate_quotes_whitespace_and_unrelated_names() {
     let clean = from_variables("ID=a;HEARTBEAT=1s;JOIN=true;PEERS=b=b:1,c=c:1");
     let untidy = "ID=\"a\"\r;HEARTBEAT= '1s' ;JOIN=TRUE\r;PEERS=b=b:1, c=c:1,;TLS=;DATA=\"\"";

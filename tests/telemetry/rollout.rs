@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hustings::elector::ApplicationEvent::{
-    CommandExited, CommandFinished, CommandStarted, HolderKilled, SocketOpened,
+    ClientCrashed, CommandExited, CommandFinished, CommandStarted, HolderKilled, SocketOpened,
 };
 use hustings::elector::{ConditionKind, Elector, ElectorBuilder, Unready, WorkFailure};
 use hustings::trace::explain::{Wanted, review};
@@ -82,6 +82,28 @@ async fn a_crash_loop_never_passes_the_probe_and_ends_with_a_longer_run() {
         client(member);
         sleep(11 * SECOND + length * 3 / 2).await;
         assert!(member.work_readiness().is_ready());
+        assert_eq!(conditions(member), []);
+    }
+}
+
+#[tokio::test]
+async fn workers_that_crash_together_or_in_turn_never_pass_the_probe() {
+    for pauses in [[0, 6], [3, 3]] {
+        let electors = members().await;
+        let member = &electors[1];
+        client(member);
+
+        for expected in [vec![], vec![ConditionKind::CommandFailing]] {
+            for pause in pauses {
+                member.report_application(ClientCrashed(6 * SECOND));
+                assert!(!probes(member, pause * SECOND + MOMENT).await.contains(&true));
+            }
+            assert_eq!(conditions(member), expected);
+        }
+
+        sleep(20 * SECOND).await;
+        member.report_application(ClientCrashed(3600 * SECOND));
+        assert!(!probes(member, SECOND).await.contains(&false), "an old worker is no bad release");
         assert_eq!(conditions(member), []);
     }
 }

@@ -22,6 +22,7 @@ pub(super) struct DownApplications(BTreeMap<Name, Application>);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Application {
     fault: Option<Fault>,
+    is_socket_lost: bool,
     /// The last exit status or signal of its standby command.
     last_exit: Option<Box<str>>,
 }
@@ -83,8 +84,11 @@ impl Application {
     fn apply(&mut self, fact: &Fact) {
         match fact {
             Fact::Alive(sign) => self.fault = sign.conditions.iter().find_map(Fault::of),
-            Fact::Condition { condition, holds: true, .. } => {
-                self.fault = Fault::of(condition).or(self.fault);
+            Fact::Condition { condition, holds: true, text, .. }
+                if Fault::of(condition).is_some() =>
+            {
+                self.fault = Fault::of(condition);
+                self.is_socket_lost = text.contains("its socket cannot be made again");
             }
             Fact::Condition { condition, .. } if Fault::of(condition) == self.fault => {
                 self.fault = None;
@@ -100,7 +104,11 @@ impl fmt::Display for DownApplications {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (node, application) in &self.0 {
             match application.fault {
+                Some(Fault::CommandFailing) if application.last_exit.is_none() => {
+                    write!(f, "; the command or a worker keeps exiting on {node}")?;
+                }
                 Some(Fault::CommandFailing) => write!(f, "; the command keeps exiting on {node}")?,
+                _ if application.is_socket_lost => write!(f, "; the socket is gone on {node}")?,
                 _ => write!(f, "; no application asks for leadership on {node}")?,
             }
             if let Some(exit) = &application.last_exit {

@@ -1,7 +1,8 @@
 //! Tracks whether a member's application is there to run the work, also while the member follows.
 //!
-//! A follower runs no work, so a broken release shows only in two ways: nothing waits for
-//! leadership, or the *command* that `hustings run --standby` keeps running exits.
+//! A follower runs no work, so a broken release shows only in three ways: nothing waits for
+//! leadership, waiting clients crash, or the *command* that `hustings run --standby`
+//! keeps running exits.
 
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ pub(crate) struct Application {
     absent_since: Option<Time>,
     /// The consecutive times that clients left within [`STABLE_PERIOD`], and stayed away.
     brief_stays: u32,
+    client_crash: Option<ClientCrash>,
     command: Option<CommandSummary>,
     started_at: Time,
     record: CommandRecord,
@@ -63,6 +65,17 @@ enum Presence {
         since: Time,
         left_at: Time,
     },
+}
+
+/// The recent crashes of waiting clients soon after their starts.
+#[derive(Debug, Clone, Copy)]
+struct ClientCrash {
+    /// The time of the first.
+    at: Time,
+    /// A client that connected after the first has crashed. Workers that die together count once.
+    is_repeated: bool,
+    /// By then a replacement has outlasted them.
+    recovers_at: Time,
 }
 
 /// The conclusion from the command's exits. It is `Good` again once a run has lasted `must_last`.
@@ -103,6 +116,10 @@ impl Application {
                 self.holder_killed_at = Some(now);
                 None
             }
+            ApplicationEvent::ClientCrashed(lasted) => {
+                self.record_client_crash(now, lasted);
+                None
+            }
             ApplicationEvent::CommandStarted => {
                 self.command.get_or_insert_default().is_running = true;
                 self.started_at = now;
@@ -117,7 +134,37 @@ impl Application {
         }
     }
 
+    fn record_client_crash(&mut self, now: Time, lasted: Duration) {
+        let last_exit = self.command.as_ref().and_then(|command| command.last_exit.as_ref());
+        let ended_with_command = last_exit.is_some_and(|exit| now.since(exit.at) < lasted);
+        if ended_with_command || lasted >= START_TIME {
+            return;
+        }
+
+        let mut crash = ClientCrash { at: now, is_repeated: false, recovers_at: now };
+        if let Some(before) = self.client_crash
+            && now < before.recovers_at + START_TIME
+        {
+            // Keep the first time, or workers that crash in turn would never count as replacements.
+            crash = before;
+            crash.is_repeated |= now.since(before.at) >= lasted;
+        }
+
+        let must_last = if crash.is_repeated {
+            STABLE_PERIOD + lasted * 3 / 2
+        } else if lasted < STABLE_PERIOD {
+            RECONNECT_TIME + lasted
+        } else {
+            Duration::ZERO
+        };
+        crash.recovers_at = crash.recovers_at.max(now + must_last);
+        self.client_crash = Some(crash);
+    }
+
     fn record_exit(&mut self, now: Time, term: Term, exit: WorkFailure) -> ReportKind {
+        // The command's own record covers the clients that end with it.
+        self.client_crash = None;
+
         let command = self.command.get_or_insert_default();
         let ran = if command.is_running { now.since(self.started_at) } else { Duration::ZERO };
         command.is_running = false;
@@ -158,16 +205,21 @@ impl Application {
             self.record = CommandRecord::Good;
         }
 
+        let client_crash = self.client_crash.filter(|crash| now < crash.recovers_at);
         let fault = match &self.record {
             CommandRecord::Failing { exit, .. } => Some(ApplicationFault::CrashLoop(exit.clone())),
             _ if is_excused => None,
             CommandRecord::Finished => Some(ApplicationFault::CommandFinished),
+            _ if client_crash.is_some_and(|it| it.is_repeated) => {
+                Some(ApplicationFault::ClientsCrash)
+            }
             _ if self.is_socket_lost => Some(ApplicationFault::SocketLost),
             _ => (now >= self.overdue_at()).then_some(ApplicationFault::NoClient),
         };
         let unready = match self.record {
             _ if is_excused => None,
-            CommandRecord::Good => self.absent_since.map(|_| Unready::WorkAbsent),
+            CommandRecord::Good if self.absent_since.is_some() => Some(Unready::WorkAbsent),
+            CommandRecord::Good if client_crash.is_none() => None,
             _ => Some(Unready::CommandExited),
         };
         Verdict { unready, fault }
@@ -229,7 +281,8 @@ impl Application {
             Presence::Present { since } => self.trusted_at(since),
             Presence::Reconnecting { left_at, .. } => left_at + RECONNECT_TIME,
         };
-        let deadlines = [presence, self.recovers_at(), self.overdue_at()];
+        let clients = self.client_crash.map_or(Time::NEVER, |crash| crash.recovers_at);
+        let deadlines = [presence, clients, self.recovers_at(), self.overdue_at()];
         deadlines.into_iter().filter(|at| *at > now).min().unwrap_or(Time::NEVER)
     }
 }

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hustings::elector::{Elector, Leadership, LossCause, WorkEnd, WorkFailure};
+use hustings::elector::{ApplicationEvent, Elector, Leadership, LossCause, WorkEnd, WorkFailure};
 use hustings::jobs::internal::Plan;
 use hustings::message::Willingness;
 use hustings::types::NodeId;
 use tokio::net::UnixStream;
 use tokio::sync::Mutex;
 use tokio::task::AbortHandle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::connection::Connection;
@@ -18,6 +18,9 @@ use super::process::Process;
 use super::protocol::{self, Request, Response};
 use super::{Policy, holder};
 use crate::run::deadline::Timestamp;
+
+/// The kernel closes a process's connections a moment before it reports the exit.
+const EXIT_DELAY_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(super) struct Client {
@@ -55,6 +58,7 @@ impl Client {
         policy: Arc<Policy>,
         slot: Arc<Mutex<LeaderSlot>>,
     ) {
+        let connected_at = Instant::now();
         let mut next = self.connection.next().await;
         while let Some(request) = next {
             match request {
@@ -79,6 +83,9 @@ impl Client {
                     let _declared = policy.compare_jobs(&self.plan);
                     if let Some(interruption) = self.lead(&elector, &policy, &slot).await {
                         self.connection.send(&Response::Idle);
+                        if interruption.is_none() {
+                            self.report_crash(&elector, connected_at).await;
+                        }
                         next = interruption;
                         continue;
                     }
@@ -92,6 +99,18 @@ impl Client {
                 Err(refusal) => self.connection.send(&Response::Refused(refusal)),
             }
             next = self.connection.next().await;
+        }
+    }
+
+    /// Reports a waiting client whose process has ended without a release. Its server may replace
+    /// it at once, and the member would then notice no absence.
+    async fn report_crash(&mut self, elector: &Elector, connected_at: Instant) {
+        let lasted = connected_at.elapsed();
+        let has_released =
+            self.connection.last_requests().any(|it| matches!(it, Request::Release { .. }));
+
+        if !has_released && timeout(EXIT_DELAY_MAX, self.process.ended()).await.is_ok() {
+            elector.report_application(ApplicationEvent::ClientCrashed(lasted));
         }
     }
 
@@ -185,13 +204,21 @@ impl Client {
         let pending = policy.pending_kills.subscribe();
 
         let task = tokio::spawn(async move {
-            if let Some(lead) = lead {
-                lead.lost().await;
-            }
-            process.kill_when_overdue(&elector, fence, drain_limit).await;
+            process.kill_when_overdue(&elector, fence, drain_ended(lead, drain_limit)).await;
             drop(pending);
         });
         self.pending_kill = Some(task.abort_handle());
+    }
+}
+
+/// Completes when the work should have ended. For a stuck job, that is before the drain limit.
+async fn drain_ended(lead: Option<Leadership>, drain_limit: Duration) {
+    let Some(lead) = lead else { return sleep(drain_limit).await };
+
+    lead.lost().await;
+    tokio::select! {
+        () = sleep(drain_limit) => {}
+        LossCause::DrainLimit = lead.lease_lost() => {}
     }
 }
 

@@ -58,15 +58,15 @@ impl Process {
         self.pidfd.as_ref().map(AsyncFd::get_ref).ok_or("this takes pidfd, of Linux 5.3 or later")
     }
 
-    /// Kills the process after the drain limit and the cleanup time. Drop this at its release.
+    /// Kills the process after the drain and the cleanup time. Drop this at its release.
     pub(super) async fn kill_when_overdue(
         &self,
         elector: &Elector,
         fence: u64,
-        drain_limit: Duration,
+        drain: impl Future<Output = ()>,
     ) {
         let overdue = async {
-            sleep(drain_limit).await;
+            drain.await;
             for _ in 0..CLEANUP_STEPS {
                 sleep(CLEANUP / CLEANUP_STEPS).await;
             }
@@ -83,9 +83,7 @@ impl Process {
                 elector.report_application(ApplicationEvent::HolderKilled);
                 warn!(
                     fence,
-                    pid,
-                    "killed the client's process: its work did not end within the drain_limit of \
-                 {drain_limit:?}"
+                    pid, "killed the client's process: its work was cancelled, and did not end"
                 );
             }
             Err(cause) => error!(fence, pid, "cannot kill the client whose work hangs: {cause}"),
