@@ -94,13 +94,13 @@ kinds! {
     JobGaveUp "job_gave_up" "a scheduled run gave up",
     /// A run of a scheduled job, or its retry, has not started in time.
     JobOverdue "job_overdue" "a scheduled run is overdue",
-    /// A continuous job has failed twice or more, and has not recovered.
-    JobFailing "job_failing" "a continuous job keeps failing",
+    /// A continuous job has failed twice, or a scheduled one in two runs, and has not recovered.
+    JobFailing "job_failing" "a job keeps failing",
     /// A job has run for a due time that is far ahead of a later leader's clock.
     JobClock "job_clock" "a job ran for a future time, so a leader's clock is or was wrong",
     /// This leader cannot read or extend the job table.
     JobTable "job_table" "jobs do not run, because the job table is unusable",
-    /// The command of `hustings run --standby` has exited twice or more, and has not recovered.
+    /// The command of `hustings run --standby`, or a client of the socket, keeps exiting.
     CommandFailing "command_failing" "the command keeps exiting",
     /// This member serves a socket, and no client has asked for leadership for a long time.
     WorkAbsent "work_absent" "no work waits here, so this member cannot take over",

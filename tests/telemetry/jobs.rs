@@ -147,6 +147,50 @@ async fn a_backoff_and_a_long_run_are_not_overdue_but_an_overrun_is() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_run_behind_retries_stays_overdue_through_their_handovers() {
+    let hung = Job::scheduled("hung", "10s", |_, _| pending()).timeout(6 * SECOND).attempts(6);
+    let cluster = start(members(), [hung]).await;
+    sleep(32 * SECOND).await;
+
+    let mut reported = 0;
+    for _ in 0..20 {
+        sleep(SECOND).await;
+        reported += reporters(&cluster, JobOverdue).min(1);
+    }
+
+    // A probe can fall between a handover and the new leader's first scan.
+    assert!(reported >= 18, "{reported}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_job_of_two_is_failing_from_its_second_bad_run_until_a_success() {
+    let is_fixed = Arc::new(AtomicBool::new(false));
+    let switch = is_fixed.clone();
+    let report = move |lead, run| {
+        let is_fixed = is_fixed.load(Ordering::Relaxed);
+        async move {
+            sleep(SECOND).await;
+            if is_fixed { Ok(()) } else { fail(lead, run).await }
+        }
+    };
+    let list = [Job::scheduled("report", "20s", report), Job::scheduled("other", "20s", succeed)];
+    let cluster = start(members(), list).await;
+
+    sleep(30 * SECOND).await;
+    assert_eq!((reporters(&cluster, JobGaveUp), reporters(&cluster, JobFailing)), (3, 0));
+
+    sleep(15 * SECOND).await;
+    for _ in 0..60 {
+        sleep(SECOND / 2).await;
+        assert_eq!(reporters(&cluster, JobFailing), 3);
+    }
+
+    switch.store(true, Ordering::Relaxed);
+    sleep(20 * SECOND).await;
+    assert_eq!(reporters(&cluster, JobFailing), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_leader_reports_jobs_that_nobody_schedules() {
     let many = (0..128).map(|number| Job::scheduled(format!("j{number:03}"), "@daily", succeed));
     let cluster = start_releases(Jobs::new(many).unwrap(), None).await;
@@ -228,16 +272,18 @@ async fn metrics_name_the_job_and_repeated_failures_keep_their_detail() {
     sleep(30 * SECOND).await;
 
     let seen = measured.read(&provider);
-    for (metric, job) in [("gave_up", "broken"), ("overdue", "hung"), ("failing", "relay")] {
+    for (metric, job, total) in
+        [("gave_up", "broken", 1.0), ("overdue", "hung", 1.0), ("failing", "relay", 2.0)]
+    {
         let metric = format!("raft.job.{metric}");
         assert_eq!(sum(&seen, &metric, &[("raft.job.name", job)]), 1.0, "{metric}");
-        assert_eq!(sum(&seen, &metric, &[]), 1.0, "{metric}");
+        assert_eq!(sum(&seen, &metric, &[]), total, "{metric}");
     }
     assert_eq!(seen["raft.job.missed"].points.len(), 2);
     assert_eq!(seen["raft.job.fault"].points.len(), 2);
 
     let leader = cluster.leader().await;
-    assert_eq!(detail(&cluster, &leader, JobFailing).unwrap(), "job relay");
+    assert_eq!(detail(&cluster, &leader, JobFailing).unwrap(), "job broken; job relay");
     let gave_up = detail(&cluster, &leader, JobGaveUp).unwrap();
     assert_eq!(gave_up, "job broken, due 2026-01-01T00:00:05Z");
 }

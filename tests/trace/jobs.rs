@@ -200,6 +200,21 @@ async fn why_names_an_overdue_run_and_a_continuous_job_that_keeps_failing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn why_names_a_run_that_a_deploy_cut_off() {
+    let report = Job::scheduled("report", "1s", |_, run: Run| async move {
+        if run.attempt == 1 { std::future::pending().await } else { Ok(()) }
+    });
+    let group = Recorded::start(3, [report]).await;
+    sleep(3 * SECOND).await;
+
+    group.cluster.stop(group.cluster.leader().await).await.expect("it stops");
+    sleep(5 * SECOND).await;
+
+    let brief = why(&group.journal()).brief();
+    assert!(brief.contains("job report") && brief.contains("attempt 1) was"), "{brief}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn why_counts_missed_due_times() {
     let group = Recorded::start(3, [Job::scheduled("report", "1h", succeed)]).await;
 

@@ -341,14 +341,16 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
 
 /// A group without jobs exports none of these.
 fn observe_jobs(meter: &Meter, nodes: &Nodes) {
-    for (metric, kind, is_scheduled) in [
+    for (metric, kind, needs_schedule) in [
         ("raft.job.gave_up", ConditionKind::JobGaveUp, true),
         ("raft.job.overdue", ConditionKind::JobOverdue, true),
         ("raft.job.failing", ConditionKind::JobFailing, false),
     ] {
         let read = nodes.reader(move |node, report| {
             let jobs = node.gauges.running_work().jobs().clone();
-            for (name, _) in jobs.declared().filter(|(_, job)| job.next.is_some() == is_scheduled) {
+            for (name, _) in
+                jobs.declared().filter(|(_, job)| job.next.is_some() || !needs_schedule)
+            {
                 let holds = jobs.problem(kind).is_some_and(|problem| problem.jobs.contains(name));
                 report.put_with(f64::from(holds), &[keys::text("raft.job.name", name)]);
             }

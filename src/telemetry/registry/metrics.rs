@@ -273,7 +273,7 @@ pub const METRICS: &[Metric] = {
             Gauge,
             "{job}",
             &["raft.job.name"],
-            "1 while a continuous job has the condition `job_failing`, otherwise 0",
+            "1 while a job has the condition `job_failing`, otherwise 0",
         ),
         metric(
             "raft.job.missed",

@@ -87,7 +87,15 @@ impl JobProblems {
 
         let known = self.failures.get_mut(&attempt.job);
         let before = known.as_ref().map_or(0, |failure| failure.runs_given_up);
-        let has_failed = matches!(&*attempt.outcome, "failed" | "timed_out");
+        let has_failed = match &*attempt.outcome {
+            "failed" | "timed_out" => true,
+            "interrupted" => attempt.due.is_some(),
+            // Its own leader may have recorded more, without committing it.
+            "unknown" => known.as_ref().is_none_or(|known| {
+                (&known.attempt.due, known.attempt.attempt) != (&attempt.due, attempt.attempt)
+            }),
+            _ => false,
+        };
 
         if attempt.gave_up || (has_failed && before == 0) {
             // A successor reports a run again if its outcome was not committed.

@@ -129,7 +129,7 @@ impl Jobs {
             if let Some(due) = entry.gave_up {
                 gave_up.push((name.clone(), format!(", due {due}")));
             }
-            if entry.next.is_none() && entry.failures >= 2 {
+            if self.keeps_failing(name, entry) {
                 failing.push((name.clone(), String::new()));
             }
             if let Some(fault) = clock_fault
@@ -166,6 +166,20 @@ impl Jobs {
         has_changed
     }
 
+    /// Whether a continuous job has failed twice, or a scheduled one in two runs in a row.
+    fn keeps_failing(&self, name: &String, entry: &Entry) -> bool {
+        if entry.next.is_none() {
+            return entry.failures >= 2;
+        }
+
+        // The first attempt of a run does not show how many runs the failures belong to.
+        let known = self.summary.problem(ConditionKind::JobFailing);
+        let was_failing = known.is_some_and(|problem| problem.jobs.contains(name));
+        let is_running = entry.outcome == Some(Outcome::Running);
+        let in_this_run = entry.attempt.saturating_sub(u32::from(is_running));
+        entry.gave_up.is_some() && (was_failing || (1..entry.failures).contains(&in_this_run))
+    }
+
     /// Returns the overdue jobs, and the date before which none is.
     fn overdue(&mut self, now: Time, date: WallTime, node: &Node) -> (Vec<Affected>, WallTime) {
         // Due times follow the leader's clock, so its followers do not judge them.
@@ -173,6 +187,7 @@ impl Jobs {
         let orphaned_at = self.orphaned_at.take().unwrap_or(date).min(date);
         let mut late = Vec::new();
         let mut first_deadline = WallTime::MAX;
+        let mut is_certain = false;
 
         for (name, entry) in self.summary.declared().filter(|_| is_judge) {
             let Some(next) = entry.next else { continue };
@@ -193,15 +208,24 @@ impl Jobs {
             };
 
             let deadline = expected + (grace(entry) - CONFIRMATION);
-            first_deadline = first_deadline.min(deadline);
+
+            // Neither a retry nor a new leader restarts the wait of the run behind it.
+            let has_failed = entry.attempt > 1 || entry.outcome == Some(Outcome::TimedOut);
+            let is_retried = has_failed && entry.unfinished().is_some() && entry.error.is_some();
+            let blocked_at = if is_retried { next + grace(entry) } else { WallTime::MAX };
+            is_certain |= date >= blocked_at;
+
+            first_deadline = first_deadline.min(deadline).min(blocked_at);
             if date >= deadline {
                 late.push((name.clone(), format!(", due {due}{cause}")));
+            } else if date >= blocked_at {
+                late.push((name.clone(), format!(", due {next}, waits for the run before")));
             }
         }
 
         let late_since = self.late_since.unwrap_or(now);
         self.late_since = (!late.is_empty()).then_some(late_since);
-        if now.since(late_since) < CONFIRMATION {
+        if now.since(late_since) < CONFIRMATION && !is_certain {
             late.clear();
         }
         (late, first_deadline)
