@@ -130,9 +130,20 @@ def test_leaving_the_block_ends_work_whose_cleanup_hangs(form, start_member):
     asyncio.run(main())
 
 
+@pytest.fixture(params=["asyncio", "anyio", "asgiref"])
+def to_thread(request):
+    if request.param == "anyio":
+        return pytest.importorskip("anyio.to_thread").run_sync
+    if request.param == "asgiref":
+        from asgiref.sync import sync_to_async
+
+        return lambda call: sync_to_async(call)()
+    return asyncio.to_thread
+
+
 @each_form
 @pytest.mark.parametrize("nesting", NESTINGS)
-def test_the_release_waits_for_a_hung_thread(form, nesting, caplog):
+def test_the_release_waits_for_a_hung_thread(form, nesting, to_thread, caplog):
     has_started = threading.Event()
     may_end = threading.Event()
 
@@ -140,7 +151,7 @@ def test_the_release_waits_for_a_hung_thread(form, nesting, caplog):
         has_started.set()
         may_end.wait(PATIENCE)
 
-    work = as_work(lambda: nesting(asyncio.to_thread(hang)))
+    work = as_work(lambda: nesting(to_thread(hang)))
     with FakeMember() as member, start_async(form(work)):
         member.grant()
         assert has_started.wait(PATIENCE)

@@ -10,7 +10,7 @@ from typing import Any
 
 from ._errors import REMINDER_INTERVAL, log
 from ._leadership import Lease, now
-from ._task_state import executor_calls, is_cleaning_up, with_awaited
+from ._task_state import AnyioCall, anyio_calls, executor_calls, is_cleaning_up, with_awaited
 
 # The seconds for which cancelled work is left alone. Visible cleanup gets the drain limit.
 CLEANUP_MIN = 1.0
@@ -32,7 +32,7 @@ class Execution:
         self._lease = lease
         self._on_end = on_end
         self._tasks = {task}
-        self._calls: set[concurrent.futures.Future[Any]] = set()
+        self._calls: set[concurrent.futures.Future[Any] | AnyioCall] = set()
         self._cleanup_until = 0.0
         self._warn_at = 0.0
         task.add_done_callback(self._forget)
@@ -80,6 +80,10 @@ class Execution:
             self._calls.add(call)
             call.add_done_callback(self._forget_from_thread)
 
+        for polled in {call for future in awaited for call in anyio_calls(future)} - self._calls:
+            self._calls.add(polled)
+            self._loop.call_soon(self._poll, polled)
+
         # What a cleanup has started is spared with it, so it is not tracked by itself.
         cleanup = {it for task in filter(is_cleaning_up, awaited) for it in with_awaited(task)}
         for future in awaited - self._tasks:
@@ -88,6 +92,12 @@ class Execution:
             ):
                 self._tasks.add(future)
                 future.add_done_callback(self._forget)
+
+    def _poll(self, call: AnyioCall) -> None:
+        if call.is_running():
+            self._loop.call_later(REPEAT_INTERVAL, self._poll, call)
+        else:
+            self._forget(call)
 
     def _forget_from_thread(self, call: concurrent.futures.Future[Any]) -> None:
         # The event loop may have been closed.

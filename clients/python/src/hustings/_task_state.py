@@ -9,13 +9,38 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextvars
+import dataclasses
 import gc
 import inspect
+import sys
 from collections.abc import Iterator
 from types import AsyncGeneratorType, CoroutineType, FrameType
 from typing import Any
 
 from ._errors import HustingsError
+
+
+@dataclasses.dataclass(frozen=True)
+class AnyioCall:
+    """A call in one of AnyIO's threads. After a cancellation, AnyIO tells nobody of its end."""
+
+    worker: Any
+    result: asyncio.Future[Any]
+
+    def is_running(self) -> bool:
+        if not self.result.done():
+            return True
+        # In older versions, an idle worker keeps the variables of its last call.
+        if not getattr(getattr(self.worker, "queue", None), "unfinished_tasks", 0):
+            return False
+
+        # A busy worker may have gone on to another call, such as an HTTP request's.
+        frame = sys._current_frames().get(self.worker.ident)
+        while frame is not None:
+            if _is_in_anyio(frame) and frame.f_locals.get("future") is self.result:
+                return True
+            frame = frame.f_back
+        return False
 
 
 def with_awaited(future: asyncio.Future[Any]) -> set[asyncio.Future[Any]]:
@@ -46,6 +71,15 @@ def executor_calls(future: asyncio.Future[Any]) -> Iterator[concurrent.futures.F
         for callback, _ in getattr(wrapper, "_callbacks", None) or ():
             cells = getattr(callback, "__closure__", None) or ()
             yield from (it for it in gc.get_referents(*cells) if _is(it, concurrent.futures.Future))
+
+
+def anyio_calls(future: asyncio.Future[Any]) -> Iterator[AnyioCall]:
+    """Finds the call behind `anyio.to_thread.run_sync`, and so FastAPI's `run_in_threadpool`."""
+    for frame in filter(_is_in_anyio, _frames(future)):
+        worker = frame.f_locals.get("worker")
+        result = frame.f_locals.get("future")
+        if hasattr(worker, "ident") and isinstance(result, asyncio.Future):
+            yield AnyioCall(worker, result)
 
 
 def pending_contexts() -> list[contextvars.Context]:
@@ -97,6 +131,10 @@ def _frames(future: asyncio.Future[Any]) -> Iterator[FrameType]:
     for step in _coroutines(future):
         if frame := step.cr_frame if inspect.iscoroutine(step) else step.ag_frame:
             yield frame
+
+
+def _is_in_anyio(frame: FrameType) -> bool:
+    return frame.f_globals.get("__name__") == "anyio._backends._asyncio"
 
 
 def _is(value: object, kind: type | tuple[type, ...]) -> bool:
