@@ -14,6 +14,7 @@
 
 import * as block from "./fence/block.js";
 import { Claim } from "./fence/claim.js";
+import { explainingTimeouts } from "./fence/limits.js";
 import { type Client, type Pool, withSession } from "./fence/session.js";
 import type { Leadership } from "./leadership.js";
 
@@ -38,7 +39,9 @@ export async function enter(
   options: FenceOptions = {},
 ): Promise<void> {
   const claim = new Claim(resource, lead, options.waitMax);
-  await withSession(db, (session) => block.enter(session, claim));
+  await withSession(db, (session) =>
+    explainingTimeouts(session, claim, () => block.enter(session, claim)),
+  );
 }
 
 /**
@@ -67,5 +70,7 @@ export async function transaction<D extends Pool | Client, T>(
 
   const claim = new Claim(resource, lead, options.waitMax);
   const withClient = body as (client: Client) => T | PromiseLike<T>;
-  return withSession(db, (session) => block.transaction(session, claim, withClient));
+  return withSession(db, (session) =>
+    explainingTimeouts(session, claim, () => block.transaction(session, claim, withClient)),
+  );
 }

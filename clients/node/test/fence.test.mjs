@@ -86,7 +86,8 @@ for (const kind of ["pool", "client"]) {
     test(`${kind}: a connection that is dropped ${when} rejects the call`, async (t) => {
       const { [kind]: db, pool } = await database(t);
       const call = transaction(db, "orders", leader(1), lose, { waitMax: 600 });
-      await assert.rejects(call, /terminat/);
+      const message = when === "while idle" ? /^the fence .* idle .* raise waitMax/ : /^terminat/;
+      await assert.rejects(call, { message });
       await write(pool, leader(1));
     });
   }
@@ -168,6 +169,14 @@ test("no write is lost in silence, or escapes the block", async (t) => {
   const leaked = await fenced(pool, leader(1), (client) => client);
   await assert.rejects(add(leaked, 9), /has ended/);
   assert.deepEqual(await committed(), []);
+});
+
+test("a slow statement's error names waitMax, and keeps its code", async (t) => {
+  const { pool } = await database(t);
+  const slow = (client) => client.query("SELECT pg_sleep(60)");
+  const named = /the fence of 'orders' has waitMax 600, .* raise waitMax/;
+  const call = transaction(pool, "orders", leader(1), slow, { waitMax: 600 });
+  await assert.rejects(call, { code: "57014", message: named, stack: named });
 });
 
 test("a successor ends the stalled transaction of a former leader", async (t) => {

@@ -1,12 +1,12 @@
 // The course of a fenced block: who commits it, what is retried, and what a failure undoes.
 
 import { type Claim, WAITS } from "./claim.js";
+import { codeOf, TIMED_OUT } from "./limits.js";
 import { brokenError, type Client, type Session } from "./session.js";
 import * as sql from "./sql.js";
 
 type Body<T> = (client: Client) => T | PromiseLike<T>;
 
-const TIMED_OUT = "57014";
 const NOT_SERIALIZABLE = "40001";
 /** No transaction, a failed transaction, and no such savepoint. */
 const MARK_IS_GONE: unknown[] = ["25P01", "25P02", "3B001"];
@@ -131,8 +131,4 @@ async function verify(session: Session, claim: Claim): Promise<void> {
     throw MARK_IS_GONE.includes(codeOf(error)) ? brokenError({ cause: error }) : error;
   }
   claim.refuseEndedAttempt();
-}
-
-function codeOf(error: unknown): unknown {
-  return (error as { code?: unknown } | null | undefined)?.code;
 }

@@ -12,9 +12,9 @@ from collections.abc import AsyncIterator, Iterator
 from .._errors import HustingsError
 from . import sql
 from .claim import WAITS, Claim, FenceRefused
-from .driver import Driver, State, broken_error
+from .driver import Driver, State, broken_error, sqlstate
+from .limits import TIMED_OUT, explaining_disconnects, explaining_timeouts
 
-_TIMED_OUT = "57014"
 _NOT_SERIALIZABLE = "40001"
 # No transaction, a failed transaction, and no such savepoint.
 _MARK_IS_GONE = ("25P01", "25P02", "3B001")
@@ -35,7 +35,7 @@ _uses: dict[int, _Use] = {}
 
 
 async def enter(driver: Driver, claim: Claim) -> None:
-    with _using(driver) as use:
+    with _using(driver) as use, explaining_timeouts(claim):
         state = await driver.state()
         if use.open_blocks or state is State.EXPLICIT:
             raise HustingsError(
@@ -59,14 +59,14 @@ async def enter(driver: Driver, claim: Claim) -> None:
 
 @contextlib.asynccontextmanager
 async def transaction(driver: Driver, claim: Claim) -> AsyncIterator[None]:
-    with _using(driver) as use:
+    with _using(driver) as use, explaining_timeouts(claim):
         state = State.EXPLICIT if use.open_blocks else await driver.state()
         if state is State.EXPLICIT:
             async with _join(driver, claim, use):
                 yield
             return
 
-        async with await _begin(driver, claim, state):
+        async with await _begin(driver, claim, state), explaining_disconnects(driver, claim):
             async with _body(driver, state, use):
                 yield
             await _verify(driver, claim, use)
@@ -98,10 +98,10 @@ async def _begin(
                 await claim.check(driver, wants_fresh_snapshot=wants_fresh_snapshot)
                 return stack.pop_all()
         except Exception as error:
-            code = _sqlstate(error)
-            if code == _TIMED_OUT or not is_early:
+            code = sqlstate(error)
+            if code == TIMED_OUT or not is_early:
                 tries_left -= 1
-            if not can_retry or not tries_left or code not in (_TIMED_OUT, _NOT_SERIALIZABLE):
+            if not can_retry or not tries_left or code not in (TIMED_OUT, _NOT_SERIALIZABLE):
                 raise
 
 
@@ -117,18 +117,19 @@ async def _join(driver: Driver, claim: Claim, use: _Use) -> AsyncIterator[None]:
     if is_outermost:
         await driver.verify_no_savepoint(claim.resource)
 
-    try:
-        async with _body(driver, State.EXPLICIT, use):
-            yield
-    except BaseException as error:
-        is_ordinary = isinstance(error, Exception) and not isinstance(error, FenceRefused)
-        if is_ordinary and await _undo(driver, claim, use):
-            raise
-        async with _failing_transaction(driver, use):
-            raise
+    async with explaining_disconnects(driver, claim):
+        try:
+            async with _body(driver, State.EXPLICIT, use):
+                yield
+        except BaseException as error:
+            is_ordinary = isinstance(error, Exception) and not isinstance(error, FenceRefused)
+            if is_ordinary and await _undo(driver, claim, use):
+                raise
+            async with _failing_transaction(driver, use):
+                raise
 
-    async with _failing_transaction(driver, use):
-        await _verify(driver, claim, use)
+        async with _failing_transaction(driver, use):
+            await _verify(driver, claim, use)
 
 
 @contextlib.asynccontextmanager
@@ -174,7 +175,7 @@ async def _verify(driver: Driver, claim: Claim, use: _Use) -> None:
     try:
         await driver.execute(sql.RELEASE)
     except Exception as error:
-        if _sqlstate(error) in _MARK_IS_GONE or "no such savepoint" in str(error):
+        if sqlstate(error) in _MARK_IS_GONE or "no such savepoint" in str(error):
             raise broken_error() from error
         raise
     claim.refuse_ended_attempt()
@@ -205,11 +206,3 @@ def _current_task_or_thread() -> object:
         return asyncio.current_task()
     except RuntimeError:
         return threading.current_thread()
-
-
-def _sqlstate(error: BaseException) -> object:
-    """Django and SQLAlchemy wrap the driver's error, and psycopg2 has its own name for the code."""
-    for source in (error, error.__cause__):
-        if code := getattr(source, "sqlstate", None) or getattr(source, "pgcode", None):
-            return code
-    return None

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import re
-from collections.abc import AsyncIterator
+import time
+from collections.abc import AsyncIterator, Callable
 from typing import Any
 
 from django.db import connections  # type: ignore[import-untyped]
@@ -67,6 +68,18 @@ class Django(Driver):
             # `atomic` would roll back in silence.
             if self.db.needs_rollback:
                 raise broken_error()
+
+    @contextlib.asynccontextmanager
+    async def timing(self, record: Callable[[float], None]) -> AsyncIterator[None]:
+        def timed(execute: Callable[..., object], *arguments: object) -> object:
+            started = time.monotonic()
+            try:
+                return execute(*arguments)
+            finally:
+                record(time.monotonic() - started)
+
+        with self.db.execute_wrapper(timed):
+            yield
 
     def refuse_savepoint(self) -> None:
         # Without autocommit, the outermost block is a savepoint too.

@@ -9,7 +9,7 @@ from __future__ import annotations
 import abc
 import contextlib
 import enum
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AbstractAsyncContextManager
 from typing import Any, TypeVar, cast
 
@@ -54,6 +54,10 @@ class Driver(abc.ABC):
         """Surrounds the user's statements, to forbid commits and keep an ORM's state in step."""
         yield
 
+    def timing(self, record: Callable[[float], None]) -> AbstractAsyncContextManager[None] | None:
+        """Calls `record` with the seconds of each statement at its end, if the library can."""
+        return None
+
     def refuse_savepoint(self) -> None:
         """Raises if the library knows of an open savepoint."""
         return
@@ -85,6 +89,14 @@ def broken_error() -> HustingsError:
         "the fenced transaction was ended or has failed inside the block. Do not commit or roll "
         "back there, and catch a database error only around a savepoint"
     )
+
+
+def sqlstate(error: BaseException) -> object:
+    """Django and SQLAlchemy wrap the driver's error, and psycopg2 has its own name for the code."""
+    for source in (error, error.__cause__):
+        if code := getattr(source, "sqlstate", None) or getattr(source, "pgcode", None):
+            return code
+    return None
 
 
 def finish(coroutine: Coroutine[Any, Any, _T]) -> _T:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import inspect
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager
 from typing import Any
 
 from .._errors import HustingsError
@@ -113,6 +115,27 @@ class Asyncpg(_Postgres):
                 await transaction.rollback()
             raise
         await transaction.commit()
+
+    def timing(self, record: Callable[[float], None]) -> AbstractAsyncContextManager[None] | None:
+        # asyncpg 0.29 added it.
+        return self._logging_queries(record) if hasattr(self.db, "add_query_logger") else None
+
+    @contextlib.asynccontextmanager
+    async def _logging_queries(self, record: Callable[[float], None]) -> AsyncIterator[None]:
+        def logger(query: Any) -> None:
+            record(query.elapsed)
+
+        self.db.add_query_logger(logger)
+        try:
+            yield
+        except Exception:
+            # The failed statement is logged in the event loop's next turn.
+            await asyncio.sleep(0)
+            raise
+        finally:
+            # A pool takes a closed connection back, and refuses further calls.
+            with contextlib.suppress(Exception):
+                self.db.remove_query_logger(logger)
 
 
 class Psycopg(_Postgres):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AbstractAsyncContextManager
 from typing import Any
@@ -73,6 +74,32 @@ class ConnectionDriver(Driver):
             yield
         if self.db.get_transaction() is not transaction:
             raise broken_error()
+
+    @contextlib.asynccontextmanager
+    async def timing(self, record: Callable[[float], None]) -> AsyncIterator[None]:
+        started: float | None = None
+
+        def start(*_: object) -> None:
+            nonlocal started
+            # A statement that has failed gets no event for its end.
+            end()
+            started = time.monotonic()
+
+        def end(*_: object) -> None:
+            nonlocal started
+            if started is not None:
+                record(time.monotonic() - started)
+            started = None
+
+        connection = self._connection()
+        try:
+            with (
+                _listening(connection, "before_cursor_execute", start),
+                _listening(connection, "after_cursor_execute", end),
+            ):
+                yield
+        finally:
+            end()
 
     def refuse_savepoint(self) -> None:
         if self.db.in_nested_transaction():

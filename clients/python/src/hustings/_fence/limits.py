@@ -1,0 +1,90 @@
+"""Names `wait_max` in the errors that it has caused. They keep their types and codes."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import AsyncIterator, Iterator
+
+from .._errors import explain
+from .claim import Claim
+from .driver import Driver, sqlstate
+
+TIMED_OUT = "57014"
+_IDLE_TIMED_OUT = "25P03"
+_TRANSACTION_TIMED_OUT = "25P04"
+# asyncpg makes this code up when the socket closes.
+_NO_CONNECTION = "08003"
+_CLOSED_ERRORS = ("OperationalError", "InterfaceError", "PendingRollbackError")
+
+
+@contextlib.contextmanager
+def explaining_timeouts(claim: Claim) -> Iterator[None]:
+    """Handles the errors in which the server has named a timeout."""
+    started = time.monotonic()
+    try:
+        yield
+    except Exception as error:
+        code = sqlstate(error)
+        # A timeout that comes before the fence's is the application's own.
+        elapsed = time.monotonic() - started
+        if code == _IDLE_TIMED_OUT and elapsed >= _idle_max(claim):
+            _blame_idling(error, claim)
+        elif code == _TRANSACTION_TIMED_OUT and elapsed >= claim.wait_max:
+            _blame(error, claim, "the transaction took too long. Split it")
+        elif code == TIMED_OUT and elapsed >= claim.wait_max and "user request" not in str(error):
+            cause = "a statement ran or waited for a lock too long"
+            _blame(error, claim, f"{cause}. Shorten it or the transaction that blocks it")
+        raise
+
+
+@contextlib.asynccontextmanager
+async def explaining_disconnects(driver: Driver, claim: Claim) -> AsyncIterator[None]:
+    """psycopg2 and asyncpg drop the server's reason, so only the idle time rules out an outage."""
+    idle = _IdleTime()
+    has_limits = driver.is_postgres and not driver.is_in_test_case()
+    timing = driver.timing(idle.record_statement) if has_limits else None
+    if timing is None:
+        yield
+        return
+
+    try:
+        async with timing:
+            yield
+    except Exception as error:
+        if _is_unexplained_disconnect(error) and idle.longest() >= _idle_max(claim):
+            _blame_idling(error, claim)
+        raise
+
+
+class _IdleTime:
+    def __init__(self) -> None:
+        self._since = time.monotonic()
+        self._longest = 0.0
+
+    def record_statement(self, seconds: float) -> None:
+        now = time.monotonic()
+        self._longest = max(self._longest, now - seconds - self._since)
+        self._since = now
+
+    def longest(self) -> float:
+        return max(self._longest, time.monotonic() - self._since)
+
+
+def _is_unexplained_disconnect(error: Exception) -> bool:
+    code = sqlstate(error)
+    return code == _NO_CONNECTION or (code is None and type(error).__name__ in _CLOSED_ERRORS)
+
+
+def _idle_max(claim: Claim) -> float:
+    return claim.wait_max / 2
+
+
+def _blame_idling(error: Exception, claim: Claim) -> None:
+    cause = f"the transaction was idle for over {_idle_max(claim):g} s, which closes its connection"
+    _blame(error, claim, f"{cause}. Do slow work outside the block")
+
+
+def _blame(error: Exception, claim: Claim, advice: str) -> None:
+    limit = f"the fence of {claim.resource!r} has wait_max={claim.wait_max:g}"
+    explain(error, f"{limit}, and {advice}, or raise wait_max")

@@ -1,0 +1,66 @@
+"""An error names `wait_max` if that has caused it, and only then."""
+
+import asyncio
+
+import pytest
+from databases import each_postgres_driver, leader
+from support import wait_for
+
+from hustings import HustingsError
+from hustings._errors import describe
+from hustings._protocol import ERROR_CHARS_MAX
+
+pytestmark = pytest.mark.xdist_group("postgres")
+WAIT_MAX = 0.6
+HOLDERS = "SELECT DISTINCT pid FROM pg_locks WHERE locktype = 'advisory'"
+
+
+def wait_for_disconnect(store):
+    wait_for("the session's end", lambda: not store.committed(HOLDERS))
+
+
+def assert_names_the_limit(error, cause):
+    reported = describe(error)[:ERROR_CHARS_MAX]
+    assert "the fence of 'orders' has wait_max=0.6" in reported
+    assert cause in reported and "raise wait_max" in reported
+    assert not isinstance(error, HustingsError)
+
+
+@each_postgres_driver
+async def test_a_block_that_computes_too_long(store, db):
+    with pytest.raises(Exception, match="wait_max") as raised:
+        async with db.fenced(leader(1), wait_max=WAIT_MAX):
+            await db.add(1)
+            wait_for_disconnect(store)
+
+    assert_names_the_limit(raised.value, "idle for over 0.3 s")
+    assert store.committed() == []
+
+
+@each_postgres_driver
+async def test_a_joined_block_that_awaits_too_long(store, db):
+    with pytest.raises(Exception) as raised:
+        async with db.begin(), db.fenced(leader(1), wait_max=WAIT_MAX):
+            await asyncio.to_thread(wait_for_disconnect, store)
+            await db.run("SELECT 1")
+
+    assert_names_the_limit(raised.value, "idle for over 0.3 s")
+
+
+@each_postgres_driver
+async def test_a_slow_statement(store, db):
+    with pytest.raises(Exception, match="wait_max.*statement timeout") as raised:
+        async with db.fenced(leader(1), wait_max=WAIT_MAX):
+            await db.run("SELECT pg_sleep(60)")
+
+    assert_names_the_limit(raised.value, "a statement ran")
+
+
+@each_postgres_driver
+async def test_an_outage_in_a_long_and_busy_block_is_not_blamed_on_the_fence(store, db):
+    with store.plain() as admin, pytest.raises(Exception, match="connection") as raised:
+        async with db.fenced(leader(1), wait_max=1.2):
+            await db.run("SELECT pg_sleep(0.65)")
+            admin.execute(f"SELECT pg_terminate_backend(pid, 60000) FROM ({HOLDERS}) AS holders")
+
+    assert "wait_max" not in describe(raised.value)
