@@ -13,6 +13,8 @@ import pytest
 from databases import Store, entered, in_loop, leader, result
 from support import PATIENCE, copy_blocks
 
+from hustings import Leadership
+from hustings._leadership import Attempt
 from hustings.fence import FenceRefused
 
 pytestmark = pytest.mark.xdist_group("postgres")
@@ -118,11 +120,49 @@ async def test_the_successors_first_read_fences_every_write(store, open_saver):
         assert store.committed("SELECT count(*) FROM checkpoints") == [0]
 
 
-def test_the_documented_work_stores_its_conversation(request, folder, monkeypatch):
+@in_loop
+async def test_the_first_setup_does_not_wait_for_an_open_read(store, open_saver, monkeypatch):
+    monkeypatch.setenv("PGOPTIONS", "-c lock_timeout=5s")
+    with store.plain() as reader:
+        reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM orders")
+        async with open_saver(leader(1)) as saver:
+            await result(saver.setup())
+
+    assert "checkpoints_thread_id_idx" in store.committed("SELECT indexname FROM pg_indexes")
+
+
+def test_the_documented_job_resumes_and_never_repeats_its_input(request, folder, monkeypatch):
+    from langgraph.checkpoint.postgres import PostgresSaver
+
+    calls = []
+
+    def review(state):
+        calls.append(state["messages"])
+        if len(calls) == 1:
+            raise TimeoutError
+        return {"messages": ["review"]}
+
     store = Store("psycopg", request)
+    builder = parallel(answer).add_node(review).add_edge("node0", "review")
     copy_blocks("docs/fences.md", folder)
     monkeypatch.setenv("DATABASE_URL", store.place)
-    monkeypatch.setitem(sys.modules, "chat", SimpleNamespace(builder=parallel(answer)))
+    monkeypatch.setitem(sys.modules, "chat", SimpleNamespace(builder=builder))
+    work = runpy.run_path(str(folder / "with_langgraph.py"))["answer"]
 
-    asyncio.run(runpy.run_path(str(folder / "with_langgraph.py"))["answer"](leader(1)))
-    assert store.committed("SELECT DISTINCT thread_id FROM checkpoints") == ["customer"]
+    def run(hour, attempt):
+        order = {"id": 1, "job": "answer", "attempt": attempt, "due_ms": hour * 3_600_000}
+        asyncio.run(work(Leadership(Attempt(leader(1)._lease, order))))
+
+    with pytest.raises(TimeoutError):
+        run(hour=1, attempt=1)
+    run(hour=1, attempt=2)
+    # A crash can repeat a run whose graph has finished.
+    run(hour=1, attempt=3)
+    run(hour=2, attempt=1)
+
+    assert calls == [["question", "answer"]] * 3
+    threads = store.committed("SELECT DISTINCT thread_id FROM checkpoints")
+    with PostgresSaver.from_conn_string(store.place) as saver:
+        states = [saver.get({"configurable": {"thread_id": it}}) for it in threads]
+    conversations = [state["channel_values"]["messages"] for state in states]
+    assert conversations == [["question", "answer", "review"]] * 2

@@ -47,7 +47,7 @@ class _Access(enum.Enum):
     WRITE = enum.auto()
     # LangGraph prunes under REPEATABLE READ, which must be set before the fence's first statement.
     PRUNE = enum.auto()
-    # Reads, and migrations: CREATE INDEX CONCURRENTLY cannot run in a transaction.
+    # Reads, and migrations, which may take longer than `wait_max`.
     UNFENCED = enum.auto()
 
 
@@ -215,9 +215,9 @@ class AsyncFencedPostgresSaver(AsyncPostgresSaver):
 
 def _for_migrations(saver: _Saver) -> _Saver:
     view = _with(saver, _Access.UNFENCED)
-    if view.pipe:
-        # PostgreSQL refuses CREATE INDEX CONCURRENTLY in a pipeline too.
-        view.MIGRATIONS = [step.replace(" CONCURRENTLY", "") for step in view.MIGRATIONS]
+    # CREATE INDEX CONCURRENTLY waits for every older snapshot in the database, also that of the
+    # job's own session, which cannot end meanwhile. A pipeline refuses it altogether.
+    view.MIGRATIONS = [step.replace(" CONCURRENTLY", "") for step in view.MIGRATIONS]
     return view
 
 
