@@ -102,10 +102,21 @@ def test_a_bad_list_is_refused_at_start(fake, jobs, cause):
         asyncio.run(hustings.while_leader(jobs))
 
 
+def test_a_blocking_lambda_among_async_jobs_runs_once_and_warns(fake, caplog):
+    runs = []
+    with start_async([Job("a", lambda lead: runs.append(run_of(lead)), "1m")]):
+        fake.grant()
+        fake.advance(120)
+
+    assert (runs, fake.failures) == (["00:01 #1", "00:02 #1"], [])
+    assert "has blocked the event loop" in caplog.text
+
+
 @pytest.mark.parametrize(
-    ("start", "work"), [(start_async, nothing), (hustings.blocking.start, nothing_async)]
+    ("start", "work"),
+    [(start_async, lambda lead: nothing_async), (hustings.blocking.start, nothing_async)],
 )
-def test_a_lambda_of_the_wrong_kind_fails(fake, start, work):
+def test_a_lambda_that_leaves_its_work_undone_fails(fake, start, work):
     with start([Job("a", lambda lead: work(lead), "1m")]):
         fake.grant()
         fake.advance(60)

@@ -7,7 +7,7 @@ import contextlib
 import functools
 import inspect
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from typing import Optional
 
 from . import _django
@@ -40,15 +40,30 @@ async def call_in_task(job: Job, attempt: Attempt) -> BaseException | None:
     try:
         with traced(attempt):
             result = job._work(Leadership(attempt))
-            if not inspect.isawaitable(result):
+            if inspect.isawaitable(result):
+                await result
+            elif _is_left_undone(job, result):
                 raise TypeError(f"the work of job {job.name!r} {NEEDS_ASYNC}")
-            await result
+            else:
+                # Its effects have happened, so a failure would only repeat them.
+                log.warning("%s has blocked the event loop. Its work %s", attempt, NEEDS_ASYNC)
     except (Exception, SystemExit) as error:
         if os.getpid() != pid:
             raise
         # Even `sys.exit(0)` is a failure: a signal handler may have called it in mid-run.
         return error
     return None
+
+
+def _is_left_undone(job: Job, result: object) -> bool:
+    """Whether a plain function has dropped async work, or returned work in place of doing it."""
+    if inspect.iscoroutinefunction(inspect.unwrap(job._work)):
+        return True
+
+    parts = result if isinstance(result, (list, tuple)) else [result]
+    return any(
+        isinstance(it, (Awaitable, AsyncGenerator, Generator)) or callable(it) for it in parts
+    )
 
 
 def traced(attempt: Attempt) -> contextlib.AbstractContextManager[object]:
