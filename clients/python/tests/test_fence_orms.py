@@ -167,6 +167,42 @@ def test_django_does_not_roll_back_in_silence(django_store):
         django_order().objects.create(number="no number")
 
 
+@pytest.mark.parametrize("is_joined", [False, True])
+def test_djangos_set_rollback_undoes_only_the_block(django_store, is_joined):
+    from django.db import connection, transaction
+
+    orders = django_order().objects
+    with transaction.atomic() if is_joined else contextlib.nullcontext():
+        orders.create(number=1)
+        with fence.transaction(connection, "orders", leader(1)):
+            orders.create(number=8)
+            transaction.on_commit(lambda: orders.create(number=9))
+            transaction.set_rollback(True)
+        orders.create(number=2)
+
+    assert django_store.committed() == [1, 2]
+
+
+def test_a_nested_set_rollback_does_not_excuse_a_swallowed_error(django_store):
+    from django.db import connection, transaction
+
+    with (
+        pytest.raises(HustingsError, match="has failed"),
+        fence.transaction(connection, "orders", leader(1)),
+    ):
+        with transaction.atomic():
+            transaction.set_rollback(True)
+        with contextlib.suppress(ValueError):
+            django_order().objects.create(number="no number")
+
+
+def test_async_django_is_told_to_use_sync_to_async():
+    from django.db import connection
+
+    with pytest.raises(TypeError, match="sync_to_async"):
+        asyncio.run(fence.enter_async(connection, "orders", leader(1)))
+
+
 def test_django_without_autocommit_commits_the_block(django_store):
     from django.db import connection
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import re
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any
 
 from django.db import connections  # type: ignore[import-untyped]
@@ -13,6 +13,7 @@ from django.db.transaction import atomic  # type: ignore[import-untyped]
 from django.utils.connection import ConnectionProxy  # type: ignore[import-untyped]
 
 from .._errors import HustingsError
+from . import sql
 from .driver import Driver, State, broken_error, savepoint_error
 
 
@@ -64,9 +65,18 @@ class Django(Driver):
     async def guard(self, state: State) -> AsyncIterator[None]:
         # Django's own savepoint also drops the `on_commit` callbacks of a failed block.
         with atomic(self.db.alias, savepoint=state is State.EXPLICIT):
-            yield
-            # `atomic` would roll back in silence.
-            if self.db.needs_rollback:
+            callbacks_before = list(self.db.run_on_commit)
+            with self._noting_set_rollback() as requests:
+                yield
+
+            if requests and requests[-1]:
+                # The fence's last statement needs a usable transaction.
+                if state is not State.EXPLICIT:
+                    self.db.set_rollback(False)
+                    await self.execute(sql.UNDO)
+                    self.db.run_on_commit = callbacks_before
+            elif self.db.needs_rollback:
+                # `atomic` would roll back in silence.
                 raise broken_error()
 
     @contextlib.asynccontextmanager
@@ -89,6 +99,29 @@ class Django(Driver):
 
     def is_in_test_case(self) -> bool:
         return any(block._from_testcase for block in self.db.atomic_blocks)
+
+    @contextlib.contextmanager
+    def _noting_set_rollback(self) -> Iterator[list[bool]]:
+        """Django has one flag for a rollback that was asked for, and for a swallowed error."""
+        requests: list[bool] = []
+        depth = len(self.db.savepoint_ids)
+        original = self.db.set_rollback
+
+        def set_rollback(rollback: bool) -> None:
+            original(rollback)
+            # A nested savepoint handles its own.
+            if not any(self.db.savepoint_ids[depth:]):
+                requests.append(rollback)
+
+        is_replaced = "set_rollback" in vars(self.db)
+        self.db.set_rollback = set_rollback
+        try:
+            yield requests
+        finally:
+            if is_replaced:
+                self.db.set_rollback = original
+            else:
+                del self.db.set_rollback
 
     def _callers_blocks(self) -> list[Any]:
         return [block for block in self.db.atomic_blocks if not block._from_testcase]

@@ -27,8 +27,7 @@ def blocking_driver(db: Any) -> Driver:
 
         return ConnectionDriver(db)
 
-    is_proxy = _is(db, "django.utils.connection", "ConnectionProxy")
-    if is_proxy or _is(db, "django.db.backends.base.base", "BaseDatabaseWrapper"):
+    if _is_django(db):
         from .django import Django
 
         return Django(db)
@@ -45,6 +44,11 @@ def async_driver(db: Any) -> Driver:
         return Asyncpg(db)
     if _is(db, "psycopg", "AsyncConnection"):
         return Psycopg(db, "AsyncRawCursor")
+    if _is_django(db):
+        raise TypeError(
+            "Django has no async transactions: put fence.enter, fence.transaction and the queries "
+            "in a plain function, and call it with `await sync_to_async(function)(lead)`"
+        )
 
     raise TypeError(
         f"db is a {type(db).__module__}.{type(db).__name__}: pass an asyncpg.Connection, an "
@@ -68,6 +72,11 @@ def scope_guard(db: Any) -> contextlib.AbstractContextManager[None]:
 
         return guard(db)
     return contextlib.nullcontext()
+
+
+def _is_django(db: object) -> bool:
+    is_proxy = _is(db, "django.utils.connection", "ConnectionProxy")
+    return is_proxy or _is(db, "django.db.backends.base.base", "BaseDatabaseWrapper")
 
 
 def _is(db: object, module: str, name: str) -> bool:
