@@ -3,6 +3,7 @@
 import type { Link, Setback } from "./connection.js";
 import { HustingsError } from "./errors.js";
 import { type Declaration, FakeJob } from "./fake/job.js";
+import { Unsupported } from "./fake/schedule.js";
 import type { Job } from "./job.js";
 import { type Grant, Lease, TIMER_MAX } from "./lease.js";
 import type { Mode } from "./member.js";
@@ -42,7 +43,7 @@ export class LocalLink implements Link {
   #timer: NodeJS.Timeout;
 
   constructor(mode: Mode, jobs: readonly Job[], isRestart: boolean) {
-    for (const job of jobs) this.#declare(job);
+    for (const [index, job] of jobs.entries()) this.#declare(job, jobs.slice(0, index), mode);
     this.granted = new Promise((resolve) => (this.#settle = resolve));
 
     if (mode === "never") {
@@ -68,12 +69,16 @@ export class LocalLink implements Link {
     this.#lease.lose("the work has returned");
   }
 
-  #declare(job: Job): void {
+  #declare(job: Job, others: Job[], mode: Mode): void {
     try {
-      this.#jobs.push(new FakeJob(JSON.parse(jobLine(job)) as Declaration, this.#jobs, new Map()));
+      this.#jobs.push(new FakeJob(JSON.parse(jobLine(job)) as Declaration, others, new Map()));
     } catch (error) {
-      const problem = `job ${JSON.stringify(job.name)} ${(error as Error).message}`;
-      throw new HustingsError("REFUSED", problem);
+      const { cause, message } = error as Error;
+      const subject = `job ${JSON.stringify(job.name)}`;
+      if (mode === "always" || !(cause instanceof Unsupported)) {
+        throw new HustingsError("REFUSED", `${subject} ${message}`);
+      }
+      console.warn(`hustings: only a member can check the schedule of ${subject}: ${cause.message}`);
     }
   }
 

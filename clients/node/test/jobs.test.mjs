@@ -66,11 +66,20 @@ test("bad jobs are refused at start, with the cause", async (t) => {
     [[job({ schedule: "0 0 30 2 *" })], /no such date/],
     [[job({ schedule: "@daily Europe/Atlantis" })], /time zone/],
     [[job({ schedule: "*/90 * * * *" })], /use 0 to 59/],
-    [[job({ schedule: "0 0 L * *" })], /FakeMember cannot read "l"/],
+    [[job({ schedule: "0 0 15W * *" })], /FakeMember cannot read "15w"/],
   ]) {
     await assert.rejects(whileLeader(jobs, { socket: member.socket }), { message });
   }
   assert.throws(() => new Job("a", nothing, "15m"), /\{ schedule, timeout, attempts \}/);
+});
+
+test("last and nth days of January 2030", async (t) => {
+  const days = [];
+  const work = ({ due }) => days.push(due.getUTCDate());
+  const job = { name: "a", work, schedule: "0 0 2,L * 7#1,fri#2,5L,mon#L" };
+  const { member } = await lead(t, [job], { start: new Date("2030-01-01T00:00Z") });
+  await member.advance(31 * 24 * 60 * MINUTE);
+  assert.deepEqual(days, [2, 6, 11, 25, 28, 31]);
 });
 
 test("a failing run backs off and gives up, and disturbs no other job", async (t) => {

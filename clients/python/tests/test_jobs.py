@@ -75,7 +75,7 @@ def test_due_times_are_those_of_the_member(case):
         ({"schedule": "0 0 30 2 *"}, "no such date"),
         ({"schedule": "@daily Europe/Atlantis"}, "is unknown"),
         ({"schedule": "*/90 * * * *"}, "use 0 to 59"),
-        ({"schedule": "0 0 L * *"}, "FakeMember cannot read 'l'"),
+        ({"schedule": "0 0 15W * *"}, "FakeMember cannot read '15w'"),
         *(({"timeout": it}, "seconds above 0") for it in (0, math.nan, math.inf, True, "soon")),
         *(({"attempts": it}, "an int from 1") for it in (0, 1.5, 2**32)),
         ({"attempts": 2}, "is continuous"),
@@ -100,6 +100,18 @@ def test_a_bad_job_is_refused_at_start(fake, fields, cause):
 def test_a_bad_list_is_refused_at_start(fake, jobs, cause):
     with pytest.raises((TypeError, ValueError, hustings.RefusedError), match=cause):
         asyncio.run(hustings.while_leader(jobs))
+
+
+@pytest.mark.parametrize(
+    ("schedule", "days"),
+    [("0 0 2,L * *", [2, 31]), ("0 0 * * 7#1,fri#2,5L,mon#L", [6, 11, 25, 28])],
+)
+def test_last_and_nth_days_of_january_2030(fake, schedule, days):
+    runs = []
+    with hustings.blocking.start([Job("a", lambda lead: runs.append(lead.due.day), schedule)]):
+        fake.grant()
+        fake.advance(31 * 86_400)
+    assert runs == days
 
 
 def test_a_blocking_lambda_among_async_jobs_runs_once_and_warns(fake, caplog):

@@ -25,6 +25,17 @@ def test_never_checks_the_jobs_and_runs_nothing(monkeypatch):
     assert (runs, hustings.is_leader(), blocking.leader()) == ([], False, None)
 
 
+def test_never_accepts_the_schedules_that_a_member_does(member, monkeypatch, caplog):
+    rare = ["0 0 L * *", "0 0 * 2 1#5", "0 0 15W * ?", "0 0 */2 * mon", "2000000us"]
+    jobs = [Job(str(number), print, schedule) for number, schedule in enumerate(rare)]
+    blocking.start(jobs).stop()
+
+    monkeypatch.delenv("HUSTINGS_SOCKET")
+    monkeypatch.setenv("HUSTINGS_LEAD", "never")
+    blocking.start(jobs).stop()
+    assert "only a member can check the schedule of job '2'" in caplog.text
+
+
 def test_always_runs_times_out_and_retries_jobs_on_the_real_clock(monkeypatch, caplog):
     monkeypatch.setenv("HUSTINGS_LEAD", "always")
     retries = SimpleQueue()

@@ -39,7 +39,7 @@ export class FakeJob {
   /** Throws for what the member refuses, and for a schedule that this model cannot evaluate. */
   constructor(
     private readonly declared: Declaration,
-    others: FakeJob[],
+    others: { name: string }[],
     table: Map<string, Entry>,
   ) {
     check(declared, others);
@@ -123,7 +123,7 @@ export class FakeJob {
   }
 }
 
-function check({ name, schedule, attempts }: Declaration, others: FakeJob[]): void {
+function check({ name, schedule, attempts }: Declaration, others: { name: string }[]): void {
   if (!/^[-\w.:/]{1,64}$/.test(name)) {
     throw new Error("has an invalid name: use 1 to 64 ASCII letters, digits or -_.:/");
   }

@@ -5,8 +5,8 @@
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
-/** Two leap days can be eight years apart. */
-const SEARCH_DAYS = 8 * 366;
+/** Two Februaries with a fifth Monday can be 40 years apart. */
+const SEARCH_DAYS = 40 * 366;
 const UNITS: [RegExp, number][] = [
   [/^(ms|msec)$/, 1],
   [/^(s|secs?|seconds?)$/, 1000],
@@ -28,6 +28,9 @@ const NICKNAMES: Record<string, string> = {
 const MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split(" ");
 const WEEKDAYS = "sun mon tue wed thu fri sat".split(" ");
 
+/** This model cannot evaluate the schedule, but a member may accept it. */
+export class Unsupported extends Error {}
+
 export interface Schedule {
   /** Returns the first due time that is later than `time`. */
   after(time: number): number;
@@ -41,6 +44,9 @@ export function parseSchedule(text: string): Schedule {
       throw new Error("the shortest period is 1s, and the longest 366d");
     }
     return { after: (time) => (Math.floor(time / period) + 1) * period };
+  }
+  if (/^(@every )?([\d.]+ ?[a-zµ]+ ?)+$/.test(text)) {
+    throw new Unsupported("FakeMember reads periods in ms, s, m, h, d and w");
   }
 
   const zoneLast = text.replace(/^(?:cron_)?tz=(\S+) (.*)/, "$2 $1");
@@ -59,7 +65,8 @@ class Cron implements Schedule {
   private readonly times: number[];
   private readonly days: number[];
   private readonly months: number[];
-  private readonly weekdays: number[];
+  private readonly weekdays: string[];
+  private readonly hasLastDay: boolean;
   private readonly isFixedTime: boolean;
   private readonly matchesEitherDay: boolean;
   private readonly zone: Intl.DateTimeFormat;
@@ -68,15 +75,16 @@ class Cron implements Schedule {
   constructor([minute = "", hour = "", day = "", month = "", weekday = "", zone = "utc"]: string[]) {
     const minutes = valuesOf(minute, 0, 59);
     this.times = valuesOf(hour, 0, 23).flatMap((h) => minutes.map((m) => h * HOUR + m * MINUTE));
-    this.days = valuesOf(day, 1, 31);
+    this.days = day.split(",").flatMap((part) => (part === "l" ? [] : valuesOf(part, 1, 31)));
+    this.hasLastDay = day.split(",").includes("l");
     this.months = valuesOf(month, 1, 12, MONTHS);
-    this.weekdays = valuesOf(weekday.replaceAll("-sun", "-7"), 0, 7, WEEKDAYS).map((n) => n % 7);
+    this.weekdays = weekday.split(",").flatMap(weekdaysOf);
     this.isFixedTime = !(minute + hour).includes("*");
     this.matchesEitherDay = day !== "*" && weekday !== "*";
-    this.zone = new Intl.DateTimeFormat("en-US", { timeZone: zone, timeZoneName: "longOffset" });
+    this.zone = zoneOf(zone);
 
     if (this.matchesEitherDay && (day + weekday).includes("*")) {
-      throw new Error("FakeMember reads no `*/n` if both days are restricted. Use a range");
+      throw new Unsupported("FakeMember reads no `*/n` if both days are restricted. Use a range");
     }
   }
 
@@ -94,8 +102,12 @@ class Cron implements Schedule {
 
   private dueTimes(midnight: number): number[] {
     const date = new Date(midnight);
-    const isDay = this.days.includes(date.getUTCDate());
-    const isWeekday = this.weekdays.includes(date.getUTCDay());
+    const day = date.getUTCDate();
+    const lastDay = new Date(Date.UTC(date.getUTCFullYear(), date.getUTCMonth() + 1, 0)).getUTCDate();
+    const weeks = ["", Math.ceil(day / 7), ...(lastDay - day < 7 ? ["l"] : [])];
+
+    const isDay = this.days.includes(day) || (this.hasLastDay && day === lastDay);
+    const isWeekday = weeks.some((week) => this.weekdays.includes(`${date.getUTCDay()}#${week}`));
     const isDue = this.matchesEitherDay ? isDay || isWeekday : isDay && isWeekday;
     if (!isDue || !this.months.includes(date.getUTCMonth() + 1)) return [];
 
@@ -128,7 +140,23 @@ function durationOf(text: string): number | undefined {
   return Math.round(total);
 }
 
+function zoneOf(timeZone: string): Intl.DateTimeFormat {
+  try {
+    return new Intl.DateTimeFormat("en-US", { timeZone, timeZoneName: "longOffset" });
+  } catch (cause) {
+    throw new Unsupported(`the time zone "${timeZone}" is unknown. Check its name`, { cause });
+  }
+}
+
+/** Returns "5#2" for the second Friday of the month, "5#l" for the last, and "5#" for each. */
+function weekdaysOf(part: string): string[] {
+  const [, days = part, week = ""] = /^(\w+)(?:#|(?=l))([1-5l])$/.exec(part) ?? [];
+  return valuesOf(days.replace("-sun", "-7"), 0, 7, WEEKDAYS).map((n) => `${n % 7}#${week}`);
+}
+
 function valuesOf(field: string, low: number, high: number, names: string[] = []): number[] {
+  const remedy = `use ${low} to ${high}, \`*\`, lists, ranges and steps`;
+  const problem = `FakeMember cannot read "${field}": ${remedy}`;
   const numeric = field.replace(/\w+/g, (word) =>
     names.includes(word) ? String(low + names.indexOf(word)) : word,
   );
@@ -140,10 +168,8 @@ function valuesOf(field: string, low: number, high: number, names: string[] = []
     const first = Number(match?.[1]);
     const last = Number(match?.[2] ?? first);
     const step = Number(match?.[3] ?? 1);
-    if (match === null || first < low || last < first || high < last || step > high - low + 1) {
-      const remedy = `use ${low} to ${high}, \`*\`, lists, ranges and steps`;
-      throw new Error(`FakeMember cannot read "${field}": ${remedy}`);
-    }
+    if (Math.min(first, last) < low || Math.max(first, last) > high) throw new Error(problem);
+    if (match === null || last < first || step > high - low + 1) throw new Unsupported(problem);
     for (let value = first; value <= last; value += step) values.push(value);
   }
   return values;

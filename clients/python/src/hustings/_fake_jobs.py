@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from . import _fake_schedule
-from ._errors import RefusedError
+from ._errors import RefusedError, log
 from ._job import Job
 
 JOBS_MAX = 128
@@ -110,15 +110,20 @@ class FakeJob:
         return min(first * factor, SCHEDULED_BACKOFF_MAX)
 
 
-def declare(jobs: Sequence[Job], table: dict[str, Entry]) -> list[FakeJob]:
-    """Refuses what the member refuses, and the schedules that this model cannot evaluate."""
+def declare(
+    jobs: Sequence[Job], table: dict[str, Entry], *, will_run: bool = True
+) -> list[FakeJob]:
+    """Refuses what the member refuses, and a schedule to run that this model cannot evaluate."""
     declared: list[FakeJob] = []
-    for job in jobs:
-        if problem := _problem(job, declared):
+    for number, job in enumerate(jobs):
+        if problem := _problem(job, jobs[:number]):
             raise RefusedError(f"job {job.name!r} {problem}")
         try:
             declared.append(FakeJob(job, table.setdefault(job.name, Entry())))
         except ValueError as error:
+            if isinstance(error, _fake_schedule.Unsupported) and not will_run:
+                log.warning("only a member can check the schedule of job %r: %s", job.name, error)
+                continue
             problem = f"has the invalid schedule {job._schedule!r}: {error}"
             raise RefusedError(f"job {job.name!r} {problem}") from None
     return declared
@@ -129,7 +134,7 @@ def rounded(seconds: float) -> float:
     return round(seconds, 6)
 
 
-def _problem(job: Job, others: list[FakeJob]) -> str | None:
+def _problem(job: Job, others: Sequence[Job]) -> str | None:
     if not re.fullmatch(r"[-\w.:/]{1,64}", job.name, re.ASCII):
         return "has an invalid name: use 1 to 64 ASCII letters, digits or -_.:/"
     if any(other.name == job.name for other in others):

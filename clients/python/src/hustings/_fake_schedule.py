@@ -6,6 +6,7 @@ Times are seconds since 1970. A *wall* time is a zone's local time, counted as i
 from __future__ import annotations
 
 import bisect
+import calendar
 import functools
 import re
 import zoneinfo
@@ -14,8 +15,8 @@ from datetime import datetime, timezone, tzinfo
 from ._job import parse_duration_ms
 
 DAY = 86_400
-# Two leap days can be eight years apart.
-SEARCH_DAYS = 8 * 366
+# Two Februaries with a fifth Monday can be 40 years apart.
+SEARCH_DAYS = 40 * 366
 NICKNAMES = {
     "@hourly": "0 * * * *",
     "@daily": "0 0 * * *",
@@ -27,6 +28,10 @@ NICKNAMES = {
 }
 MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec"
 WEEKDAYS = "sun mon tue wed thu fri sat"
+
+
+class Unsupported(ValueError):
+    """This model cannot evaluate the schedule, but a member may accept it."""
 
 
 class Period:
@@ -46,15 +51,16 @@ class Cron:
         self._times = [
             3600 * h + 60 * m for h in _values(hour, 0, 23) for m in _values(minute, 0, 59)
         ]
-        self._days = _values(day, 1, 31)
+        self._has_last_day = "l" in day.split(",")
+        self._days = {n for part in day.split(",") if part != "l" for n in _values(part, 1, 31)}
         self._months = _values(month, 1, 12, MONTHS)
-        self._weekdays = {n % 7 for n in _values(weekday.replace("-sun", "-7"), 0, 7, WEEKDAYS)}
+        self._weekdays = {it for part in weekday.split(",") for it in _weekdays(part)}
         self._is_fixed_time = "*" not in minute + hour
         self._matches_either_day = day != "*" and weekday != "*"
         self._cached_due_times = functools.lru_cache(8)(self._due_times)
 
         if self._matches_either_day and "*" in day + weekday:
-            raise ValueError("FakeMember reads no `*/n` if both days are restricted. Use a range")
+            raise Unsupported("FakeMember reads no `*/n` if both days are restricted. Use a range")
 
     def after(self, time: float) -> float:
         yesterday = int(time // DAY) - 1
@@ -66,7 +72,13 @@ class Cron:
 
     def _due_times(self, midnight: int) -> list[float]:
         date = datetime.fromtimestamp(midnight, timezone.utc)
-        days = (date.day in self._days, date.isoweekday() % 7 in self._weekdays)
+        days_left = calendar.monthrange(date.year, date.month)[1] - date.day
+        weeks = ["", str((date.day + 6) // 7), *(["l"] if days_left < 7 else [])]
+        days = (
+            date.day in self._days or (self._has_last_day and days_left == 0),
+            any((date.isoweekday() % 7, week) in self._weekdays for week in weeks),
+        )
+
         is_due = any(days) if self._matches_either_day else all(days)
         if not is_due or date.month not in self._months:
             return []
@@ -90,6 +102,8 @@ def parse(text: str) -> Period | Cron:
     text = text.lower()
     if (ms := parse_duration_ms(text.removeprefix("@every "))) is not None:
         return Period(ms)
+    if re.fullmatch(r"(@every )?([\d.]+ ?[a-zµ]+ ?)+", text):
+        raise Unsupported("FakeMember reads periods in ms, s, m, h, d and w")
 
     # A zone that comes first moves to the end.
     text = re.sub(r"^(?:cron_)?tz=(\S+) (.*)", r"\2 \1", text)
@@ -110,7 +124,15 @@ def _zone(name: str) -> tzinfo:
     for known in zoneinfo.available_timezones():
         if known.lower() == name:
             return zoneinfo.ZoneInfo(known)
-    raise ValueError(f"the time zone {name!r} is unknown. Check its name, or install tzdata")
+    raise Unsupported(f"the time zone {name!r} is unknown. Check its name, or install tzdata")
+
+
+def _weekdays(part: str) -> set[tuple[int, str]]:
+    """Returns weekdays, each with its week of the month: "1" to "5", "l" for last, or "" for all."""
+    week = ""
+    if match := re.fullmatch(r"(\w+)(?:#|(?=l))([1-5l])", part):
+        part, week = match.groups()
+    return {(n % 7, week) for n in _values(part.replace("-sun", "-7"), 0, 7, WEEKDAYS)}
 
 
 def _values(field: str, low: int, high: int, names: str = "") -> set[int]:
@@ -123,12 +145,14 @@ def _values(field: str, low: int, high: int, names: str = "") -> set[int]:
         part = re.sub(r"^\*(?=/|$)", f"{low}-{high}", part)
         match = re.fullmatch(r"(\d+)(?:-(\d+)(?:/([1-9]\d*))?)?", part, re.ASCII)
         if match is None:
-            raise ValueError(problem)
+            raise Unsupported(problem)
 
         first = int(match[1])
         last = int(match[2] or first)
         step = int(match[3] or 1)
-        if not low <= first <= last <= high or step > high - low + 1:
+        if min(first, last) < low or max(first, last) > high:
             raise ValueError(problem)
+        if last < first or step > high - low + 1:
+            raise Unsupported(problem)
         values.update(range(first, last + 1, step))
     return values

@@ -54,7 +54,7 @@ class LocalLink:
     def __init__(self, mode: str, jobs: Sequence[Job], is_restart: bool) -> None:
         self._mode = mode
         self._is_restart = is_restart
-        self._jobs = declare(jobs, {})
+        self._jobs = declare(jobs, {}, will_run=mode == "always")
         self._running: dict[int, FakeJob] = {}
         self._ids = itertools.count(1)
         self._lease = Lease(_GRANT)
