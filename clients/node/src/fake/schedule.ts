@@ -45,7 +45,7 @@ export function parseSchedule(text: string): Schedule {
     }
     return { after: (time) => (Math.floor(time / period) + 1) * period };
   }
-  if (/^(@every )?([\d.]+ ?[a-zµ]+ ?)+$/.test(text)) {
+  if (/^(@every )?(\d[\d. ]*[a-zµ]+ ?)+$/.test(text)) {
     throw new Unsupported("FakeMember reads periods in ms, s, m, h, d and w");
   }
 

@@ -102,7 +102,7 @@ def parse(text: str) -> Period | Cron:
     text = text.lower()
     if (ms := parse_duration_ms(text.removeprefix("@every "))) is not None:
         return Period(ms)
-    if re.fullmatch(r"(@every )?([\d.]+ ?[a-zµ]+ ?)+", text):
+    if re.fullmatch(r"(@every )?(\d[\d. ]*[a-zµ]+ ?)+", text):
         raise Unsupported("FakeMember reads periods in ms, s, m, h, d and w")
 
     # A zone that comes first moves to the end.
