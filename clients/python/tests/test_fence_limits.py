@@ -3,7 +3,7 @@
 import asyncio
 
 import pytest
-from databases import each_postgres_driver, leader
+from databases import each_postgres_driver, leader, with_drivers
 from support import wait_for
 
 from hustings import HustingsError
@@ -64,3 +64,22 @@ async def test_an_outage_in_a_long_and_busy_block_is_not_blamed_on_the_fence(sto
             admin.execute(f"SELECT pg_terminate_backend(pid, 60000) FROM ({HOLDERS}) AS holders")
 
     assert "wait_max" not in describe(raised.value)
+
+
+@each_postgres_driver
+async def test_an_outage_in_a_long_statement_is_not_blamed_on_the_fence(store, db):
+    with pytest.raises(Exception, match="connection") as raised:
+        async with db.fenced(leader(1), wait_max=1.2):
+            await db.run("SELECT pg_sleep(0.65), pg_terminate_backend(pg_backend_pid())")
+
+    assert "wait_max" not in describe(raised.value)
+
+
+@with_drivers(lambda driver: "async" in driver)
+async def test_another_task_blocks_the_event_loop_during_a_statement(store, db):
+    with pytest.raises(Exception, match="wait_max") as raised:
+        async with db.fenced(leader(1), wait_max=WAIT_MAX):
+            asyncio.get_running_loop().call_later(0.02, wait_for_disconnect, store)
+            await db.run("SELECT pg_sleep(0.05)")
+
+    assert_names_the_limit(raised.value, "idle for over 0.3 s")

@@ -35,7 +35,7 @@ _uses: dict[int, _Use] = {}
 
 
 async def enter(driver: Driver, claim: Claim) -> None:
-    with _using(driver) as use, explaining_timeouts(claim):
+    with _using(driver) as use, explaining_timeouts(driver, claim):
         state = await driver.state()
         if use.open_blocks or state is State.EXPLICIT:
             raise HustingsError(
@@ -59,7 +59,7 @@ async def enter(driver: Driver, claim: Claim) -> None:
 
 @contextlib.asynccontextmanager
 async def transaction(driver: Driver, claim: Claim) -> AsyncIterator[None]:
-    with _using(driver) as use, explaining_timeouts(claim):
+    with _using(driver) as use, explaining_timeouts(driver, claim):
         state = State.EXPLICIT if use.open_blocks else await driver.state()
         if state is State.EXPLICIT:
             async with _join(driver, claim, use):

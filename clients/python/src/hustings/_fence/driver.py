@@ -30,6 +30,7 @@ class State(enum.Enum):
 
 class Driver(abc.ABC):
     is_postgres = True
+    is_async = False
 
     def __init__(self, db: Any) -> None:
         self.db = db

@@ -2,25 +2,34 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import time
 from collections.abc import AsyncIterator, Iterator
 
-from .._errors import explain
+from .._errors import HustingsError, explain
 from .claim import Claim
 from .driver import Driver, sqlstate
 
 TIMED_OUT = "57014"
 _IDLE_TIMED_OUT = "25P03"
 _TRANSACTION_TIMED_OUT = "25P04"
+_LAG_INTERVAL = 0.02
 # asyncpg makes this code up when the socket closes.
 _NO_CONNECTION = "08003"
-_CLOSED_ERRORS = ("OperationalError", "InterfaceError", "PendingRollbackError")
+_CLOSED_ERRORS = (
+    "OperationalError",
+    "InterfaceError",
+    "InternalError",
+    "InternalClientError",
+    "PendingRollbackError",
+)
 
 
 @contextlib.contextmanager
-def explaining_timeouts(claim: Claim) -> Iterator[None]:
-    """Handles the errors in which the server has named a timeout."""
+def explaining_timeouts(driver: Driver, claim: Claim) -> Iterator[None]:
+    """Handles the errors in which the server has named a timeout, and a blocked event loop."""
+    lag = _LoopLag(_idle_max(claim)) if driver.is_async and driver.is_postgres else None
     started = time.monotonic()
     try:
         yield
@@ -35,7 +44,12 @@ def explaining_timeouts(claim: Claim) -> Iterator[None]:
         elif code == TIMED_OUT and elapsed >= claim.wait_max and "user request" not in str(error):
             cause = "a statement ran or waited for a lock too long"
             _blame(error, claim, f"{cause}. Shorten it or the transaction that blocks it")
+        elif lag and lag.has_exceeded_limit() and _is_unexplained_disconnect(error):
+            _blame_idling(error, claim, "Do not block the event loop")
         raise
+    finally:
+        if lag:
+            lag.stop()
 
 
 @contextlib.asynccontextmanager
@@ -52,7 +66,13 @@ async def explaining_disconnects(driver: Driver, claim: Claim) -> AsyncIterator[
         async with timing:
             yield
     except Exception as error:
-        if _is_unexplained_disconnect(error) and idle.longest() >= _idle_max(claim):
+        # asyncpg does not log the statement during which its connection closed.
+        if _NO_CONNECTION not in (sqlstate(error), sqlstate(error.__context__ or error)):
+            idle.record_statement(0)
+
+        # If the driver's error was caught, the block raises its own.
+        has_ended = _is_unexplained_disconnect(error) or type(error) is HustingsError
+        if has_ended and idle.longest >= _idle_max(claim):
             _blame_idling(error, claim)
         raise
 
@@ -60,15 +80,33 @@ async def explaining_disconnects(driver: Driver, claim: Claim) -> AsyncIterator[
 class _IdleTime:
     def __init__(self) -> None:
         self._since = time.monotonic()
-        self._longest = 0.0
+        self.longest = 0.0
 
     def record_statement(self, seconds: float) -> None:
         now = time.monotonic()
-        self._longest = max(self._longest, now - seconds - self._since)
+        self.longest = max(self.longest, now - seconds - self._since)
         self._since = now
 
-    def longest(self) -> float:
-        return max(self._longest, time.monotonic() - self._since)
+
+class _LoopLag:
+    """While another task blocks the event loop, the server is idle although a statement is awaited."""
+
+    def __init__(self, limit: float) -> None:
+        self._limit = limit
+        self._has_exceeded = False
+        self._ticked_at = time.monotonic()
+        self._timer = asyncio.get_running_loop().call_soon(self._tick)
+
+    def has_exceeded_limit(self) -> bool:
+        return self._has_exceeded or time.monotonic() - self._ticked_at >= self._limit
+
+    def stop(self) -> None:
+        self._timer.cancel()
+
+    def _tick(self) -> None:
+        self._has_exceeded = self.has_exceeded_limit()
+        self._ticked_at = time.monotonic()
+        self._timer = asyncio.get_running_loop().call_later(_LAG_INTERVAL, self._tick)
 
 
 def _is_unexplained_disconnect(error: Exception) -> bool:
@@ -80,9 +118,11 @@ def _idle_max(claim: Claim) -> float:
     return claim.wait_max / 2
 
 
-def _blame_idling(error: Exception, claim: Claim) -> None:
+def _blame_idling(
+    error: Exception, claim: Claim, remedy: str = "Do slow work outside the block"
+) -> None:
     cause = f"the transaction was idle for over {_idle_max(claim):g} s, which closes its connection"
-    _blame(error, claim, f"{cause}. Do slow work outside the block")
+    _blame(error, claim, f"{cause}. {remedy}")
 
 
 def _blame(error: Exception, claim: Claim, advice: str) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import inspect
 import sys
@@ -85,6 +84,8 @@ class _Postgres(Driver):
 
 
 class Asyncpg(_Postgres):
+    is_async = True
+
     async def state(self) -> State:
         if self.db.is_in_transaction():
             # After a cancelled COMMIT, the status is outdated until the next answer.
@@ -128,10 +129,6 @@ class Asyncpg(_Postgres):
         self.db.add_query_logger(logger)
         try:
             yield
-        except Exception:
-            # The failed statement is logged in the event loop's next turn.
-            await asyncio.sleep(0)
-            raise
         finally:
             # A pool takes a closed connection back, and refuses further calls.
             with contextlib.suppress(Exception):
@@ -143,6 +140,7 @@ class Psycopg(_Postgres):
 
     def __init__(self, db: Any, cursor_class: str) -> None:
         super().__init__(db)
+        self.is_async = cursor_class.startswith("Async")
         # Unlike psycopg's default cursor, a raw one accepts $1.
         self._cursor: Any = getattr(sys.modules["psycopg"], cursor_class, None)
         if self._cursor is None:

@@ -29,6 +29,7 @@ class ConnectionDriver(Driver):
         if dialect not in ("postgresql", "sqlite"):
             raise TypeError(f"db uses {dialect}: the fence needs PostgreSQL or SQLite")
         self.is_postgres = dialect == "postgresql"
+        self.is_async = self._bind().dialect.is_async
 
     async def state(self) -> State:
         if not self.db.in_transaction():
