@@ -4,6 +4,8 @@
 //!
 //! A verdict is never a bare bool: every refusal names its reason and carries the refuser's term.
 
+mod serde_body;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -339,6 +341,7 @@ pub struct Reply {
     /// The time that the responder took, including disk writes, on its own clock.
     pub processing_time: Duration,
     /// The fields specific to the kind of request.
+    #[serde(with = "serde_body")]
     pub body: ReplyBody,
     /// With [`Reason::DuplicateNode`]: the newer start of the requester's disk.
     #[serde(default)]
@@ -371,8 +374,9 @@ pub enum ReplyBody {
         /// The newest record that is durable on the voter's disk.
         durable: Option<RecordId>,
         /// Whether the voter is available to lead; an older member omits it and counts as willing.
-        /// Serde writes only the values that every release reads; [`wire`](crate::wire) keeps all.
-        #[serde(default, serialize_with = "serialize_for_any_release")]
+        /// [`wire`](crate::wire) and a [`Reply`] in `serde_json` keep all values. Other formats get
+        /// the nearest value that every release reads.
+        #[serde(default, serialize_with = "serde_body::serialize_released")]
         willingness: Willingness,
         /// The responder's wall clock, since the Unix epoch. Sent if the request was traced, and
         /// otherwise every few seconds. Set outside the state machine, which reads no wall clock.
@@ -415,18 +419,6 @@ described_codes! {
     Drained "drained" "drained, runs no work",
     /// The member is a witness, and never runs work.
     Witness "witness" "a witness, runs no work",
-}
-
-fn serialize_for_any_release<S: serde::Serializer>(
-    willingness: &Willingness,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    match *willingness {
-        Willingness::WorkFailed => Willingness::Willing,
-        Willingness::Quarantined | Willingness::Drained | Willingness::Witness => Willingness::Idle,
-        released => released,
-    }
-    .serialize(serializer)
 }
 
 impl Willingness {
@@ -542,7 +534,7 @@ pub enum CallError {
     /// The connection broke. The peer may have acted.
     #[error("connection closed")]
     Closed,
-    /// The address could not be resolved or reached. The peer did not see the request.
+    /// The address could not be resolved or reached, or a custom transport failed for this reason.
     #[error("unreachable: {0}")]
     Unreachable(String),
     /// The TLS handshake failed. The peer did not see the request.
