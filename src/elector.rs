@@ -135,6 +135,8 @@ struct Shared {
     is_leaving: AtomicBool,
     /// Whether `handle` accepts unauthenticated requests.
     insecure: bool,
+    #[cfg(feature = "grpc")]
+    admin_addresses: Option<builder::admin_port::AdminAddresses>,
     /// Every group of this member, this one included.
     all_groups: Arc<[Handle]>,
     is_witness: bool,

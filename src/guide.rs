@@ -17,6 +17,10 @@ pub mod getting_started {}
 pub mod service {}
 
 #[doc = include_str!("guide/links.md")]
+#[doc = include_str!("../docs/transports.md")]
+pub mod transports {}
+
+#[doc = include_str!("guide/links.md")]
 #[doc = include_str!("../docs/long-jobs.md")]
 pub mod jobs {}
 

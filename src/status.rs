@@ -102,7 +102,7 @@ pub struct Status {
 pub struct MemberStatus {
     /// Its name.
     pub node: NodeId,
-    /// Its address for other members; `None` if unknown.
+    /// Its address for other members, or that of its admin port if that differs; `None` if unknown.
     pub address: Option<String>,
     /// Whether it votes.
     pub voter: bool,

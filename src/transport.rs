@@ -9,9 +9,11 @@ use crate::status::Order;
 use crate::types::{NodeId, TraceContext};
 
 mod addresses;
+mod byte_transport;
 pub mod contract;
 #[cfg(any(feature = "tls-no-provider", feature = "otlp-tls-no-provider"))]
 pub(crate) mod crypto;
+mod custom;
 #[cfg(feature = "grpc")]
 pub mod grpc;
 mod health;
@@ -20,21 +22,28 @@ mod inbox;
 pub mod memory;
 mod readiness;
 
-pub(crate) use addresses::{ADDRESSES_LEN_MAX, AddressRule};
+pub(crate) use addresses::AddressRule;
+pub use byte_transport::{ByteTransport, ReceiveError, Recipient};
+pub(crate) use custom::{CustomSetup, CustomTransport};
 pub(crate) use health::HealthCell;
 pub use health::{Health, HealthWatch};
 pub(crate) use heartbeat::HeartbeatSender;
 pub use heartbeat::PendingHeartbeat;
 pub use inbox::Inbox;
-pub(crate) use inbox::{Arrivals, Extras, InboundRequest, Responder};
+pub(crate) use inbox::{Arrivals, InboundRequest, Responder};
 pub use readiness::Unready;
 
 /// Carries requests between members. One transport serves every election group of a process.
+///
+/// For a protocol of your own, use [`ByteTransport`]. Another implementation carries only the
+/// request and its context, so members [learn less](crate::guide::transports) about each other.
 ///
 /// **Contract** (checked by [`contract`]):
 /// - A call ends by its deadline, whatever the peer does.
 /// - A dead peer delays no call to a live one.
 /// - A peer that restarts is reached within the longest backoff.
+///
+/// If the transport owns its port and connections:
 /// - Errors distinguish [`CallError::Refused`], [`CallError::Closed`] and [`CallError::Timeout`].
 /// - When an established connection ends, even an idle one, the transport calls
 ///   [`Inbox::peer_closed`], and then reports whether an immediate reconnect worked.
@@ -64,7 +73,7 @@ pub trait Transport: Send + Sync + 'static {
         let _ = (heartbeat, deadline);
     }
 
-    /// Closes the listener and every connection.
+    /// Closes the listener and every connection, unless they belong to the application.
     fn stop(&self) -> impl Future<Output = ()> + Send;
 
     /// Sets the address of a node that is being added or has moved, overriding the configured one.

@@ -13,10 +13,13 @@ use crate::record::{MEMBERS_MAX, PROCLAIMED_LEN_MAX};
 use crate::types::{NAME_LEN_MAX, NameError, NodeId, Term};
 
 mod convert;
+mod envelope;
 mod limits;
 #[rustfmt::skip] // generated
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 pub(crate) mod proto;
+
+pub(crate) use envelope::{ADDRESSES_LEN_MAX, Envelope, parse_addresses};
 
 /// The maximum encoded length of a membership record (the replicated log entry), in bytes.
 pub const RECORD_LEN_MAX: usize = PROCLAIMED_LEN_MAX + MEMBERS_MAX * (NAME_LEN_MAX + 64) + 1024;

@@ -208,10 +208,8 @@ mod tests {
         };
         let (reply, _) = Responder::oneshot();
         InboundRequest {
-            request,
-            context: TraceContext::NONE,
+            envelope: crate::wire::Envelope::bare(request, TraceContext::NONE),
             peer: None,
-            extras: crate::transport::Extras::default(),
             reply,
         }
     }

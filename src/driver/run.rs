@@ -29,8 +29,9 @@ use crate::message::Identity;
 use crate::node::{Input, Node};
 use crate::observer::Gauges;
 use crate::record::HardState;
-use crate::transport::{AnyTransport, Arrivals, Extras, InboundRequest, Inbox};
+use crate::transport::{AnyTransport, Arrivals, InboundRequest, Inbox};
 use crate::types::{GroupId, NodeId, Time};
+use crate::wire::Envelope;
 
 /// The yields that a message needs to reach its socket: for its own task and its connection's.
 const SEND_YIELDS: usize = 2;
@@ -288,7 +289,8 @@ impl Driver {
             }
             Mail::MemberRequest(request) => self.receive_member_request(request),
             Mail::StrangerRequest(request) => {
-                let request = InboundRequest { extras: Extras::default(), ..request };
+                let envelope = Envelope::bare(request.envelope.request, request.envelope.context);
+                let request = InboundRequest { envelope, ..request };
                 self.receive_request(self.group_of(&request), request);
                 self.log_refusals();
             }
@@ -320,19 +322,19 @@ impl Driver {
 
     /// Returns the request's group. If that does not run here, another one, which refuses it.
     fn group_of(&self, inbound: &InboundRequest) -> usize {
-        let named = self.by_name.get(&inbound.request.from.group).copied();
+        let named = self.by_name.get(&inbound.envelope.request.from.group).copied();
         named.or_else(|| self.groups.iter().position(Option::is_some)).unwrap_or(0)
     }
 
     fn receive_member_request(&mut self, inbound: InboundRequest) {
         let at = self.group_of(&inbound);
         if let Some(Some(group)) = self.groups.get(at)
-            && let Some(until) = self.reconnect.holds_until(&group.node, &inbound.request)
+            && let Some(until) = self.reconnect.holds_until(&group.node, &inbound.envelope.request)
             && self.io.clock.now() < until
         {
             return self.reconnect.hold(inbound, until);
         }
-        self.io.inbox.admission().release(&inbound.request.from.node);
+        self.io.inbox.admission().release(&inbound.envelope.request.from.node);
         self.receive_request(at, inbound);
     }
 
@@ -344,19 +346,20 @@ impl Driver {
     }
 
     fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
-        let InboundRequest { request, context, peer, extras, reply } = inbound;
+        let InboundRequest { envelope, peer, reply } = inbound;
+        let Envelope { request, context, addresses, handover } = envelope;
         self.with_group(at, |group| {
             // A member may stop before it hears of its removal. That must not raise `unknown_node`.
             if request.asks_to_leave() && !is_member(&group.group.node, &request.from.node) {
                 return Ok(());
             }
 
-            if let Some(encoded) = &extras.addresses
+            if let Some(encoded) = &addresses
                 && is_of_this_cluster(&group.group.node, &request.from)
             {
                 group.io.receive_addresses(&request.from.node, encoded);
             }
-            if let Some(note) = extras.handover {
+            if let Some(note) = handover {
                 group.report_received_handover(&request, peer.as_ref(), note);
             }
             let (group_index, is_traced) = (group.group.index, context.is_valid());

@@ -1,5 +1,7 @@
 //! The builder of an elector. Settings that are dangerous to forget are required.
 
+#[cfg(feature = "grpc")]
+pub(super) mod admin_port;
 mod maintenance;
 mod members;
 mod observers;
@@ -64,6 +66,10 @@ pub struct ElectorBuilder {
     insecure: bool,
     #[cfg(feature = "grpc")]
     local_admin: bool,
+    #[cfg(feature = "grpc")]
+    serves_admin: bool,
+    #[cfg(feature = "grpc")]
+    admin_rule: Option<AddressRule>,
     #[cfg(feature = "tls-no-provider")]
     tls: Option<Tls>,
     storage: Option<StorageKind>,
@@ -134,6 +140,10 @@ impl ElectorBuilder {
             insecure: false,
             #[cfg(feature = "grpc")]
             local_admin: false,
+            #[cfg(feature = "grpc")]
+            serves_admin: false,
+            #[cfg(feature = "grpc")]
+            admin_rule: None,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
             storage: None,

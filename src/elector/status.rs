@@ -13,7 +13,7 @@ use crate::status::{
     CommandStatus, ConditionStatus, ElectionStatus, FailureStatus, JobStatus, MemberStatus, Status,
     WorkStatus,
 };
-use crate::types::{Term, Time};
+use crate::types::{NodeId, Term, Time};
 
 /// The longest wait for the driver to return the state of the members.
 const STATE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -60,8 +60,12 @@ impl Elector {
             witness: self.is_witness(),
             certificate_remaining_ms: gauges.certificate_remaining(now).map(millis),
             telemetry: gauges.telemetry().or_else(|| Some(telemetry.clone())),
-            members: state.iter().flat_map(|state| &state.members).map(member_status).collect(),
-            other_clusters: other_clusters(&conditions),
+            members: state
+                .iter()
+                .flat_map(|state| &state.members)
+                .map(|member| member_status(&self.shared, member))
+                .collect(),
+            other_clusters: other_clusters(&self.shared, &conditions),
             conditions: conditions.iter().map(|one| condition_status(one, now)).collect(),
             elections: elections.iter().map(|election| election_status(election, now)).collect(),
         }
@@ -170,20 +174,30 @@ fn job_status(name: &str, entry: &Entry, leader_term: Option<Term>) -> JobStatus
     }
 }
 
-fn other_clusters(conditions: &[Condition]) -> Vec<String> {
+/// The address at which the CLI reaches a member that has this address for the transport.
+#[cfg_attr(not(feature = "grpc"), allow(unused_variables, reason = "there is no admin port"))]
+fn admin_address(shared: &Shared, node: &NodeId, address: Option<&str>) -> Option<String> {
+    #[cfg(feature = "grpc")]
+    if let Some(admin) = &shared.admin_addresses {
+        return admin.of(node, address);
+    }
+    address.map(str::to_owned)
+}
+
+fn other_clusters(shared: &Shared, conditions: &[Condition]) -> Vec<String> {
     let foreign = conditions.iter().filter(|one| one.kind == ConditionKind::OtherBootstrap);
     let peers = foreign.flat_map(|one| &one.peers);
-    peers.filter_map(|peer| peer.address.as_deref().map(str::to_owned)).collect()
+    peers.filter_map(|peer| admin_address(shared, &peer.node, peer.address.as_deref())).collect()
 }
 
 pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn member_status(member: &MemberState) -> MemberStatus {
+fn member_status(shared: &Shared, member: &MemberState) -> MemberStatus {
     MemberStatus {
         node: member.node.clone(),
-        address: member.address.as_deref().map(str::to_owned),
+        address: admin_address(shared, &member.node, member.address.as_deref()),
         voter: member.voter,
         role: member.role.map(|role| role.code().to_owned()),
         heard_ms: member.contact_age.map(millis),

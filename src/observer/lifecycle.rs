@@ -193,7 +193,6 @@ pub(crate) struct HandoverNote {
     pub(crate) has_stalled: bool,
 }
 
-#[cfg(feature = "grpc")]
 impl HandoverNote {
     const STALL: &str = "stall";
 

@@ -6,9 +6,6 @@ use std::sync::Arc;
 
 use crate::types::NodeId;
 
-/// The maximum length of the address list that a request carries, in bytes.
-pub(crate) const ADDRESSES_LEN_MAX: usize = 4096;
-
 type AddressFn = dyn Fn(&NodeId) -> Option<String> + Send + Sync;
 
 /// A function from a node's name to its address, possibly supplied by the application.

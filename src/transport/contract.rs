@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 
 mod heartbeat;
 mod receiver;
@@ -29,6 +30,8 @@ use crate::types::{
 pub const PATIENCE: Duration = Duration::from_secs(20);
 /// The names of the three nodes in the test cluster of the transport conformance checks.
 pub const NODES: [&str; 3] = ["a", "b", "c"];
+/// The deadline of a call that may time out: a broker need not say that its receiver is gone.
+const SHORT_DEADLINE: Duration = Duration::from_secs(2);
 
 /// A factory for the transports of a three-node test cluster.
 pub trait Cluster: Send {
@@ -38,6 +41,18 @@ pub trait Cluster: Send {
     /// Returns an unstarted transport for one of [`NODES`] that knows the addresses of all three. A
     /// later call for a stopped node simulates a restart, and must use the same address.
     fn transport(&mut self, node: &NodeId) -> impl Future<Output = Self::Transport> + Send;
+
+    /// Whether [`Transport::stop`] closes the port. Return `false` if that belongs to the
+    /// application or to a broker. A call to a stopped peer may then fail with any error.
+    fn owns_port(&self) -> bool {
+        true
+    }
+
+    /// Whether the transport reports to the inbox that a peer has stopped. If not, that check is
+    /// skipped, and members notice a crash only by an election timeout.
+    fn reports_connections(&self) -> bool {
+        self.owns_port()
+    }
 }
 
 /// Runs every conformance check of this module on the transports that `cluster` creates.
@@ -52,7 +67,9 @@ pub async fn check_all<C: Cluster>(cluster: &mut C) {
     a_death_in_a_call_is_not_a_timeout(cluster).await;
     a_dead_peer_delays_no_live_one(cluster).await;
     a_peer_that_returns_is_reached(cluster).await;
-    the_death_of_an_idle_peer_is_reported(cluster).await;
+    if cluster.reports_connections() {
+        the_death_of_an_idle_peer_is_reported(cluster).await;
+    }
     a_heartbeat_is_answered_or_given_back(cluster).await;
 }
 
@@ -113,7 +130,8 @@ pub async fn an_unanswered_call_ends_by_its_deadline<C: Cluster>(cluster: &mut C
     stop([a, b]).await;
 }
 
-/// Checks that a call to a stopped peer fails with [`CallError::Refused`], not a timeout.
+/// Checks that a call to a stopped peer fails with [`CallError::Refused`], not a timeout. Without
+/// [`Cluster::owns_port`], any error will do.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -122,8 +140,15 @@ pub async fn nobody_listening_is_refused<C: Cluster>(cluster: &mut C) {
     a.wait_for(&b).await;
     let gone = b.node.clone();
     stop([b]).await;
+    if !cluster.owns_port() {
+        let call =
+            a.transport.call(request(&a.node, &gone, 10), TraceContext::NONE, SHORT_DEADLINE);
+        with_timeout(call).await.expect_err("a stopped peer has answered");
+        return stop([a]).await;
+    }
+
     let mut last = None;
-    wait_until("a call to a stopped peer is refused", async || {
+    wait_until("a call to a stopped peer is refused (see Cluster::owns_port)", async || {
         last =
             Some(a.transport.call(request(&a.node, &gone, 10), TraceContext::NONE, PATIENCE).await);
         // The first one may still find the connection that is being closed.
@@ -134,6 +159,7 @@ pub async fn nobody_listening_is_refused<C: Cluster>(cluster: &mut C) {
 }
 
 /// Checks that a call fails with [`CallError::Closed`] if the peer stops while handling it.
+/// Without [`Cluster::owns_port`], any error will do.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -143,13 +169,17 @@ pub async fn a_death_in_a_call_is_not_a_timeout<C: Cluster>(cluster: &mut C) {
     b.drain_requests();
     b.hold(true);
     let began = Instant::now();
-    let call = a.transport.call(request(&a.node, &b.node, 11), TraceContext::NONE, PATIENCE * 3);
+    let deadline = if cluster.owns_port() { PATIENCE * 3 } else { SHORT_DEADLINE };
+    let call = a.transport.call(request(&a.node, &b.node, 11), TraceContext::NONE, deadline);
     let die = async {
         b.next_request().await;
         stop([b]).await;
     };
     let (result, ()) = tokio::join!(call, die);
-    assert_eq!(result, Err(CallError::Closed), "the connection broke in the call");
+    let error = result.expect_err("a stopped peer has answered");
+    if cluster.owns_port() {
+        assert_eq!(error, CallError::Closed, "the connection broke in the call");
+    }
     assert!(began.elapsed() < PATIENCE * 2, "the call waited for its deadline");
     stop([a]).await;
 }
@@ -232,6 +262,8 @@ struct Peer<T> {
     requests: mpsc::UnboundedReceiver<(Request, TraceContext)>,
     connections: mpsc::UnboundedReceiver<Input>,
     holding: Arc<AtomicBool>,
+    /// Set if requests still arrive after `stop`. It is then ended, as a member would be.
+    responder: Option<JoinHandle<()>>,
 }
 
 impl<T: Transport> Peer<T> {
@@ -244,7 +276,7 @@ impl<T: Transport> Peer<T> {
         let (connection_sender, connections) = mpsc::unbounded_channel();
         let holding = Arc::new(AtomicBool::new(false));
         let (me, hold) = (node.clone(), holding.clone());
-        tokio::spawn(async move {
+        let responder = tokio::spawn(async move {
             let mut held = Vec::new();
             while let Some(arrival) = receiver.next().await {
                 let arrived = match arrival {
@@ -264,7 +296,8 @@ impl<T: Transport> Peer<T> {
                 drop(request_sender.send(seen));
             }
         });
-        Peer { node, transport, requests, connections, holding }
+        let responder = (!cluster.owns_port()).then_some(responder);
+        Peer { node, transport, requests, connections, holding, responder }
     }
 
     fn hold(&self, hold: bool) {
@@ -320,6 +353,10 @@ impl<T: Transport> Peer<T> {
 async fn stop<T: Transport, const N: usize>(peers: [Peer<T>; N]) {
     for peer in peers {
         with_timeout(peer.transport.stop()).await;
+        if let Some(responder) = peer.responder {
+            responder.abort();
+            let _ = responder.await;
+        }
     }
 }
 

@@ -108,6 +108,7 @@ pub struct GrpcTransport {
     config: GrpcConfig,
     rule: Option<AddressRule>,
     pacing: Option<Pacing>,
+    carries_elections: bool,
     net: Net,
     listener: Mutex<Option<std::net::TcpListener>>,
     running: Mutex<Option<Running>>,
@@ -130,12 +131,26 @@ impl GrpcTransport {
     /// Like [`GrpcTransport::new`], on a network that may be simulated.
     pub(crate) fn with_net(net: Net, config: GrpcConfig) -> GrpcTransport {
         let (listener, running) = (Mutex::new(None), Mutex::new(None));
-        GrpcTransport { config, rule: None, pacing: None, net, listener, running }
+        GrpcTransport {
+            config,
+            rule: None,
+            pacing: None,
+            carries_elections: true,
+            net,
+            listener,
+            running,
+        }
     }
 
     /// Sets the rule that finds the addresses of unlisted peers.
     pub(crate) fn with_rule(mut self, rule: Option<AddressRule>) -> GrpcTransport {
         self.rule = rule;
+        self
+    }
+
+    /// Refuses election requests, which would bypass a custom transport's authentication.
+    pub(crate) fn without_elections(mut self) -> GrpcTransport {
+        self.carries_elections = false;
         self
     }
 
@@ -170,6 +185,7 @@ impl GrpcTransport {
             security: self.config.security.clone(),
             backoff_max: self.config.backoff_max,
             pacing: self.pacing,
+            carries_elections: self.carries_elections,
             rule: self.rule.clone(),
             net: self.net.clone(),
             inbox,
@@ -225,15 +241,10 @@ impl Transport for GrpcTransport {
         context: TraceContext,
         deadline: Duration,
     ) -> Result<Reply, CallError> {
-        let found = self
-            .running()
-            .as_ref()
-            .map(|running| (running.peers.find(&request.to), running.peers.added_peers()));
-        match found {
-            Some((Some(peer), added_peers)) => {
-                peer.call(request, context, added_peers, deadline).await
-            }
-            _ => Err(CallError::Unreachable(format!("no address of {}", request.to))),
+        let peer = self.running().as_ref().and_then(|running| running.peers.find(&request.to));
+        match peer {
+            Some(peer) => peer.call(request, context, deadline).await,
+            None => Err(CallError::Unreachable(format!("no address of {}", request.to))),
         }
     }
 
@@ -241,7 +252,7 @@ impl Transport for GrpcTransport {
         if let Some(running) = self.running().as_ref()
             && let Some(peer) = running.peers.find(&heartbeat.request().to)
         {
-            peer.send_heartbeat(heartbeat, running.peers.added_peers().as_ref(), deadline);
+            peer.send_heartbeat(heartbeat, deadline);
         }
     }
 

@@ -7,17 +7,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::{AdminService, HandleError, HealthCell, HealthWatch};
+use super::{AdminService, CustomSetup, HandleError, HealthCell, HealthWatch};
 use crate::clock::Clock;
 use crate::message::{Reply, Request};
 use crate::node::Input;
 use crate::observer::{DriverGauges, HandoverNote, Traffic};
 use crate::types::{GroupId, NodeId, Term, TraceContext};
+use crate::wire::Envelope;
 
 mod admission;
 mod responder;
@@ -48,10 +49,19 @@ pub struct Inbox {
     admission: Arc<Admission>,
     condition: Arc<HealthCell>,
     handler: Arc<HandlerSlot>,
-    /// The addresses of added or moved members, which this member's requests carry.
-    addresses: Arc<Mutex<Bytes>>,
+    outgoing: Arc<Mutex<Outgoing>>,
+    setup: Arc<CustomSetup>,
+    /// An unauthenticated sender has been logged.
+    has_warned: Arc<AtomicBool>,
+}
+
+/// The contents of this member's envelopes. They are kept here, so that they also reach a built-in
+/// transport which an application has wrapped in its own.
+#[derive(Debug, Default)]
+struct Outgoing {
+    addresses: Option<Arc<str>>,
     /// Each group's newest planned change of leader: the term it ends, and why.
-    handovers: Arc<Mutex<BTreeMap<GroupId, (Term, HandoverNote)>>>,
+    handovers: BTreeMap<GroupId, (Term, HandoverNote)>,
 }
 
 /// Holds the handler of probes, status requests and admin commands, once it is set.
@@ -67,21 +77,10 @@ impl fmt::Debug for HandlerSlot {
 /// A request on its way to the driver. Dropped unanswered, it ends the call without a reply.
 #[derive(Debug)]
 pub(crate) struct InboundRequest {
-    pub(crate) request: Request,
-    /// [`TraceContext::NONE`] without one.
-    pub(crate) context: TraceContext,
+    pub(crate) envelope: Envelope,
     /// The sender, if the transport has authenticated it.
     pub(crate) peer: Option<NodeId>,
-    pub(crate) extras: Extras,
     pub(crate) reply: Responder,
-}
-
-/// The data that the built-in transports carry beside a request, whose public type is frozen.
-#[derive(Debug, Default)]
-pub(crate) struct Extras {
-    /// The addresses of added or moved members.
-    pub(crate) addresses: Option<Arc<str>>,
-    pub(crate) handover: Option<HandoverNote>,
 }
 
 /// The driver's end of an [`Inbox`].
@@ -101,20 +100,18 @@ impl Inbox {
         let condition = Arc::new(HealthCell::with_clock(clock));
         let arrivals =
             Arrivals { members: from_members, non_members: from_non_members, connections: changes };
-        let (handler, addresses, handovers) = Default::default();
-        (
-            Inbox {
-                members,
-                non_members,
-                connections,
-                admission,
-                condition,
-                handler,
-                addresses,
-                handovers,
-            },
-            arrivals,
-        )
+        let inbox = Inbox {
+            members,
+            non_members,
+            connections,
+            admission,
+            condition,
+            handler: Arc::default(),
+            outgoing: Arc::default(),
+            setup: Arc::default(),
+            has_warned: Arc::default(),
+        };
+        (inbox, arrivals)
     }
 
     /// An inbox without a driver. Members and non-members share a lane.
@@ -129,10 +126,24 @@ impl Inbox {
             admission: Arc::default(),
             condition: Arc::default(),
             handler: Arc::default(),
-            addresses: Arc::default(),
-            handovers: Arc::default(),
+            outgoing: Arc::default(),
+            setup: Arc::default(),
+            has_warned: Arc::default(),
         };
         (inbox, arrived, changes)
+    }
+
+    pub(super) fn with_setup(self, setup: Arc<CustomSetup>) -> Inbox {
+        Inbox { setup, ..self }
+    }
+
+    pub(super) fn setup(&self) -> &CustomSetup {
+        &self.setup
+    }
+
+    /// Whether the member's driver exists. It ends after its transport, or with its runtime.
+    pub(super) fn is_open(&self) -> bool {
+        !self.connections.is_closed()
     }
 
     /// Returns the counters to which a transport adds the bytes that it sends and receives.
@@ -171,7 +182,7 @@ impl Inbox {
     }
 
     /// Delivers a request to the member, and waits for its reply. `peer` is the sender, if the
-    /// transport has authenticated it.
+    /// transport has authenticated it. `None` is logged once, unless the builder has `insecure`.
     ///
     /// Requests for another cluster, group or node get an immediate refusal as their reply. One per
     /// second and sender is passed on instead, so that this member can report the mismatch.
@@ -188,30 +199,55 @@ impl Inbox {
         context: TraceContext,
         peer: Option<NodeId>,
     ) -> Result<Reply, HandleError> {
-        self.handle_with(request, context, peer, Extras::default()).await
+        if peer.is_none() && self.setup.needs_authentication {
+            self.warn_of_unauthenticated("accepted");
+        }
+        self.deliver(Envelope::bare(request, context), peer).await
     }
 
-    /// Like [`Inbox::handle`], for a request with [`Extras`].
-    pub(super) async fn handle_with(
+    /// Like [`Inbox::handle`], for a whole envelope.
+    pub(super) async fn deliver(
         &self,
-        request: Request,
-        context: TraceContext,
+        envelope: Envelope,
         peer: Option<NodeId>,
-        extras: Extras,
     ) -> Result<Reply, HandleError> {
         let (reply, answer) = Responder::oneshot();
-        self.enqueue(request, context, peer, extras, reply);
+        self.enqueue(envelope, peer, reply);
         answer.await
     }
 
+    pub(super) fn warn_of_unauthenticated(&self, treatment: &'static str) {
+        if self.has_warned.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        crate::logging::defer(move || {
+            tracing::warn!(
+                target: "hustings::transport",
+                "{treatment} a request whose sender the transport has not authenticated, with which \
+                 anyone could vote or depose the leader. Pass the authenticated member's name, or \
+                 write .insecure() where only members reach the transport"
+            );
+        });
+    }
+
+    /// Puts a request of this member in its envelope.
+    pub(super) fn seal(&self, request: Request, context: TraceContext) -> Envelope {
+        let outgoing = self.outgoing();
+        let handover = request.ended_leadership().and_then(|(_, ended)| {
+            let (term, note) = outgoing.handovers.get(&request.from.group)?;
+            (*term == ended).then_some(*note)
+        });
+        Envelope { request, context, addresses: outgoing.addresses.clone(), handover }
+    }
+
     pub(crate) fn set_addresses(&self, text: String) {
-        *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = text.into();
+        self.outgoing().addresses = (!text.is_empty()).then(|| text.into());
     }
 
     /// The addresses that this member's requests carry, if any.
-    pub(super) fn addresses(&self) -> Option<Bytes> {
-        let text = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
-        (!text.is_empty()).then(|| text.clone())
+    #[cfg(feature = "grpc")]
+    pub(super) fn addresses(&self) -> Option<Arc<str>> {
+        self.outgoing().addresses.clone()
     }
 
     /// Whether those addresses include one of `node`. They include this member's own only if it was
@@ -220,32 +256,21 @@ impl Inbox {
     pub(super) fn has_address_of(&self, node: &NodeId) -> bool {
         let Some(text) = self.addresses() else { return false };
         let prefix = format!("{node}=");
-        text.split(|byte| *byte == b',').any(|entry| entry.starts_with(prefix.as_bytes()))
+        text.split(',').any(|entry| entry.starts_with(&prefix))
     }
 
     /// Sets the handover reason to send with requests that end the leadership of `term`.
     pub(crate) fn set_handover(&self, group: GroupId, term: Term, note: HandoverNote) {
-        self.handovers.lock().unwrap_or_else(PoisonError::into_inner).insert(group, (term, note));
+        self.outgoing().handovers.insert(group, (term, note));
     }
 
-    /// Returns the reason to send with `request`, if it ends a leadership.
-    pub(super) fn handover_of(&self, request: &Request) -> Option<HandoverNote> {
-        let (_, ended) = request.ended_leadership()?;
-        let handovers = self.handovers.lock().unwrap_or_else(PoisonError::into_inner);
-        let (term, note) = handovers.get(&request.from.group)?;
-        (*term == ended).then_some(*note)
+    fn outgoing(&self) -> MutexGuard<'_, Outgoing> {
+        self.outgoing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Queues or refuses a request without waiting. The outcome goes to `reply`.
-    pub(super) fn enqueue(
-        &self,
-        request: Request,
-        context: TraceContext,
-        peer: Option<NodeId>,
-        extras: Extras,
-        reply: Responder,
-    ) {
-        let lane = self.admission.lane(&request, peer.as_ref());
+    pub(super) fn enqueue(&self, envelope: Envelope, peer: Option<NodeId>, reply: Responder) {
+        let lane = self.admission.lane(&envelope.request, peer.as_ref());
         let queue = match &lane {
             Lane::Member(queued) => match queued.try_acquire(PER_MEMBER_MAX) {
                 true => &self.members,
@@ -261,7 +286,7 @@ impl Inbox {
         };
         let error = match queue.try_reserve() {
             Ok(permit) => {
-                return permit.send(InboundRequest { request, context, peer, extras, reply });
+                return permit.send(InboundRequest { envelope, peer, reply });
             }
             Err(mpsc::error::TrySendError::Full(())) => self.rejected(HandleError::Overloaded),
             Err(mpsc::error::TrySendError::Closed(())) => HandleError::Stopped,
@@ -363,7 +388,7 @@ mod tests {
         assert!(arrivals.connections.try_recv().is_ok());
         // A request that was taken makes room for the next under that name.
         let taken = arrivals.members.try_recv().expect("it waits");
-        inbox.admission().release(&taken.request.from.node);
+        inbox.admission().release(&taken.envelope.request.from.node);
         assert!(try_handle(&inbox, request("test", "b", "a")).is_none());
         assert_eq!(
             try_handle(&inbox, request("test", "b", "a")),

@@ -12,13 +12,13 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use tokio_util::sync::CancellationToken;
 
-use super::{Extras, Inbox, PendingHeartbeat, Transport, TransportError};
+use super::{Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::clock::Clock;
 use crate::message::{CallError, Reply, Request};
 use crate::node::Input;
 use crate::observer::Traffic;
 use crate::types::{NodeId, TraceContext};
-use crate::wire::{self, WireError};
+use crate::wire::{self, Envelope, WireError};
 
 /// The faults of the one-way link from one node to another.
 #[derive(Debug, Clone, PartialEq)]
@@ -241,14 +241,20 @@ impl MemoryTransport {
             .is_some_and(|listener| Some(listener.start_id) == self.start_id())
     }
 
+    fn seal(&self, request: Request, context: TraceContext) -> Envelope {
+        match self.network.lock().listeners.get(&self.node) {
+            Some(listener) => listener.inbox.seal(request, context),
+            None => Envelope::bare(request, context),
+        }
+    }
+
     async fn send_request(
         &self,
         request: Request,
         context: TraceContext,
     ) -> Result<Reply, CallError> {
         let to = request.to.clone();
-        let mut frame = Vec::new();
-        wire::encode_request(&request, &mut frame);
+        let frame = self.seal(request, context).encode();
         let traffic = self.network.lock().traffic(&self.node);
         traffic.count_sent(frame.len());
         let (listener, outbound) = {
@@ -270,7 +276,7 @@ impl MemoryTransport {
                 let is_noticed = { let state = self.network.lock(); !state.link(&to, &self.node).cut && self.is_alive(&state) };
                 if is_noticed { Err(CallError::Closed) } else { no_reply().await }
             }
-            reply = self.deliver_request(&listener, &frame, context, &outbound) => {
+            reply = self.deliver_request(&listener, &frame, &outbound) => {
                 let reply = reply?;
                 listener.inbox.traffic().count_sent(reply.len());
                 self.deliver_reply(&to, reply, &traffic).await
@@ -282,7 +288,6 @@ impl MemoryTransport {
         &self,
         listener: &Listener,
         frame: &[u8],
-        context: TraceContext,
         outbound: &Delivery,
     ) -> Result<Vec<u8>, CallError> {
         if outbound.delay > Duration::ZERO {
@@ -290,27 +295,15 @@ impl MemoryTransport {
         }
         let arrived = || {
             listener.inbox.traffic().count_received(frame.len());
-            wire::decode_request(frame).map_err(|error| malformed(&error))
+            Envelope::decode(frame).map_err(|error| malformed(&error))
         };
         if outbound.is_duplicated {
-            let (inbox, request, peer) = (listener.inbox.clone(), arrived()?, self.node.clone());
+            let (inbox, envelope, peer) = (listener.inbox.clone(), arrived()?, self.node.clone());
             self.network
                 .clock
-                .spawn(async move { drop(inbox.handle(request, context, Some(peer)).await) });
+                .spawn(async move { drop(inbox.deliver(envelope, Some(peer)).await) });
         }
-        let request = arrived()?;
-        let extras = self.network.lock().listeners.get(&self.node).map(|me| Extras {
-            addresses: me
-                .inbox
-                .addresses()
-                .and_then(|text| str::from_utf8(&text).ok().map(Arc::from)),
-            handover: me.inbox.handover_of(&request),
-        });
-        match listener
-            .inbox
-            .handle_with(request, context, Some(self.node.clone()), extras.unwrap_or_default())
-            .await
-        {
+        match listener.inbox.deliver(arrived()?, Some(self.node.clone())).await {
             Ok(reply) => {
                 let mut frame = Vec::new();
                 wire::encode_reply(&reply, &mut frame);

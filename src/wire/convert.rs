@@ -377,7 +377,7 @@ fn disk_from_wire(disk: Option<proto::DiskId>) -> DiskId {
     disk.map_or(DiskId::NONE, |disk| DiskId(joined(disk.high, disk.low)))
 }
 
-fn context_to_wire(context: &TraceContext) -> Option<proto::TraceContext> {
+pub(super) fn context_to_wire(context: &TraceContext) -> Option<proto::TraceContext> {
     let (trace_id_high, trace_id_low) = split(context.trace_id);
     let (span_id, flags) = (context.span_id, u32::from(context.flags));
     (*context != TraceContext::NONE).then_some(proto::TraceContext {
@@ -389,7 +389,7 @@ fn context_to_wire(context: &TraceContext) -> Option<proto::TraceContext> {
 }
 
 /// Never fails: a trace context has no effect on the protocol, so it must not fail a message.
-fn context_from_wire(context: Option<proto::TraceContext>) -> TraceContext {
+pub(super) fn context_from_wire(context: Option<proto::TraceContext>) -> TraceContext {
     context.map_or(TraceContext::NONE, |context| TraceContext {
         trace_id: joined(context.trace_id_high, context.trace_id_low),
         span_id: context.span_id,

@@ -3,7 +3,7 @@
 //! Only length-delimited fields are listed. Numbers need no limit, and the decoder ignores unknown
 //! fields. Errors call `newer_start` "outlived" and `leader_hint` "hearsay".
 
-use super::WireError;
+use super::{ADDRESSES_LEN_MAX, WireError};
 use crate::message::{ADVERTISED_LEN_MAX, STATUS_LEN_MAX};
 use crate::record::{MEMBERS_MAX, PROCLAIMED_LEN_MAX};
 use crate::types::NAME_LEN_MAX;
@@ -49,6 +49,11 @@ pub(super) const REQUEST: Message = (
         message(11, "timeout_now", &[]),
         message(12, "resign", &[]),
     ],
+);
+
+pub(super) const ENVELOPE: Message = (
+    "envelope",
+    &[message(64, "context", &[]), text(65, "addresses", ADDRESSES_LEN_MAX), name(66, "handover")],
 );
 
 pub(super) const REPLY: Message = (

@@ -129,6 +129,18 @@ pub mod request {
         Resign(super::Resign),
     }
 }
+/// The fields that follow those of a `Request`, in the bytes that a custom transport carries.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Envelope {
+    #[prost(message, optional, tag = "64")]
+    pub context: ::core::option::Option<TraceContext>,
+    /// The addresses of added and moved members.
+    #[prost(string, tag = "65")]
+    pub addresses: ::prost::alloc::string::String,
+    /// The reason for the change of leader that the request announces.
+    #[prost(string, tag = "66")]
+    pub handover: ::prost::alloc::string::String,
+}
 /// Tells a node that a later start of its disk exists.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NewerStart {

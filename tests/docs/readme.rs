@@ -63,6 +63,14 @@ fn the_haproxy_configuration_is_the_tested_file() {
 }
 
 #[test]
+fn the_transport_in_the_manual_is_the_tested_example() {
+    let example = include_str!("../../examples/axum_transport.rs");
+    let (_, rest) = example.split_once("pub fn transport").expect("the function");
+    let (function, _) = rest.split_once("\n}\n").expect("its end");
+    assert!(include_str!("../../docs/transports.md").contains(function));
+}
+
+#[test]
 fn every_default_feature_is_listed_as_one() {
     let features = MANIFEST
         .split("[features]")

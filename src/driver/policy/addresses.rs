@@ -16,8 +16,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::driver::by_node::ByNode;
 use crate::record::MEMBERS_MAX;
-use crate::transport::{ADDRESSES_LEN_MAX, AddressRule};
+use crate::transport::AddressRule;
 use crate::types::NodeId;
+use crate::wire::ADDRESSES_LEN_MAX;
 
 /// The time to listen for an existing cluster if an `AddressRule` is set, which needs DNS lookups.
 pub(crate) const LISTEN_TIME_WITH_RULE: Duration = Duration::from_secs(2);

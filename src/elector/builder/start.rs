@@ -85,19 +85,16 @@ impl ElectorBuilder {
     async fn run(mut self, mut configs: Vec<Config>) -> Result<Vec<Elector>, StartError> {
         configs.iter().try_for_each(Config::validate)?;
         self.check_member_count(&configs[0])?;
+        #[cfg(feature = "grpc")]
+        let admin_addresses = self.checked_admin_addresses(&configs[0])?;
         let advertised = self.take_advertised()?;
         let storage = self.open_storage(&configs[0]).await?;
-        for config in &mut configs {
-            config.volatile = storage.is_volatile();
-        }
+        configs.iter_mut().for_each(|config| config.volatile = storage.is_volatile());
         let policy = self.autopilot_policy().filter(|_| !storage.is_volatile());
-        if storage.is_volatile() && self.is_joining_pod() {
-            let advice = "this pod is not a bootstrap member, and a volatile cluster cannot add members: keep votes with .data_dir(\"/var/lib/planner\")";
-            return Err(StartError::Missing { what: "storage", advice });
-        }
+        self.check_can_join(storage.is_volatile())?;
         let uses_grpc = self.transport.is_none();
         let transport = match self.transport.take() {
-            Some(transport) => transport,
+            Some(transport) => self.custom_transport(transport, &configs[0]),
             None => self.default_transport(&configs[0])?,
         };
         let (recent, telemetry) = self.add_builtin_observers(uses_grpc)?;
@@ -140,6 +137,8 @@ impl ElectorBuilder {
                 clock: clock.clone(),
                 is_leaving: AtomicBool::new(false),
                 insecure: self.insecure,
+                #[cfg(feature = "grpc")]
+                admin_addresses: admin_addresses.clone(),
                 all_groups: all_groups.clone(),
                 is_witness: self.maintenance.is_witness,
                 drain_limit: self.drain_limit,
@@ -151,6 +150,14 @@ impl ElectorBuilder {
             handle.inbox.set_admin_service(AdminHandler::of(&electors, self.served_journal));
         }
         Ok(electors)
+    }
+
+    fn check_can_join(&self, is_volatile: bool) -> Result<(), StartError> {
+        if is_volatile && self.is_joining_pod() {
+            let advice = "this pod is not a bootstrap member, and a volatile cluster cannot add members: keep votes with .data_dir(\"/var/lib/planner\")";
+            return Err(StartError::Missing { what: "storage", advice });
+        }
+        Ok(())
     }
 
     fn take_advertised(&mut self) -> Result<Option<String>, StartError> {

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use super::{ElectorBuilder, StartError};
+use super::{ElectorBuilder, StartError, warnings};
 use crate::config::Config;
 #[cfg(feature = "grpc")]
 use crate::driver::Bootstrap;
@@ -12,16 +12,17 @@ use crate::elector::Elector;
 #[cfg(feature = "grpc")]
 use crate::transport::grpc::{GrpcConfig, GrpcTransport, Security};
 use crate::transport::memory::MemoryTransport;
-use crate::transport::{AnyTransport, Transport};
+use crate::transport::{AnyTransport, CustomSetup, CustomTransport, Transport};
 
 impl ElectorBuilder {
     /// The address to listen on, such as `0.0.0.0:7300`. Required with the built-in transport.
+    /// With a custom one, it is opened only after `serve_admin`.
     pub fn listen(mut self, address: impl Into<String>) -> Self {
         self.listen = Some(address.into());
         self
     }
 
-    /// Sends and receives messages by a custom transport.
+    /// Sends and receives messages by a [custom transport](crate::guide::transports).
     pub fn transport(mut self, transport: impl Transport) -> Self {
         self.is_in_memory = (&transport as &dyn Any).is::<MemoryTransport>();
         self.transport = Some(Arc::new(transport));
@@ -35,8 +36,8 @@ impl ElectorBuilder {
         self
     }
 
-    /// Allows plaintext beyond loopback, and unauthenticated requests in [`Elector::handle`]:
-    /// anyone who reaches the address can vote.
+    /// Allows plaintext beyond loopback, and unauthenticated requests in [`Elector::handle`] or a
+    /// custom transport: anyone who reaches the address can vote.
     pub fn insecure(mut self) -> Self {
         self.insecure = true;
         self
@@ -70,6 +71,39 @@ impl ElectorBuilder {
         self
     }
 
+    pub(super) fn custom_transport(
+        &self,
+        transport: Arc<dyn AnyTransport>,
+        config: &Config,
+    ) -> Arc<dyn AnyTransport> {
+        #[cfg(feature = "grpc")]
+        let admin_port = self.admin_port(config);
+        #[cfg(not(feature = "grpc"))]
+        let admin_port: Option<Box<dyn AnyTransport>> = None;
+        if admin_port.is_none() {
+            warnings::ignored_port(config, &self.port_settings());
+        }
+
+        let setup = Arc::new(CustomSetup {
+            needs_authentication: !self.insecure,
+            listed: self.addresses(),
+            rule: self.address_rule(),
+        });
+        Arc::new(CustomTransport { transport, setup, admin_port })
+    }
+
+    /// Describes the settings that apply only to the member's own port.
+    fn port_settings(&self) -> Vec<String> {
+        let settings = [
+            self.listen.as_ref().map(|address| format!("the listen address {address:?}")),
+            #[cfg(feature = "tls-no-provider")]
+            (self.tls.is_some() && !self.is_in_memory).then(|| "tls".to_owned()),
+            #[cfg(feature = "grpc")]
+            (self.local_admin && !self.is_in_memory).then(|| "local_admin".to_owned()),
+        ];
+        settings.into_iter().flatten().collect()
+    }
+
     #[cfg(feature = "grpc")]
     pub(super) fn default_transport(
         &self,
@@ -95,7 +129,7 @@ impl ElectorBuilder {
     }
 
     #[cfg(feature = "grpc")]
-    fn security(&self, config: &Config) -> Security {
+    pub(super) fn security(&self, config: &Config) -> Security {
         #[cfg(feature = "tls-no-provider")]
         if let Some(tls) = &self.tls {
             return Security::Tls(tls.clone().cluster(config.cluster.clone()));

@@ -39,6 +39,17 @@ pub(super) fn no_timing(config: &Config) {
     );
 }
 
+pub(super) fn ignored_port(config: &Config, settings: &[String]) {
+    if !settings.is_empty() {
+        tracing::warn!(
+            target: "hustings::election", node = %config.node,
+            "ignored {}: a member with a custom transport opens no port. To serve the probes, the status and admin \
+             commands, add .serve_admin() (feature `grpc`)",
+            settings.join(" and ")
+        );
+    }
+}
+
 pub(super) fn single_member(config: &Config) {
     tracing::warn!(
         target: "hustings::election", node = %config.node,

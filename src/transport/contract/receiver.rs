@@ -6,6 +6,7 @@ use crate::message::{Reply, Request};
 use crate::node::Input;
 use crate::transport::inbox::{InboundRequest, Inbox, Responder};
 use crate::types::{NodeId, TraceContext};
+use crate::wire::Envelope;
 
 /// Returns an inbox and its receiving end, for testing a transport without a running member.
 #[must_use]
@@ -70,7 +71,7 @@ impl Receiver {
 
 impl From<InboundRequest> for Arrival {
     fn from(arrived: InboundRequest) -> Arrival {
-        let InboundRequest { request, context, peer, reply, .. } = arrived;
+        let InboundRequest { envelope: Envelope { request, context, .. }, peer, reply } = arrived;
         Arrival::Request(PendingRequest { request, context, peer, reply })
     }
 }

@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Code, Status};
 
 use super::activity::Activity;
@@ -24,6 +23,7 @@ use crate::message::{CallError, Reply, Request};
 use crate::observer::HandoverNote;
 use crate::transport::PendingHeartbeat;
 use crate::types::TraceContext;
+use crate::wire::Envelope;
 
 /// The maximum bytes buffered for a peer that does not read: a request for each of many groups.
 const SEND_BUFFER_MAX: usize = 4 * 1024 * 1024;
@@ -40,7 +40,7 @@ struct Calls {
     last_call: u64,
     encoder: Encoder<Request>,
     /// The addresses of added members, as last sent to the peer.
-    added_peers: Option<MetadataValue<Ascii>>,
+    added_peers: Option<Arc<str>>,
     /// The bytes of the next write, and the waker of the task that writes them.
     send_buffer: Vec<u8>,
     writer: Option<Waker>,
@@ -72,17 +72,13 @@ impl FrameClient {
     }
 
     /// Sends a request and waits for the reply, without a timeout.
-    pub(super) async fn call(
-        &self,
-        request: &Request,
-        context: TraceContext,
-        added_peers: Option<&MetadataValue<Ascii>>,
-        handover: Option<HandoverNote>,
-    ) -> Outcome {
+    pub(super) async fn call(&self, envelope: &Envelope) -> Outcome {
+        // Earlier releases read these fields as frames of their own.
+        let Envelope { request, context, addresses, handover } = envelope;
         let (sender, outcome) = oneshot::channel();
         let _guard = {
             let mut calls = self.lock();
-            let call = calls.send(request, context, added_peers, handover)?;
+            let call = calls.send(request, *context, addresses.as_ref(), *handover)?;
             calls.waiters.insert(call, sender);
             CallGuard { client: self, call }
         };
@@ -110,7 +106,7 @@ impl FrameClient {
     pub(super) fn send_heartbeat(
         &self,
         heartbeat: PendingHeartbeat,
-        added_peers: Option<&MetadataValue<Ascii>>,
+        added_peers: Option<&Arc<str>>,
         now: Instant,
         deadline: Duration,
     ) {
@@ -133,7 +129,7 @@ impl Calls {
         &mut self,
         request: &Request,
         context: TraceContext,
-        added_peers: Option<&MetadataValue<Ascii>>,
+        added_peers: Option<&Arc<str>>,
         handover: Option<HandoverNote>,
     ) -> Result<u64, CallError> {
         if self.is_closed {
@@ -145,7 +141,7 @@ impl Calls {
         if self.added_peers.as_ref() != added_peers {
             self.added_peers = added_peers.cloned();
             Header::of(Kind::ADDED)
-                .write(added_peers.map_or(&[], MetadataValue::as_bytes), &mut self.send_buffer);
+                .write(added_peers.map_or(&[], |text| text.as_bytes()), &mut self.send_buffer);
         }
         let before = self.send_buffer.len();
         if let Some(traceparent) = context.to_traceparent() {

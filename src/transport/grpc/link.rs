@@ -19,7 +19,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::client::Grpc;
 use tonic::codegen::{Service, http, tokio_stream};
-use tonic::metadata::{Ascii, MetadataValue};
+use tonic::metadata::MetadataValue;
 
 use super::activity::Activity;
 use super::address::Address;
@@ -34,9 +34,9 @@ use super::service::{PING_PATH, path_of};
 use super::tasks::ConnectionTasks;
 use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
 use crate::message::{CallError, Reply, Request};
-use crate::observer::{HandoverNote, Traffic};
-use crate::types::{NodeId, TraceContext};
-use crate::wire::FRAME_LEN_MAX;
+use crate::observer::Traffic;
+use crate::types::NodeId;
+use crate::wire::{Envelope, FRAME_LEN_MAX};
 
 /// The time allowed for the handshake, in multiples of the time that the TCP connect took.
 const HANDSHAKE_ROUND_TRIPS: u32 = 6;
@@ -76,21 +76,11 @@ pub(super) enum Protocol {
 
 impl Protocol {
     /// Sends a request and waits for the reply, without a timeout.
-    pub(super) async fn call(
-        self,
-        request: Request,
-        context: TraceContext,
-        added_peers: Option<MetadataValue<Ascii>>,
-        handover: Option<HandoverNote>,
-    ) -> Result<Reply, CallError> {
+    pub(super) async fn call(self, envelope: Envelope) -> Result<Reply, CallError> {
         match self {
-            Protocol::Frames(frame_client) => {
-                frame_client.call(&request, context, added_peers.as_ref(), handover).await
-            }
+            Protocol::Frames(frame_client) => frame_client.call(&envelope).await,
             // Boxed: this future has several kilobytes, which would enlarge every call's future.
-            Protocol::Grpc(client) => {
-                Box::pin(call_by_grpc(*client, request, context, added_peers, handover)).await
-            }
+            Protocol::Grpc(client) => Box::pin(call_by_grpc(*client, envelope)).await,
         }
     }
 
@@ -113,13 +103,10 @@ async fn ping_by_grpc(mut client: Grpc<Channel>) {
     }
 }
 
-async fn call_by_grpc(
-    mut client: Grpc<Channel>,
-    request: Request,
-    context: TraceContext,
-    added_peers: Option<MetadataValue<Ascii>>,
-    handover: Option<HandoverNote>,
-) -> Result<Reply, CallError> {
+async fn call_by_grpc(mut client: Grpc<Channel>, envelope: Envelope) -> Result<Reply, CallError> {
+    // Earlier releases read these fields as metadata.
+    let Envelope { request, context, addresses, handover } = envelope;
+    let added_peers = addresses.and_then(|text| text.parse().ok());
     let path = http::uri::PathAndQuery::from_static(path_of(request.body.kind()));
     let mut request = tonic::Request::new(request);
     let traceparent = context.to_traceparent().and_then(|text| text.try_into().ok());

@@ -11,7 +11,6 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
-use tonic::metadata::{Ascii, MetadataValue};
 
 use super::activity::Activity;
 use super::backoff::{Backoff, PAUSE_MAX, PAUSE_MIN, Pacing};
@@ -24,6 +23,7 @@ use crate::message::{CallError, Reply, Request, RequestKind};
 use crate::observer::Traffic;
 use crate::transport::{Inbox, PendingHeartbeat};
 use crate::types::{NodeId, TraceContext};
+use crate::wire::Envelope;
 
 /// The cap on `backoff_max` as a pause between attempts: a peer that restarts without its disk
 /// waits only a second for contact before it bootstraps a cluster.
@@ -207,7 +207,6 @@ impl Peer {
         &self,
         request: Request,
         context: TraceContext,
-        added_peers: Option<MetadataValue<Ascii>>,
         deadline: Duration,
     ) -> Result<Reply, CallError> {
         if request.body.kind() == RequestKind::AppendEntries {
@@ -216,8 +215,7 @@ impl Peer {
 
         let Connection { protocol, activity } = self.connection()?;
         let sender = request.from.clone();
-        let handover = self.inbox.handover_of(&request);
-        let call = pin!(protocol.call(request, context, added_peers, handover));
+        let call = pin!(protocol.call(self.inbox.seal(request, context)));
         let reply = self.await_reply(call, &activity, deadline).await?;
         // The reply may come from another node than the expected one.
         activity.check_responder(&sender, &self.to.node, &reply);
@@ -234,16 +232,11 @@ impl Peer {
         traffic: &Arc<Traffic>,
     ) -> Result<Reply, CallError> {
         let link = self.attempt(traffic, 1).await.map_err(|error| connect_error(&error))?;
-        link.connection.protocol.clone().call(request, TraceContext::NONE, None, None).await
+        link.connection.protocol.clone().call(Envelope::bare(request, TraceContext::NONE)).await
     }
 
     /// Sends a heartbeat. On a gRPC connection, drops it to have it resent by [`Peer::call`].
-    pub(super) fn send_heartbeat(
-        &self,
-        heartbeat: PendingHeartbeat,
-        added_peers: Option<&MetadataValue<Ascii>>,
-        deadline: Duration,
-    ) {
+    pub(super) fn send_heartbeat(&self, heartbeat: PendingHeartbeat, deadline: Duration) {
         let now = Instant::now();
         self.record_heartbeat(now);
 
@@ -254,7 +247,7 @@ impl Peer {
         };
         let Protocol::Frames(frame_client) = protocol else { return };
         activity.record_request(now);
-        frame_client.send_heartbeat(heartbeat, added_peers, now, deadline);
+        frame_client.send_heartbeat(heartbeat, self.inbox.addresses().as_ref(), now, deadline);
         // No task waits for a heartbeat, so each one checks whether earlier ones are overdue.
         if activity.is_wrong_peer() || activity.silence(now) > deadline / OVERDUE_DIVISOR {
             self.suspect.notify_one();

@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::task::{AbortHandle, JoinSet};
-use tonic::metadata::{Ascii, MetadataValue};
 
 use super::Security;
 use super::backoff::Pacing;
@@ -26,6 +25,7 @@ pub(super) struct PeerContext {
     pub(super) security: Security,
     pub(super) backoff_max: Duration,
     pub(super) pacing: Option<Pacing>,
+    pub(super) carries_elections: bool,
     pub(super) rule: Option<AddressRule>,
     pub(super) net: Net,
     pub(super) inbox: Inbox,
@@ -73,6 +73,10 @@ impl Peers {
 
     pub(super) fn security(&self) -> &Security {
         &self.context.security
+    }
+
+    pub(super) fn carries_elections(&self) -> bool {
+        self.context.carries_elections
     }
 
     pub(super) fn connect(&self) {
@@ -151,11 +155,6 @@ impl Peers {
         peer.call_once(request, self.context.inbox.traffic()).await
     }
 
-    /// The addresses of added or moved members, which each request carries.
-    pub(super) fn added_peers(&self) -> Option<MetadataValue<Ascii>> {
-        MetadataValue::try_from(self.context.inbox.addresses()?).ok()
-    }
-
     fn table(&self) -> MutexGuard<'_, PeerTable> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -194,6 +193,7 @@ mod tests {
             security: Security::Loopback,
             backoff_max: Duration::from_secs(1),
             pacing: None,
+            carries_elections: true,
             rule: Some(AddressRule::new(|node| {
                 node.as_str().starts_with("pod").then(|| "127.0.0.1:5".to_owned())
             })),

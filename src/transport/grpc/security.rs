@@ -88,6 +88,11 @@ impl Security {
         self.parse_address(text).map(drop)
     }
 
+    /// Checks an address likewise, and returns its port.
+    pub(crate) fn port_of(&self, text: &str) -> Result<u16, TransportError> {
+        Ok(self.parse_address(text)?.port)
+    }
+
     pub(super) fn check(&self, address: &str, is_loopback: bool) -> Result<(), TransportError> {
         match self {
             Security::Loopback if !is_loopback => {

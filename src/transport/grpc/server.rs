@@ -39,10 +39,10 @@ use super::{ADDED_PEERS, HANDOVER, TRACEPARENT};
 use super::{health, response, routes};
 use crate::message::{Reason, Reply, Request, RequestKind, Verdict};
 use crate::observer::HandoverNote;
-use crate::transport::inbox::{Extras, RateLimit};
-use crate::transport::{ADDRESSES_LEN_MAX, HandleError, Inbox};
+use crate::transport::inbox::RateLimit;
+use crate::transport::{HandleError, Inbox};
 use crate::types::{NodeId, TraceContext};
-use crate::wire::FRAME_LEN_MAX;
+use crate::wire::{Envelope, FRAME_LEN_MAX, parse_addresses};
 
 /// The timeout for the TLS handshake, and again for the bytes that identify the protocol.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
@@ -312,10 +312,8 @@ impl Session {
     ) -> Result<tonic::Response<Reply>, Status> {
         let context = trace_context(request.metadata());
         let metadata = |key| request.metadata().get(key).map(MetadataValue::as_bytes);
-        let extras = Extras {
-            addresses: metadata(ADDED_PEERS).and_then(addresses),
-            handover: metadata(HANDOVER).and_then(HandoverNote::parse),
-        };
+        let addresses = metadata(ADDED_PEERS).and_then(parse_addresses);
+        let handover = metadata(HANDOVER).and_then(HandoverNote::parse);
         let request = request.into_inner();
         if request.body.kind() != kind {
             return Err(Status::invalid_argument(format!(
@@ -324,7 +322,8 @@ impl Session {
             )));
         }
         let sender = self.authenticate(&request)?;
-        let reply = self.inbox.handle_with(request, context, sender, extras).await;
+        let reply =
+            self.inbox.deliver(Envelope { request, context, addresses, handover }, sender).await;
         if !self.may_reply_now(reply.as_ref()) {
             tokio::time::sleep(REFUSAL_DELAY).await;
         }
@@ -333,6 +332,10 @@ impl Session {
 
     /// Returns the sender if it is authenticated, and notifies its `Peer` that it is alive.
     fn authenticate(&self, request: &Request) -> Result<Option<NodeId>, Status> {
+        if !self.peers.carries_elections() {
+            return Err(Status::unavailable("this is the admin port of a custom transport"));
+        }
+
         let sender = self.caller.authenticate(&request.from.node)?;
         if sender.as_ref().is_none_or(|sender| *sender == request.from.node)
             && let Some(peer) = self.peers.get(&request.from.node)
@@ -357,13 +360,6 @@ impl UnaryService<Request> for Method {
         let (session, kind) = (self.session.clone(), self.kind);
         Box::pin(async move { session.handle(request, kind).await })
     }
-}
-
-/// Validates the address list of a request: `None` if it is empty, too long or not printable ASCII.
-fn addresses(text: &[u8]) -> Option<Arc<str>> {
-    let is_valid =
-        (1..=ADDRESSES_LEN_MAX).contains(&text.len()) && text.iter().all(u8::is_ascii_graphic);
-    str::from_utf8(text).ok().filter(|_| is_valid).map(Arc::from)
 }
 
 fn trace_context(metadata: &MetadataMap) -> TraceContext {

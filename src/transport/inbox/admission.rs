@@ -116,6 +116,10 @@ impl Admission {
         }
     }
 
+    pub(in crate::transport) fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
     pub(super) fn traffic(&self) -> &Arc<Traffic> {
         &self.traffic
     }

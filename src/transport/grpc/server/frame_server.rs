@@ -19,12 +19,12 @@ use tonic::Status;
 use super::super::error::{status_of_handle, status_of_wire};
 use super::super::frames::{ACCEPT, Decoder, Encoder, Framed, Header, Kind, SLOTS_MAX};
 use super::client::{BytePermit, Client, RequestPermit};
-use super::{KEEPALIVE, REFUSAL_DELAY, Session, addresses};
+use super::{KEEPALIVE, REFUSAL_DELAY, Session};
 use crate::message::{Reply, Request};
 use crate::observer::HandoverNote;
-use crate::transport::inbox::{Extras, NumberedReply, Responder};
+use crate::transport::inbox::{NumberedReply, Responder};
 use crate::types::TraceContext;
-use crate::wire::WireError;
+use crate::wire::{Envelope, WireError, parse_addresses};
 
 /// The buffered reply bytes above which no more replies are encoded and no requests read.
 const OUTGOING_LEN_MAX: usize = 16 * 1024;
@@ -141,7 +141,7 @@ impl FrameServer {
                     self.context =
                         text.and_then(TraceContext::from_traceparent).unwrap_or_default();
                 }
-                Kind::ADDED => self.added_peers = addresses(content),
+                Kind::ADDED => self.added_peers = parse_addresses(content),
                 Kind::HANDOVER => self.handover = HandoverNote::parse(content),
                 _ => {}
             }
@@ -160,12 +160,13 @@ impl FrameServer {
 
     fn receive(&mut self, call: u64, request: Result<Request, WireError>) -> Result<(), Status> {
         let context = std::mem::take(&mut self.context);
-        let extras = Extras { addresses: self.added_peers.clone(), handover: self.handover.take() };
+        let handover = self.handover.take();
         let request = request.map_err(|error| status_of_wire(&error))?;
         let sender = self.session.authenticate(&request)?;
         self.permits.push(self.client.take_permit());
         let responder = Responder::numbered(call, self.responder.clone());
-        self.session.inbox.enqueue(request, context, sender, extras, responder);
+        let envelope = Envelope { request, context, addresses: self.added_peers.clone(), handover };
+        self.session.inbox.enqueue(envelope, sender, responder);
         Ok(())
     }
 

@@ -1,0 +1,222 @@
+//! A transport over any means of sending bytes and getting an answer.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use std::{fmt, io};
+
+use bytes::Bytes;
+
+use super::{Boxed, HandleError, Inbox, Transport, TransportError};
+use crate::message::{CallError, Reply, Request};
+use crate::types::{NodeId, TraceContext};
+use crate::wire::{self, Envelope, WireError};
+
+/// An error's text goes into logs, journals and the status.
+const ERROR_CHARS_MAX: usize = 256;
+
+type SendError = Box<dyn Error + Send + Sync>;
+type SendFn = dyn Fn(Recipient, Bytes) -> Boxed<'static, Result<Bytes, SendError>> + Send + Sync;
+
+/// A [`Transport`] over your own protocol, such as a route on the application's HTTP port.
+///
+/// You supply a function that sends opaque bytes to a member and returns its answer, and pass
+/// received bytes to [`ByteTransport::receive`]. Give one clone to the builder, and one to your
+/// server. [The guide](crate::guide::transports) has an example.
+#[derive(Clone)]
+pub struct ByteTransport {
+    send: Arc<SendFn>,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// `None` unless the member runs.
+    inbox: Option<Inbox>,
+    /// The addresses of added and moved members.
+    addresses: BTreeMap<NodeId, String>,
+}
+
+/// The member to which a [`ByteTransport`] sends a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Recipient {
+    /// The member's name.
+    pub node: NodeId,
+    /// Its address, as given to the builder or to `add_member`. Its name, if it has no address.
+    pub address: String,
+}
+
+/// Why received bytes get no answer. Report it to the sender as a failure of its request.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ReceiveError {
+    /// The bytes are too long, or are not a request. The member has not seen them.
+    #[error(transparent)]
+    Invalid(#[from] WireError),
+    /// The member did not accept the request, or will not answer it.
+    #[error(transparent)]
+    Unhandled(#[from] HandleError),
+}
+
+impl ByteTransport {
+    /// Creates a transport that calls `send` for each request.
+    ///
+    /// The calls run concurrently on the member's event loop, and must not block. Each is dropped
+    /// at its deadline, so `send` needs no timeout, and should not retry. Its error appears in the
+    /// member's log and status. Return a [`CallError`] to choose how that is classified.
+    pub fn new<F, Fut>(send: F) -> ByteTransport
+    where
+        F: Fn(Recipient, Bytes) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<Bytes, Box<dyn Error + Send + Sync>>> + Send + 'static,
+    {
+        let send: Arc<SendFn> = Arc::new(move |to, bytes| Box::pin(send(to, bytes)));
+        ByteTransport { send, state: Arc::default() }
+    }
+
+    /// Passes the bytes of a request to this member, and returns those of its answer.
+    ///
+    /// `sender` is the member that you have authenticated. `None` is refused unless the builder has
+    /// [`insecure`](crate::ElectorBuilder::insecure), since one forged request can depose a leader.
+    ///
+    /// # Errors
+    /// [`ReceiveError`] if there is no answer, as before the member starts and after it stops.
+    pub async fn receive(
+        &self,
+        bytes: &[u8],
+        sender: Option<NodeId>,
+    ) -> Result<Bytes, ReceiveError> {
+        let inbox = self.inbox().ok_or(HandleError::Stopped)?;
+        if sender.is_none() && inbox.setup().needs_authentication {
+            inbox.warn_of_unauthenticated("refused");
+            return Err(HandleError::Unauthenticated.into());
+        }
+
+        let envelope = Envelope::decode(bytes)?;
+        inbox.traffic().count_received(bytes.len());
+        let reply = inbox.deliver(envelope, sender).await?;
+
+        let mut answer = Vec::new();
+        wire::encode_reply(&reply, &mut answer);
+        inbox.traffic().count_sent(answer.len());
+        Ok(answer.into())
+    }
+
+    /// Returns the inbox of the running member, for reporting connections to it.
+    #[must_use]
+    pub fn inbox(&self) -> Option<Inbox> {
+        self.state().inbox.clone()
+    }
+
+    async fn exchange(
+        &self,
+        address: Option<String>,
+        request: Request,
+        context: TraceContext,
+        deadline: Duration,
+    ) -> Result<Reply, CallError> {
+        let inbox = self.inbox().ok_or(CallError::Closed)?;
+        let node = request.to.clone();
+        let address = address.or_else(|| inbox.setup().address_of(&node));
+        let recipient = Recipient { address: address.unwrap_or_else(|| node.to_string()), node };
+
+        let bytes = inbox.seal(request, context).encode();
+        inbox.traffic().count_sent(bytes.len());
+        let sent = (self.send)(recipient, bytes.into());
+        let answer = inbox.admission().clock().timeout(deadline, sent).await;
+        let answer = answer.ok_or(CallError::Timeout)?.map_err(|error| classify(&*error))?;
+
+        inbox.traffic().count_received(answer.len());
+        wire::decode_reply(&answer).map_err(|error| CallError::Malformed(error.to_string()))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Transport for ByteTransport {
+    async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
+        inbox.setup().listed.values().try_for_each(|address| check_address(address))?;
+
+        let mut state = self.state();
+        if state.inbox.as_ref().is_some_and(Inbox::is_open) {
+            let problem = "this ByteTransport already serves a member: create one for each member, \
+                           or run several groups with start_groups";
+            return Err(TransportError::Other(problem.to_owned()));
+        }
+        state.inbox = Some(inbox);
+        Ok(())
+    }
+
+    async fn call(
+        &self,
+        request: Request,
+        context: TraceContext,
+        deadline: Duration,
+    ) -> Result<Reply, CallError> {
+        let address = self.state().addresses.get(&request.to).cloned();
+        self.exchange(address, request, context, deadline).await
+    }
+
+    async fn stop(&self) {
+        *self.state() = State::default();
+    }
+
+    fn reach(&self, node: &NodeId, address: &str) -> Result<(), TransportError> {
+        check_address(address)?;
+        self.state().addresses.insert(node.clone(), address.to_owned());
+        Ok(())
+    }
+
+    fn forget(&self, node: &NodeId) {
+        self.state().addresses.remove(node);
+    }
+
+    async fn call_at(
+        &self,
+        address: &str,
+        request: Request,
+        deadline: Duration,
+    ) -> Option<Result<Reply, CallError>> {
+        Some(self.exchange(Some(address.to_owned()), request, TraceContext::NONE, deadline).await)
+    }
+}
+
+impl fmt::Debug for ByteTransport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ByteTransport").finish_non_exhaustive()
+    }
+}
+
+/// Members pass addresses on to each other, in a list with commas.
+fn check_address(address: &str) -> Result<(), TransportError> {
+    if wire::parse_addresses(address.as_bytes()).is_some() && !address.contains(',') {
+        return Ok(());
+    }
+
+    let reason = "write it in printable ASCII, without spaces or commas".to_owned();
+    Err(TransportError::Address { address: address.to_owned(), reason })
+}
+
+/// HTTP clients wrap the system's error, and leave it out of their own message.
+fn classify(error: &(dyn Error + 'static)) -> CallError {
+    use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
+
+    let mut texts = Vec::new();
+    for cause in std::iter::successors(Some(error), |&error| error.source()) {
+        if let Some(chosen) = cause.downcast_ref::<CallError>() {
+            return chosen.clone();
+        }
+        match cause.downcast_ref().map(io::Error::kind) {
+            Some(ConnectionRefused) => return CallError::Refused,
+            Some(ConnectionReset | BrokenPipe | UnexpectedEof) => return CallError::Closed,
+            Some(TimedOut) => return CallError::Timeout,
+            _ => texts.push(cause.to_string()),
+        }
+    }
+
+    let text = texts.join(": ").replace(char::is_control, " ");
+    CallError::Unreachable(text.chars().take(ERROR_CHARS_MAX).collect())
+}

@@ -1,0 +1,87 @@
+//! Runs an application's transport with the builder's settings, and the admin port beside it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{AddressRule, AnyTransport, Boxed, Inbox, PendingHeartbeat, TransportError};
+use crate::message::{CallError, Reply, Request};
+use crate::types::{NodeId, TraceContext};
+
+pub(crate) struct CustomTransport {
+    pub(crate) transport: Arc<dyn AnyTransport>,
+    pub(crate) setup: Arc<CustomSetup>,
+    /// It is only started and stopped.
+    pub(crate) admin_port: Option<Box<dyn AnyTransport>>,
+}
+
+/// The builder's settings that a custom transport finds in its inbox.
+#[derive(Debug, Default)]
+pub(crate) struct CustomSetup {
+    pub(crate) needs_authentication: bool,
+    pub(crate) listed: BTreeMap<NodeId, Arc<str>>,
+    pub(crate) rule: Option<AddressRule>,
+}
+
+impl CustomSetup {
+    pub(super) fn address_of(&self, node: &NodeId) -> Option<String> {
+        let listed = self.listed.get(node).map(ToString::to_string);
+        listed.or_else(|| self.rule.as_ref()?.address_of(node))
+    }
+}
+
+impl AnyTransport for CustomTransport {
+    fn start(&self, inbox: Inbox) -> Boxed<'_, Result<(), TransportError>> {
+        Box::pin(async move {
+            let inbox = inbox.with_setup(self.setup.clone());
+            let Some(port) = &self.admin_port else { return self.transport.start(inbox).await };
+
+            port.start(inbox.clone()).await?;
+            let started = self.transport.start(inbox).await;
+            if started.is_err() {
+                port.stop().await;
+            }
+            started
+        })
+    }
+
+    fn stop(&self) -> Boxed<'_, ()> {
+        Box::pin(async {
+            // The port goes first, since the application's code may hang or panic.
+            if let Some(port) = &self.admin_port {
+                port.stop().await;
+            }
+            self.transport.stop().await;
+        })
+    }
+
+    fn call(
+        &self,
+        request: Request,
+        context: TraceContext,
+        deadline: Duration,
+    ) -> Boxed<'_, Result<Reply, CallError>> {
+        self.transport.call(request, context, deadline)
+    }
+
+    fn send_heartbeat(&self, heartbeat: PendingHeartbeat, deadline: Duration) {
+        self.transport.send_heartbeat(heartbeat, deadline);
+    }
+
+    fn reach(&self, node: &NodeId, address: &str) -> Result<(), TransportError> {
+        self.transport.reach(node, address)
+    }
+
+    fn forget(&self, node: &NodeId) {
+        self.transport.forget(node);
+    }
+
+    fn call_at<'a>(
+        &'a self,
+        address: &'a str,
+        request: Request,
+        deadline: Duration,
+    ) -> Boxed<'a, Option<Result<Reply, CallError>>> {
+        self.transport.call_at(address, request, deadline)
+    }
+}

@@ -1,0 +1,68 @@
+//! A request together with all that travels beside it. `Request` is public and cannot grow, so
+//! anything new that members tell each other is added here.
+
+use std::sync::Arc;
+
+use prost::Message as _;
+
+use super::{WireError, convert, limits, proto};
+use crate::message::Request;
+use crate::observer::HandoverNote;
+use crate::types::TraceContext;
+
+/// The maximum length of the address list that a request carries, in bytes.
+pub(crate) const ADDRESSES_LEN_MAX: usize = 4096;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Envelope {
+    pub(crate) request: Request,
+    /// [`TraceContext::NONE`] without one.
+    pub(crate) context: TraceContext,
+    /// The addresses of added or moved members.
+    pub(crate) addresses: Option<Arc<str>>,
+    /// The reason for the change of leader that the request announces.
+    pub(crate) handover: Option<HandoverNote>,
+}
+
+impl Envelope {
+    /// An envelope with only what the trait `Transport` carries.
+    pub(crate) fn bare(request: Request, context: TraceContext) -> Envelope {
+        Envelope { request, context, addresses: None, handover: None }
+    }
+
+    /// The envelope's fields follow the request's, under other numbers. So a transport that uses
+    /// `encode_request` and `decode_request` can share a cluster with one that carries envelopes.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let Envelope { request, context, addresses, handover } = self;
+        let fields = proto::Envelope {
+            context: convert::context_to_wire(context),
+            addresses: addresses.as_deref().unwrap_or_default().to_owned(),
+            handover: handover.map_or("", HandoverNote::code).to_owned(),
+        };
+
+        let mut bytes = Vec::new();
+        super::encode_request(request, &mut bytes);
+        super::append(&fields, &mut bytes);
+        bytes
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Envelope, WireError> {
+        super::check(bytes, limits::ENVELOPE)?;
+        let fields = proto::Envelope::decode(bytes).map_err(super::malformed)?;
+
+        Ok(Envelope {
+            request: super::decode_request(bytes)?,
+            context: convert::context_from_wire(fields.context),
+            addresses: parse_addresses(fields.addresses.as_bytes()),
+            handover: HandoverNote::parse(fields.handover.as_bytes()),
+        })
+    }
+}
+
+/// Validates an address list: `None` if it is empty, too long or not printable ASCII.
+pub(crate) fn parse_addresses(text: &[u8]) -> Option<Arc<str>> {
+    if !(1..=ADDRESSES_LEN_MAX).contains(&text.len()) || !text.iter().all(u8::is_ascii_graphic) {
+        return None;
+    }
+    str::from_utf8(text).ok().map(Arc::from)
+}
