@@ -3,7 +3,10 @@
 mod support;
 
 mod transport {
+    #[cfg(feature = "_test-deps")]
+    mod behaviour;
     mod contract;
+    mod custom;
     mod grpc;
     mod health;
     mod http;

@@ -394,14 +394,14 @@ pub(super) const OFFER: &[u8] =
 pub(super) const ACCEPT: &[u8] = b"hustings/1\n";
 
 #[derive(Clone, Copy, PartialEq)]
-enum Speaks {
+pub(super) enum Speaks {
     Frames,
     /// The offer of frames arrives as that of a version which nobody knows.
     Grpc,
 }
 
 /// Passes on what comes to its address, and counts the bytes on their way to `to`.
-async fn relay(to: SocketAddr, speaks: Speaks) -> (SocketAddr, Arc<AtomicUsize>) {
+pub(super) async fn relay(to: SocketAddr, speaks: Speaks) -> (SocketAddr, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let (address, count) = (listener.local_addr().expect("an address"), Arc::default());
     let pass = move |near: TcpStream, count: Arc<AtomicUsize>| async move {
