@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import os
 import random
@@ -29,7 +30,7 @@ DROP DATABASE template0
 DROP DATABASE template1
 """
 # Below Linux's ephemeral ports, so that no connection takes the port of a server that is down.
-PORTS = itertools.cycle(random.sample(range(20_000, 32_000), 12_000))
+PORTS = range(20_000, 32_000)
 
 
 class Server:
@@ -145,8 +146,14 @@ def create_database(folder: Path) -> None:
     run("postgres", "--single", "-F", "-Ddata", "--log_checkpoints=off", "postgres", script=SETUP)
 
 
+@functools.cache
+def shuffled_ports() -> Iterator[int]:
+    """Shuffled on first use, so that forked processes do not all pick the same port."""
+    return itertools.cycle(random.sample(PORTS, len(PORTS)))
+
+
 def free_port() -> int:
     while True:
-        port = next(PORTS)
+        port = next(shuffled_ports())
         with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port)):
             return port
