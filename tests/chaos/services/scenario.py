@@ -101,6 +101,7 @@ def frozen_holder(site: Deployment) -> None:
     application = descendants(member)
     for pid in (member, *application):
         os.kill(pid, signal.SIGSTOP)
+    wait_until(lambda: is_stopped(call.pid), "every thread of the holder has stopped")
     call.answer.set()
 
     wait_for_retry(site, call, stopped_after=0, stopped_for=FAILOVER)
@@ -168,6 +169,16 @@ def wait_for_replicas(site: Deployment) -> None:
         return all(site.passes(node, "/ready/work") and site.serves(node) for node in NODES)
 
     wait_until(are_all_up, "every replica is ready and answers HTTP", START_LIMIT)
+
+
+def is_stopped(pid: int) -> bool:
+    """The other threads run on until the one that receives SIGSTOP is scheduled."""
+    threads = Path(f"/proc/{pid}/task").glob("*/status")
+    try:
+        return all("T (stopped)" in status.read_text() for status in threads)
+    except OSError:
+        # A thread has just ended.
+        return False
 
 
 def leader_first(site: Deployment) -> list[str]:
