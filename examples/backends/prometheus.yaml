@@ -12,12 +12,14 @@ global:
 rule_files:
   - rules.yaml
 
-# The replicas of examples/scrape.rs. A member needs either this or OTLP, not both.
+# A member needs either this or OTLP. With both, the rules and the dashboard count it once.
+# For members with TLS, see "Scrape metrics" in docs/http.md.
 scrape_configs:
   - job_name: hustings
     scrape_interval: 10s
     static_configs:
-      - targets: ["127.0.0.1:7320", "127.0.0.1:7321", "127.0.0.1:7322"]
+      # The members' own ports in the quick start of docs/run.md, then the replicas of examples/scrape.rs.
+      - targets: ["127.0.0.1:7301", "127.0.0.1:7302", "127.0.0.1:7303", "127.0.0.1:7320", "127.0.0.1:7321", "127.0.0.1:7322"]
 
 otlp:
   # The member's name and its cluster are attributes of each metric already.

@@ -4,14 +4,17 @@
 # - A scraped series counts as current while its target is `up`, however old its last sample is.
 # - `increase` misses events from before a process's first sample. Where a single event matters, the rules use the raw count of a new series
 #   or of a scraped process that has restarted.
+# - A member may arrive twice, scraped and pushed. The copies differ in `job` or `otel_scope_name`, so sums take the larger copy of each
+#   member. Its buckets are first given one spelling: Prometheus stores a scraped bound as `5.0`, and a pushed one as `5`.
 # The runbook is docs/alerts.md. The rules are tested against killed members (tests/processes/backends/alerts.rs), and with:
 #   promtool test rules examples/backends/rules_*test.yaml
 groups:
   - name: hustings
     rules:
       # The time of the last sample of a stale process: a newer process of the same member reports, or it has not pushed for 30 s.
+      # The pushed copy of a member that is also scraped counts as stale too.
       - record: raft:gone
-        expr: (timestamp(raft_node_term) < on (raft_cluster_id, raft_group_id, raft_node_id) group_left () max by (raft_cluster_id, raft_group_id, raft_node_id) (timestamp(raft_node_term))) or (timestamp(raft_node_term) unless on (job, instance) up == 1) <= time() - 30 # seconds
+        expr: (timestamp(raft_node_term) unless topk by (raft_cluster_id, raft_group_id, raft_node_id) (1, (timestamp(raft_node_term) and on (job, instance) up == 1) or on (raft_cluster_id, raft_group_id, raft_node_id) timestamp(raft_node_term))) or (timestamp(raft_node_term) unless on (job, instance) up == 1) <= time() - 30 # seconds
 
       # 1 for the leader of the newest term. Members of version 33b8a1e are scraped as `raft_node_status_ratio`.
       - record: raft:leads
@@ -129,7 +132,7 @@ groups:
           runbook: docs/alerts.md#raftmembersilent
 
       - alert: RaftAlarm
-        expr: sum by (raft_cluster_id, raft_group_id, raft_node_id, raft_alarm) ((raft_alarms_total and on (job, instance) (resets(raft_driver_busy_seconds_total[10m]) > 0 and on (job, instance) up)) or (last_over_time(raft_alarms_total[10m]) unless last_over_time(raft_alarms_total[5m] offset 10m)) or increase(raft_alarms_total[10m])) > 0
+        expr: max without (job, otel_scope_name) (sum by (job, otel_scope_name, raft_cluster_id, raft_group_id, raft_node_id, raft_alarm) ((raft_alarms_total and on (job, instance) (resets(raft_driver_busy_seconds_total[10m]) > 0 and on (job, instance) up)) or (last_over_time(raft_alarms_total[10m]) unless last_over_time(raft_alarms_total[5m] offset 10m)) or increase(raft_alarms_total[10m]))) > 0
         labels:
           severity: ticket
         annotations:
@@ -137,7 +140,7 @@ groups:
           runbook: docs/alerts.md#raftalarm
 
       - alert: RaftElectionsFail
-        expr: sum by (raft_cluster_id, raft_group_id, raft_node_id, raft_election_outcome) (increase(raft_elections_total{raft_election_outcome!~"won|superseded|cancelled"}[10m])) > 10
+        expr: max without (job, otel_scope_name) (sum by (job, otel_scope_name, raft_cluster_id, raft_group_id, raft_node_id, raft_election_outcome) (increase(raft_elections_total{raft_election_outcome!~"won|superseded|cancelled"}[10m]))) > 10
         labels:
           severity: ticket
         annotations:
@@ -146,7 +149,7 @@ groups:
 
       # With `tolerate_pauses` of 2 s, exclusive work waits 2.6 s after a crash. Raise the threshold if your tolerance is longer.
       - alert: RaftSlowFailover
-        expr: histogram_quantile(0.99, sum by (le, raft_cluster_id, raft_group_id) ((raft_workless_duration_seconds_bucket and on (job, instance) (resets(raft_driver_busy_seconds_total[1h]) > 0 and on (job, instance) up)) or (last_over_time(raft_workless_duration_seconds_bucket[1h]) unless last_over_time(raft_workless_duration_seconds_bucket[5m] offset 1h)) or increase(raft_workless_duration_seconds_bucket[1h]))) > 5
+        expr: histogram_quantile(0.99, sum by (le, raft_cluster_id, raft_group_id) (max without (job, otel_scope_name) (sum by (job, otel_scope_name, le, raft_cluster_id, raft_group_id, raft_node_id) (label_replace((raft_workless_duration_seconds_bucket and on (job, instance) (resets(raft_driver_busy_seconds_total[1h]) > 0 and on (job, instance) up)) or (last_over_time(raft_workless_duration_seconds_bucket[1h]) unless last_over_time(raft_workless_duration_seconds_bucket[5m] offset 1h)) or increase(raft_workless_duration_seconds_bucket[1h]), "le", "$1", "le", "(.*)[.]0"))))) > 5
         labels:
           severity: ticket
         annotations:
@@ -214,7 +217,7 @@ groups:
 
       # Repeated failed elections are omitted from the trace on purpose, so they do not count.
       - alert: RaftTelemetryDropped
-        expr: sum by (raft_cluster_id, raft_node_id, raft_telemetry_item) (increase(raft_telemetry_dropped_total{raft_telemetry_item!="election"}[10m])) > 0
+        expr: max without (job, otel_scope_name) (sum by (job, otel_scope_name, raft_cluster_id, raft_node_id, raft_telemetry_item) (increase(raft_telemetry_dropped_total{raft_telemetry_item!="election"}[10m]))) > 0
         labels:
           severity: ticket
         annotations:

@@ -9,7 +9,7 @@ mod causes;
 mod dashboard;
 mod names;
 mod night;
-mod queries;
+pub(super) mod queries;
 mod read;
 mod replay;
 mod sampling;
@@ -321,7 +321,8 @@ fn the_collector_keeps_elections_and_drops_routine_heartbeats() {
 #[ignore = "needs promtool"]
 fn the_alert_rules_pass_their_promtool_tests() {
     let promtool = find("promtool");
-    let tests = ["rules_test.yaml", "rules_restarts_test.yaml"].map(|file| ("test", file));
+    let tests = ["rules_test.yaml", "rules_restarts_test.yaml", "rules_duplicates_test.yaml"]
+        .map(|file| ("test", file));
     for (what, file) in [("check", "rules.yaml")].into_iter().chain(tests) {
         let mut command = std::process::Command::new(&promtool);
         let output =

@@ -162,7 +162,8 @@ fn filled(query: &Value) -> String {
     let choices = [("$cluster", "demo"), ("$group", "main"), ("$__rate_interval", "1m")];
     let query = query.as_str().expect("a query").to_owned();
     let query = choices.into_iter().fold(query, |query, (name, value)| query.replace(name, value));
-    assert!(!query.contains('$'), "a variable that is not known: {query}");
+    // `$1` belongs to `label_replace`, and Grafana leaves it alone.
+    assert!(!query.replace("$1", "").contains('$'), "a variable that is not known: {query}");
     query
 }
 
