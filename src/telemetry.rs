@@ -70,6 +70,8 @@ pub(crate) mod propagation;
 pub mod registry;
 #[cfg(feature = "otel-sdk")]
 mod sampler;
+#[cfg(feature = "cli")]
+mod scrape;
 mod setup_check;
 mod spans;
 
@@ -88,6 +90,8 @@ pub use metrics::Metrics;
 pub use otlp::{Exporter, Init, InitError, Resolved, init};
 #[cfg(feature = "otel-sdk")]
 pub use sampler::ElectionSampler;
+#[cfg(feature = "cli")]
+pub(crate) use scrape::MetricsPage;
 #[cfg(feature = "agent")]
 pub(crate) use setup_check::has_batch_processor;
 pub use spans::{ELECTIONS_PER_MINUTE, Spans, SpansBuilder};

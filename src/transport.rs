@@ -175,6 +175,10 @@ pub(crate) trait AdminService: Send + Sync + 'static {
     fn status(&self, group: Option<String>) -> Boxed<'_, Option<Arc<str>>>;
     /// The journal of all groups, if the member keeps one.
     fn journal(&self) -> Option<crate::observer::journal::Source>;
+    /// Asks for the metrics in Prometheus's text format, if the member serves them.
+    fn metrics(&self) -> Option<tokio::sync::oneshot::Receiver<bytes::Bytes>> {
+        None
+    }
     /// Runs an admin command, and returns its success or error message.
     fn run_command(
         &self,

@@ -10,6 +10,8 @@ use super::status::millis;
 use super::{Elector, Leadership, Shared, admin_commands};
 use crate::observer::journal;
 use crate::status::Order;
+#[cfg(feature = "cli")]
+use crate::telemetry::MetricsPage;
 use crate::transport::{AdminService, Boxed};
 use crate::types::{GroupId, NodeId, Term, Time};
 
@@ -20,6 +22,8 @@ const STATUS_CACHE_TTL: Duration = Duration::from_millis(50);
 pub(super) struct AdminHandler {
     groups: Vec<ServedGroup>,
     journal: Option<journal::Source>,
+    #[cfg(feature = "cli")]
+    metrics_page: Option<MetricsPage>,
 }
 
 struct ServedGroup {
@@ -43,7 +47,17 @@ impl AdminHandler {
             shared: Arc::downgrade(&elector.shared),
             cache: Mutex::new(None),
         };
-        AdminHandler { groups: electors.iter().map(served).collect(), journal }
+        AdminHandler {
+            groups: electors.iter().map(served).collect(),
+            journal,
+            #[cfg(feature = "cli")]
+            metrics_page: None,
+        }
+    }
+
+    #[cfg(feature = "cli")]
+    pub(super) fn with_metrics(self, metrics_page: Option<MetricsPage>) -> AdminHandler {
+        AdminHandler { metrics_page, ..self }
     }
 
     /// Returns the named group; by default the first that runs, or else the first.
@@ -129,6 +143,11 @@ impl AdminService for AdminHandler {
 
     fn journal(&self) -> Option<journal::Source> {
         self.journal.clone()
+    }
+
+    #[cfg(feature = "cli")]
+    fn metrics(&self) -> Option<tokio::sync::oneshot::Receiver<bytes::Bytes>> {
+        self.metrics_page.as_ref().map(MetricsPage::request)
     }
 
     fn run_command(

@@ -84,6 +84,8 @@ pub struct ElectorBuilder {
     journal_space: Option<Arc<journal::Space>>,
     /// The journal that admin clients can read through the member's port.
     served_journal: Option<journal::Source>,
+    #[cfg(feature = "cli")]
+    metrics_page: Option<crate::telemetry::MetricsPage>,
     explain_capacity: usize,
     propagator: Option<Box<dyn Propagator>>,
     drain_limit: Duration,
@@ -156,6 +158,8 @@ impl ElectorBuilder {
             journal_bytes_max: journal::BYTES_MAX,
             journal_space: None,
             served_journal: None,
+            #[cfg(feature = "cli")]
+            metrics_page: None,
             explain_capacity: explain::CAPACITY,
             propagator: None,
             drain_limit: DRAIN_LIMIT,

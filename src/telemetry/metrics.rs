@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use opentelemetry::global;
 use opentelemetry::metrics::MeterProvider;
@@ -42,6 +42,9 @@ pub struct Metrics {
 struct Shared {
     /// The provider from `Metrics::with_provider`; `None` selects the global one.
     given: Option<Provider>,
+    /// The metrics of a second provider, which get the same measurements.
+    mirror: OnceLock<Metrics>,
+    is_scraped: bool,
     groups: Mutex<HashMap<GroupId, GroupMetrics>>,
 }
 
@@ -66,23 +69,44 @@ impl Metrics {
     #[must_use]
     pub fn with_provider(provider: impl MeterProvider + Send + Sync + 'static) -> Metrics {
         Metrics {
-            shared: Arc::new(Shared { given: Some(Arc::new(provider)), groups: Mutex::default() }),
+            shared: Arc::new(Shared { given: Some(Arc::new(provider)), ..Shared::default() }),
         }
+    }
+
+    /// Creates metrics for a `provider` that Prometheus scrapes.
+    #[cfg(feature = "cli")]
+    pub(super) fn scraped(provider: Provider) -> Metrics {
+        let shared = Shared { given: Some(provider), is_scraped: true, ..Shared::default() };
+        Metrics { shared: Arc::new(shared) }
     }
 
     /// Updates the metrics from `event`, like [`Observer::observe`] but through `&self`.
     pub fn record(&self, event: &Event) {
         super::last_event::note_metrics(event);
+        if let Some(mirror) = self.shared.mirror.get() {
+            mirror.record(event);
+        }
+
         let provider = self.provider();
         let mut groups = self.groups();
-        let group = groups.entry(event.who.group.clone()).or_insert_with(GroupMetrics::new);
+        let group = self.group(&mut groups, &event.who.group);
         group.ensure_gauges(event);
         if let Some(instruments) = group.instruments(provider) {
             group.fold.record(event, &instruments);
         }
     }
 
+    /// Records everything in `mirror` too. Call it before the first event.
+    #[cfg(feature = "cli")]
+    pub(super) fn set_mirror(&self, mirror: Metrics) {
+        let _ = self.shared.mirror.set(mirror);
+    }
+
     pub(super) fn record_notice(&self, notice: &Notice) {
+        if let Some(mirror) = self.shared.mirror.get() {
+            mirror.record_notice(notice);
+        }
+
         match notice {
             Notice::Gauges(gauges) => self.attach(gauges),
             Notice::Heartbeat(sample) => {
@@ -100,12 +124,16 @@ impl Metrics {
     fn attach(&self, gauges: &Arc<Gauges>) {
         let provider = self.provider();
         let mut groups = self.groups();
-        let group = groups.entry(gauges.who().group.clone()).or_insert_with(GroupMetrics::new);
+        let group = self.group(&mut groups, &gauges.who().group);
         group.gauges = Some(Arc::clone(gauges));
         group.attached = true;
         group.cached = None;
         group.fold.set_identity(gauges.who());
-        group.instruments(provider);
+        if let Some(instruments) = group.instruments(provider)
+            && self.shared.is_scraped
+        {
+            group.fold.init_votes(&instruments);
+        }
     }
 
     fn measure(&self, group: &GroupId, record: impl FnOnce(&mut Fold, &Instruments)) {
@@ -118,7 +146,7 @@ impl Metrics {
     }
 
     pub(super) fn drops(&self, group: &GroupId) -> Arc<Drops> {
-        Arc::clone(&self.groups().entry(group.clone()).or_insert_with(GroupMetrics::new).drops)
+        Arc::clone(&self.group(&mut self.groups(), group).drops)
     }
 
     pub(super) fn lacks_provider(&self) -> bool {
@@ -129,20 +157,26 @@ impl Metrics {
         self.shared.given.clone().unwrap_or_else(global::meter_provider)
     }
 
+    fn group<'a>(
+        &self,
+        groups: &'a mut HashMap<GroupId, GroupMetrics>,
+        id: &GroupId,
+    ) -> &'a mut GroupMetrics {
+        groups.entry(id.clone()).or_insert_with(|| {
+            // Lost spans are counted directly and not by events, so a mirror shares the counters.
+            let drops = self.shared.mirror.get().map(|mirror| mirror.drops(id));
+            GroupMetrics::new(drops.unwrap_or_default())
+        })
+    }
+
     fn groups(&self) -> MutexGuard<'_, HashMap<GroupId, GroupMetrics>> {
         self.shared.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl GroupMetrics {
-    fn new() -> GroupMetrics {
-        GroupMetrics {
-            fold: Fold::default(),
-            gauges: None,
-            attached: false,
-            drops: Arc::default(),
-            cached: None,
-        }
+    fn new(drops: Arc<Drops>) -> GroupMetrics {
+        GroupMetrics { fold: Fold::default(), gauges: None, attached: false, drops, cached: None }
     }
 
     /// Creates and updates gauges for a node that runs without this crate's driver.

@@ -392,6 +392,15 @@ impl SpansBuilder {
         self
     }
 
+    /// Records the metrics in `mirror` too, if there is one.
+    #[cfg(feature = "cli")]
+    pub(crate) fn mirror_metrics(self, mirror: Option<Metrics>) -> Self {
+        if let (Some(metrics), Some(mirror)) = (&self.metrics, mirror) {
+            metrics.set_mirror(mirror);
+        }
+        self
+    }
+
     pub(super) fn implicit(mut self) -> Self {
         self.is_implicit = true;
         self

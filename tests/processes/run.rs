@@ -2,10 +2,13 @@
 
 #![cfg(target_os = "linux")]
 
+mod activation;
 mod cluster;
 mod failures;
 mod journal;
+mod log_lines;
 mod logs;
+mod metrics;
 mod orphans;
 mod parent;
 mod rollout;

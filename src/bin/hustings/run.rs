@@ -11,6 +11,8 @@
 //! leadership or answer a probe. Nothing on that thread writes to the log directly.
 
 #[cfg(unix)]
+mod activation;
+#[cfg(unix)]
 mod alive_file;
 #[cfg(unix)]
 mod attempt;
@@ -24,6 +26,8 @@ mod deadline;
 mod guard;
 #[cfg(unix)]
 mod guard_handle;
+#[cfg(unix)]
+mod log;
 #[cfg(unix)]
 mod member;
 #[cfg(unix)]

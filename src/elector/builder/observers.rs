@@ -90,6 +90,20 @@ impl ElectorBuilder {
         self
     }
 
+    /// For `hustings run`, and not part of the API: serves `/metrics` on the member's port. Call it
+    /// after any `without_telemetry`, because the default telemetry otherwise feeds the page.
+    #[cfg(feature = "cli")]
+    #[doc(hidden)]
+    pub fn serve_metrics(mut self) -> Result<Self, String> {
+        let page = crate::telemetry::MetricsPage::start()
+            .map_err(|error| format!("cannot start the thread for /metrics: {error}"))?;
+        if !self.has_default_telemetry {
+            self.observers.push(Box::new(page.metrics()));
+        }
+        self.metrics_page = Some(page);
+        Ok(self)
+    }
+
     #[cfg(feature = "sim")]
     pub(crate) fn propagator(mut self, propagator: impl Propagator) -> Self {
         self.propagator = Some(Box::new(propagator));
@@ -132,9 +146,13 @@ impl ElectorBuilder {
     #[cfg(feature = "telemetry")]
     fn add_default_telemetry(&mut self, uses_grpc: bool) -> TelemetryStatus {
         let (peers, writes_log) = (self.addresses(), std::mem::take(&mut self.writes_log));
+        #[cfg(feature = "cli")]
+        let scraped = self.metrics_page.as_ref().map(crate::telemetry::MetricsPage::metrics);
         let automatic = crate::telemetry::Automatic::new(move |spans| {
             let peers = peers.into_iter().map(|(node, address)| (node.to_string(), address));
             let spans = spans.peers(peers).writes_log(writes_log);
+            #[cfg(feature = "cli")]
+            let spans = spans.mirror_metrics(scraped);
             if uses_grpc { spans.rpc_system("grpc") } else { spans }
         });
         self.observers.push(Box::new(automatic.clone()));

@@ -147,7 +147,10 @@ impl ElectorBuilder {
         };
         let electors: Vec<Elector> = handles.into_iter().zip(names).map(elector).collect();
         if let Some(handle) = all_groups.first() {
-            handle.inbox.set_admin_service(AdminHandler::of(&electors, self.served_journal));
+            let admin = AdminHandler::of(&electors, self.served_journal);
+            #[cfg(feature = "cli")]
+            let admin = admin.with_metrics(self.metrics_page);
+            handle.inbox.set_admin_service(admin);
         }
         Ok(electors)
     }

@@ -8,7 +8,7 @@ use super::instruments::Instruments;
 use super::observed::group_attributes;
 use super::stopwatch::Stopwatch;
 use crate::event::{Alarm, Ballot, Counted, Event, EventKind, LeadershipEnd, Outcome, Trigger};
-use crate::message::Identity;
+use crate::message::{Identity, Reason, Verdict};
 use crate::observer::{HandoverReason, HeartbeatSample, SampleKind};
 use crate::telemetry::downtime::Downtime;
 use crate::telemetry::keys;
@@ -57,6 +57,18 @@ impl Fold {
         }
         for alarm in Alarm::ALL {
             to.alarms.add(0, &self.alarm(*alarm));
+        }
+    }
+
+    /// Adds 0 to each answer that this node can give as a voter. A scraped series has no start
+    /// time, so its rate would miss the first answer of each kind.
+    pub(super) fn init_votes(&self, to: &Instruments) {
+        for verdict in Reason::ALL.iter().copied().map(Verdict::Refused).chain([Verdict::Granted]) {
+            for ballot in [Ballot::PreVote, Ballot::Vote] {
+                let answer =
+                    self.vote("voter", ballot, verdict.is_granted(), verdict.code(), Counted::Yes);
+                to.votes.add(0, &answer);
+            }
         }
     }
 

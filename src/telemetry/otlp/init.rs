@@ -31,7 +31,8 @@ pub struct Init {
     /// Overrides of the variables `OTEL_EXPORTER_OTLP_*`, by suffix.
     settings: Secret<BTreeMap<&'static str, String>>,
     subscriber: bool,
-    default_endpoint: bool,
+    /// Whether the program is `hustings run`.
+    is_run: bool,
 }
 
 impl Init {
@@ -43,7 +44,7 @@ impl Init {
             endpoint: None,
             settings: Secret(BTreeMap::new()),
             subscriber: true,
-            default_endpoint: true,
+            is_run: false,
         }
     }
 
@@ -102,11 +103,12 @@ impl Init {
     }
 
     /// For `hustings run`, and not part of the API: a signal without an endpoint is not exported,
-    /// unless `OTEL_TRACES_EXPORTER` or `OTEL_METRICS_EXPORTER` asks for it.
+    /// unless `OTEL_TRACES_EXPORTER` or `OTEL_METRICS_EXPORTER` asks for it. The latter may also
+    /// name `prometheus`.
     #[cfg(feature = "cli")]
     #[doc(hidden)]
     pub fn without_default_endpoint(mut self) -> Init {
-        self.default_endpoint = false;
+        self.is_run = true;
         self
     }
 }
@@ -123,8 +125,22 @@ impl Init {
                 return None;
             }
         }
-        std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
+
+        let value = std::env::var_os(name)?.to_string_lossy().into_owned();
+        if self.is_run && name == "OTEL_METRICS_EXPORTER" {
+            return Some(without_prometheus(&value));
+        }
+        Some(value)
     }
+}
+
+/// Removes `prometheus` from a list of exporters, since `hustings run` always serves `/metrics`.
+fn without_prometheus(exporters: &str) -> String {
+    let others: Vec<&str> = exporters
+        .split(',')
+        .filter(|name| !name.trim().eq_ignore_ascii_case("prometheus"))
+        .collect();
+    if others.is_empty() { "none".to_owned() } else { others.join(",") }
 }
 
 impl<S: Into<String>> From<S> for Init {
@@ -176,7 +192,7 @@ pub fn init(service: impl Into<Init>) -> Result<Exporter, InitError> {
     let init = service.into();
     let endpoint = init.endpoint.as_ref().map(|endpoint| endpoint.0.as_str());
     let mut resolved = Resolved::from(init.service.clone(), endpoint, |name| init.variable(name))?;
-    if !init.default_endpoint {
+    if init.is_run {
         resolved.drop_default_routes();
     }
     let live = Live::register(Providers::start(&resolved)?, resolved.off);

@@ -3,6 +3,7 @@
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
@@ -21,6 +22,8 @@ pub(super) struct MeteredStream {
     stream: Stream,
     activity: Arc<Activity>,
     traffic: Arc<Traffic>,
+    /// Set for a scraper's connection, whose pages would outweigh the elections' traffic.
+    pub(super) is_uncounted: Arc<AtomicBool>,
     must_yield: bool,
     /// Bytes that were put back, to be read first.
     unread: Bytes,
@@ -28,7 +31,14 @@ pub(super) struct MeteredStream {
 
 impl MeteredStream {
     pub(super) fn new(stream: Stream, activity: Arc<Activity>, traffic: Arc<Traffic>) -> Self {
-        MeteredStream { stream, activity, traffic, must_yield: false, unread: Bytes::new() }
+        MeteredStream {
+            stream,
+            activity,
+            traffic,
+            is_uncounted: Arc::default(),
+            must_yield: false,
+            unread: Bytes::new(),
+        }
     }
 
     /// Puts bytes back, so that the next reads return them first.
@@ -37,7 +47,9 @@ impl MeteredStream {
     }
 
     fn count_written(&self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if let Poll::Ready(Ok(len)) = &result {
+        if let Poll::Ready(Ok(len)) = &result
+            && !self.is_uncounted.load(Ordering::Relaxed)
+        {
             self.traffic.count_sent(*len);
         }
         result

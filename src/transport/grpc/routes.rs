@@ -1,4 +1,5 @@
-//! Routes plain HTTP on the members' port: health probes, `/status` and admin commands (*orders*).
+//! Routes plain HTTP on the members' port: health probes, `/status`, `/metrics` and admin commands
+//! (*orders*).
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use tonic::codegen::http::uri::Authority;
 use tonic::codegen::http::{Method, Request, Response, StatusCode, Version};
 
 use super::journal::{self, Downloads, JOURNAL};
-use super::response::{JSON, NO_GROUP, respond, text_response};
+use super::response::{JSON, NO_GROUP, metrics_response, respond, text_response};
 use super::security::Rights;
 use super::service::SERVICE_NAME;
 use super::status::{self, GROUP, ORDER, STATUS};
@@ -24,11 +25,14 @@ const LEADER: &str = "/leader";
 const READY: &str = "/ready";
 const READY_WORK: &str = "/ready/work";
 const LIVE: &str = "/live";
+pub(super) const METRICS: &str = "/metrics";
 
 /// The maximum length of an admin command, in bytes.
 const ORDER_LEN_MAX: usize = 4 * 1024;
-const NO_ROUTE: &str =
-    "no such path: a member serves /leader, /ready, /ready/work, /live, /status and /journal";
+const NO_ROUTE: &str = "no such path: a member serves /leader, /ready, /ready/work, /live, /status, /journal and /metrics";
+const NO_METRICS: &str = "only `hustings run` serves /metrics: an embedded member reports to its application's OpenTelemetry meter provider, so scrape the application";
+const NOT_RENDERED: &str =
+    "the metrics could not be rendered: see the member's log, and restart it if this lasts";
 const NO_ORIGIN: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";
 const NO_HTTP1: &str = "admin commands are not accepted over HTTP/1, so that web pages cannot send them: use the `hustings` command, or curl --http2-prior-knowledge";
 const OTHER_HOST: &str = "this member listens on loopback, and the Host header names another host: use localhost or an IP address";
@@ -42,7 +46,7 @@ pub(super) fn is_grpc(request: &Request<Incoming>) -> bool {
     request.version() == Version::HTTP_2
         && request.method() == Method::POST
         && !headers.contains_key(header::ORIGIN)
-        && !matches!(path, LEADER | READY | READY_WORK | LIVE | STATUS | JOURNAL | ORDER)
+        && !matches!(path, LEADER | READY | READY_WORK | LIVE | STATUS | JOURNAL | METRICS | ORDER)
         && (kind.starts_with(b"application/grpc") || is_service())
 }
 
@@ -106,10 +110,11 @@ async fn route(
             text_response(StatusCode::FORBIDDEN, NO_HTTP1)
         }
         ORDER => run_admin_command(inbox, rights, group, request.into_body()).await,
-        LEADER | READY | READY_WORK | LIVE | STATUS | JOURNAL if !reads => {
+        LEADER | READY | READY_WORK | LIVE | STATUS | JOURNAL | METRICS if !reads => {
             wrong_method("GET, HEAD, OPTIONS", "use GET for this path")
         }
         STATUS => status(inbox, rights, group).await,
+        METRICS => metrics(inbox, rights, group.as_deref()).await,
         JOURNAL => journal::answer(inbox, rights, group.as_deref(), downloads).await,
         path @ (LEADER | READY | READY_WORK | LIVE) => {
             let answer = probe(inbox, path, group.as_deref(), rights.check_read().is_ok());
@@ -133,6 +138,25 @@ async fn status(inbox: &Inbox, rights: &Rights, group: Option<String>) -> Respon
     match status {
         Some(status) => respond(StatusCode::OK, JSON, status.to_string()),
         None => no_group(),
+    }
+}
+
+async fn metrics(inbox: &Inbox, rights: &Rights, group: Option<&str>) -> Response<Body> {
+    if let Err(reason) = rights.check_read() {
+        return text_response(StatusCode::FORBIDDEN, reason);
+    }
+    let Some(admin_service) =
+        inbox.admin_service().filter(|service| service.leads(group).is_some())
+    else {
+        return no_group();
+    };
+    let Some(page) = admin_service.metrics() else {
+        return text_response(StatusCode::NOT_FOUND, NO_METRICS);
+    };
+
+    match page.await {
+        Ok(page) => metrics_response(page),
+        Err(_) => text_response(StatusCode::SERVICE_UNAVAILABLE, NOT_RENDERED),
     }
 }
 

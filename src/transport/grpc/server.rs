@@ -7,6 +7,7 @@ mod frame_server;
 mod handshake_log;
 mod scheduler;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -129,7 +130,7 @@ async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity:
 }
 
 async fn serve_http1(stream: MeteredStream, session: Session, client: Arc<Client>) {
-    let (router, request_seen) = (Router::new(session, client), Notify::new());
+    let (router, request_seen) = (Router::new(session, client, &stream), Notify::new());
     let downloads = router.downloads.clone();
     let service = service_fn(|request| {
         request_seen.notify_one();
@@ -162,7 +163,7 @@ async fn serve_http1(stream: MeteredStream, session: Session, client: Arc<Client
 async fn serve_http2(stream: MeteredStream, session: Session, client: Arc<Client>) {
     let tasks = ConnectionTasks::new();
     let executor = ScheduledExecutor { spawner: tasks.spawner(), client: client.clone() };
-    let service = Router::new(session, client);
+    let service = Router::new(session, client, &stream);
     let downloads = service.downloads.clone();
     let service = service_fn(move |request| service.clone().answer(request));
     let serving = http2::Builder::new(executor)
@@ -208,15 +209,17 @@ struct Router {
     rights: Rights,
     session: Arc<Session>,
     downloads: Arc<Downloads>,
+    is_uncounted: Arc<AtomicBool>,
     client: Arc<Client>,
 }
 
 impl Router {
-    fn new(session: Session, client: Arc<Client>) -> Router {
+    fn new(session: Session, client: Arc<Client>, stream: &MeteredStream) -> Router {
         let inbox = session.inbox.clone();
         let rights = session.peers.security().rights(&session.caller, client.address);
         let downloads = Arc::new(Downloads::new(client.server().downloads.clone()));
-        Router { inbox, rights, session: Arc::new(session), downloads, client }
+        let is_uncounted = stream.is_uncounted.clone();
+        Router { inbox, rights, session: Arc::new(session), downloads, is_uncounted, client }
     }
 
     /// Handles a request. A non-member over its limit is refused before anything is allocated.
@@ -226,6 +229,7 @@ impl Router {
     ) -> impl Future<Output = Result<http::Response<bodies::Response>, tokio::time::error::Elapsed>> + Send
     {
         self.client.identify_by_address();
+        self.is_uncounted.store(request.uri().path() == routes::METRICS, Ordering::Relaxed);
         let is_grpc = routes::is_grpc(&request);
         let admitted = self.client.begin_request().map(|permit| (request, permit));
         if admitted.is_none() {

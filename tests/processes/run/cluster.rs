@@ -44,7 +44,10 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Without names, for `--single`.
     pub(super) fn of(names: &[&'static str]) -> Cluster {
-        let addresses = names.iter().map(|name| (*name, ports::free())).collect();
+        Cluster::at(names.iter().map(|name| (*name, ports::free())).collect())
+    }
+
+    pub(super) fn at(addresses: Vec<(&'static str, String)>) -> Cluster {
         Cluster {
             directory: TempDir::new().expect("a directory"),
             addresses,

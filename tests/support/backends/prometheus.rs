@@ -86,6 +86,11 @@ impl Prometheus {
             let targets = self.targets.iter().map(|(name, address)| format!("{name}={address}"));
             return vec![(TARGETS, targets.collect::<Vec<_>>().join(","))];
         }
+        self.push_variables()
+    }
+
+    /// The environment that makes a member push four times a second, even if it is scraped.
+    pub(crate) fn push_variables(&self) -> Vec<(&'static str, String)> {
         let endpoint = format!("http://{}/api/v1/otlp/v1/metrics", self.address);
         vec![
             ("OTEL_EXPORTER_OTLP_METRICS_PROTOCOL", "http/protobuf".to_owned()),

@@ -14,6 +14,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Access, access};
 use rustix::process::{self, Pid};
 
+use super::activation;
 use super::channel::{Launch, SECRET_VAR};
 use super::deadline::Timestamp;
 
@@ -46,6 +47,7 @@ pub(super) fn spawn(
     if launch.environment.iter().any(|(name, _)| name == super::socket::ENV_VAR) {
         launcher.env_remove(super::alive_file::ENV_VAR);
     }
+    activation::pass_on(&mut launcher);
     launcher.envs(launch.environment).process_group(0);
     if let Some(pwd) = pwd().filter(|pwd| launch.enters_pwd && pwd.is_dir()) {
         launcher.current_dir(pwd);
@@ -86,7 +88,10 @@ pub(super) fn exec(arguments: &[OsString]) -> String {
     if number(guard) != parent || number(expires_at).is_none_or(|at| Timestamp(at).has_passed()) {
         return format!("{program:?} was not started: leadership ended first");
     }
-    format!("cannot run {program:?}: {}", Command::new(program).args(arguments).exec())
+
+    let mut command = Command::new(program);
+    activation::pass_on(&mut command);
+    format!("cannot run {program:?}: {}", command.args(arguments).exec())
 }
 
 fn number(argument: &OsStr) -> Option<u64> {

@@ -11,14 +11,12 @@ use hustings::event::StopCause;
 use hustings::jobs::internal::Plan;
 use hustings::telemetry::{self, Exporter, Init};
 use tracing::warn;
-use tracing_subscriber::EnvFilter;
-use tracing_subscriber::filter::{FilterExt, filter_fn};
-use tracing_subscriber::prelude::*;
 
 use super::attempt::RUN_CLEANUP;
+use super::log::{self, LeaderLog};
 use super::socket::{self, Listener, Server};
 use super::supervisor::Supervisor;
-use super::{Arguments, Restart, command, fail, stderr};
+use super::{Arguments, Restart, activation, command, fail};
 
 const ENDPOINTS: [&str; 3] = [
     "OTEL_EXPORTER_OTLP_ENDPOINT",
@@ -29,8 +27,8 @@ const MEMBERSHIP_TICK: Duration = Duration::from_millis(100);
 
 /// Runs the member, and returns its exit code. An error means that it did not start.
 pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
-    log_to_stderr()?;
-    let settings = arguments.settings.resolve()?;
+    log::init()?;
+    let settings = arguments.settings.resolve().map_err(activation::explain_busy_port)?;
     let mut elector_settings = settings.clone();
     (elector_settings.stop_signal, elector_settings.stop_target) = (None, None);
     elector_settings.kill_holder = false;
@@ -61,6 +59,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         return Ok(ExitCode::SUCCESS);
     }
     let builder = if exporter.is_some() { builder } else { builder.without_telemetry() };
+    let builder = builder.serve_metrics()?.observer(LeaderLog::new(&settings));
     let elector = builder.start().await.map_err(|error| error.to_string())?;
     let prepared = async {
         supervisor.prepare().await?;
@@ -207,6 +206,7 @@ fn check(settings: &Settings, arguments: &Arguments, has_clients: bool) -> Resul
         }
         (Some(program), false) => command::check(program)?,
     }
+    activation::check(!arguments.command.is_empty() && !settings.witness, arguments.standby)?;
     if settings.kill_holder && !has_clients && !settings.witness {
         warn!(
             "kill_holder has no effect without --standby or --socket: a command that outlasts the drain_limit is always killed"
@@ -217,25 +217,6 @@ fn check(settings: &Settings, arguments: &Arguments, has_clients: bool) -> Resul
             "start_when is `elected`: the command may start while the former leader's still runs. \
              Every write must be checked against HUSTINGS_FENCE"
         );
-    }
-    Ok(())
-}
-
-/// Logs what `RUST_LOG` selects, or else warnings and the starts and ends of work. Admin commands
-/// are always logged.
-fn log_to_stderr() -> Result<(), String> {
-    const DEFAULT: &str = "warn,hustings::run=info,hustings::jobs=info";
-    let chosen = std::env::var("RUST_LOG").ok().filter(|text| !text.trim().is_empty());
-    let parsed = EnvFilter::try_new(chosen.as_deref().unwrap_or(DEFAULT));
-    // An invalid `RUST_LOG` causes only a warning, since it may be meant for the command.
-    let ignored = parsed.as_ref().err().map(ToString::to_string);
-    let filter = parsed.unwrap_or_else(|_| EnvFilter::new(DEFAULT));
-    let filter = filter.or(filter_fn(|line| line.fields().field("operator").is_some()));
-    let lines = tracing_subscriber::fmt::layer().with_ansi(false).log_internal_errors(false);
-    let log = tracing_subscriber::registry().with(lines.with_writer(stderr).with_filter(filter));
-    log.try_init().map_err(|error| format!("cannot set up the log: {error}"))?;
-    if let Some(error) = ignored {
-        warn!("RUST_LOG is ignored: {error}. Use a level, such as RUST_LOG=info");
     }
     Ok(())
 }

@@ -1,0 +1,96 @@
+//! The log of `hustings run`: its filter, and the lines for the start and for each new leader.
+
+use hustings::Settings;
+use hustings::event::{Event, EventKind};
+use hustings::observer::Observer;
+use hustings::types::Term;
+use tracing::{Level, Metadata, info, warn};
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::{FilterExt, filter_fn};
+use tracing_subscriber::prelude::*;
+
+use super::stderr;
+
+/// The targets that are logged at INFO by default. All others are logged at WARN.
+const INFO_TARGETS: [&str; 2] = ["hustings::run", "hustings::jobs"];
+
+/// Logs the default lines, admin commands, and whatever `RUST_LOG` selects.
+///
+/// The command inherits `RUST_LOG`, and the variable is often meant for it alone. So only a
+/// directive that names `hustings` can remove a default line.
+pub(super) fn init() -> Result<(), String> {
+    let directives = std::env::var("RUST_LOG").unwrap_or_default();
+    let (selected, overridden, invalid) = match EnvFilter::try_new(directives.trim()) {
+        Ok(selected) => (selected, own_targets(&directives), None),
+        Err(error) => (EnvFilter::new("off"), Vec::new(), Some(error)),
+    };
+    let kept = filter_fn(move |line| {
+        let is_admin_command = line.fields().field("operator").is_some();
+        let is_overridden = overridden.iter().any(|target| line.target().starts_with(target));
+        is_admin_command || (is_default(line) && !is_overridden)
+    });
+
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false).log_internal_errors(false);
+    tracing_subscriber::registry()
+        .with(lines.with_writer(stderr).with_filter(selected.or(kept)))
+        .try_init()
+        .map_err(|error| format!("cannot set up the log: {error}"))?;
+
+    if let Some(error) = invalid {
+        warn!("RUST_LOG is ignored: {error}. Use a level, such as RUST_LOG=info");
+    }
+    Ok(())
+}
+
+fn is_default(line: &Metadata<'_>) -> bool {
+    let logs_info = INFO_TARGETS.iter().any(|target| line.target().starts_with(target));
+    *line.level() <= if logs_info { Level::INFO } else { Level::WARN }
+}
+
+/// Returns the targets within `hustings` for which `directives` set a level.
+fn own_targets(directives: &str) -> Vec<String> {
+    directives
+        .split(',')
+        .map(|directive| directive.split_once('=').map_or(directive, |(target, _)| target).trim())
+        .filter(|target| *target == "hustings" || target.starts_with("hustings::"))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// An observer that logs the member's start, and each leader that it learns of.
+pub(super) struct LeaderLog {
+    listen: Option<String>,
+    /// The term of the leader that was logged last.
+    logged_term: Option<Term>,
+}
+
+impl LeaderLog {
+    pub(super) fn new(settings: &Settings) -> LeaderLog {
+        LeaderLog { listen: settings.listen.clone(), logged_term: None }
+    }
+}
+
+impl Observer for LeaderLog {
+    fn observe(&mut self, event: &Event) {
+        let node = event.who.node.as_str();
+        let leader = match &event.kind {
+            EventKind::Started { .. } => {
+                return info!(
+                    node,
+                    cluster = event.who.cluster.as_str(),
+                    listen = self.listen,
+                    version = env!("CARGO_PKG_VERSION"),
+                    "the member started"
+                );
+            }
+            EventKind::LeaderChanged { leader, .. } => leader.as_str(),
+            EventKind::Established { .. } => node,
+            _ => return,
+        };
+
+        // A term has one leader, so hearing it again after a silence is no change.
+        if self.logged_term.replace(event.term) != Some(event.term) {
+            info!(node, leader, term = event.term.0, "the leader changed");
+        }
+    }
+}
