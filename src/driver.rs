@@ -72,12 +72,12 @@ use mailbox::{Mail, MailSender};
 #[cfg(all(feature = "jobs", feature = "telemetry"))]
 pub(crate) use monitor::observers::queue::ObserverQueue;
 pub use monitor::view::{Cause, Events, View, ViewWatch};
-pub(crate) use peers::PeerHistory;
 pub(crate) use policy::applicants::Applicant;
 pub use policy::backoff::{RETRY_MAX, RETRY_MIN};
 #[cfg(feature = "grpc")]
 pub(crate) use policy::bootstrap::Bootstrap;
 pub(crate) use policy::maintenance::Failback;
+pub(crate) use policy::spread;
 pub(crate) use policy::standby::Standby;
 pub(crate) use policy::target::{self, Obstacle};
 
@@ -134,6 +134,8 @@ pub(crate) struct Handle {
     pub(crate) ended: CancellationToken,
     pub(crate) gauges: Arc<Gauges>,
     pub(crate) is_drained: Arc<AtomicBool>,
+    /// Whether the group knew of no election when this member started.
+    pub(crate) is_first_start: bool,
 }
 
 impl Handle {

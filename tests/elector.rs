@@ -36,6 +36,7 @@ mod elector {
     mod short_work;
     #[cfg(all(feature = "sim", feature = "grpc"))]
     mod slow_disks;
+    mod spread;
     mod statefulset;
     #[cfg(all(feature = "sim", feature = "grpc"))]
     mod stopping_together;

@@ -13,8 +13,8 @@ use super::error::{
 };
 use super::lease::guard::{Delivery, Guard};
 use super::lease::lease_cell::OnHandover;
-use super::peers::PeerHistory;
 use super::policy::applicants::Applicant;
+use super::policy::spread::GroupReport;
 use crate::event::Change;
 use crate::observer::{CollectiveState, HandoverReason, STATUS_LEN_MAX, WorkFailure};
 use crate::types::{NodeId, Term, TraceContext};
@@ -161,9 +161,9 @@ pub(crate) enum Command {
     CollectiveState {
         caller: Caller<CollectiveState>,
     },
-    /// Return the failures and restarts that this node has seen of the other members.
-    PeerHistories {
-        caller: Caller<Vec<PeerHistory>>,
+    /// Return this node's knowledge of the members, for balancing the groups.
+    GroupReport {
+        caller: Caller<GroupReport>,
     },
     /// Set whether the application is fit to lead, and if not, why.
     SetFit {

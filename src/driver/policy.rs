@@ -11,6 +11,7 @@ pub(super) mod maintenance;
 pub(super) mod pace;
 pub(super) mod reconnect;
 pub(super) mod short_terms;
+pub(crate) mod spread;
 pub(super) mod standby;
 pub(super) mod succession;
 pub(crate) mod target;

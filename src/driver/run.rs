@@ -130,9 +130,10 @@ impl Driver {
             clock: driver.io.clock.clone(),
         };
         let has_records = states.iter().any(|state| state.record.is_some());
-        for (config, state) in configs.into_iter().zip(states) {
+        let places = super::spread::places(&configs);
+        for ((config, state), place) in configs.into_iter().zip(states).zip(places) {
             let is_new = has_records && state.record.is_none();
-            driver.add_group(config, state, is_new, &shared);
+            driver.add_group(config, state, is_new, place, &shared);
         }
         if is_drained {
             driver.log_drained(true);
@@ -143,12 +144,22 @@ impl Driver {
         Ok(driver)
     }
 
-    fn add_group(&mut self, config: Config, state: HardState, is_new: bool, setup: &GroupSetup) {
+    fn add_group(
+        &mut self,
+        config: Config,
+        state: HardState,
+        is_new: bool,
+        place: usize,
+        setup: &GroupSetup,
+    ) {
         let (index, io) = (self.groups.len(), &mut self.io);
         let now = io.clock.now();
         io.inbox.condition().allow(config.timing.election_timeout_max);
         self.by_name.insert(config.group.clone(), index);
-        let node = Node::without_consent(config, state, io.clock.random(), now, &mut io.out);
+        let mut node = Node::without_consent(config, state, io.clock.random(), now, &mut io.out);
+        if setup.groups > 1 {
+            node.set_first_place(place);
+        }
         let gauges = Arc::new(Gauges::new(node.identity().clone(), io.gauges.clone()));
         gauges.set_leader_contact(now);
         io.observers.attach(&gauges);
@@ -182,6 +193,7 @@ impl Driver {
             ended: self.ended[group.index].clone(),
             gauges: group.heartbeats.gauges().clone(),
             is_drained: self.is_drained.clone(),
+            is_first_start: group.node.term().0 <= group.node.config().fence_floor,
         }
     }
 

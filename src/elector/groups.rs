@@ -1,12 +1,20 @@
 //! Scales the timing with the number of groups (independent elections), and balances their leaders.
 
-use std::collections::{BTreeMap, BTreeSet};
+pub(super) mod balancer;
+mod first_start;
+mod plan;
+mod receiver;
+mod survey;
+
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{CollectiveState, Elector, Willingness};
+use super::Elector;
 use crate::config::{Config, ConfigError, Timing};
-use crate::driver::{Command, Obstacle, PeerHistory, target};
-use crate::types::{NodeId, Time};
+use crate::driver::{Obstacle, spread};
+use crate::types::NodeId;
+use plan::Loads;
+use survey::Survey;
 
 /// The most groups that keep the default heartbeat interval. Their heartbeats cost three members a
 /// seventh of a slow CPU core.
@@ -52,16 +60,8 @@ pub(super) fn widen_succession_slots(configs: &mut [Config]) {
 
 /// Rotates the priorities, identically on all members, so that the groups prefer different leaders.
 pub(super) fn spread_priorities(configs: &mut [Config]) {
-    let mut groups: Vec<_> = configs.iter().map(|config| config.group.clone()).collect();
-    groups.sort();
-    for config in configs {
-        let mut members = config.members.clone();
-        members.sort();
-        let count = members.len();
-        let me = members.iter().position(|member| *member == config.node).unwrap_or(0);
-        let first = groups.binary_search(&config.group).unwrap_or(0) % count;
-        let rank = (me + count - first) % count;
-        let bonus = u8::try_from(count - 1 - rank).unwrap_or(u8::MAX);
+    for (place, config) in spread::places(configs).into_iter().zip(configs) {
+        let bonus = u8::try_from(config.members.len() - 1 - place).unwrap_or(u8::MAX);
         config.priority = config.priority.saturating_add(bonus);
     }
 }
@@ -78,15 +78,16 @@ pub(super) fn spread_priorities(configs: &mut [Config]) {
 /// A group goes only to a member that [can run its work](crate::guide::work#planned-moves). A
 /// member whose work has failed recently in any group gets none, unless that group's work has
 /// failed here too.
+///
+/// This acts once, and ignores priorities.
+/// [`rebalance_after`](super::ElectorBuilder::rebalance_after) keeps the groups spread by itself.
 pub async fn balance(electors: &[Elector]) -> usize {
-    let mut groups = Vec::new();
-    for elector in electors {
-        groups.extend(Surveyed::of(elector).await);
-    }
+    let groups: Vec<_> = electors.iter().map(|elector| elector.shared.handle.clone()).collect();
+    let survey = Survey::of(&groups).await;
 
-    let mut excluded = recently_failed(&groups);
+    let mut excluded = survey.recently_failed();
     let mut handed_over: Vec<(&Elector, NodeId)> = Vec::new();
-    while let Some((elector, to)) = next_to_hand_over(&groups, &excluded) {
+    while let Some((elector, to)) = next_to_hand_over(electors, &survey, &excluded) {
         if elector.transfer_to(Some(to.clone())).await.is_ok() {
             handed_over.push((elector, to));
         } else {
@@ -103,72 +104,24 @@ pub async fn balance(electors: &[Elector]) -> usize {
     handed_over.len()
 }
 
-/// One group's view of the members, at the start of [`balance`].
-struct Surveyed<'a> {
-    elector: &'a Elector,
-    state: CollectiveState,
-    histories: Vec<PeerHistory>,
-}
-
-impl Surveyed<'_> {
-    /// Returns `None` if the group has stopped.
-    async fn of(elector: &Elector) -> Option<Surveyed<'_>> {
-        let state = elector.collective_state().await?;
-        let histories = elector.shared.handle.ask(|caller| Command::PeerHistories { caller });
-        Some(Surveyed { elector, state, histories: histories.await? })
-    }
-
-    fn reports_failure(&self, node: &NodeId) -> bool {
-        let member = self.state.member(node);
-        member.is_some_and(|member| member.willingness == Some(Willingness::WorkFailed))
-    }
-}
-
-/// Returns the members whose work has failed recently in any group. Otherwise a broken member
-/// would be tried with each group in turn.
-fn recently_failed(groups: &[Surveyed<'_>]) -> BTreeSet<NodeId> {
-    // Followers do not hear from each other, so only some groups see a restart.
-    let mut restarts: BTreeMap<&NodeId, Option<Time>> = BTreeMap::new();
-    for peer in groups.iter().flat_map(|group| &group.histories) {
-        let latest = restarts.entry(&peer.node).or_default();
-        *latest = peer.restarted_at.max(*latest);
-    }
-
-    // Work that fails here too says nothing about the other member.
-    let mut failed = BTreeSet::new();
-    for group in groups.iter().filter(|group| !group.reports_failure(&group.state.who.node)) {
-        for peer in &group.histories {
-            if group.reports_failure(&peer.node) || peer.failed_at > restarts[&peer.node] {
-                failed.insert(peer.node.clone());
-            }
-        }
-    }
-    failed
-}
-
 fn next_to_hand_over<'a>(
-    groups: &[Surveyed<'a>],
+    electors: &'a [Elector],
+    survey: &Survey,
     excluded: &BTreeSet<NodeId>,
 ) -> Option<(&'a Elector, NodeId)> {
-    let mut groups_led: BTreeMap<NodeId, usize> = BTreeMap::new();
-    for leader in groups.iter().filter_map(|group| group.elector.view().leader) {
-        *groups_led.entry(leader).or_default() += 1;
-    }
-    let load = |node: &NodeId| groups_led.get(node).copied().unwrap_or(0);
+    let loads = Loads::count(electors.iter().filter_map(|elector| elector.view().leader));
 
-    groups.iter().find_map(|group| {
-        let Surveyed { elector, state, .. } = group;
-        let me = &state.who.node;
-        if elector.view().leader.as_ref() != Some(me) {
+    survey.led().find_map(|(at, group)| {
+        let me = &group.state.who.node;
+        if electors[at].view().leader.as_ref() != Some(me) {
             return None;
         }
 
         // The transfer waits for a member that is starting, and checks it then.
-        let to = target::candidates(state, None)
-            .filter(|member| matches!(Obstacle::of(state, member), None | Some(Obstacle::Starting)))
-            .map(|member| member.node.clone())
-            .filter(|node| !excluded.contains(node) && !group.reports_failure(node))
-            .min_by_key(load)?;
-        (load(me) > load(&to) + 1).then_some((*elector, to))
+        let (to, _) = survey::obstacles(group)
+            .filter(|(_, obstacle)| matches!(obstacle, None | Some(Obstacle::Starting)))
+            .filter(|(node, _)| !excluded.contains(*node))
+            .min_by_key(|(node, _)| loads.of(node))?;
+        loads.is_improved_by(me, to).then(|| (&electors[at], to.clone()))
     })
 }

@@ -119,6 +119,7 @@ impl Bootstrap {
         if !may_form_cluster_with(common, from) {
             return;
         }
+        common.defer_first_campaign_to(from);
         let asked = (from.node.clone(), from.disk);
         if self.probed_back.contains(&asked) {
             return;
@@ -139,6 +140,8 @@ impl Bootstrap {
         if reply.id < self.first_request.max(self.rounds[0]) {
             return;
         }
+        common.defer_first_campaign_to(&reply.from);
+
         // `NotAMember` counts only from a node with a record; others have just a configured list.
         let has_record = reply.from.cluster_hash != ClusterHash(0);
         if has_record && reply.verdict == Verdict::Refused(Reason::NotAMember) {

@@ -31,6 +31,8 @@ pub(super) struct Common {
     pub(super) config: Config,
     /// Nodes outside the configured list whose record is accepted while this node has none.
     pub(super) unlisted: Vec<NodeId>,
+    /// This node's place in the order of the first campaigns, if its member has several groups.
+    pub(super) first_place: Option<usize>,
     /// The timing in force: that of the term's leader, or else the configured one (E10). The `Arc`
     /// is shared with the heartbeats that carry it.
     pub(super) timing: Arc<Timing>,
@@ -164,6 +166,7 @@ impl Common {
             identity: Arc::new(Identity::of(&config, &hard, start_id(seed))),
             storage: Storage::holding(&hard),
             unlisted: Vec::new(),
+            first_place: None,
             committed: None,
             promises: Promises::after_start(now, longest),
             voted_instance: None,

@@ -6,9 +6,10 @@
 
 use std::time::Duration;
 
+use super::Node;
 use super::common::Common;
 use crate::event::{Role, Trigger};
-use crate::message::{Reason, Willingness};
+use crate::message::{Identity, Reason, Willingness};
 use crate::types::{Term, Time};
 
 /// The time and trigger of a leaderless follower's next campaign.
@@ -26,6 +27,13 @@ impl Wait {
     /// Waits without a deadline, until a leader makes contact.
     pub(super) fn for_leader(trigger: Trigger) -> Wait {
         Wait { trigger, until: Time::NEVER }
+    }
+}
+
+impl Node {
+    /// Sets this node's place in the order of a new cluster's first campaigns; 0 is first.
+    pub(crate) fn set_first_place(&mut self, place: usize) {
+        self.common.first_place = Some(place);
     }
 }
 
@@ -94,12 +102,40 @@ impl Common {
     /// its members campaign in the order of their names, a slot apart.
     pub(super) fn first_campaign(&mut self) -> Wait {
         let is_new_cluster = self.storage.durable.votes_above == Some(Term(0));
+        if let (true, Some(place)) = (is_new_cluster, self.first_place) {
+            return self.first_campaign_in_place(place);
+        }
         if !is_new_cluster || self.config.volatile {
             return self.election_timeout(Trigger::Startup);
         }
         let place = self.members().iter().position(|member| member.node == self.config.node);
         let slots = u32::try_from(place.unwrap_or(0) + 1).unwrap_or(u32::MAX);
         Wait::until(Trigger::Startup, self.now + self.timing.succession_slot * slots)
+    }
+
+    /// Schedules the first campaign of one of several groups, whose orders differ.
+    fn first_campaign_in_place(&self, place: usize) -> Wait {
+        // A volatile node cannot tell a first start from a restart, so it listens for a leader.
+        let listens =
+            if self.config.volatile { self.timing.election_timeout_min } else { Duration::ZERO };
+        let earliest = (self.now + listens).max(self.promises.quarantine_until());
+
+        // Members become ready more than a slot apart, and the first would win every group.
+        let head_start = if place == 0 { Duration::ZERO } else { self.timing.round_timeout() };
+        let slots = u32::try_from(place + 1).unwrap_or(u32::MAX);
+        Wait::until(Trigger::Startup, earliest + head_start + self.timing.succession_slot * slots)
+    }
+
+    /// Puts this node's first campaign after that of a member whose priority is higher by more
+    /// than the offsets that spread the groups.
+    pub(super) fn defer_first_campaign_to(&mut self, other: &Identity) {
+        let count = self.config.members.len();
+        if let Some(place) = &mut self.first_place
+            && *place < count
+            && usize::from(other.priority) >= usize::from(self.config.priority) + count
+        {
+            *place += count;
+        }
     }
 
     /// When to campaign if the leader is known to be gone, without an election timeout: in the slot

@@ -158,6 +158,8 @@ pub enum HandoverReason {
     Unfit,
     /// A write to its storage hangs.
     Storage,
+    /// The member leads more than its share of the groups.
+    Balance,
 }
 
 codes! {
@@ -173,6 +175,7 @@ codes! {
         Idle => "idle",
         Unfit => "unfit",
         Storage => "storage",
+        Balance => "balance",
     }
 }
 
@@ -180,7 +183,7 @@ impl HandoverReason {
     #[cfg(feature = "telemetry")]
     pub(crate) const CODES: &[&str] = &[
         "failure", "finished", "drain", "witness", "failback", "removal", "shutdown", "request",
-        "idle", "unfit", "storage",
+        "idle", "unfit", "storage", "balance",
     ];
 }
 
@@ -204,7 +207,7 @@ impl HandoverNote {
     pub(crate) fn parse(code: &[u8]) -> Option<HandoverNote> {
         use HandoverReason as R;
         let planned = [R::Drain, R::Witness, R::Failback, R::Removal, R::Shutdown, R::Request];
-        let others = [R::Failure, R::Finished, R::Idle, R::Unfit, R::Storage];
+        let others = [R::Failure, R::Finished, R::Idle, R::Unfit, R::Storage, R::Balance];
         let notes = planned.into_iter().chain(others).map(|reason| (reason, false));
         let mut notes = notes
             .chain([(R::Failure, true)])

@@ -40,6 +40,7 @@ pub(crate) struct LastState {
 #[derive(Debug)]
 pub(crate) struct PeerHistory {
     pub(crate) node: NodeId,
+    pub(crate) priority: u8,
     /// When it gave up its leadership after a failure, if that was recently.
     pub(crate) failed_at: Option<Time>,
     /// When this node last saw that it had restarted, which clears its failures.
@@ -52,6 +53,7 @@ impl Peers {
         known
             .map(|(node, state)| PeerHistory {
                 node: node.clone(),
+                priority: state.priority,
                 failed_at: state.failed_at.filter(|at| now.since(*at) < RECENT),
                 restarted_at: state.restarted_at,
             })

@@ -4,11 +4,13 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use super::spread;
 use super::standby::Standby;
 use crate::driver::command::Transfer;
 use crate::driver::peers::{Peers, is_member, members};
 use crate::message::{ReplyBody, RequestBody, RequestId, Willingness};
 use crate::node::{Input, Node};
+use crate::observer::HandoverReason;
 use crate::types::{NodeId, Term, Time};
 
 /// After failbacks that did not last, the wait grows to at most this many stable periods.
@@ -49,6 +51,8 @@ pub(crate) struct Maintenance {
     asked_by: Option<(Term, NodeId)>,
     /// The last term in which this leader learned of another member's failed work.
     pub(crate) failure_seen_in: Option<Term>,
+    /// Whether a leader has handed over on request, or to shut down.
+    pub(crate) was_moved_by_user: bool,
     failback: Option<Failback>,
     /// When the last failback began, and how long it had waited.
     failed_back: Option<(Time, Duration)>,
@@ -64,6 +68,7 @@ impl Maintenance {
             rotated: None,
             asked_by: None,
             failure_seen_in: None,
+            was_moved_by_user: false,
             failback,
             failed_back: None,
         }
@@ -88,6 +93,12 @@ impl Maintenance {
         if willingness == Willingness::WorkFailed {
             self.failure_seen_in = Some(node.term());
         }
+    }
+
+    /// Records a handover by this member or by its leader.
+    pub(crate) fn record_handover(&mut self, reason: HandoverReason) {
+        self.was_moved_by_user |=
+            matches!(reason, HandoverReason::Request | HandoverReason::Shutdown);
     }
 
     pub(crate) fn has_failback(&self) -> bool {
@@ -127,8 +138,7 @@ impl Maintenance {
         peers: &Peers,
     ) -> Option<NodeId> {
         let (failback, lease) = (self.failback?, node.lease()?);
-        let listed = members(node).count().max(node.config().members.len());
-        let spread = if failback.is_spread { listed.saturating_sub(1) } else { 0 };
+        let spread = if failback.is_spread { spread::offset_max(node) } else { 0 };
         let own = usize::from(node.config().priority) + spread;
         let (to, streak) = members(node)
             .filter_map(|(name, _)| Some((name, peers.streak(now, node, name)?)))

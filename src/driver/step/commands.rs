@@ -73,8 +73,8 @@ impl GroupMut<'_> {
                 caller.answer(self.collective_state());
                 Ok(())
             }
-            Command::PeerHistories { mut caller } => {
-                caller.answer(self.group.peers.histories(self.io.clock.now()));
+            Command::GroupReport { mut caller } => {
+                caller.answer(self.group_report());
                 Ok(())
             }
             Command::AwaitResignation { mut caller } => {

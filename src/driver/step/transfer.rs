@@ -9,6 +9,7 @@ use crate::driver::error::TransferError;
 use crate::driver::group::Group;
 use crate::driver::lease::waiter::Waiter;
 use crate::driver::policy::maintenance::RequestedTransfer;
+use crate::driver::policy::spread::{self, GroupReport};
 use crate::driver::policy::succession;
 use crate::driver::policy::target::{self, Obstacle};
 use crate::message::RequestId;
@@ -97,7 +98,10 @@ impl GroupMut<'_> {
             return Ok(());
         };
 
-        self.push_command(UserCommandKind::Transfer, context);
+        self.group.maintenance.record_handover(reason);
+        if reason != HandoverReason::Balance {
+            self.push_command(UserCommandKind::Transfer, context);
+        }
         let lease = self.group.lease_in(None);
         self.group.wait(Waiter::Transfer { lease, caller });
         self.step_for(Input::Transfer(Some(successor)), reason)
@@ -143,6 +147,16 @@ impl GroupMut<'_> {
         target::candidates(state, to)
             .find(|member| is_starting(member) && self.group.node.reaches(&member.node))
             .map(|member| member.node.clone())
+    }
+
+    pub(super) fn group_report(&self) -> GroupReport {
+        GroupReport {
+            state: self.member_states(),
+            peers: self.group.peers.histories(self.io.clock.now()),
+            priority: self.group.node.config().priority,
+            offset_max: spread::offset_max(&self.group.node),
+            was_moved_by_user: self.group.maintenance.was_moved_by_user,
+        }
     }
 
     fn member_states(&self) -> CollectiveState {

@@ -206,6 +206,7 @@ impl GroupMut<'_> {
             // A successor passes the reason on with its vote requests.
             self.io.inbox.set_handover(self.group.id.clone(), term, note);
             let HandoverNote { reason, has_stalled } = note;
+            self.group.maintenance.record_handover(reason);
             if reason == HandoverReason::Failure {
                 self.group.peers.record_failed_work(self.io.clock.now(), leader);
             }

@@ -1,14 +1,17 @@
-//! The builder's settings for vote-only members (witnesses) and for failback to a preferred leader.
+//! The builder's settings for vote-only members (witnesses), failback and the balance of groups.
 
 use std::time::Duration;
 
 use super::ElectorBuilder;
+use crate::config::Config;
 use crate::driver::Failback;
+use crate::elector::groups::balancer;
 
 #[derive(Debug, Default)]
 pub(super) struct Options {
     pub(super) is_witness: bool,
     failback_after: Option<Duration>,
+    rebalance_after: Option<Duration>,
     /// Whether `start_groups` has varied the priorities to spread the groups over the members.
     pub(super) is_spread: bool,
 }
@@ -16,6 +19,23 @@ pub(super) struct Options {
 impl Options {
     pub(super) fn failback(&self) -> Option<Failback> {
         self.failback_after.map(|after| Failback { after, is_spread: self.is_spread })
+    }
+
+    /// Returns the policy for balancing these groups. Warns if `rebalance_after` has no effect.
+    pub(super) fn balancing(&self, configs: &[Config]) -> balancer::Policy {
+        if let (Some(_), [config]) = (self.rebalance_after, configs) {
+            tracing::warn!(
+                target: "hustings::election", node = %config.node,
+                "rebalance_after has no effect, because this member has only one group: start all groups with one \
+                 call of start_groups, or remove the option. To return leadership to a preferred member, use failback_after"
+            );
+        }
+
+        let shortest = configs[0].timing.election_timeout_max;
+        balancer::Policy {
+            rebalance_after: self.rebalance_after.map(|stable| stable.max(shortest)),
+            has_failback: self.failback_after.is_some(),
+        }
     }
 }
 
@@ -42,6 +62,23 @@ impl ElectorBuilder {
     /// the preferred member's priority higher than the others' by at least twice the member count.
     pub fn failback_after(mut self, stable: Duration) -> Self {
         self.maintenance.failback_after = Some(stable);
+        self
+    }
+
+    /// Keeps the groups of [`start_groups`](ElectorBuilder::start_groups) evenly spread after
+    /// restarts and failovers. This member hands over the groups beyond its share, once a member
+    /// with fewer has been [able to run their work](crate::guide::work#planned-moves) for `stable`.
+    /// Set it on every member. Off by default, because each move restarts a group's work.
+    ///
+    /// Choose a time longer than a member takes to restart, such as 30 s. It is raised to the
+    /// longest election timeout if it is shorter. The wait doubles, up to 32 times `stable`, each
+    /// time a move fails or its target soon loses a group.
+    ///
+    /// No group moves to a member of lower [`priority`](ElectorBuilder::priority), and
+    /// [failback](ElectorBuilder::failback_after) takes precedence. With a single group this has no
+    /// effect, and the member logs a warning.
+    pub fn rebalance_after(mut self, stable: Duration) -> Self {
+        self.maintenance.rebalance_after = Some(stable);
         self
     }
 }

@@ -36,10 +36,10 @@ impl ElectorBuilder {
     /// directory, the connections and the thread of this member, and each elects a leader of its
     /// own.
     ///
-    /// All members start the same groups; a rolling restart adds or removes one. A different member
-    /// campaigns first in each group, so that no member leads them all. For that, each member adds
-    /// an offset, below the number of members, to its [`ElectorBuilder::priority`] in each group.
-    /// [`balance`](crate::elector::balance) redistributes leadership after failovers.
+    /// All members start the same groups; a rolling restart adds or removes one. After a first
+    /// start, the numbers of groups that the members lead differ by at most one.
+    /// [`ElectorBuilder::rebalance_after`] restores that after restarts and failovers. Each member
+    /// adds an offset, below the number of members, to its [`ElectorBuilder::priority`] in each group.
     ///
     /// Shutting down an elector stops only its group. The port closes when all groups have stopped.
     ///
@@ -121,7 +121,9 @@ impl ElectorBuilder {
             sample_every: self.sample_every.into(),
         };
         warnings::risky_settings(&setup.configs[0]);
+        let balancing = self.maintenance.balancing(&setup.configs);
         let handles = driver::start(setup).await?;
+        groups::balancer::spawn(balancing, &handles, &clock);
         if let Some(policy) = policy {
             members::spawn_autopilot(policy, &handles, &clock);
         }

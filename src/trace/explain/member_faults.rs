@@ -376,6 +376,7 @@ fn describe_handover(reason: &str) -> String {
         "drain" | "drained" => "it was drained".to_owned(),
         "witness" => "it is a witness".to_owned(),
         "failback" => "failback to a higher priority".to_owned(),
+        "balance" => "it led more than its share of the groups".to_owned(),
         "removal" => "it was being removed".to_owned(),
         "shutdown" => "it shut down".to_owned(),
         "request" | "resigning" => "on request".to_owned(),

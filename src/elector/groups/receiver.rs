@@ -1,0 +1,70 @@
+//! Decides when another member may receive groups automatically, and how many at once.
+
+use std::time::Duration;
+
+use crate::types::Time;
+
+/// A member that loses a group this soon after a move has not kept it.
+const PROBATION: Duration = Duration::from_secs(10);
+/// The wait doubles at most this often, as that of failback does.
+const DOUBLINGS_MAX: u32 = 5;
+/// The number of groups that a member gets in successive rounds. The first one tests its work.
+const BATCHES: [usize; 3] = [1, 8, 64];
+
+#[derive(Debug, Default)]
+pub(super) struct Receiver {
+    /// Since when it could have taken groups without a break.
+    able_since: Option<Time>,
+    /// The number of this member's groups that it could not take in the last survey.
+    unable_in: usize,
+    /// The rounds of moves since `able_since`.
+    rounds: usize,
+    /// The end of the probation after the last move, and the load that it has to keep until then.
+    probation: Option<(Time, usize)>,
+    /// Consecutive moves that failed or did not last.
+    setbacks: u32,
+}
+
+impl Receiver {
+    /// Starts the wait again, at the next [`Receiver::record_able`].
+    pub(super) fn reset(&mut self) {
+        self.able_since = None;
+        self.rounds = 0;
+    }
+
+    pub(super) fn record_able(&mut self, now: Time, unable_in: usize, restarted_at: Option<Time>) {
+        // A member that stops its groups one by one still looks able in the rest.
+        if unable_in > self.unable_in || restarted_at > self.able_since {
+            self.reset();
+        }
+        self.unable_in = unable_in;
+        self.able_since.get_or_insert(now);
+    }
+
+    pub(super) fn record_load(&mut self, now: Time, load: usize) {
+        let Some((until, expected)) = self.probation else { return };
+        if load < expected {
+            self.setbacks = DOUBLINGS_MAX.min(self.setbacks + 1);
+            self.probation = None;
+            self.reset();
+        } else if now >= until {
+            self.setbacks = 0;
+            self.probation = None;
+        }
+    }
+
+    /// Records a round of moves, after which the member should lead `load` groups.
+    pub(super) fn record_round(&mut self, now: Time, load: usize) {
+        self.rounds += 1;
+        self.probation = Some((now + PROBATION, load));
+    }
+
+    /// Returns how many groups the member may get now, if it has to be able for `stable` first.
+    pub(super) fn allowance(&self, now: Time, stable: Duration) -> usize {
+        let wait = stable.saturating_mul(1 << self.setbacks);
+        match self.able_since {
+            Some(since) if now.since(since) >= wait => BATCHES[self.rounds.min(BATCHES.len() - 1)],
+            _ => 0,
+        }
+    }
+}

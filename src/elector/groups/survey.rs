@@ -1,0 +1,113 @@
+//! Finds the members that each group may move to, from what the groups know. It sends no message.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::driver::spread::GroupReport;
+use crate::driver::{Caller, Command, Handle, Obstacle, target};
+use crate::message::Willingness;
+use crate::types::{NodeId, Time};
+
+/// The most questions in the event loop's mailbox, so that a survey delays no heartbeat.
+const QUESTIONS_MAX: usize = 32;
+
+/// The reports of a member's running groups, by their index.
+pub(super) struct Survey(BTreeMap<usize, GroupReport>);
+
+impl Survey {
+    pub(super) async fn of(groups: &[Handle]) -> Survey {
+        let ask = |group: &Handle| {
+            let (caller, report) = Caller::new();
+            group.send(Command::GroupReport { caller });
+            report
+        };
+
+        let mut reports = Vec::new();
+        for chunk in groups.chunks(QUESTIONS_MAX) {
+            for report in chunk.iter().map(ask).collect::<Vec<_>>() {
+                reports.push(report.await.ok());
+            }
+        }
+        Survey(reports.into_iter().enumerate().filter_map(|(at, it)| Some((at, it?))).collect())
+    }
+
+    pub(super) fn reports(&self) -> impl Iterator<Item = &GroupReport> {
+        self.0.values()
+    }
+
+    /// Returns the groups that this member leads. Only these hear from every member.
+    pub(super) fn led(&self) -> impl Iterator<Item = (usize, &GroupReport)> {
+        let groups = self.0.iter().map(|(at, group)| (*at, group));
+        groups.filter(|(_, group)| group.state.leader.as_ref() == Some(&group.state.who.node))
+    }
+
+    /// Returns each member's last restart. Followers do not hear from each other, so only some
+    /// groups see it.
+    pub(super) fn restarts(&self) -> BTreeMap<&NodeId, Time> {
+        let mut restarts = BTreeMap::new();
+        for peer in self.reports().flat_map(|group| &group.peers) {
+            if let Some(at) = peer.restarted_at {
+                let latest = restarts.entry(&peer.node).or_insert(at);
+                *latest = at.max(*latest);
+            }
+        }
+        restarts
+    }
+
+    /// Returns the members whose work has failed recently in any group. Otherwise a broken member
+    /// would be tried with each group in turn.
+    pub(super) fn recently_failed(&self) -> BTreeSet<NodeId> {
+        let restarts = self.restarts();
+
+        // Work that fails here too says nothing about the other member.
+        let mut failed = BTreeSet::new();
+        for group in self.reports().filter(|group| !reports_failure(group, &group.state.who.node)) {
+            for peer in &group.peers {
+                let restarted_at = restarts.get(&peer.node).copied();
+                if reports_failure(group, &peer.node) || peer.failed_at > restarted_at {
+                    failed.insert(peer.node.clone());
+                }
+            }
+        }
+        failed
+    }
+}
+
+/// Returns the other voters of a group that this member leads, and what keeps each from taking it.
+pub(super) fn obstacles(group: &GroupReport) -> impl Iterator<Item = (&NodeId, Option<Obstacle>)> {
+    target::candidates(&group.state, None).map(|member| {
+        let failure = reports_failure(group, &member.node).then_some(Obstacle::Failed);
+        (&member.node, Obstacle::of(&group.state, member).or(failure))
+    })
+}
+
+/// Returns the members that can run the group's work now, and that priorities allow it to move to.
+pub(super) fn automatic_targets(group: &GroupReport, has_failback: bool) -> Vec<NodeId> {
+    let me = &group.state.who.node;
+    let able = obstacles(group).filter(|(_, obstacle)| obstacle.is_none());
+    let able: Vec<&NodeId> = able.map(|(node, _)| node).collect();
+
+    // Failback moves a group to a preferred member in its own time, and would undo any other move.
+    let fails_back_from =
+        |node| has_failback && able.iter().any(|other| outranks(group, other, node));
+    if fails_back_from(me) {
+        return Vec::new();
+    }
+
+    let allowed = able.iter().filter(|to| !outranks(group, me, to) && !fails_back_from(to));
+    allowed.copied().cloned().collect()
+}
+
+/// Whether `node` has a higher priority than `other` by more than their offsets in this group can
+/// account for. Failback uses the same margin.
+pub(super) fn outranks(group: &GroupReport, node: &NodeId, other: &NodeId) -> bool {
+    let priority = |node: &NodeId| {
+        let peer = group.peers.iter().find(|peer| peer.node == *node);
+        usize::from(peer.map_or(group.priority, |peer| peer.priority))
+    };
+    priority(node) > priority(other) + group.offset_max
+}
+
+fn reports_failure(group: &GroupReport, node: &NodeId) -> bool {
+    let member = group.state.member(node);
+    member.is_some_and(|member| member.willingness == Some(Willingness::WorkFailed))
+}
