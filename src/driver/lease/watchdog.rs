@@ -11,14 +11,18 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::{self, Alarm, Clock};
-use crate::types::Time;
+use crate::types::{Time, nanos};
 
 /// The delay before a check that panicked is repeated.
 const AFTER_PANIC: Duration = Duration::from_millis(1);
+/// A check that is more than [`DISTANT`] away is brought forward to a multiple of this.
+const SHARED_CHECK_EVERY: Duration = Duration::from_millis(50);
+const DISTANT: Duration = Duration::from_millis(250);
 
 /// An object with deadlines that the watchdog enforces.
 pub(crate) trait Watched: Send + Sync {
     /// Acts on the deadlines that have passed. Returns when to check again, or [`Time::NEVER`].
+    /// The next check may come earlier.
     fn check(&self, now: Time) -> Time;
 }
 
@@ -124,7 +128,10 @@ impl Watchdog {
                 match next.unwrap_or_else(|_| clock::now() + AFTER_PANIC) {
                     Time::NEVER => {}
                     // The alarm is set once nothing is due any more.
-                    next => _ = self.schedule().insert(next, Arc::downgrade(&watched)),
+                    next => {
+                        let at = shared_check_at(clock::now(), next);
+                        self.schedule().insert(at, Arc::downgrade(&watched));
+                    }
                 }
             }
         }
@@ -155,5 +162,29 @@ impl Schedule {
 
     fn first(&self) -> Option<(Time, u64)> {
         self.entries.first_key_value().map(|(key, _)| *key)
+    }
+}
+
+/// Returns when to check for a `deadline`. The leases of many groups end microseconds apart, and
+/// each would wake the thread. One early check finds them all renewed.
+fn shared_check_at(now: Time, deadline: Time) -> Time {
+    if deadline.since(now) <= DISTANT {
+        return deadline;
+    }
+    Time(deadline.0 - deadline.0 % nanos(SHARED_CHECK_EVERY))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn distant_deadlines_share_an_early_check_and_are_then_met_exactly() {
+        let shared = Time::ZERO + Duration::from_secs(2);
+        for micros in [0, 5, 49_999] {
+            let deadline = shared + Duration::from_micros(micros);
+            assert_eq!(shared_check_at(Time::ZERO, deadline), shared);
+            assert_eq!(shared_check_at(shared, deadline), deadline);
+        }
     }
 }
