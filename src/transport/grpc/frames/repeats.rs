@@ -19,6 +19,10 @@ pub(crate) const SLOTS_MAX: u16 = 16_384;
 pub(crate) trait Repeatable: WireMessage + Clone + PartialEq {
     /// The message's group, if it is a heartbeat or may be the reply to one.
     fn heartbeat_group(&self) -> Option<&GroupId>;
+    /// Whether no later message can repeat this one, so that it should not replace the cached one.
+    fn is_unique(&self) -> bool {
+        false
+    }
     fn id(&self) -> RequestId;
     fn set_id(&mut self, id: RequestId);
 }
@@ -38,6 +42,9 @@ impl Repeatable for Request {
 impl Repeatable for Reply {
     fn heartbeat_group(&self) -> Option<&GroupId> {
         matches!(self.body, ReplyBody::Append { .. }).then_some(&self.from.group)
+    }
+    fn is_unique(&self) -> bool {
+        matches!(self.body, ReplyBody::Append { clock: Some(_), .. })
     }
     fn id(&self) -> RequestId {
         self.id
@@ -87,6 +94,10 @@ impl<M: Repeatable> Encoder<M> {
     }
 
     fn remember(&mut self, message: &M) -> Option<u16> {
+        if message.is_unique() {
+            return None;
+        }
+
         let group = message.heartbeat_group()?;
         let free = u16::try_from(self.slots.len() + 1).ok().filter(|free| *free <= self.slots_max);
         let slot = self.slots.get(group).map(|(slot, _)| *slot).or(free)?;
