@@ -34,6 +34,7 @@ use super::policy::willingness::WillingnessTracker;
 use crate::clock::Clock;
 use crate::config::Timing;
 use crate::event::{Change, ChangeOutcome, Event, EventKind, Revocation, Role};
+use crate::message::Willingness;
 use crate::node::{Input, Node, Output};
 use crate::record::{Member, RecordId};
 use crate::types::{GroupId, NodeId, Term, Time};
@@ -55,6 +56,15 @@ struct Work {
     lease: Arc<LeaseCell>,
     guard: Weak<Guard>,
     overrun_reported: bool,
+}
+
+/// The results of the last full step, while only heartbeats have followed: see `step/steady.rs`.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Steady {
+    pub(super) until: Time,
+    pub(super) policy_deadline: Time,
+    /// The core changes this without an event, as at the end of a quarantine.
+    pub(super) willingness: Willingness,
 }
 
 /// The settings that all groups of a driver share.
@@ -86,6 +96,7 @@ pub(super) struct Group {
     pub(super) handovers: Handovers,
     pub(super) pace: Option<Pace>,
     pub(super) stalls: Stalls,
+    pub(super) steady: Option<Steady>,
     /// Work has panicked, and no call has waited for leadership since.
     pub(super) has_panicked: bool,
     /// The core has been given `Input::Paused` for the current pause.
@@ -137,6 +148,7 @@ impl Group {
             had_leader_at_start: record.is_some_and(|record| record.id.term.0 > 0),
             pace: Pace::of(&node),
             stalls: Stalls::default(),
+            steady: None,
             node,
             members: MemberMonitor::new(heartbeats.gauges().running_work().clone()),
             lifecycle: Lifecycle::new(heartbeats.gauges().running_work().clone()),
@@ -189,7 +201,7 @@ impl Group {
         }
     }
 
-    fn publish_lease(&mut self, events: &[Event]) {
+    pub(super) fn publish_lease(&mut self, events: &[Event]) {
         let (term, lease) = (self.node.term(), self.node.lease());
         if let Some(former) = self.lease.take_if(|former| lease.is_none() || former.term != term) {
             // F2: the old term is lost before the new one can be handed out.
@@ -219,21 +231,45 @@ impl Group {
 
     /// When the group next needs the loop.
     pub(super) fn deadline(&self, now: Time) -> Time {
-        let mut deadline = self
-            .node_deadline()
-            .min(self.shutdown_deadline)
-            .min(self.diagnosis.next_at(&self.node, &self.peers));
-        deadline = deadline
+        self.heartbeat_deadline().min(self.policy_deadline(now))
+    }
+
+    /// The first of the deadlines that no heartbeat moves.
+    pub(super) fn policy_deadline(&self, now: Time) -> Time {
+        self.shutdown_deadline
+            .min(self.diagnosis.next_at(&self.node, &self.peers))
             .min(self.admission_wait_until.unwrap_or(Time::NEVER))
-            .min(self.willingness.due());
-        deadline = deadline.min(self.diagnosis.reports.alive_at()).min(self.stall_check_at);
+            .min(self.willingness.due())
+            .min(self.diagnosis.reports.alive_at())
+            .min(self.work_due(now))
+    }
+
+    /// The first of the deadlines that heartbeats postpone.
+    pub(super) fn heartbeat_deadline(&self) -> Time {
+        self.node_deadline().min(self.stall_check_at).min(self.lease_deadline())
+    }
+
+    /// When the lease of running work next needs the loop.
+    pub(super) fn lease_deadline(&self) -> Time {
+        let mut deadline = Time::NEVER;
         if let Some(work) = &self.work {
             deadline = deadline.min(work.lease.wake_at()).min(self.drained_at());
             if !work.overrun_reported {
                 deadline = deadline.min(work.lease.end());
             }
         }
-        deadline.min(self.work_due(now))
+        deadline
+    }
+
+    /// Whether no API call, transfer or shutdown waits for something that a heartbeat may bring.
+    pub(super) fn is_at_rest(&self) -> bool {
+        if self.is_leaving || self.maintenance.requested.is_some() {
+            return false;
+        }
+        match self.node.lease() {
+            Some(lease) => !lease.revoked && self.waiters.is_empty(),
+            None => self.waiters.iter().all(|waiter| matches!(waiter, Waiter::Lead { .. })),
+        }
     }
 
     pub(super) fn observed(&mut self) -> Observed<'_> {

@@ -253,13 +253,14 @@ impl Driver {
             let addresses = Arc::new(self.io.addresses.all());
             for group in self.groups.iter_mut().flatten() {
                 group.peers.set_addresses(&addresses);
+                group.steady = None;
             }
         }
     }
 
     fn dispatch(&mut self, mail: Mail) {
         match mail {
-            Mail::Input(at, input) => self.with_group(at, |group| group.receive(input)),
+            Mail::Input(at, input) => self.with_steady_group(at, |group| group.receive_any(input)),
             Mail::Command(at, command) => {
                 // If the group has stopped, the caller learns it from the dropped channel.
                 self.with_group(at, |group| group.receive_command(command));
@@ -360,7 +361,7 @@ impl Driver {
     fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
         let InboundRequest { envelope, peer, reply } = inbound;
         let Envelope { request, context, addresses, handover } = envelope;
-        self.with_group(at, |group| {
+        self.with_steady_group(at, |group| {
             // A member may stop before it hears of its removal. That must not raise `unknown_node`.
             if request.asks_to_leave() && !is_member(&group.group.node, &request.from.node) {
                 return Ok(());
@@ -376,12 +377,24 @@ impl Driver {
             }
             let (group_index, is_traced) = (group.group.index, context.is_valid());
             let call = group.io.open_request(OpenRequest { group: group_index, reply, is_traced });
-            group.receive(Input::Request { call, request, context, peer })
+            group.receive_any(Input::Request { call, request, context, peer })
         });
     }
 
     /// Runs `action` on a group unless it has stopped, and removes the group if it stops.
     fn with_group(
+        &mut self,
+        at: usize,
+        action: impl FnOnce(&mut GroupMut<'_>) -> Result<(), HasLeft>,
+    ) {
+        self.with_steady_group(at, |group| {
+            group.group.steady = None;
+            action(group)
+        });
+    }
+
+    /// Like [`Driver::with_group`], for an action that itself ends the steady state if it must.
+    fn with_steady_group(
         &mut self,
         at: usize,
         action: impl FnOnce(&mut GroupMut<'_>) -> Result<(), HasLeft>,
@@ -487,10 +500,11 @@ impl Driver {
         let now = self.io.clock.now();
         let mut due = std::mem::take(&mut self.due);
         due.extend(self.io.deadlines.due(now).map(|(_, at)| at));
+        due.sort_unstable_by_key(|at| (self.io.deadlines.get(*at), *at));
         let mut next_round = Time::NEVER;
         for at in due.drain(..) {
-            self.with_group(at, |group| {
-                group.drive_deadline()?;
+            self.with_steady_group(at, |group| {
+                group.drive_any_deadline()?;
                 if group.group.node.heartbeats_sent_at() >= Some(now) {
                     next_round = next_round.min(now + group.group.node.timing().heartbeat);
                 }
@@ -507,11 +521,11 @@ impl Driver {
     /// writes and wake-ups. A new leader adopts the others' schedule, and never advances it.
     fn align_heartbeats(&mut self, next_round: Time) {
         for at in 0..self.groups.len() {
-            self.with_group(at, |group| {
+            self.with_steady_group(at, |group| {
                 let node = &group.group.node;
                 let due = node.heartbeats_sent_at().map(|sent| sent + node.timing().heartbeat);
                 match due.is_some_and(|due| due < next_round) {
-                    true => group.receive(Input::Heartbeat),
+                    true => group.receive_any(Input::Heartbeat),
                     false => Ok(()),
                 }
             });

@@ -6,6 +6,7 @@ mod drive;
 mod maintenance;
 mod membership;
 mod record;
+mod steady;
 mod transfer;
 mod work;
 
@@ -76,6 +77,12 @@ impl GroupMut<'_> {
     }
 
     fn step_once(&mut self, input: Input) -> Result<(), HasLeft> {
+        let now = self.step_core(input);
+        self.process_output(now)
+    }
+
+    /// Returns the time of the step. The caller must process the output.
+    fn step_core(&mut self, input: Input) -> Time {
         let GroupMut { group, io } = self;
         // E9: read once, after the input was taken and before anything leaves.
         let now = io.clock.now();
@@ -89,7 +96,7 @@ impl GroupMut<'_> {
             group.node.step(now, input, &mut io.out);
         }
         group.advertisement.accept(&group.node, announcement);
-        self.process_output(now)
+        now
     }
 
     /// Tells a core without a record whether it may bootstrap.
@@ -106,6 +113,7 @@ impl GroupMut<'_> {
 
     /// Executes the core's output, in the order that [`Output`] requires.
     pub(super) fn process_output(&mut self, now: Time) -> Result<(), HasLeft> {
+        self.group.steady = None;
         let mut out = std::mem::take(&mut self.io.out);
         // E5: publish before any message can show that this node no longer leads.
         self.group.publish(&out.events);
@@ -255,8 +263,12 @@ impl GroupMut<'_> {
     }
 
     fn schedule(&mut self, now: Time) {
+        let bootstrap = self.io.bootstrap.deadline(now, &self.group.node);
+        self.schedule_at(now, self.group.deadline(now).min(bootstrap));
+    }
+
+    fn schedule_at(&mut self, now: Time, deadline: Time) {
         let GroupMut { group, io } = self;
-        let deadline = group.deadline(now).min(io.bootstrap.deadline(now, &group.node));
         // Once the group has caught up, the next late deadline is a new pause.
         group.pause_reported &= deadline <= now;
         let before = io.deadlines.get(group.index);

@@ -88,6 +88,11 @@ impl Diagnosis {
         self.next_at.min(self.readiness.next_at(node)).min(probe_at).min(self.jobs.next_at())
     }
 
+    /// From when a step checks the jobs. This may be before [`Diagnosis::next_at`].
+    pub(crate) fn jobs_due_at(&self) -> Time {
+        self.jobs.due_at()
+    }
+
     /// The nodes that have shown a record while this one had none.
     pub(crate) fn record_holders(&self) -> &[NodeId] {
         self.discovery.holders()

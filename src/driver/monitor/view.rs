@@ -113,11 +113,7 @@ pub(crate) fn publish(
         }
     }
     sender.send_if_modified(|view| {
-        let same = view.term == node.term()
-            && view.role == node.role()
-            && view.leader.as_ref() == node.leader()
-            && view.advertised.as_ref() == advertised
-            && (view.works, view.willingness) == (works(node), node.willingness());
+        let same = is_current(view, node, advertised);
         let cause = cause.unwrap_or(view.cause);
         if same && cause == view.cause {
             return false;
@@ -135,6 +131,14 @@ pub(crate) fn publish(
         view.cause = cause;
         true
     });
+}
+
+pub(crate) fn is_current(view: &View, node: &Node, advertised: Option<&Arc<str>>) -> bool {
+    view.term == node.term()
+        && view.role == node.role()
+        && view.leader.as_ref() == node.leader()
+        && view.advertised.as_ref() == advertised
+        && (view.works, view.willingness) == (works(node), node.willingness())
 }
 
 pub(crate) fn of(node: &Node, cause: Cause) -> View {

@@ -84,6 +84,13 @@ impl Jobs {
         }
     }
 
+    pub(super) fn due_at(&self) -> Time {
+        match self.check {
+            Check::Never => Time::NEVER,
+            Check::Scan { at } | Check::Date { at, .. } => at,
+        }
+    }
+
     pub(super) fn next_at(&self) -> Time {
         match self.check {
             Check::Never => Time::NEVER,
