@@ -223,7 +223,7 @@ impl FrameIo {
             std::mem::swap(&mut calls.send_buffer, &mut self.framed.outgoing);
         }
         loop {
-            let (header, content) = ready!(self.framed.poll_frame(context))?;
+            let (header, content) = ready!(self.framed.poll_frame(context, &self.decoder))?;
             let mut calls = self.client.lock();
             match header.kind {
                 Kind::MESSAGE | Kind::REPEAT => {

@@ -23,6 +23,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::metered::{MeteredStream, READ_LEN_MAX};
 use crate::wire::FRAME_LEN_MAX;
+use repeats::Repeatable;
 pub(super) use repeats::{Decoder, Encoder, SLOTS_MAX};
 
 /// The HTTP/2 preface, and the setting 0xf857 with the version of this framing.
@@ -81,6 +82,7 @@ impl Header {
     }
 
     /// Parses a header and its content length; `None` if the header is incomplete.
+    #[inline]
     fn read(bytes: &[u8]) -> Option<(Header, usize)> {
         let mut bytes = bytes.get(..HEADER_LEN)?;
         let header =
@@ -126,10 +128,11 @@ impl Framed {
         &self.incoming[self.consumed..self.filled]
     }
 
-    /// Reads the next frame. End of file and an oversized frame are errors.
+    /// Reads the next frame for `decoder`. End of file and an oversized frame are errors.
     pub(super) fn poll_frame(
         &mut self,
         context: &mut Context<'_>,
+        decoder: &Decoder<impl Repeatable>,
     ) -> Poll<io::Result<(Header, &[u8])>> {
         loop {
             match Header::read(self.unread()) {
@@ -143,7 +146,10 @@ impl Framed {
                         &self.incoming[self.consumed - len..self.consumed],
                     )));
                 }
-                _ => ready!(self.poll_fill(context))?,
+                _ => {
+                    ready!(self.poll_fill(context))?;
+                    decoder.prefetch(self.unread());
+                }
             }
         }
     }

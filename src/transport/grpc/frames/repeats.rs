@@ -3,10 +3,12 @@
 //! bytes and needs no protobuf coding or allocation.
 
 use std::collections::HashMap;
+use std::hint::black_box;
+use std::sync::Arc;
 
 use super::super::codec::WireMessage;
-use super::{Header, Kind};
-use crate::message::{Reply, ReplyBody, Request, RequestId};
+use super::{HEADER_LEN, Header, Kind};
+use crate::message::{Identity, Reply, ReplyBody, Request, RequestId};
 use crate::types::GroupId;
 use crate::wire::{FRAME_LEN_MAX, WireError};
 
@@ -23,11 +25,15 @@ pub(crate) trait Repeatable: WireMessage + Clone + PartialEq {
     fn is_unique(&self) -> bool {
         false
     }
+    fn sender(&self) -> &Arc<Identity>;
     fn id(&self) -> RequestId;
     fn set_id(&mut self, id: RequestId);
 }
 
 impl Repeatable for Request {
+    fn sender(&self) -> &Arc<Identity> {
+        &self.from
+    }
     fn heartbeat_group(&self) -> Option<&GroupId> {
         self.is_heartbeat().then_some(&self.from.group)
     }
@@ -40,6 +46,9 @@ impl Repeatable for Request {
 }
 
 impl Repeatable for Reply {
+    fn sender(&self) -> &Arc<Identity> {
+        &self.from
+    }
     fn heartbeat_group(&self) -> Option<&GroupId> {
         matches!(self.body, ReplyBody::Append { .. }).then_some(&self.from.group)
     }
@@ -58,7 +67,7 @@ impl Repeatable for Reply {
 /// [`Decoder`] once that has read everything written.
 #[derive(Debug)]
 pub(crate) struct Encoder<M> {
-    slots: HashMap<GroupId, (u16, Box<M>)>,
+    slots: HashMap<GroupId, (u16, M)>,
     pub(crate) slots_max: u16,
 }
 
@@ -77,7 +86,7 @@ impl<M: Repeatable> Encoder<M> {
         if let Some((slot, last)) = message.heartbeat_group().and_then(|of| self.slots.get_mut(of))
         {
             last.set_id(message.id());
-            if **last == *message {
+            if *last == *message {
                 let header = Header { kind: Kind::REPEAT, slot: *slot, call };
                 header.write(&message.id().0.to_be_bytes(), out);
                 return Ok(());
@@ -101,7 +110,7 @@ impl<M: Repeatable> Encoder<M> {
         let group = message.heartbeat_group()?;
         let free = u16::try_from(self.slots.len() + 1).ok().filter(|free| *free <= self.slots_max);
         let slot = self.slots.get(group).map(|(slot, _)| *slot).or(free)?;
-        self.slots.insert(group.clone(), (slot, Box::new(message.clone())));
+        self.slots.insert(group.clone(), (slot, message.clone()));
         Some(slot)
     }
 }
@@ -116,6 +125,19 @@ pub(crate) struct Decoder<M> {
 impl<M: Repeatable> Decoder<M> {
     pub(crate) fn new() -> Decoder<M> {
         Decoder { slots: Vec::new(), slots_max: SLOTS_MIN }
+    }
+
+    /// Loads the slots of these frames into the CPU cache. With many groups each is a cache miss,
+    /// and in one short loop the misses overlap.
+    pub(crate) fn prefetch(&self, mut frames: &[u8]) {
+        while let Some((header, len)) = Header::read(frames) {
+            if let Some(Some(last)) = self.slots.get(usize::from(header.slot)) {
+                let sender = last.sender();
+                black_box((last.id(), last.heartbeat_group().is_some()));
+                black_box((Arc::strong_count(sender), sender.cluster_hash, sender.priority));
+            }
+            frames = frames[HEADER_LEN..].get(len..).unwrap_or_default();
+        }
     }
 
     /// Decodes a `MESSAGE` or `REPEAT` frame. An invalid message clears its slot, so that its
@@ -146,16 +168,14 @@ impl<M: Repeatable> Decoder<M> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
     use std::time::Duration;
 
     use rand::rngs::Xoshiro256PlusPlus;
     use rand::{RngExt, SeedableRng};
 
-    use super::super::HEADER_LEN;
     use super::*;
     use crate::config::Config;
-    use crate::message::{ADVERTISED_LEN_MAX, Identity, RequestBody};
+    use crate::message::{ADVERTISED_LEN_MAX, RequestBody};
     use crate::record::HardState;
     use crate::types::{ClusterId, DiskId, NodeId, StartId, Term};
 
@@ -223,6 +243,7 @@ mod tests {
             let at = rng.random_range(0..frame.len());
             frame[at] = rng.random();
             frame.truncate(rng.random_range(HEADER_LEN..frame.len() * 4));
+            decoder.prefetch(&frame);
             let _ = read(&mut decoder, &frame);
             assert!(decoder.slots.len() <= usize::from(SLOTS_MIN) + 1);
         }

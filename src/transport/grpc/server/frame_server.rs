@@ -125,7 +125,8 @@ impl FrameServer {
     fn read_requests(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         // At the limit, replies are still pending, and each wakes this task.
         while !self.is_full() && self.client.has_capacity() {
-            let Poll::Ready((header, content)) = self.framed.poll_frame(context)? else {
+            let Poll::Ready((header, content)) = self.framed.poll_frame(context, &self.decoder)?
+            else {
                 return self.count_unfinished();
             };
             self.is_pinged = false;
