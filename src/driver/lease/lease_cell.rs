@@ -390,6 +390,10 @@ impl LeaseCell {
     }
 
     pub(crate) fn phase(&self) -> Phase {
+        // One of these is set before the phase advances. They save every heartbeat a lock.
+        if !self.is_over() && !self.has_resigned() {
+            return Phase::Open;
+        }
         *self.phase.borrow()
     }
 
