@@ -44,6 +44,10 @@ impl GroupMut<'_> {
             Some(steady) if self.is_unchanged(now, steady) => self.process_heartbeats(now, steady),
             _ => {
                 self.process_output(now)?;
+                if self.group.node.lease().is_some() && self.group.is_at_rest() {
+                    // A leader does this at each deadline, but not while it is steady.
+                    self.drive_willingness()?;
+                }
                 self.group.steady = self.steady_state(now);
             }
         }
