@@ -25,6 +25,7 @@ use crate::processes::{Failure, NAMES, Said, System};
 /// | `off` | telemetry is turned off; by default it is on, and finds no provider |
 /// | `traced` | every span is exported |
 /// | `journal=FOLDER` | each member appends its events to a file there, for `hustings why` |
+/// | `program=PATH` | another build of `member`, to compare two versions in one run |
 #[derive(Debug, Clone)]
 pub struct Hustings {
     /// Where `member` is.
@@ -49,8 +50,11 @@ impl System for Hustings {
     }
 
     fn command(&self, at: usize, addresses: &[String], folder: &Path) -> Command {
-        let mut command = Command::new(self.program);
-        command.arg(NAMES[at]).arg(folder).arg(listed(addresses)).args(&self.settings);
+        let program = self.settings.iter().find_map(|setting| setting.strip_prefix("program="));
+        let settings = self.settings.iter().filter(|setting| !setting.starts_with("program="));
+
+        let mut command = Command::new(program.unwrap_or(self.program));
+        command.arg(NAMES[at]).arg(folder).arg(listed(addresses)).args(settings);
         command.env("OTEL_EXPORTER_OTLP_ENDPOINT", &self.collector);
         // Not every 5 s, so that who is killed has sent its part of the failover before.
         command.env("OTEL_BSP_SCHEDULE_DELAY", "200");
