@@ -10,6 +10,8 @@ use crate::driver::{self, Setup};
 use crate::elector::admin::AdminHandler;
 use crate::elector::{Elector, Shared, groups};
 use crate::message::ADVERTISED_LEN_MAX;
+use crate::storage::Storage;
+use crate::transport::AnyTransport;
 use crate::types::{ClusterId, GroupId, NameError, NodeId};
 
 impl ElectorBuilder {
@@ -88,45 +90,33 @@ impl ElectorBuilder {
         #[cfg(feature = "grpc")]
         let admin_addresses = self.checked_admin_addresses(&configs[0])?;
         let advertised = self.take_advertised()?;
+
         let storage = self.open_storage(&configs[0]).await?;
         configs.iter_mut().for_each(|config| config.volatile = storage.is_volatile());
         let policy = self.autopilot_policy().filter(|_| !storage.is_volatile());
         self.check_can_join(storage.is_volatile())?;
+
         let uses_grpc = self.transport.is_none();
         let transport = match self.transport.take() {
             Some(transport) => self.custom_transport(transport, &configs[0]),
             None => self.default_transport(&configs[0])?,
         };
         let (recent, telemetry) = self.add_builtin_observers(uses_grpc)?;
-        let (addresses, rule) = (self.addresses(), self.address_rule());
-        let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
-        let (clock, work_timeout) = (self.clock.clone(), self.tolerant_work_timeout());
         if self.lacks_timing() {
             warnings::no_timing(&configs[0]);
         }
-        let setup = Setup {
-            configs,
-            storage,
-            transport,
-            observers: self.observers,
-            propagator: self.propagator,
-            advertised: advertised.map(Into::into),
-            addresses,
-            rule,
-            is_witness: self.maintenance.is_witness,
-            failback: self.maintenance.failback(),
-            drain_limit: self.drain_limit,
-            clock: self.clock,
-            on_current_runtime: self.on_current_runtime,
-            sample_every: self.sample_every.into(),
-        };
-        warnings::risky_settings(&setup.configs[0]);
-        let balancing = self.maintenance.balancing(&setup.configs);
+        warnings::risky_settings(&configs[0]);
+
+        let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
+        let (clock, work_timeout) = (self.clock.clone(), self.tolerant_work_timeout());
+        let balancing = self.maintenance.balancing(&configs);
+        let setup = self.driver_setup(configs, storage, transport, advertised);
         let handles = driver::start(setup).await?;
         groups::balancer::spawn(balancing, &handles, &clock);
         if let Some(policy) = policy {
             members::spawn_autopilot(policy, &handles, &clock);
         }
+
         let all_groups: Arc<[_]> = handles.as_slice().into();
         let elector = |(handle, group)| Elector {
             shared: Arc::new(Shared {
@@ -155,6 +145,31 @@ impl ElectorBuilder {
             handle.inbox.set_admin_service(admin);
         }
         Ok(electors)
+    }
+
+    fn driver_setup(
+        &mut self,
+        configs: Vec<Config>,
+        storage: Box<dyn Storage>,
+        transport: Arc<dyn AnyTransport>,
+        advertised: Option<String>,
+    ) -> Setup {
+        Setup {
+            configs,
+            storage,
+            transport,
+            observers: std::mem::take(&mut self.observers),
+            propagator: self.propagator.take(),
+            advertised: advertised.map(Into::into),
+            addresses: self.addresses(),
+            rule: self.address_rule(),
+            is_witness: self.maintenance.is_witness,
+            failback: self.maintenance.failback(),
+            drain_limit: self.drain_limit,
+            clock: self.clock.clone(),
+            on_current_runtime: self.on_current_runtime,
+            sample_every: self.sample_every.into(),
+        }
     }
 
     fn check_can_join(&self, is_volatile: bool) -> Result<(), StartError> {
