@@ -29,7 +29,7 @@ use crate::message::Identity;
 use crate::node::{Input, Node};
 use crate::observer::Gauges;
 use crate::record::HardState;
-use crate::transport::{AnyTransport, Arrivals, InboundRequest, Inbox};
+use crate::transport::{AnyTransport, Arrivals, HandleError, InboundRequest, Inbox};
 use crate::types::{GroupId, NodeId, Time};
 use crate::wire::Envelope;
 
@@ -340,15 +340,19 @@ impl Driver {
     }
 
     fn receive_member_request(&mut self, inbound: InboundRequest) {
-        let at = self.group_of(&inbound);
-        if let Some(Some(group)) = self.groups.get(at)
+        let at = self.by_name.get(&inbound.envelope.request.from.group).copied();
+        if let Some(Some(group)) = at.and_then(|at| self.groups.get(at))
             && let Some(until) = self.reconnect.holds_until(&group.node, &inbound.envelope.request)
             && self.io.clock.now() < until
         {
             return self.reconnect.hold(inbound, until);
         }
         self.io.inbox.admission().release(&inbound.envelope.request.from.node);
-        self.receive_request(at, inbound);
+        match at {
+            Some(at) => self.receive_request(at, inbound),
+            // Its group stopped while it was queued. Another group would raise an alarm.
+            None => inbound.reply.send(Err(HandleError::Stopped)),
+        }
     }
 
     /// Receives the requests that waited for a reconnect, as if they came now.

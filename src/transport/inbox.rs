@@ -279,6 +279,7 @@ impl Inbox {
             Lane::Unknown => &self.members,
             Lane::NonMember => &self.non_members,
             Lane::NoSuchGroup(refusal) => return reply.send(Ok(Reply::clone(refusal))),
+            Lane::Stopped => return reply.send(Err(HandleError::Stopped)),
             Lane::Refused(refusal) => {
                 self.admission.driver_gauges().count_turned_away();
                 return reply.send(Ok(Reply::clone(refusal)));
@@ -409,6 +410,20 @@ mod tests {
             );
         }
         assert_eq!(inbox.driver_gauges().turned_away(), 0);
+    }
+
+    #[test]
+    fn a_group_that_stops_before_the_others_is_not_reported_as_unknown() {
+        let (inbox, _arrivals) = inbox();
+        let me = identity("test", "a");
+        let other = Identity { group: GroupId::new("other").expect("a name"), ..(*me).clone() };
+        let asked = request("test", "b", "a");
+        inbox.admission().add_group(&other);
+        inbox.admission().set_members(&other.group, [&asked.from.node].into_iter());
+
+        inbox.admission().remove_group(&me.group);
+
+        assert_eq!(try_handle(&inbox, asked), Some(Err(HandleError::Stopped)));
     }
 
     /// A few reach the core, which reports them; the rest are refused here, and counted.
