@@ -73,18 +73,21 @@ impl Entry {
         missed
     }
 
-    /// Records that a draining leader does not start this job although it is due, so that its
+    /// Records that a draining leader does not start this job when it is due, so that its
     /// successor makes up every due time. Returns whether the entry has changed.
     pub(super) fn hold(&mut self, schedule: &Schedule, now: WallTime) -> bool {
         let Some(next) = self.next else { return false };
         let is_confirmed = self.held.is_some_and(|held| now.since(held) < HOLD_INTERVAL);
-        if now < next || is_confirmed {
+
+        // A job that is not due yet can miss a run only if two due times fall into the handover.
+        let second = schedule.after(next);
+        let is_at_risk = next <= now || second <= now + HANDOVER_MAX;
+        if !is_at_risk || is_confirmed {
             return false;
         }
 
         // A second due time may pass during a slow commit. One that passed long ago, or during the
         // job's last run, shows downtime or an overrun instead.
-        let second = schedule.after(next);
         let was_on_time = self.at < Some(second) && now.since(second) <= HANDOVER_MAX;
         let is_owed = self.is_held(now) || was_on_time;
         if is_owed {

@@ -256,6 +256,21 @@ fn the_due_times_that_a_handover_held_back_all_run_even_if_that_is_slow() {
 }
 
 #[test]
+fn a_handover_that_begins_between_runs_and_outlasts_the_period_skips_none() {
+    let plan = plan(&[("a", "2s")]);
+    let mut leaders = Leaders::new(&plan);
+    let began = leaders.now.wall;
+    leaders.advance(SECOND);
+    leaders.machine.hold(leaders.now);
+    leaders.commit();
+
+    leaders.advance(SECOND * 4);
+    leaders.elect(&plan);
+
+    assert_eq!(leaders.run(3, Duration::ZERO), [began + SECOND * 2, began + SECOND * 4]);
+}
+
+#[test]
 fn a_hang_or_downtime_after_a_handover_ends_the_making_up_of_due_times() {
     for hangs in [true, false] {
         let plan = plan(&[("a", "10s")]);
