@@ -157,8 +157,9 @@ groups:
           runbook: docs/alerts.md#raftslowfailover
 
       # Sums the smallest leaderless time of any member in each 30 s, so that a partitioned or stopped member does not count as an outage.
+      # A scraped member that was down for part of them has not seen it all, and is left out.
       - alert: RaftLeaderlessBudget
-        expr: sum_over_time((min by (raft_cluster_id, raft_group_id) (increase(raft_leaderless_time_seconds_total[30s]) or (increase(raft_leaderless_time_seconds_total[3m]) / 6 and on (job, instance) up == 1)))[1h:30s]) > 10 # seconds
+        expr: sum_over_time((min by (raft_cluster_id, raft_group_id) ((increase(raft_leaderless_time_seconds_total[30s]) or (increase(raft_leaderless_time_seconds_total[3m]) / 6 and on (job, instance) up == 1)) unless on (job, instance) min_over_time(up[30s]) == 0))[1h:30s]) > 10 # seconds
         labels:
           severity: ticket
         annotations:

@@ -178,3 +178,21 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 150m
         exp_samples: []
+
+  # Scraped: an outage of 30 s spans two windows, and the member that caused it was up for part of each.
+  - interval: 5s
+    input_series:
+      - series: 'raft_leaderless_time_seconds_total{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
+        values: '0x15 5+5x5 30x30'
+      - series: 'up{job="j", instance="a:1"}'
+        values: '1x52'
+      - series: 'raft_leaderless_time_seconds_total{job="j", instance="b:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="b"}'
+        values: '0x15 stale _x5 0x30'
+      - series: 'up{job="j", instance="b:1"}'
+        values: '1x15 0x5 1x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RaftLeaderlessBudget", alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - labels: '{}'
+            value: 1
