@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 #[cfg(feature = "tls-no-provider")]
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -15,7 +16,11 @@ use hustings::status::Status;
 use hustings::transport::grpc::Tls;
 use hustings::transport::grpc::{Security, status};
 use hustings::types::{ClusterId, GroupId};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
+
+/// The concurrent queries to one address.
+const QUERIES_MAX: usize = 4;
 
 /// The arguments for connecting to members.
 #[derive(Debug, Clone, Default, Args)]
@@ -146,15 +151,18 @@ impl<'a> Surveyor<'a> {
         let (mut survey, mut answered) = (Survey::default(), BTreeSet::new());
         let mut queried: BTreeSet<Query> = BTreeSet::new();
         let mut calls = JoinSet::new();
+        let mut turns = BTreeMap::new();
         let given = self.addresses.iter().map(|address| ((address.clone(), None), None));
         let mut next: Vec<(Query, ExpectedMember)> = given.chain(self.found.clone()).collect();
         loop {
             for (query, expected) in next.drain(..) {
                 if queried.insert(query.clone()) {
                     let (security, timeout) = (self.security.clone(), self.timeout);
+                    let turns = turns.entry(query.0.clone());
+                    let turns =
+                        turns.or_insert_with(|| Arc::new(Semaphore::new(QUERIES_MAX))).clone();
                     calls.spawn(async move {
-                        let (address, group) = &query;
-                        let answer = status::ask(address, group.as_ref(), &security, timeout).await;
+                        let answer = ask_in_turn(&turns, &query, &security, timeout).await;
                         (query, expected, answer)
                     });
                 }
@@ -189,12 +197,31 @@ impl<'a> Surveyor<'a> {
                     }
                     statuses.entry(status.node.clone()).or_insert(status);
                 }
-                (Err(error), None) => survey.unanswered.push((address, error)),
-                (Err(_), Some(_)) => {}
+                (Err(error), None) if survey.unanswered.iter().all(|(at, _)| *at != address) => {
+                    survey.unanswered.push((address, error));
+                }
+                (Err(_), _) => {}
             }
         }
         (survey, answered)
     }
+}
+
+/// Starts the timeout in the query's turn, so that it need not cover a member's other groups.
+async fn ask_in_turn(
+    turns: &Semaphore,
+    (address, group): &Query,
+    security: &Security,
+    timeout: Duration,
+) -> Result<Status, CallError> {
+    let _turn = turns.acquire().await.or(Err(CallError::Timeout))?;
+    let answer = status::ask(address, group.as_ref(), security, timeout).await;
+
+    // A silent member costs one timeout, however many groups it has.
+    if matches!(answer, Err(CallError::Timeout)) {
+        turns.close();
+    }
+    answer
 }
 
 fn member_queries(status: &Status) -> impl Iterator<Item = (Query, ExpectedMember)> {

@@ -129,6 +129,11 @@ impl LiveJournals {
         unreachable.retain(|name, _| !reached_at.contains_key(name));
         self.missing.extend(unreachable.into_values());
         for (address, error) in survey.unanswered {
+            // It has answered for another group, and one journal holds them all.
+            if reached_at.values().any(|member| member.address.as_ref() == Some(&address)) {
+                continue;
+            }
+
             let remedy =
                 "check the address, pass --tls DIR if the members use TLS, or try another member";
             let member = Member { address: Some(address), ..Member::default() };
