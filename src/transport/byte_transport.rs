@@ -10,11 +10,14 @@ use bytes::Bytes;
 
 use super::{Boxed, HandleError, Inbox, Transport, TransportError};
 use crate::message::{CallError, Reply, Request};
-use crate::types::{NodeId, TraceContext};
+use crate::types::{NodeId, Time, TraceContext};
 use crate::wire::{self, Envelope, WireError};
 
 /// An error's text goes into logs, journals and the status.
 const ERROR_CHARS_MAX: usize = 256;
+/// Failures for less than this are taken for a restart of the recipient.
+const WARN_AFTER: Duration = Duration::from_secs(5);
+const WARN_EVERY: Duration = Duration::from_secs(60);
 
 type SendError = Box<dyn Error + Send + Sync>;
 type SendFn = dyn Fn(Recipient, Bytes) -> Boxed<'static, Result<Bytes, SendError>> + Send + Sync;
@@ -36,6 +39,8 @@ struct State {
     inbox: Option<Inbox>,
     /// The addresses of added and moved members.
     addresses: BTreeMap<NodeId, String>,
+    /// The members to which sending fails, and when to log that next.
+    failing: BTreeMap<NodeId, Time>,
 }
 
 /// The member to which a [`ByteTransport`] sends a request.
@@ -64,8 +69,8 @@ impl ByteTransport {
     /// Creates a transport that calls `send` for each request.
     ///
     /// The calls run concurrently on the member's event loop, and must not block. Each is dropped
-    /// at its deadline, so `send` needs no timeout, and should not retry. Its error appears in the
-    /// member's log and status. Return a [`CallError`] to choose how that is classified.
+    /// at its deadline, so `send` needs no timeout, and should not retry. An error that lasts is
+    /// logged. Return a [`CallError`] to choose how that is classified.
     pub fn new<F, Fut>(send: F) -> ByteTransport
     where
         F: Fn(Recipient, Bytes) -> Fut + Send + Sync + 'static,
@@ -119,16 +124,37 @@ impl ByteTransport {
         let inbox = self.inbox().ok_or(CallError::Closed)?;
         let node = request.to.clone();
         let address = address.or_else(|| inbox.setup().address_of(&node));
-        let recipient = Recipient { address: address.unwrap_or_else(|| node.to_string()), node };
+        let address = address.unwrap_or_else(|| node.to_string());
+        let recipient = Recipient { node: node.clone(), address };
 
         let bytes = inbox.seal(request, context).encode();
         inbox.traffic().count_sent(bytes.len());
         let sent = (self.send)(recipient, bytes.into());
         let answer = inbox.admission().clock().timeout(deadline, sent).await;
-        let answer = answer.ok_or(CallError::Timeout)?.map_err(|error| classify(&*error))?;
+        let answer = answer.ok_or(CallError::Timeout)?.map_err(|error| classify(&*error));
+        self.log_lasting_failure(node, answer.as_ref().err(), inbox.admission().clock().now());
 
+        let answer = answer?;
         inbox.traffic().count_received(answer.len());
         wire::decode_reply(&answer).map_err(|error| CallError::Malformed(error.to_string()))
+    }
+
+    /// A leader with a quorum raises no condition for one follower, which would hide the error.
+    fn log_lasting_failure(&self, peer: NodeId, error: Option<&CallError>, now: Time) {
+        let mut state = self.state();
+        let Some(CallError::Unreachable(text)) = error else {
+            state.failing.remove(&peer);
+            return;
+        };
+
+        let warn_at = state.failing.entry(peer.clone()).or_insert(now + WARN_AFTER);
+        if now >= *warn_at {
+            *warn_at = now + WARN_EVERY;
+            let text = text.clone();
+            crate::logging::defer(move || {
+                tracing::warn!(target: "hustings::transport", "cannot send to {peer}: {text}");
+            });
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

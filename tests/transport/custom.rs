@@ -119,6 +119,19 @@ async fn an_unauthenticated_sender_needs_insecure_or_is_logged_once() {
     assert_eq!(refused, Err(HandleError::Unauthenticated.into()));
 }
 
+#[cfg(feature = "sim")]
+#[tokio::test]
+async fn an_error_that_lasts_is_logged_once_a_minute() {
+    log::start();
+    let transport = ByteTransport::new(async |_, _| Err("429 from the limiter".into()));
+    let _member = crate::support::virtual_time::apply(builder(&transport)).start().await.unwrap();
+
+    for (seconds, lines) in [(4, 0), (40, 1), (40, 2)] {
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        assert_eq!(log::all().matches("cannot send to n1: 429 from the limiter").count(), lines);
+    }
+}
+
 #[tokio::test]
 async fn a_transport_serves_one_member_at_a_time() {
     let transport = offline();
