@@ -25,6 +25,7 @@ use hustings::wire::{encode_reply, encode_request};
 
 fn main() {
     write("wire_decode", messages());
+    write("envelope", envelopes());
     write("frames", messages().iter().map(|message| frames(message)).collect());
     write("journal_reader", lines());
     write("story_parser", stories());
@@ -76,6 +77,14 @@ fn record() -> Arc<Record> {
     });
     let (id, parent) = (RecordId { term: Term(2), index: 5 }, RecordId { term: Term(1), index: 4 });
     Arc::new(Record { id, parent, members: members.to_vec(), proclaimed: Bytes::from_static(b"x") })
+}
+
+fn envelopes() -> Vec<Vec<u8>> {
+    // The flags of a trace context, an address and a reason for a handover.
+    let fields = b"\x82\x04\x02\x20\x01\x8a\x04\x05d=d:1\x92\x04\x05drain";
+    let mut requests = messages();
+    requests.retain(|bytes| hustings::wire::decode_request(bytes).is_ok());
+    requests.iter().map(|request| [request, &fields[..]].concat()).collect()
 }
 
 fn messages() -> Vec<Vec<u8>> {

@@ -9,6 +9,7 @@ mod allocations;
 mod configuration;
 mod cursor;
 mod decode_then_step;
+mod envelope;
 mod frames;
 mod journal_reader;
 mod slot_recovery;
@@ -27,6 +28,7 @@ pub struct Target {
 
 /// Every target.
 pub const TARGETS: &[Target] = &[
+    Target { name: "envelope", check: envelope::check },
     Target { name: "wire_decode", check: wire_decode::check },
     Target { name: "frames", check: frames::check },
     Target { name: "decode_then_step", check: decode_then_step::check },

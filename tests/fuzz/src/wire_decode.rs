@@ -40,7 +40,7 @@ pub(crate) fn check(data: &[u8]) {
 }
 
 /// An error is short, whatever the sender put in: it goes into a log.
-fn check_error(error: &WireError, data: &[u8]) {
+pub(crate) fn check_error(error: &WireError, data: &[u8]) {
     let shown = error.to_string();
     assert!(!error.code().is_empty() && !shown.is_empty());
     assert!(
