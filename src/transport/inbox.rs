@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::sync::mpsc;
 
-use super::{AdminService, CustomSetup, HandleError, HealthCell, HealthWatch};
+use super::{AdminService, CustomSetup, HandleError, Health, HealthCell, HealthWatch};
 use crate::clock::Clock;
 use crate::message::{Reply, Request};
 use crate::node::Input;
@@ -278,8 +278,11 @@ impl Inbox {
             },
             Lane::Unknown => &self.members,
             Lane::NonMember => &self.non_members,
+            // In a shutdown the groups stop one by one, which is no misconfiguration.
+            Lane::NoSuchGroup(_) if self.health().current() == Health::Stopping => {
+                return reply.send(Err(HandleError::Stopped));
+            }
             Lane::NoSuchGroup(refusal) => return reply.send(Ok(Reply::clone(refusal))),
-            Lane::Stopped => return reply.send(Err(HandleError::Stopped)),
             Lane::Refused(refusal) => {
                 self.admission.driver_gauges().count_turned_away();
                 return reply.send(Ok(Reply::clone(refusal)));
@@ -413,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_stops_before_the_others_is_not_reported_as_unknown() {
+    fn a_group_that_stops_first_in_a_shutdown_is_not_reported_as_unknown() {
         let (inbox, _arrivals) = inbox();
         let me = identity("test", "a");
         let other = Identity { group: GroupId::new("other").expect("a name"), ..(*me).clone() };
@@ -422,7 +425,9 @@ mod tests {
         inbox.admission().set_members(&other.group, [&asked.from.node].into_iter());
 
         inbox.admission().remove_group(&me.group);
+        assert!(matches!(try_handle(&inbox, asked.clone()), Some(Ok(_))));
 
+        inbox.condition().worsen(Health::Stopping);
         assert_eq!(try_handle(&inbox, asked), Some(Err(HandleError::Stopped)));
     }
 

@@ -2,7 +2,7 @@
 //! checks are cheap, so a flood of *foreign* requests, those for another cluster, group or node,
 //! costs little. A group is one independent election, and its *record* lists its members.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -31,8 +31,6 @@ pub(crate) struct Admission {
 #[derive(Debug, Default)]
 struct State {
     groups: HashMap<GroupId, ServedGroup>,
-    /// The groups that have stopped while others run, as during a shutdown.
-    stopped: HashSet<GroupId>,
     /// This node's identity in its first group, used in replies for unknown groups.
     first: Option<Arc<Identity>>,
     /// The members of all groups, each with its queued requests and its number of groups.
@@ -74,8 +72,6 @@ pub(super) enum Lane {
     Unknown,
     /// A member asks about a group that this node does not run, as during a rollout.
     NoSuchGroup(Box<Reply>),
-    /// A member asks about a group that has stopped here. That is no misconfiguration.
-    Stopped,
     Refused(Box<Reply>),
 }
 
@@ -159,7 +155,6 @@ impl Admission {
         self.set_members(group, std::iter::empty());
         let state = &mut *self.state();
         state.groups.remove(group);
-        state.stopped.insert(group.clone());
         if state.first.as_ref().is_some_and(|first| first.group == *group)
             && let Some(next) = state.groups.values().min_by_key(|served| &served.identity.group)
         {
@@ -222,10 +217,6 @@ impl Admission {
             && is_authentic
             && state.members.contains_key(&from.node)
         {
-            if state.stopped.contains(&from.group) {
-                return Lane::Stopped;
-            }
-
             // The reply carries this node's identity in another group, which shows that the
             // requested group does not run here. Every release knows `Stopping`, and no server
             // delays it.
