@@ -131,10 +131,13 @@ impl Driver {
         };
         let has_records = states.iter().any(|state| state.record.is_some());
         let places = super::spread::places(&configs);
+        driver.io.inbox.admission().set_starting(true);
         for ((config, state), place) in configs.into_iter().zip(states).zip(places) {
             let is_new = has_records && state.record.is_none();
             driver.add_group(config, state, is_new, place, &shared);
         }
+        driver.io.inbox.admission().set_starting(false);
+
         if is_drained {
             driver.log_drained(true);
         }

@@ -431,6 +431,18 @@ mod tests {
         assert_eq!(try_handle(&inbox, asked), Some(Err(HandleError::Stopped)));
     }
 
+    #[test]
+    fn a_request_waits_while_its_group_may_still_be_registered() {
+        let (inbox, arrivals) = inbox();
+        let mut asked = request("test", "b", "a");
+        Arc::make_mut(&mut asked.from).group = GroupId::new("later").expect("a name");
+
+        inbox.admission().set_starting(true);
+
+        assert_eq!(try_handle(&inbox, asked), None);
+        assert_eq!(arrivals.members.len(), 1);
+    }
+
     /// A few reach the core, which reports them; the rest are refused here, and counted.
     #[test]
     fn foreign_requests_are_refused_and_counted() {

@@ -38,6 +38,7 @@ struct State {
     /// The time at which each foreign sender was last admitted.
     foreign: BTreeMap<NodeId, Time>,
     non_members: RateLimit,
+    is_starting: bool,
 }
 
 #[derive(Debug)]
@@ -68,7 +69,7 @@ impl QueuedCount {
 pub(super) enum Lane {
     Member(QueuedCount),
     NonMember,
-    /// No group is registered yet. The request joins the members' lane uncounted.
+    /// Not all groups are registered yet. The request joins the members' lane uncounted.
     Unknown,
     /// A member asks about a group that this node does not run, as during a rollout.
     NoSuchGroup(Box<Reply>),
@@ -138,6 +139,11 @@ impl Admission {
         self.state().first.clone()
     }
 
+    /// A custom transport delivers from another thread, also while the groups are being registered.
+    pub(crate) fn set_starting(&self, is_starting: bool) {
+        self.state().is_starting = is_starting;
+    }
+
     /// Registers a group, given this node's identity in it.
     pub(crate) fn add_group(&self, identity: &Identity) {
         let served = ServedGroup { identity: Arc::new(redacted(identity)), members: Vec::new() };
@@ -205,7 +211,7 @@ impl Admission {
     /// The lane of a request. `peer`: the sender, if the transport has authenticated it.
     pub(super) fn lane(&self, request: &Request, peer: Option<&NodeId>) -> Lane {
         let mut state = self.state();
-        let Some(first) = &state.first else {
+        let (Some(first), false) = (&state.first, state.is_starting) else {
             return Lane::Unknown;
         };
         let from = &request.from;
