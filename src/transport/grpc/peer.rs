@@ -113,6 +113,7 @@ impl Peer {
             let (lifetime, was_closed) = self.use_link(&mut link, inbox).await;
             let (route, activity) = (link.route, link.connection.activity.clone());
             drop(link);
+            self.resolver.record_connection(route.address);
             if activity.is_verified() {
                 self.resolver.remember(route.address);
             }

@@ -34,6 +34,9 @@ struct State {
     unanswered: u32,
     /// The address at which the peer was last reached.
     known: Option<SocketAddr>,
+    /// The address of the last connection. Followers do not call each other, so no reply may have
+    /// shown who is there.
+    connected: Option<SocketAddr>,
     /// The last address with flapping connections or a wrong peer (another node, cluster, program).
     avoided: Option<SocketAddr>,
 }
@@ -91,11 +94,15 @@ impl Resolver {
         state.lookup.take_if(|(_, answer)| answer.borrow().is_some());
     }
 
-    /// The address at which the peer was last reached, or else the avoided one: a fallback for when
-    /// the lookup fails.
+    /// The fallback for when the lookup fails: the address of the last connection, or else the one
+    /// at which the peer last replied, or else the avoided one.
     pub(super) fn known(&self) -> Option<SocketAddr> {
         let state = self.lock();
-        state.known.or(state.avoided)
+        state.connected.or(state.known).or(state.avoided)
+    }
+
+    pub(super) fn record_connection(&self, address: SocketAddr) {
+        self.lock().connected = Some(address);
     }
 
     pub(super) fn remember(&self, address: SocketAddr) {
@@ -106,6 +113,7 @@ impl Resolver {
     pub(super) fn avoid(&self, address: SocketAddr) {
         let mut state = self.lock();
         state.known.take_if(|known| *known == address);
+        state.connected.take_if(|connected| *connected == address);
         state.avoided = Some(address);
     }
 
@@ -137,6 +145,19 @@ mod tests {
         resolver.avoid(c);
         assert_eq!(resolver.known(), Some(c), "no better one is known");
         assert_eq!(resolver.addresses(LIMIT).await.expect("an answer"), [a, b, c]);
+    }
+
+    #[test]
+    fn a_connection_without_a_call_is_the_fallback_until_it_proves_wrong() {
+        let resolver = resolver("planner-0");
+        let [old, new] = [1, 2].map(|n| SocketAddr::from(([10, 0, 0, n], 7300)));
+        resolver.remember(old);
+
+        resolver.record_connection(new);
+        assert_eq!(resolver.known(), Some(new));
+
+        resolver.avoid(new);
+        assert_eq!(resolver.known(), Some(old));
     }
 
     #[tokio::test]
