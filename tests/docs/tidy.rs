@@ -51,6 +51,7 @@ const PURE_LAYER_MAX: u32 = 2;
 const CHECKER: &str = "trace";
 /// The folders of the driver beside its loop.
 const DRIVER_PARTS: [&str; 3] = ["lease", "policy", "monitor"];
+const EXPLAIN_STAGES: [&str; 3] = ["timeline", "diagnosis", "report"];
 
 #[test]
 fn the_pure_layers_do_no_io() {
@@ -70,9 +71,25 @@ fn imports_go_downward() {
 /// A file and its submodules count as one unit. The files of a part are separate units.
 #[test]
 fn the_files_of_the_driver_import_each_other_in_no_cycle() {
-    let mut imports = driver_imports();
+    let imports = driver_imports();
     assert!(imports["group"].contains("lease/guard"), "imports are found");
     assert!(imports["lease/guard"].contains("lease/lease_cell"), "also within a part");
+    assert_no_cycle(imports);
+}
+
+#[test]
+fn the_stages_of_an_explanation_import_only_earlier_ones_and_in_no_cycle() {
+    let imports = imports_within("trace/explain", &EXPLAIN_STAGES);
+    assert!(imports["report/review"].contains("timeline/history"), "imports are found");
+
+    let stage = |unit: &str| EXPLAIN_STAGES.iter().position(|stage| unit.starts_with(stage));
+    for (unit, named) in &imports {
+        assert!(named.iter().all(|name| stage(name) <= stage(unit)), "{unit} imports {named:?}");
+    }
+    assert_no_cycle(imports);
+}
+
+fn assert_no_cycle(mut imports: BTreeMap<String, BTreeSet<String>>) {
     // Removes the units that import none of the rest. What stays is on a cycle, or leads to one.
     while let Some(leaf) = imports
         .iter()
@@ -317,13 +334,19 @@ fn starts_a_path(text: &str, name: &str) -> bool {
 
 /// The units that each unit of the driver imports, such as `group` and `lease/guard`.
 fn driver_imports() -> BTreeMap<String, BTreeSet<String>> {
+    imports_within("driver", &DRIVER_PARTS)
+}
+
+fn imports_within(folder: &str, parts: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
+    let root: Vec<&str> = ["crate"].into_iter().chain(folder.split('/')).collect();
     let unit = |path: &[&str]| {
-        let len = if DRIVER_PARTS.contains(path.first()?) { 2 } else { 1 };
+        let len = if parts.contains(path.first()?) { 2 } else { 1 };
         Some(path.get(..len)?.join("/"))
     };
     let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for source in sources("src/driver") {
-        let path = source.path.trim_start_matches("src/driver/").trim_end_matches(".rs");
+    for source in sources(&format!("src/{folder}")) {
+        let path =
+            source.path.trim_start_matches(&format!("src/{folder}/")).trim_end_matches(".rs");
         let module: Vec<&str> = path.split('/').collect();
         let Some(own) = unit(&module) else { continue };
         let is_separator = |c: char| !c.is_alphanumeric() && c != '_' && c != ':';
@@ -331,7 +354,7 @@ fn driver_imports() -> BTreeMap<String, BTreeSet<String>> {
         let named = named.filter_map(|path| {
             let names: Vec<&str> = path.split("::").collect();
             match names.iter().take_while(|name| **name == "super").count() {
-                0 => unit(names.strip_prefix(&["crate", "driver"])?),
+                0 => unit(names.strip_prefix(&*root)?),
                 up => unit(&[&module[..module.len().checked_sub(up)?], &names[up..]].concat()),
             }
         });

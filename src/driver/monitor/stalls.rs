@@ -1,5 +1,5 @@
 //! Logs the length of a stall that cost a lease, and the pause tolerance that would cover it.
-//! `trace/explain/pauses.rs` derives the same tolerance for `why` and `stats`.
+//! `trace/explain/diagnosis/pauses.rs` derives the same tolerance for `why` and `stats`.
 
 use std::time::Duration;
 

@@ -1,0 +1,21 @@
+//! The second stage: why it happened. It reads the timeline, and returns typed faults with their
+//! evidence. It writes no sentence.
+
+pub(super) mod applications;
+pub(super) mod cause;
+pub(super) mod context;
+pub(super) mod diagnose;
+pub(super) mod dropped;
+pub(super) mod fault;
+pub(super) mod health;
+pub(super) mod impasse;
+pub(super) mod jobs;
+pub(super) mod links;
+pub(super) mod member_faults;
+pub(super) mod pauses;
+pub(super) mod ranking;
+pub(super) mod sign;
+pub(super) mod subject;
+pub(super) mod work_causes;
+pub(super) mod work_status;
+pub(super) mod workers;

@@ -1,0 +1,80 @@
+//! Finds the members that vote but cannot run the work, because their application is down.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::trace::explain::timeline::codes::Problem;
+use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::{Fact, Name};
+
+/// Longer than the time between two signs of life, or between two exits of a crash loop.
+const LOOKBACK: Duration = Duration::from_secs(600);
+
+/// The members whose application is down at one moment.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct DownApplications(pub(crate) BTreeMap<Name, Application>);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Application {
+    pub(crate) fault: Option<Absence>,
+    pub(crate) is_socket_lost: bool,
+    /// The last exit status or signal of its standby command.
+    pub(crate) last_exit: Option<Box<str>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Absence {
+    CommandFailing,
+    WorkAbsent,
+}
+
+impl Absence {
+    pub(crate) fn of(condition: &Name) -> Option<Absence> {
+        match Problem::of(condition) {
+            Problem::CommandFailing => Some(Absence::CommandFailing),
+            Problem::WorkAbsent => Some(Absence::WorkAbsent),
+            _ => None,
+        }
+    }
+}
+
+impl DownApplications {
+    pub(crate) fn at(history: &History, at: Moment) -> DownApplications {
+        let mut applications = BTreeMap::<Name, Application>::new();
+        for event in history.during(at.before(LOOKBACK), at) {
+            // The faults of a process end with it.
+            let Some(process) = history.members.process(event.node(), at) else { continue };
+            let has_ended = process.is_overdue(at) || process.is_stopped && process.last <= at;
+            if event.at >= process.first && !has_ended {
+                applications.entry(event.node().clone()).or_default().apply(&event.record.fact);
+            }
+        }
+
+        applications.retain(|_, application| application.fault.is_some());
+        DownApplications(applications)
+    }
+
+    pub(crate) fn nodes(&self) -> Vec<Name> {
+        self.0.keys().cloned().collect()
+    }
+}
+
+impl Application {
+    fn apply(&mut self, fact: &Fact) {
+        match fact {
+            Fact::Alive(sign) => self.fault = sign.conditions.iter().find_map(Absence::of),
+            Fact::Condition { condition, holds: true, text, .. }
+                if Absence::of(condition).is_some() =>
+            {
+                self.fault = Absence::of(condition);
+                self.is_socket_lost = text.contains("its socket cannot be made again");
+            }
+            Fact::Condition { condition, .. } if Absence::of(condition) == self.fault => {
+                self.fault = None;
+            }
+            Fact::CommandExited { exit } => self.last_exit = Some(exit.clone()),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! The causes of incidents. *The work* is the application code that runs only on the leader.
+
+pub(crate) const HANDOVER_CAUSES: [Cause; 5] =
+    [Cause::Planned, Cause::WorkFailed, Cause::WorkStalled, Cause::SlowDisk, Cause::FailedDisk];
+
+/// The cause of an incident.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Cause {
+    /// The members were started, and elected their first leader.
+    ColdStart,
+    /// A member handed over leadership or restarted cleanly.
+    Planned,
+    /// A process exited without recording a shutdown.
+    Crash,
+    /// A process crashed repeatedly.
+    RestartLoop,
+    /// A process or its host was paused.
+    Paused,
+    /// A process stalled repeatedly.
+    StarvedCpu,
+    /// Messages passed in one direction only.
+    OneWayCut,
+    /// A network partition: no messages passed.
+    Cut,
+    /// A link failed repeatedly.
+    FlappingLink,
+    /// The network is slower than the timeouts allow for.
+    ShortTimeouts,
+    /// A disk took too long.
+    SlowDisk,
+    /// A disk refused writes.
+    FailedDisk,
+    /// Several candidates split the votes.
+    SplitVote,
+    /// Too few voters were running for a quorum.
+    NoQuorum,
+    /// The evidence does not determine the cause.
+    Unknown,
+    /// A member came back with an empty disk, or with an older copy of its own.
+    LostDisk,
+    /// Names, addresses, certificates or timing of the members do not fit together.
+    Misconfigured,
+    /// The leader's work returned an error, exited with a nonzero status, or died of a signal.
+    WorkFailed,
+    /// The work showed no progress within the `work_timeout`.
+    WorkStalled,
+    /// The work ended without an error, and was not started again.
+    WorkFinished,
+    /// An operator had told the members that could have run the work to run none.
+    Drained,
+    /// There was a leader, but no reachable member asked to run the leader-only work.
+    NoWorker,
+    /// Members refused each other's certificates, which had expired.
+    CertificateExpired,
+}
+
+impl Cause {
+    /// Returns the stable machine-readable name.
+    #[must_use]
+    pub fn code(self) -> &'static str {
+        match self {
+            Cause::ColdStart => "cold_start",
+            Cause::Planned => "planned",
+            Cause::Crash => "crash",
+            Cause::RestartLoop => "restart_loop",
+            Cause::Paused => "paused",
+            Cause::StarvedCpu => "starved_cpu",
+            Cause::OneWayCut => "one_way_cut",
+            Cause::Cut => "cut",
+            Cause::FlappingLink => "flapping_link",
+            Cause::ShortTimeouts => "short_timeouts",
+            Cause::SlowDisk => "slow_disk",
+            Cause::FailedDisk => "failed_disk",
+            Cause::SplitVote => "split_vote",
+            Cause::NoQuorum => "no_quorum",
+            Cause::Unknown => "unknown",
+            Cause::LostDisk => "lost_disk",
+            Cause::Misconfigured => "misconfigured",
+            Cause::WorkFailed => "work_failed",
+            Cause::WorkStalled => "work_stalled",
+            Cause::WorkFinished => "work_finished",
+            Cause::Drained => "drained",
+            Cause::NoWorker => "no_worker",
+            Cause::CertificateExpired => "certificate_expired",
+        }
+    }
+}

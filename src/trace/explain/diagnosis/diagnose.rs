@@ -1,0 +1,366 @@
+//! Selects an incident's cause from the findings about members and links. A *finding* is one fault
+//! with its evidence. An *obstacle* is a fault that prolonged the outage: it becomes the cause, and
+//! the first fault becomes the trigger.
+
+use std::time::Duration;
+
+use super::cause::{Cause, HANDOVER_CAUSES};
+use super::context::IncidentContext;
+use super::fault::{Check, Fault, Remedy, owned};
+use super::sign::Sign;
+use crate::trace::explain::timeline::codes::{ElectionOutcome, Problem, Reason, Trigger};
+use crate::trace::explain::timeline::event::Event;
+use crate::trace::explain::timeline::incident::IncidentKind;
+use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::explain::timeline::phases::{ESTABLISHMENT, VOTES_ON_DISK, phases};
+use crate::trace::{Fact, Name};
+
+#[derive(Debug)]
+pub(crate) struct Findings {
+    pub(crate) cause: Fault,
+    pub(crate) trigger: Option<Fault>,
+    pub(crate) others: Vec<Fault>,
+}
+
+impl IncidentContext<'_> {
+    pub(crate) fn diagnose(&self) -> Findings {
+        let mut found = self.faults();
+        let no_quorum = self.no_quorum(&found).filter(|_| !self.is_prompt_start());
+        let subject = match &self.incident.kind {
+            IncidentKind::Apart(member) | IncidentKind::Member(member) => Some(member),
+            IncidentKind::Change { .. } => self.before.map(|era| &era.leader),
+        };
+        let own =
+            subject.and_then(|node| take(&mut found, |finding| finding.members.contains(node)));
+        // A leader that had no fault of its own lost its followers.
+        let first = own
+            .or_else(|| self.requested_election())
+            .or_else(|| subject.and_then(|_| take(&mut found, |_| true)));
+        let first = first.or_else(|| self.cold_start());
+        let (cause, trigger) = match (self.obstacle(&mut found, first.as_ref(), no_quorum), first) {
+            (Some(obstacle), first) => {
+                (obstacle, first.filter(|first| first.cause != Cause::ColdStart))
+            }
+            (None, Some(first)) => (first, None),
+            (None, None) => {
+                (take(&mut found, |_| true).unwrap_or_else(|| self.unexplained()), None)
+            }
+        };
+        Findings { cause: self.with_early_restart(cause), trigger, others: found }
+    }
+
+    /// Adds to a long planned outage that a member stopped while another could not vote yet.
+    fn with_early_restart(&self, finding: Fault) -> Fault {
+        let from = self.incident.from;
+        let is_long = self.after.is_some() && self.until.since(from) > self.timeout / 2;
+        if finding.cause != Cause::Planned || !self.is_change() || !is_long {
+            return finding;
+        }
+        let during = from..self.until;
+        let mut stops =
+            self.history.processes().filter(|it| it.is_stopped && during.contains(&it.last));
+        let early = stops.find_map(|stop| {
+            let mut others = self.voters().iter().filter(|node| **node != stop.node);
+            let unready = others.find(|node| self.has_just_restarted(node, stop.last))?;
+            Some(Sign::StoppedEarly { node: stop.node.clone(), unready: unready.clone() })
+        });
+        let Some(sign) = early else { return finding };
+        finding.and(sign).with_remedy(Remedy::WaitUntilReady)
+    }
+
+    /// Whether `node` restarted within an election timeout before `at`, and did not stop then too.
+    fn has_just_restarted(&self, node: &Name, at: Moment) -> bool {
+        self.members.process(node, at).is_some_and(|process| {
+            let is_restart = process.has_start && process.incarnation > 1;
+            let keeps_running = process.last > at.after(self.timeout / 2);
+            is_restart && keeps_running && at.since(process.first) < self.timeout
+        })
+    }
+
+    fn faults(&self) -> Vec<Fault> {
+        let mut found: Vec<Fault> = self.misconfiguration().into_iter().collect();
+        let misconfigured =
+            found.first().map(|finding| finding.members.clone()).unwrap_or_default();
+        for finding in self.voters().iter().flat_map(|node| self.member_faults(node)) {
+            match found.iter_mut().find(|known| known.cause == finding.cause) {
+                _ if finding.cause == Cause::Unknown
+                    && misconfigured.contains(&finding.members[0]) => {}
+                Some(known) => known.join(finding),
+                None => found.push(finding),
+            }
+        }
+        // These faults make calls fail although the process runs.
+        let hinders = |finding: &&Fault| {
+            use Cause::{CertificateExpired, FailedDisk, Misconfigured, SlowDisk, StarvedCpu};
+            let cause = finding.cause;
+            matches!(cause, Misconfigured | CertificateExpired | SlowDisk | FailedDisk | StarvedCpu)
+        };
+        let slow = self.slow_writes();
+        let faulty: Vec<&Name> =
+            found.iter().filter(hinders).flat_map(|f| &f.members).chain(slow.into_keys()).collect();
+        let is_stalling =
+            found.iter().any(|f| matches!(f.cause, Cause::Paused | Cause::StarvedCpu));
+        let network = self.slow_network().filter(|_| !is_stalling).or_else(|| self.cut(&faulty));
+        found.extend(network);
+        found.sort_by_key(|finding| (finding.cause == Cause::Unknown, finding.at));
+        found
+    }
+
+    fn requested_election(&self) -> Option<Fault> {
+        let candidate = self.events.iter().find_map(|event| match &event.record.fact {
+            Fact::ElectionStarted { trigger, .. }
+                if Trigger::of(trigger) == Trigger::Transfer
+                    || Trigger::of(trigger) == Trigger::Manual =>
+            {
+                Some(event.node())
+            }
+            _ => None,
+        })?;
+        let before = self.before?;
+
+        // Failed work is handed over in the same way. Releases without periodic status reports
+        // resigned instead.
+        if before.end.is_none() && self.members.interval().is_some() && self.has_resigned() {
+            let leader = &before.leader;
+            let sign = Sign::UnrecordedHandover { leader: leader.clone(), to: candidate.clone() };
+            let finding = self.finding(Cause::Unknown, &[leader], sign);
+            let check = Check::JournalOrLog;
+            return Some(finding.one_of(&HANDOVER_CAUSES, check));
+        }
+        Some(self.finding(
+            Cause::Planned,
+            &[&before.leader],
+            Sign::CampaignedOnRequest(candidate.clone()),
+        ))
+    }
+
+    fn cold_start(&self) -> Option<Fault> {
+        let has_started = |node: &&Name| {
+            let first = self.members.processes(node).first();
+            first.is_some_and(|process| process.has_start && process.first <= self.until)
+        };
+        let started: Vec<&Name> = self.voters().iter().filter(has_started).collect();
+        // A member that ran before the evidence begins has seen an earlier leader go.
+        let ran_before = self
+            .history
+            .processes()
+            .any(|process| !process.has_start && process.first <= self.until);
+        let is_first = self.incident.is_start(self.history)
+            && self.after.is_some_and(|era| {
+                era.term == 1 || !ran_before && self.members.blocks_quorum(started.len(), self.from)
+            });
+        let sign = Sign::Started(owned(&started));
+        (is_first && !started.is_empty()).then(|| self.finding(Cause::ColdStart, &[], sign))
+    }
+
+    /// Whether this is a cold start that soon had a leader. Members never start at the same moment,
+    /// so the first refusals and failed elections are no fault.
+    fn is_prompt_start(&self) -> bool {
+        self.until.since(self.incident.from) < 2 * self.timeout && self.cold_start().is_some()
+    }
+
+    fn unexplained(&self) -> Fault {
+        if let IncidentKind::Apart(node) | IncidentKind::Member(node) = &self.incident.kind {
+            let sign = Sign::OutOfContact(node.clone());
+            let candidates =
+                [Cause::Cut, Cause::FlappingLink, Cause::Paused, Cause::Crash, Cause::Planned];
+            let check = Check::JournalsOrLoad;
+            return self.finding(Cause::Unknown, &[node], sign).one_of(&candidates, check);
+        }
+        if let Some(era) = self.before.filter(|_| self.incident.is_runoff(self.history)) {
+            let sign = Sign::Deposed(era.leader.clone());
+            return self.finding(Cause::SplitVote, &[], sign);
+        }
+        if let Some(era) = self.before.filter(|_| self.has_resigned()) {
+            if era.revoked.as_ref().is_some_and(|(_, cause)| *cause == Reason::StorageStalled) {
+                let sign = Sign::ResignedForDisk(era.leader.clone());
+                return self
+                    .finding(Cause::Unknown, &[&era.leader], sign)
+                    .one_of(&[Cause::SlowDisk, Cause::FailedDisk], Check::Log);
+            }
+            let sign = Sign::ResignedWithoutReason(era.leader.clone());
+            let finding = self.finding(Cause::Unknown, &[&era.leader], sign);
+            let remedy = Remedy::ReadMemberLog(era.leader.clone());
+            return finding.one_of(&HANDOVER_CAUSES, Check::Log).with_remedy(remedy);
+        }
+        let sign = Sign::Unexplained;
+        let others = [Cause::Crash, Cause::Paused, Cause::Cut, Cause::ColdStart];
+        let check = Check::EarlierJournals;
+        self.finding(Cause::Unknown, &[], sign)
+            .and(self.failing_work_report())
+            .one_of(&[&HANDOVER_CAUSES[..], &others].concat(), check)
+    }
+
+    /// Finds the first status report with `work_failing`, up to one interval after the incident.
+    fn failing_work_report(&self) -> Option<Sign> {
+        let (events, end) = (&self.history.events, self.until.after(self.members.interval()?));
+        let later = &events[events.partition_point(|event| event.at < self.from)..];
+        later.iter().take_while(|event| event.at <= end).find_map(|event| {
+            let Fact::Alive(sign) = &event.record.fact else { return None };
+            let is_failing = sign.reports(&Problem::WorkFailing);
+            is_failing.then(|| Sign::ReportsFailingWork(event.node().clone()))
+        })
+    }
+
+    /// Finds a loss of quorum during which at least one voter ran.
+    fn no_quorum(&self, found: &[Fault]) -> Option<Fault> {
+        let outage = self.history.outage(self.incident)?;
+        let is_first_start = self.before.is_none() && outage.has_beginning;
+        // Whether the node was down at the beginning of the records, and restarted later.
+        let starts_later = |node: &Name| match self.members.process_at(node, self.from) {
+            (None, Some(next)) => next.has_start && next.incarnation > 1 && !is_first_start,
+            _ => false,
+        };
+        let has_ended = |node: &Name| {
+            let ends = [Cause::Crash, Cause::RestartLoop, Cause::Planned];
+            let has_finding =
+                found.iter().any(|f| ends.contains(&f.cause) && f.members.contains(node));
+            // A member that left no record refuses connections also if its address is wrong.
+            has_finding
+                || is_first_start && self.members.process(node, self.from).is_none()
+                || starts_later(node)
+        };
+        // The refused connections, each of which shows a voter down.
+        let mut refusals = self
+            .misses
+            .iter()
+            .filter(|miss| miss.at <= self.until && miss.cause == Problem::Refused);
+        let is_bootstrap = is_first_start && !outage.is_over;
+        let gone: Vec<&Name> = refusals.find_map(|miss| {
+            let is_down = |node: &&Name| {
+                let process = self.members.process(node, miss.at);
+                process.is_none_or(|process| process.last <= miss.at)
+                    && has_ended(node)
+                    && *node != miss.by
+                    && (self.is_refusing(node) || process.is_some() || starts_later(node))
+            };
+            let gone: Vec<&Name> = self.voters().iter().filter(is_down).collect();
+            let is_survivor = self.incident.until.is_none() || !has_ended(miss.by);
+            let waits = is_bootstrap
+                && self.alarms().any(|(_, alarm, _)| alarm == Problem::WaitsForMembers);
+            (is_survivor
+                && !gone.is_empty()
+                && (waits || self.members.blocks_quorum(gone.len(), self.from)))
+            .then_some(gone)
+        })?;
+        let voters = self.voters().len();
+        let running = voters - gone.len();
+        let sign = if is_bootstrap && gone.len() * 2 < voters {
+            Sign::TooFewForBootstrap { running, voters }
+        } else {
+            Sign::TooFewVoters { running, voters }
+        };
+        let is_brief = outage.is_over && outage.at_most < self.timeout;
+        (!is_brief && !self.history.is_stopped())
+            .then(|| self.finding(Cause::NoQuorum, &gone, sign))
+    }
+
+    /// Returns the fault that prolonged the outage, if it accounts for most of the time.
+    fn obstacle(
+        &self,
+        found: &mut Vec<Fault>,
+        first: Option<&Fault>,
+        no_quorum: Option<Fault>,
+    ) -> Option<Fault> {
+        if !self.is_change() {
+            return None;
+        }
+        if self.alarms().any(|(_, alarm, _)| alarm == Problem::DiskAdmissionImpossible) {
+            let is_lost = |finding: &Fault| finding.cause == Cause::LostDisk;
+            return take(found, is_lost)
+                .or_else(|| no_quorum.filter(|_| !first.is_some_and(is_lost)));
+        }
+        let (failures, whole) = (self.failures(), self.until.since(self.incident.from));
+        let failed: u64 = failures.values().sum();
+        let (began, lost) = self.time_lost();
+        let is_prolonged = self.incident.until.is_none()
+            || lost * 2 >= whole && (failed > 0 || lost >= self.timeout);
+        let misconfigured = is_prolonged.then(|| {
+            take(found, |f| matches!(f.cause, Cause::Misconfigured | Cause::CertificateExpired))
+        });
+        if let Some(finding) = misconfigured.flatten().or(no_quorum) {
+            return Some(finding);
+        }
+        let count = |outcomes: [ElectionOutcome; 2]| -> u64 {
+            outcomes.iter().filter_map(|o| failures.get(o)).sum()
+        };
+        let mut slow = self.slow_writes();
+        slow.retain(|node, _| self.members.stalls(node, self.from, self.until).is_empty());
+        if let Some((node, took)) = slow.into_iter().max_by_key(|(_, took)| *took)
+            && first.is_none_or(|first| first.cause != Cause::SlowDisk)
+            && (failed == 0 && took * 2 >= whole
+                || self.has_waited_for_writes(took, whole)
+                || is_prolonged
+                    && count([ElectionOutcome::VotesLate, ElectionOutcome::NotEstablished]) > 0)
+        {
+            let sign = Sign::ElectionWaitedForDisk { node: node.clone(), took };
+            let finding = Fault::new(Cause::SlowDisk, &[node], began, sign);
+            return take(found, |f| f.cause == Cause::SlowDisk).or(Some(finding));
+        }
+        let split = count([ElectionOutcome::SplitVote, ElectionOutcome::Lost]);
+        let sign = Sign::SplitVotes { split, failed };
+        // A lone candidate also loses while voters hear their leader, and members that start
+        // together often split their first vote.
+        let is_routine = first.is_some_and(Fault::is_routine);
+        let is_split = !(is_routine && lost < 2 * self.timeout)
+            && (split > 1 || failures.contains_key(&ElectionOutcome::SplitVote))
+            && split * 2 >= failed
+            && first.is_none_or(|first| first.cause != Cause::ShortTimeouts);
+        let blocks =
+            |f: &Fault| !matches!(f.cause, Cause::Planned | Cause::Crash | Cause::RestartLoop);
+        let obstacle = || {
+            take(found, blocks).or(is_split.then(|| Fault::new(Cause::SplitVote, &[], began, sign)))
+        };
+        if is_prolonged {
+            let sign = Sign::ElectionsFailed(lost);
+            return obstacle().or_else(|| self.hidden_obstacle(began, sign));
+        }
+
+        // On a slow disk no election fails, but the one that is won takes long.
+        let won_in = self.after?.established?.since(began.after(lost));
+        if won_in < self.timeout || won_in * 2 < whole {
+            return None;
+        }
+        self.hidden_obstacle(began, Sign::SlowElection(won_in))
+    }
+
+    /// Reports an unknown cause for a prolonged election, if a participating voter has no records.
+    fn hidden_obstacle(&self, began: Moment, sign: Sign) -> Option<Fault> {
+        let silent = self.history.silent();
+        self.after.filter(|_| !self.is_prompt_start())?;
+        silent.iter().find(|node| !self.is_refusing(node))?;
+        let candidates = [Cause::SlowDisk, Cause::Paused, Cause::Cut, Cause::SplitVote];
+        let check = Check::JournalsOf(silent);
+        Some(Fault::new(Cause::Unknown, &[], began, sign).one_of(&candidates, check))
+    }
+
+    /// Returns when the leader's loss was noticed, and the time from then to the winning campaign.
+    fn time_lost(&self) -> (Moment, Duration) {
+        let events = self.history.during(self.from, self.until);
+        let campaigns = |event: &&Event| matches!(event.record.fact, Fact::ElectionStarted { .. });
+        // Where the journal of a candidate is missing, its voters show that it campaigned.
+        let notices = |event: &&Event| {
+            campaigns(event)
+                || matches!(&event.record.fact, Fact::LeaderLost { leader, .. } if leader != event.node())
+        };
+        let began = events.iter().find(notices).map_or(self.until, |event| event.at);
+        let wins = |event: &&Event| self.after.is_some_and(|era| era.leader == *event.node());
+        let won = events.iter().filter(campaigns).rfind(wins);
+        (began, won.map_or(self.until, |event| event.at).since(began))
+    }
+
+    /// Whether the winner's votes and no-op took half of the incident, and writes of this length
+    /// account for that. Each of the two may queue behind another write.
+    fn has_waited_for_writes(&self, write: Duration, whole: Duration) -> bool {
+        let waited: Duration = phases(self.history, self.incident)
+            .into_iter()
+            .filter(|(phase, _)| [VOTES_ON_DISK, ESTABLISHMENT].contains(phase))
+            .map(|(_, took)| took)
+            .sum();
+        waited * 2 >= whole && write * 4 >= waited
+    }
+}
+
+fn take(found: &mut Vec<Fault>, is_wanted: impl FnMut(&Fault) -> bool) -> Option<Fault> {
+    found.iter().position(is_wanted).map(|at| found.remove(at))
+}

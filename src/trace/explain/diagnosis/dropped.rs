@@ -1,0 +1,43 @@
+//! Finds work that was cancelled because the lease was lost, or because it did not
+//! stop within the drain limit (its grace period), and the time until work began again.
+
+use std::time::Duration;
+
+use crate::trace::Name;
+use crate::trace::explain::timeline::codes::Reason;
+use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::incident::{Incident, IncidentKind};
+use crate::trace::explain::timeline::members::CLOCK_ERROR;
+use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::explain::timeline::runs::End;
+use crate::trace::explain::timeline::work::{Gap, Work};
+
+#[derive(Debug, Clone)]
+pub(crate) struct DroppedWork {
+    pub(crate) node: Name,
+    pub(crate) term: u64,
+    pub(crate) at: Moment,
+    pub(crate) cause: Reason,
+    pub(crate) drain_limit: Duration,
+    pub(crate) has_stalled: bool,
+    /// `None` if the evidence does not show when work began again.
+    pub(crate) gap: Option<Gap>,
+}
+
+impl DroppedWork {
+    pub(crate) fn of(history: &History, incident: &Incident) -> Option<DroppedWork> {
+        let IncidentKind::Change { before: Some(before), .. } = incident.kind else { return None };
+        let era = &history.eras()[before];
+        let (at, cause, drain_limit) = era.dropped.clone()?;
+        let ended = era.work_ended.unwrap_or(at);
+        let gap = history.gaps_during(ended.min(at), ended.after(CLOCK_ERROR)).first();
+        let gap = gap.filter(|gap| gap.after == Some(Work::Running)).cloned();
+        let (node, term) = (era.leader.clone(), era.term);
+        let has_stalled = era.runs.all.last().is_some_and(|run| run.end == End::Stalled);
+        Some(DroppedWork { node, term, at, cause, drain_limit, has_stalled, gap })
+    }
+
+    pub(crate) fn has_lost_lease(&self) -> bool {
+        self.cause != Reason::DrainLimit
+    }
+}

@@ -1,0 +1,129 @@
+//! A diagnosed fault: its cause, its members, its evidence and its remedy.
+
+use super::cause::Cause;
+use super::sign::Sign;
+use crate::trace::Name;
+use crate::trace::explain::timeline::moment::Moment;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Fault {
+    pub(crate) cause: Cause,
+    pub(crate) members: Vec<Name>,
+    /// For a one-way cut: the senders, and the members that did not receive.
+    pub(crate) direction: Option<[Vec<Name>; 2]>,
+    pub(crate) at: Moment,
+    pub(crate) signs: Vec<Sign>,
+    pub(crate) doubts: Vec<Doubt>,
+    pub(crate) remedy: Remedy,
+    /// Whether it is over, so that its remedy is one for the next time.
+    pub(crate) is_past: bool,
+}
+
+/// The causes that the evidence does not exclude, and how to tell them apart.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Doubt {
+    pub(crate) candidates: Vec<Cause>,
+    pub(crate) check: Check,
+}
+
+/// The evidence that would settle an unknown cause.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Check {
+    JournalOrLog,
+    Log,
+    JournalsOrLoad,
+    EarlierJournals,
+    EarlierRecords,
+    CompleteJournal,
+    EarlierRecordsOrHost,
+    Host,
+    Load,
+    RoundTrip,
+    Addresses,
+    Status,
+    JournalsOf(Vec<Name>),
+    /// The release that ran did not record it.
+    Impossible,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Remedy {
+    /// The usual remedy for the cause.
+    General,
+    WaitUntilReady,
+    ReadMemberLog(Name),
+    ReadWorkLog,
+    ReadUnfitLog(Name),
+    ReadApplicationLog(Vec<Name>),
+    FindProgram,
+    StopCopies(Name),
+    RestoreNoBackup(Name),
+    CheckHost(Name),
+    CheckAddresses,
+    RecoverDisks,
+    AlreadyRemoved,
+}
+
+impl Fault {
+    pub(crate) fn new(cause: Cause, about: &[&Name], at: Moment, sign: Sign) -> Fault {
+        Fault {
+            cause,
+            members: owned(about),
+            direction: None,
+            at,
+            signs: vec![sign],
+            doubts: Vec::new(),
+            remedy: Remedy::General,
+            is_past: false,
+        }
+    }
+
+    pub(crate) fn one_of(mut self, candidates: &[Cause], check: Check) -> Fault {
+        self.doubts.push(Doubt { candidates: candidates.to_vec(), check });
+        self
+    }
+
+    pub(crate) fn and(mut self, sign: impl Into<Option<Sign>>) -> Fault {
+        self.signs.extend(sign.into());
+        self
+    }
+
+    pub(crate) fn with_remedy(self, remedy: Remedy) -> Fault {
+        Fault { remedy, ..self }
+    }
+
+    pub(crate) fn candidates(&self) -> Vec<Cause> {
+        let mut all = Vec::new();
+        add_new(&mut all, self.doubts.iter().flat_map(|doubt| doubt.candidates.clone()));
+        all
+    }
+
+    pub(crate) fn is_routine(&self) -> bool {
+        matches!(self.cause, Cause::ColdStart | Cause::Planned) && self.remedy == Remedy::General
+    }
+
+    /// Adds another fault with the same cause.
+    pub(crate) fn join(&mut self, other: Fault) {
+        if self.remedy == Remedy::General && self.members == other.members {
+            self.remedy = other.remedy;
+        }
+
+        add_new(&mut self.members, other.members);
+        self.members.sort();
+        add_new(&mut self.signs, other.signs);
+        add_new(&mut self.doubts, other.doubts);
+        self.at = self.at.min(other.at);
+    }
+}
+
+pub(crate) fn owned(names: &[&Name]) -> Vec<Name> {
+    names.iter().copied().cloned().collect()
+}
+
+fn add_new<T: PartialEq>(all: &mut Vec<T>, more: impl IntoIterator<Item = T>) {
+    for one in more {
+        if !all.contains(&one) {
+            all.push(one);
+        }
+    }
+}

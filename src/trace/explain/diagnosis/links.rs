@@ -1,0 +1,381 @@
+//! Diagnoses network faults and misconfiguration. The network is blamed only if both ends ran. A
+//! *miss* is a member's failure to reach a peer, and a *cut* is a network partition.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::cause::Cause;
+use super::context::{ContactFailure, IncidentContext};
+use super::fault::{Check, Fault, Remedy, owned};
+use super::sign::Sign;
+use crate::trace::explain::timeline::codes::Problem;
+use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::{Fact, Name};
+
+/// Call errors that only misconfiguration produces.
+const MISMATCHES: [Problem; 7] = [
+    Problem::Tls,
+    Problem::AnsweredByAnother,
+    Problem::OtherCluster,
+    Problem::OtherBootstrap,
+    Problem::NoAddress,
+    Problem::NoSuchGroup,
+    Problem::MalformedReply,
+];
+const ALARMS: [Problem; 7] = [
+    Problem::WrongCluster,
+    Problem::Misaddressed,
+    Problem::OtherBootstrap,
+    Problem::DifferentTiming,
+    Problem::UnsupportedVersion,
+    Problem::DuplicateNode,
+    Problem::ClusterExists,
+];
+
+/// Conditions whose text adds details: addresses, and the names of other clusters.
+const CONDITIONS: [Problem; 4] =
+    [Problem::WrongAddress, Problem::OtherCluster, Problem::OtherBootstrap, Problem::ClusterExists];
+
+type Link<'h> = (&'h Name, &'h Name);
+
+impl<'h> IncidentContext<'h> {
+    pub(crate) fn misconfiguration(&self) -> Option<Fault> {
+        let mut evidence: BTreeMap<(Problem, &Name), BTreeSet<&Name>> = BTreeMap::new();
+        let misses = self.misses.iter().filter(|miss| MISMATCHES.contains(&miss.cause));
+        let alarms = self.alarms().filter(|(_, alarm, _)| ALARMS.contains(alarm));
+        let all = misses.map(|miss| (miss.by, miss.cause.clone(), Some(miss.peer))).chain(alarms);
+        let (mut links, mut certain) = (BTreeSet::new(), BTreeSet::new());
+        for (by, what, peer) in all {
+            evidence.entry((what.clone(), by)).or_default().extend(peer);
+            match (what, peer) {
+                // The caller's list of addresses is the wrong one.
+                (
+                    Problem::AnsweredByAnother
+                    | Problem::NoAddress
+                    | Problem::ClusterExists
+                    | Problem::DuplicateNode,
+                    _,
+                ) => certain.insert(by),
+                (Problem::Misaddressed, Some(caller)) => certain.insert(caller),
+                (_, Some(peer)) => links.insert((by.min(peer), by.max(peer))),
+                _ => false,
+            };
+        }
+        if let Some(expired) =
+            self.expired().filter(|_| evidence.keys().any(|it| it.0 == Problem::Tls))
+        {
+            return Some(expired);
+        }
+        let mut lines = evidence.into_iter().map(|((problem, by), peers)| Sign::Reports {
+            by: by.clone(),
+            peers: peers.into_iter().cloned().collect(),
+            problem,
+        });
+        let about: Vec<&Name> = certain.union(&vertex_cover(&links, None)).copied().collect();
+        let finding = self.finding(Cause::Misconfigured, &about, lines.next()?);
+        let sign = self.events.iter().find_map(|event| match &event.record.fact {
+            Fact::Condition { condition, holds: true, text, .. }
+                if CONDITIONS.contains(&Problem::of(condition)) =>
+            {
+                Some(Sign::Logs { node: event.node().clone(), text: text.clone() })
+            }
+            _ => None,
+        });
+        Some(lines.take(3).fold(finding, Fault::and).and(sign))
+    }
+
+    fn expired(&self) -> Option<Fault> {
+        let has_expired = |node: &&Name| {
+            self.members.has_expired(node, self.from, self.until.after(2 * self.timeout))
+        };
+        let expired: Vec<&Name> = self.members.nodes().filter(has_expired).collect();
+        let sign = Sign::Expired(owned(&expired));
+        (!expired.is_empty()).then(|| self.finding(Cause::CertificateExpired, &expired, sign))
+    }
+
+    /// Detects a network that is too slow for acknowledgements to renew a lease.
+    pub(crate) fn slow_network(&self) -> Option<Fault> {
+        // A single member may report `too_far` on a link that has just healed, so two must agree.
+        let too_far: BTreeSet<&Name> = self
+            .alarms()
+            .filter(|(_, alarm, _)| *alarm == Problem::TooFar)
+            .map(|(by, ..)| by)
+            .collect();
+        let sign = match self.min_latency().filter(|min_latency| *min_latency >= self.timeout / 4) {
+            Some(min_latency) => Sign::Latency(min_latency),
+            None if too_far.len() < 2 => return None,
+            None => Sign::TooFar(too_far.into_iter().cloned().collect()),
+        };
+        let timeout = Sign::ElectionTimeout(self.timeout);
+        Some(self.finding(Cause::ShortTimeouts, &[], sign).and(timeout))
+    }
+
+    /// Whether a member provably ran while a call that failed was under way.
+    fn ran(&self, node: &Name, at: Moment, since: Moment) -> bool {
+        let Some(process) = self.members.process(node, since) else { return false };
+        // Without signs of life, healthy members record nothing under a leader.
+        let is_quiet = process.interval.is_none() && !self.is_change() && !process.is_stopped;
+        let is_there = process.last >= at
+            || is_quiet && self.members.process(node, at).is_some_and(|l| l.first == process.first);
+        // Connections take a while after a start within the incident.
+        let is_settled = !process.has_start
+            || process.first.after(2 * self.timeout) < self.from
+            || at.since(process.first) > (5 * self.timeout).max(Duration::from_secs(1));
+        is_there
+            && is_settled
+            && self.members.stalls(node, since, at.after(2 * self.timeout)).is_empty()
+    }
+
+    /// Returns the lasting misses between running members, except those of `faulty` members.
+    fn broken(&self, faulty: &[&Name]) -> Vec<ContactFailure<'h>> {
+        let is_broken = |miss: &&ContactFailure<'h>| {
+            // A leader that has stepped down sends no heartbeats.
+            let had_ended = self.before.is_some_and(|era| {
+                era.leader == *miss.peer && era.missing.is_empty() && era.end.is_some()
+            });
+            // The leader may take another timeout to reconnect to a member that was paused.
+            let stalls = self.members.stalls(miss.by, miss.at.before(2 * self.timeout), miss.at);
+            let has_woken = stalls.iter().any(|stall| stall.is_exact);
+            let is_explained = faulty.contains(&miss.peer)
+                || faulty.contains(&miss.by)
+                || miss.cause == Problem::Unheard && (had_ended || has_woken);
+            !is_explained
+                && miss.cause != Problem::Untried
+                && self.voters().contains(miss.peer)
+                && self.ran(miss.by, miss.at, miss.at)
+                && self.ran(miss.peer, miss.at, miss.at.before(2 * self.timeout))
+        };
+        let mut broken: Vec<ContactFailure<'h>> =
+            self.misses.iter().filter(is_broken).cloned().collect();
+        // A few calls may fail on a busy host. A lost leader or a lapsed lease is more than that.
+        let is_quick = self.after.is_some() && self.until.since(self.from) < 2 * self.timeout;
+        let mut lasting = BTreeSet::new();
+        let mut first: BTreeMap<Link<'h>, &ContactFailure<'h>> = BTreeMap::new();
+        for miss in &broken {
+            let first = first.entry(miss.link()).or_insert(miss);
+            let mut leaders = self.before.iter().chain(&self.after).map(|era| &era.leader);
+            let is_leaders =
+                !self.is_change() || leaders.any(|node| [miss.by, miss.peer].contains(&node));
+            let is_loss = is_leaders
+                && matches!(miss.cause, Problem::Silent | Problem::Unheard | Problem::Refused);
+            let is_mutual = miss.by != first.by && !is_quick;
+            if is_loss || is_mutual || miss.at.since(first.at) >= self.timeout {
+                lasting.insert(miss.link());
+            }
+        }
+        broken.retain(|miss| lasting.contains(&miss.link()));
+        broken
+    }
+
+    pub(crate) fn cut(&self, faulty: &[&Name]) -> Option<Fault> {
+        let broken = self.broken(faulty);
+        let (first, last) = (broken.first()?, broken.last()?);
+        let links: BTreeSet<Link<'h>> = broken.iter().map(ContactFailure::link).collect();
+        let side = self.isolated(&links);
+        let all: BTreeSet<&Name> = links.iter().flat_map(|(one, other)| [*one, *other]).collect();
+        let others: Vec<&Name> = all.into_iter().filter(|node| !side.contains(node)).collect();
+        let (one, other) = if others.is_empty() { side.split_at(1) } else { (&*side, &*others) };
+        let sign = Sign::LostContact { near: owned(one), far: owned(other) };
+
+        if last.at == first.at && self.before.is_some_and(|era| era.leader == *first.by) {
+            let sign = Sign::Unacknowledged(first.by.clone());
+            let check = Check::Load;
+            let finding = self.finding(Cause::Unknown, &side, sign);
+            let candidates = [Cause::Cut, Cause::FlappingLink, Cause::Paused];
+            return Some(finding.one_of(&candidates, check));
+        }
+        let finding = |cause| self.finding(cause, &side, sign.clone());
+        let (from, to) = match self.directions(&links, one, first.at, last.at) {
+            (true, true) => {
+                let support = Sign::ArrivedBothWays;
+                if self.had_quick_round_trip(&links) {
+                    return Some(finding(Cause::FlappingLink).and(support));
+                }
+                let candidates = [Cause::FlappingLink, Cause::ShortTimeouts];
+                let check = Check::RoundTrip;
+                return Some(finding(Cause::Unknown).and(support).one_of(&candidates, check));
+            }
+            (true, false) => (other, one),
+            (false, true) => (one, other),
+            (false, false) => {
+                return Some(self.refusals(&broken, &side).unwrap_or_else(|| finding(Cause::Cut)));
+            }
+        };
+        let mut finding = finding(Cause::OneWayCut).and(Sign::ArrivedFrom(owned(to)));
+        finding.direction = Some([from, to].map(owned));
+        Some(finding)
+    }
+
+    /// Whether these links were fast at some time. A constant delay also lets late messages through.
+    fn had_quick_round_trip(&self, links: &BTreeSet<Link<'h>>) -> bool {
+        let (mut sent, mut was_quick) = (BTreeMap::new(), false);
+        for event in
+            self.history.during(self.from.after(self.timeout), self.until.after(2 * self.timeout))
+        {
+            let me = event.node();
+            event.round_trips(&mut sent, |peer, took| {
+                was_quick |=
+                    took < self.timeout / 4 && links.contains(&(me.min(peer), me.max(peer)));
+            });
+        }
+        was_quick || self.members.interval().is_some()
+    }
+
+    /// Returns the members that are cut off: for a single link both ends, unless one of them also
+    /// fails to reach a third member that is provably reachable.
+    fn isolated(&self, links: &BTreeSet<Link<'h>>) -> Vec<&'h Name> {
+        let side = Vec::from_iter(vertex_cover(links, self.before.map(|era| &era.leader)));
+        let mut first: BTreeMap<Link<'h>, bool> = BTreeMap::new();
+        for event in self.history.during(self.from, self.until.after(6 * self.timeout)) {
+            event.record.fact.misses(|third, cause| {
+                let answers = || self.is_refusing(third) || self.ran(third, event.at, self.from);
+                if side.contains(&event.node()) && !side.contains(&third) {
+                    first
+                        .entry((event.node(), third))
+                        .or_insert_with(|| cause != Problem::Refused && answers());
+                }
+            });
+        }
+        let cut_off: BTreeSet<&Name> =
+            first.into_iter().filter_map(|((by, _), is_cut)| is_cut.then_some(by)).collect();
+        if links.len() == 1 && cut_off.len() == 1 { Vec::from_iter(cut_off) } else { side }
+    }
+
+    fn refusals(&self, broken: &[ContactFailure<'h>], side: &[&Name]) -> Option<Fault> {
+        let has_reached = |one: &Name, other: &Name, at| {
+            self.members.process(one, at).is_some_and(|process| process.reached.contains(other))
+        };
+        let is_refused = |miss: &ContactFailure<'h>| {
+            miss.cause == Problem::Refused
+                && !has_reached(miss.by, miss.peer, miss.at)
+                && !has_reached(miss.peer, miss.by, miss.at)
+        };
+        let miss = broken.iter().find(|miss| is_refused(miss))?;
+        let sign = Sign::RefusedWhileRunning { by: miss.by.clone(), peer: miss.peer.clone() };
+        let finding = self.finding(Cause::Unknown, side, sign).with_remedy(Remedy::CheckAddresses);
+        let check = Check::Addresses;
+        Some(finding.one_of(&[Cause::Misconfigured, Cause::Cut], check))
+    }
+
+    /// Whether messages crossed these links from one side, and from the other, while they failed.
+    fn directions(
+        &self,
+        links: &BTreeSet<Link<'h>>,
+        one: &[&Name],
+        first: Moment,
+        last: Moment,
+    ) -> (bool, bool) {
+        let delivered = self.delivered(links, first);
+        let answered = delivered.iter().find(|(.., is_answer)| *is_answer).map(|(at, ..)| *at);
+        if answered.is_some_and(|answered| last > answered.after(2 * self.timeout)) {
+            return (true, true);
+        }
+        // A link that heals lets the stale messages of one direction through first.
+        let is_long = |until: &Moment| !self.is_change() || until.since(first) > 4 * self.timeout;
+        let healed = answered.or(self.incident.until.filter(is_long));
+        let limit =
+            healed.map(|at| first.after(at.since(first) / 2).min(at.before(self.timeout * 2 / 3)));
+        let limit = limit.unwrap_or(self.until.after(self.timeout / 2));
+        let early = delivered.iter().filter(|(at, ..)| *at <= limit);
+        let senders: Vec<&Name> =
+            early.map(|(_, from, _)| *from).chain(self.leader_heard_until_lapse()).collect();
+        let has_sent = |side: bool| senders.iter().any(|from| one.contains(from) == side);
+        (has_sent(true), has_sent(false))
+    }
+
+    /// The messages that crossed these links: when, from whom, and whether it answered a request.
+    fn delivered(
+        &self,
+        links: &BTreeSet<Link<'h>>,
+        since: Moment,
+    ) -> Vec<(Moment, &'h Name, bool)> {
+        let events = self.history.during(since, self.until.after(2 * self.timeout)).iter();
+        let delivered = events.filter_map(|event| {
+            let (from, is_answer) = match &event.record.fact {
+                Fact::VoteCast { candidate: from, .. } | Fact::LeaderKnown { leader: from } => {
+                    (from, false)
+                }
+                Fact::VoteCounted { voter: from, .. }
+                | Fact::AcknowledgementReceived { follower: from, .. }
+                | Fact::PeerRegained { peer: from } => (from, true),
+                _ => return None,
+            };
+            let to = event.node();
+            links.contains(&(from.min(to), from.max(to))).then_some((event.at, from, is_answer))
+        });
+        delivered.collect()
+    }
+
+    fn leader_heard_until_lapse(&self) -> Option<&'h Name> {
+        let era = self.before.filter(|era| !era.missing.is_empty())?;
+        let mut contacts = self.events.iter().filter_map(|event| match &event.record.fact {
+            Fact::LeaderLost { leader, contact_age, .. }
+                if *leader == era.leader && era.missing.contains(event.node()) =>
+            {
+                Some(event.at.before(*contact_age))
+            }
+            _ => None,
+        });
+        let is_recent = |contact| self.incident.from.since(contact) < self.timeout / 2;
+        contacts.any(is_recent).then_some(&era.leader)
+    }
+}
+
+/// Returns a small set of members that touches every link, chosen greedily, with `suspect` winning
+/// ties. An isolated link contributes both ends.
+fn vertex_cover<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h Name> {
+    let all = links;
+    let (mut links, mut ends) = (all.clone(), BTreeSet::<&'h Name>::new());
+    loop {
+        let mut degrees: BTreeMap<&Name, usize> = BTreeMap::new();
+        let nodes = links.iter().flat_map(|(one, other)| [one, other]);
+        nodes.for_each(|node| *degrees.entry(node).or_default() += 1);
+        match degrees.iter().max_by_key(|(node, degree)| (**degree, Some(**node) == suspect)) {
+            Some((node, 2..)) => {
+                links.retain(|(one, other)| one != node && other != node);
+                ends.insert(*node);
+            }
+            _ => {
+                // A member with a broken link to one of `ends` is on the other side of the cut.
+                let is_across = |node: &'h Name| {
+                    ends.iter().any(|end| all.contains(&(node.min(*end), node.max(*end))))
+                };
+                let near = |&(one, other): &Link<'h>| {
+                    let pairs = [(one, other), (other, one)].into_iter();
+                    pairs.filter(|(node, far)| !is_across(node) || is_across(far))
+                };
+                let rest = links.iter().flat_map(near).map(|(node, _)| node);
+                return rest.chain(ends.iter().copied()).collect();
+            }
+        }
+    }
+}
+
+impl<'h> ContactFailure<'h> {
+    fn link(&self) -> Link<'h> {
+        (self.by.min(self.peer), self.by.max(self.peer))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn broken_links_are_blamed_on_the_fewest_members() {
+        for (broken, expected) in [
+            ("a-b", "ab"),
+            ("a-b a-c", "a"),
+            ("a-c b-c", "c"),
+            ("a-c a-d a-e b-c b-d b-e", "ab"),
+            ("a-c a-d a-e b-c", "ab"),
+        ] {
+            let ends = broken.split([' ', '-']).map(Name::from).collect::<Vec<_>>();
+            let links = ends.chunks(2).map(|pair| (&pair[0], &pair[1])).collect();
+
+            let blamed: String =
+                vertex_cover(&links, None).iter().map(ToString::to_string).collect();
+            assert_eq!(blamed, expected, "{broken}");
+        }
+    }
+}

@@ -1,0 +1,359 @@
+//! Diagnoses the faults of each process and its disk. Each finding needs a record that only its
+//! cause produces; a member that is merely silent gets an unknown cause. A *sign of life* is a
+//! member's periodic status report, and an *era* is a term that had a leader.
+
+use std::time::Duration;
+
+use super::cause::{Cause, HANDOVER_CAUSES};
+use super::context::IncidentContext;
+use super::fault::{Check, Fault, Remedy};
+use super::sign::{Disk, OwnRecords, Sign, Silence};
+use super::work_causes::failed;
+use crate::trace::explain::timeline::codes::{Problem, Reason, Trigger};
+use crate::trace::explain::timeline::eras::Era;
+use crate::trace::explain::timeline::members::{CLOCK_ERROR, Process, Standby};
+use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::{Fact, Name};
+
+/// The number of crashes that make a restart loop, and of stalls that make CPU starvation.
+pub(crate) const REPEATED: usize = 3;
+/// The window for counting restarts. Orchestrators wait up to five minutes before one.
+const RESTARTS_WITHIN: Duration = Duration::from_secs(900);
+const STALLS_WITHIN: Duration = Duration::from_secs(60);
+
+impl<'h> IncidentContext<'h> {
+    pub(crate) fn member_faults(&self, node: &Name) -> Vec<Fault> {
+        let copy = match self.copy_finding(node) {
+            // The earlier process steps down and exits, which would read as a planned restart.
+            Some((finding, true)) => return vec![finding],
+            copy => copy.map(|(finding, _)| finding),
+        };
+        let found = [
+            self.handover_finding(node).or_else(|| self.received_handover_finding(node)),
+            self.disk_finding(node),
+            self.stall_finding(node),
+            self.exit_finding(node),
+            copy,
+        ];
+        let mut found: Vec<Fault> = found.into_iter().flatten().collect();
+        if found.is_empty() {
+            found.extend(self.silence_finding(node));
+        }
+        found
+    }
+
+    /// The process that ran when the incident began, or else the first one in it; and the next.
+    fn process(&self, node: &Name) -> Option<(&'h Process, Option<&'h Process>)> {
+        let processes = self.members.processes(node);
+        let at = processes.partition_point(|process| process.first < self.from).saturating_sub(1);
+        let process =
+            processes.get(at).filter(|process| process.first <= self.until.after(self.timeout))?;
+        Some((process, processes.get(at + 1)))
+    }
+
+    pub(crate) fn is_refusing(&self, node: &Name) -> bool {
+        let refusals =
+            || self.failures_to_reach(node).filter(|miss| miss.cause == Problem::Refused);
+        match self.process(node) {
+            Some((process, _)) => {
+                process.refused_at.is_some_and(|at| refusals().any(|miss| miss.at >= at))
+            }
+            None => refusals().next().is_some(),
+        }
+    }
+
+    /// Finds two processes on copies of one data directory, and whether both ran during the
+    /// incident. Afterwards, the later one matters only if it is not at the member's address.
+    fn copy_finding(&self, node: &Name) -> Option<(Fault, bool)> {
+        let processes = self.members.processes(node);
+        let begun = &processes[..processes.partition_point(|it| it.first <= self.until)];
+        let at = begun.iter().rposition(|it| it.is_outlived && it.is_duplicate && it.is_stopped)?;
+        let (earlier, later) = (&processes[at], processes.get(at + 1));
+        let later = later.filter(|later| later.first < earlier.last);
+        let since = later.map_or(earlier.last.before(2 * self.timeout), |later| later.first);
+        let both_ran = since <= self.until && self.from <= earlier.last.after(CLOCK_ERROR);
+        let is_elsewhere = later.is_some_and(|later| {
+            let alone = earlier.last..later.last.before(CLOCK_ERROR);
+            self.failures_to_reach(node)
+                .any(|it| it.cause == Problem::Refused && alone.contains(&it.at))
+        });
+        let sign = Sign::Copied { node: node.clone(), stopped: earlier.last };
+        let finding = self
+            .finding(Cause::Misconfigured, &[node], sign)
+            .with_remedy(Remedy::StopCopies(node.clone()));
+        (both_ran || is_elsewhere).then_some((finding, both_ran))
+    }
+
+    fn handover_finding(&self, node: &Name) -> Option<Fault> {
+        let era = self.before.filter(|era| era.leader == *node && era.ended_voluntarily())?;
+        if let Some(run) = era.runs.all.last().filter(|run| run.has_failed()) {
+            return failed(&[(node, run)], false);
+        }
+        if era.hides_failure() {
+            let sign = Sign::HandedOverForFailure(node.clone());
+            return Some(
+                self.finding(Cause::Unknown, &[node], sign)
+                    .one_of(&[Cause::WorkFailed, Cause::WorkStalled], Check::EarlierRecords),
+            );
+        }
+
+        let revoked = era.revoked.clone().map(|(_, cause)| cause);
+        let has_stalled = revoked == Some(Reason::WorkStalled);
+        let (to, cause) = era.transfer.clone().unzip();
+        // Release 0.1.0 (b7a8ccd) records an operator's drain as a transfer on request.
+        let standby = self.members.standby(node, era.led_until()).map(|standby| match standby {
+            Standby::Drained => Reason::Drained,
+            Standby::Witness => Reason::Witness,
+        });
+        let reason = era.handover.clone().or(standby).or(cause.flatten()).or(revoked);
+        let reason = reason.or(era.step_down.clone())?;
+
+        let is_unfit =
+            has_stalled || matches!(reason, Reason::Unfit | Reason::Failure | Reason::WorkStalled);
+        let sign = Sign::HandedOver { node: node.clone(), to, reason };
+        let mut finding = self.finding(Cause::Planned, &[node], sign);
+        if is_unfit {
+            finding.remedy = Remedy::ReadUnfitLog(node.clone());
+        }
+        Some(finding)
+    }
+
+    /// Uses the reason that the leader sent to a follower, if its own records lack the handover.
+    fn received_handover_finding(&self, node: &Name) -> Option<Fault> {
+        let era = self.before.filter(|era| era.leader == *node && era.end.is_none())?;
+        let (reason, has_stalled) = era.received_handover.clone()?;
+        let cause = match reason {
+            Reason::Failure if has_stalled => Cause::WorkStalled,
+            Reason::Failure => Cause::WorkFailed,
+            // The disk may be slow or failed.
+            Reason::Storage => return None,
+            _ => Cause::Planned,
+        };
+        let sign = Sign::HandoverReceived { node: node.clone(), reason, has_stalled };
+        Some(self.finding(cause, &[node], sign))
+    }
+
+    fn exit_finding(&self, node: &Name) -> Option<Fault> {
+        let horizon = self.until.after(self.timeout);
+        let is_refusing = self.is_refusing(node);
+        let refused = is_refusing.then(|| Sign::Refused(node.clone()));
+        let Some((process, next)) = self.process(node) else {
+            // In a recording without signs of life, an idle leader leaves no record.
+            let is_evident = self.is_lost_leader(node)
+                && self.members.interval().is_none()
+                && !self.has_resigned();
+            let finding = self.finding(Cause::Crash, &[node], refused.filter(|_| is_evident)?);
+            return Some(finding.and(Sign::DidNotResign(node.clone())));
+        };
+        let was_missed = self.is_lost_leader(node)
+            || self.failures_to_reach(node).any(|miss| miss.at >= process.last);
+        let was_replaced = next.is_some_and(|next| next.first <= horizon || was_missed);
+        let has_ended = process.last <= self.until.after(CLOCK_ERROR)
+            && (process.is_stopped || is_refusing || was_replaced);
+        // Followers may have heard a leader after its own last record.
+        let led = self.before.filter(|era| era.leader == *node && era.end.is_none());
+        let at = process.last.max(led.map_or(self.from, Era::led_until));
+        if let Some(new) = next.filter(|next| has_ended && next.has_lost_disk) {
+            let sign = Sign::RestartedOn { node: node.clone(), at: new.first, disk: Disk::of(new) };
+            return Some(lost_disk(node, new, at, sign));
+        }
+        if !has_ended {
+            let sign =
+                Sign::StartedOn { node: node.clone(), at: process.first, disk: Disk::of(process) };
+            let is_relevant = process.first >= self.from
+                || self.alarms().any(|(_, alarm, _)| alarm == Problem::DiskAdmissionImpossible);
+            return (process.has_lost_disk && is_relevant)
+                .then(|| lost_disk(node, process, process.first, sign));
+        }
+
+        let back = next.map(|next| next.first);
+        if process.is_stopped {
+            let sign = Sign::ShutDown { node: node.clone(), back };
+            return Some(Fault::new(Cause::Planned, &[node], at, sign));
+        }
+        // The record of a stop may be among those that are missing.
+        let may_have_stopped =
+            if self.is_lost_leader(node) { self.has_resigned() } else { process.is_incomplete };
+        if may_have_stopped {
+            let sign = Sign::ExitUnrecorded { node: node.clone(), back, last: process.last };
+            let finding = Fault::new(Cause::Unknown, &[node], at, sign);
+            let check = Check::CompleteJournal;
+            return Some(finding.one_of(&[Cause::Crash, Cause::Planned], check));
+        }
+        let sign = Sign::Crashed { node: node.clone(), back };
+        let crash = Fault::new(Cause::Crash, &[node], at, sign);
+        Some(self.restart_loop(node).unwrap_or_else(|| crash.and(refused)))
+    }
+
+    /// Whether the followers saw a resignation or transfer, which rules out a crash.
+    pub(crate) fn has_resigned(&self) -> bool {
+        // Later terms are ignored: a successor that is a witness (runs no work) resigns at once.
+        let is_later = |term: &u64| self.before.is_some_and(|era| era.term < *term);
+        self.events.iter().any(|event| match &event.record.fact {
+            Fact::LeaderLost { cause, term, .. } => {
+                Trigger::of(cause) == Trigger::Resigned && !is_later(term)
+            }
+            Fact::ElectionStarted { previous: Some((_, term)), .. } if is_later(term) => false,
+            Fact::ElectionStarted { trigger, .. } => {
+                Trigger::of(trigger) == Trigger::Transfer
+                    || Trigger::of(trigger) == Trigger::LeaderResigned
+            }
+            _ => false,
+        })
+    }
+
+    fn restart_loop(&self, node: &Name) -> Option<Fault> {
+        let processes = self.members.processes(node);
+        let first =
+            processes.partition_point(|process| process.last < self.from.before(RESTARTS_WITHIN));
+        let horizon = self.until.after(RESTARTS_WITHIN);
+        let near = processes[first..].windows(2).take_while(|pair| pair[1].first <= horizon);
+        let starts: Vec<_> =
+            near.filter(|pair| !pair[0].is_stopped).map(|pair| pair[1].first).collect();
+        let within = starts.last()?.since(starts[0]);
+        let sign = Sign::Restarts { node: node.clone(), count: starts.len(), within };
+        (starts.len() >= REPEATED).then(|| self.finding(Cause::RestartLoop, &[node], sign))
+    }
+
+    fn disk_finding(&self, node: &Name) -> Option<Fault> {
+        let own = || self.events.iter().filter(|event| event.node() == node);
+        let failure = own().find_map(|event| match &event.record.fact {
+            Fact::PersistEnded { error: Some(error), .. } => {
+                Some(Sign::WriteFailed { node: node.clone(), error: error.clone() })
+            }
+            Fact::Condition { condition, holds: true, .. }
+                if Problem::of(condition) == Problem::StorageFailed =>
+            {
+                Some(Sign::StorageFailed(node.clone()))
+            }
+            _ => None,
+        });
+        if let Some(sign) = failure {
+            return Some(self.finding(Cause::FailedDisk, &[node], sign));
+        }
+        let stall = own().find(|event| matches!(event.record.fact, Fact::PersistStalled { .. }));
+        let took = self.slow_writes().remove(node);
+        let took = took.filter(|took| stall.is_some() || *took >= self.timeout)?;
+        // A write also takes long while its process stalls.
+        let stalls = self.members.stalls(node, self.from, self.until);
+        let sign = Sign::WritePending { node: node.clone(), took };
+        let is_running = stalls.iter().all(|stall| stall.lag < took / 2);
+        is_running.then(|| self.finding(Cause::SlowDisk, &[node], sign))
+    }
+
+    fn stall_finding(&self, node: &Name) -> Option<Fault> {
+        // A follower's timers are late only once its election timeout has run out.
+        let stalls = self.members.stalls(node, self.from, self.until.after(self.timeout));
+        let is_involved = self.failures_to_reach(node).next().is_some()
+            || self.before.is_some_and(|era| era.leader == *node);
+        let stalls = stalls.iter().filter(|stall| stall.is_exact || is_involved);
+        let stall = stalls.max_by_key(|stall| stall.lag)?;
+        let (from, until) = (self.from.before(STALLS_WITHIN), self.until.after(STALLS_WITHIN));
+        let near = self.members.stalls(node, from, until);
+        let longest = near.iter().map(|stall| stall.lag).max()?;
+        // Brief stalls of a busy host do not turn one long pause into starvation.
+        let (cause, sign) = match near.iter().filter(|other| other.lag * 4 >= stall.lag).count() {
+            count @ REPEATED.. => {
+                (Cause::StarvedCpu, Sign::Stalls { node: node.clone(), count, longest })
+            }
+            _ => (Cause::Paused, Sign::Stalled { node: node.clone(), lag: stall.lag }),
+        };
+        Some(Fault::new(cause, &[node], stall.from, sign))
+    }
+
+    /// Whether so many voters stalled that no leader could keep its lease.
+    fn has_quorum_stalled(&self) -> bool {
+        let has_stalled = |node: &&Name| {
+            self.members.stalls(node, self.from, self.until).iter().any(|stall| stall.is_exact)
+        };
+        self.members.blocks_quorum(self.voters().iter().filter(has_stalled).count(), self.from)
+    }
+
+    fn silence_finding(&self, node: &Name) -> Option<Fault> {
+        let process = self.process(node).map(|(process, _)| process);
+        let mut missed = self.failures_to_reach(node).map(|miss| miss.at);
+        let first = missed.next().or(self.is_lost_leader(node).then_some(self.until))?;
+        let is_silent = process.is_none_or(|process| match process.interval {
+            Some(_) => process.last < first || missed.any(|at| process.is_overdue(at)),
+            // Without signs of life, healthy members record nothing under a leader.
+            None => process.last < first && self.is_change(),
+        });
+        // A member without records ran if it won. At the first election, it may have started late.
+        let has_won = self.after.is_some_and(|era| era.leader == *node)
+            && (!self.is_lost_leader(node) || self.has_quorum_stalled() && !self.is_refusing(node));
+        let absent = self.history.absent.iter().find(|(absent, _)| absent == node);
+        let is_absent = absent.is_some_and(|(_, since)| *since <= self.until.after(self.timeout));
+        let is_start = self.is_change() && self.before.is_none() && self.after.is_some();
+        if process.is_none() && (has_won || is_start && !is_absent && self.was_reached(node)) {
+            return None;
+        }
+        let has_left = self.is_lost_leader(node) && self.has_resigned();
+        // Nobody recorded how its leadership ended, as when the journals were rotated just then.
+        let is_unseen = !has_left && self.failures_to_reach(node).next().is_none();
+        let records = match (process, self.members.processes(node).first()) {
+            (Some(process), _) => OwnRecords::EndAt(process.last),
+            (None, Some(later)) => {
+                OwnRecords::BeginAt(later.first, later.has_lost_disk.then(|| Disk::of(later)))
+            }
+            (None, None) => OwnRecords::Missing,
+        };
+        let how = match process {
+            None if has_left => Silence::GaveUp,
+            None if self.is_refusing(node) => Silence::Refused,
+            None if is_unseen => Silence::StoppedLeading,
+            _ => Silence::NoAnswer,
+        };
+        let sign = Sign::Silent { node: node.clone(), how, records };
+
+        let check = match self.members.processes(node).first() {
+            Some(later) if process.is_none() && !later.has_lost_disk => Check::EarlierRecordsOrHost,
+            _ => Check::Host,
+        };
+        // A paused process still accepts connections, and a leader that stops in order resigns.
+        let is_lost = self.is_lost_leader(node) && !has_left;
+        let after_handover = [&HANDOVER_CAUSES[..], &[Cause::Crash, Cause::Cut]].concat();
+        let any_end = [&after_handover[..], &[Cause::Paused]].concat();
+        let candidates: &[Cause] = match process {
+            None if is_unseen => &any_end,
+            _ if is_lost && self.is_refusing(node) => &[Cause::Crash, Cause::Cut],
+            _ if is_lost => &[Cause::Crash, Cause::Paused, Cause::Cut],
+            None if has_left => &after_handover,
+            None if self.is_refusing(node) && self.was_reached(node) => {
+                &[Cause::Crash, Cause::Planned, Cause::Cut]
+            }
+            Some(process) if !process.is_incomplete => &[Cause::Crash, Cause::Paused, Cause::Cut],
+            _ => &[Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::Misconfigured],
+        };
+        let mut finding = self.finding(Cause::Unknown, &[node], sign);
+        if self.is_refusing(node) && candidates.len() <= 3 {
+            finding.remedy = Remedy::CheckHost(node.clone());
+        }
+        is_silent.then(|| finding.one_of(candidates, check))
+    }
+
+    fn was_reached(&self, node: &Name) -> bool {
+        let processes = self.voters().iter().filter_map(|other| Some(self.process(other)?.0));
+        processes.into_iter().any(|process| process.reached.contains(node))
+    }
+
+    /// Returns each alarm and condition as (reporter, code, peer).
+    pub(crate) fn alarms(&self) -> impl Iterator<Item = (&'h Name, Problem, Option<&'h Name>)> {
+        self.events.iter().flat_map(|event| {
+            let raised: Vec<(&Name, Option<&Name>)> = match &event.record.fact {
+                Fact::Alarm { alarm, about } => vec![(alarm, about.as_ref())],
+                Fact::Condition { condition, holds: true, .. } => vec![(condition, None)],
+                Fact::Alive(sign) => sign.conditions.iter().map(|code| (code, None)).collect(),
+                _ => Vec::new(),
+            };
+            raised.into_iter().map(|(code, about)| (event.node(), Problem::of(code), about))
+        })
+    }
+}
+
+fn lost_disk(node: &Name, process: &Process, at: Moment, sign: Sign) -> Fault {
+    let mut finding = Fault::new(Cause::LostDisk, &[node], at, sign);
+    if process.is_outlived {
+        finding.remedy = Remedy::RestoreNoBackup(node.clone());
+    }
+    finding
+}

@@ -1,0 +1,88 @@
+//! The state of the work at the end of the evidence.
+
+use std::time::Duration;
+
+use crate::trace::Name;
+use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::explain::timeline::runs::End;
+use crate::trace::explain::timeline::work::{Gap, Work};
+
+/// Work that takes longer to stop needs a look.
+const SLOW_STOP: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WorkState {
+    Running,
+    Failing,
+    Absent,
+    Unknown,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct WorkStatus {
+    pub(crate) state: WorkState,
+    pub(crate) node: Option<Name>,
+    pub(crate) since: Option<Moment>,
+    /// False if the state began before `since`.
+    pub(crate) has_beginning: bool,
+    pub(crate) lasted: Duration,
+    pub(crate) failures: usize,
+    /// Whether the runs ended by themselves, in a release that does not record how.
+    pub(crate) has_returned: bool,
+    /// Whether further failures may be missing from the records.
+    pub(crate) is_partial: bool,
+    /// When the running work was asked to stop, and how long ago.
+    pub(crate) stopping: Option<(Moment, Duration)>,
+    /// The number of runs that ended without an error under the current leader.
+    pub(crate) finished: usize,
+}
+
+impl WorkStatus {
+    pub(crate) fn of(history: &History) -> WorkStatus {
+        let (end, gap) = (history.span().1, history.gaps.last());
+        let era = history.eras().last().filter(|era| era.until.is_none() && era.runs.is_open());
+        let run =
+            era.and_then(|era| era.runs.all.last().filter(|run| run.until >= era.led_until()));
+        let node = era.filter(|_| run.is_some()).map(|era| era.leader.clone());
+        let (state, began) = match (gap, run) {
+            (Some(gap), _) if history.is_failing(gap) => {
+                (WorkState::Failing, Some((gap.from, true)))
+            }
+            (_, Some(run)) => (WorkState::Running, Some((run.from, run.has_start))),
+            (Some(gap), None) if gap.after.is_none() => {
+                (WorkState::Absent, Some((gap.from, gap.before == Some(Work::Running))))
+            }
+            _ => (WorkState::Unknown, None),
+        };
+        let leading = history.eras().last().filter(|era| era.until.is_none());
+        let runs = leading.iter().flat_map(|era| &era.runs.all);
+        let asked =
+            era.and_then(|era| era.revoked.as_ref()).filter(|_| state == WorkState::Running);
+        let has_returned = |gap: &Gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned);
+        let is_partial = gap.is_some_and(|gap| history.may_lack_failures(gap));
+
+        WorkStatus {
+            stopping: asked.map(|(at, _)| (*at, end.since(*at))),
+            finished: runs.filter(|run| run.end == End::Finished).count(),
+            state,
+            node,
+            since: began.map(|(since, _)| since),
+            has_beginning: began.is_some_and(|(_, has_beginning)| has_beginning),
+            lasted: began.map_or(Duration::ZERO, |(since, _)| end.since(since)),
+            failures: gap
+                .filter(|_| state == WorkState::Failing)
+                .map_or(0, |gap| gap.failures.len()),
+            has_returned: gap.is_some_and(has_returned),
+            is_partial,
+        }
+    }
+
+    pub(crate) fn is_slow_to_stop(&self) -> bool {
+        self.stopping.is_some_and(|(_, lasted)| lasted > SLOW_STOP)
+    }
+
+    pub(crate) fn needs_action(&self) -> bool {
+        matches!(self.state, WorkState::Failing | WorkState::Absent) || self.is_slow_to_stop()
+    }
+}

@@ -1,0 +1,15 @@
+//! The third stage: the text and JSON of a timeline and its diagnosis.
+
+pub(super) mod elections;
+pub(super) mod explanation;
+pub(super) mod finding;
+pub(super) mod health;
+pub(super) mod impasse;
+pub(super) mod jobs;
+pub(super) mod remedies;
+pub(super) mod review;
+pub(super) mod signs;
+pub(super) mod slo;
+pub(super) mod stats;
+pub(super) mod words;
+pub(super) mod work;

@@ -1,0 +1,417 @@
+//! Formats the explanation of one incident (a leader change or member fault) as text and JSON.
+
+use std::fmt::{self, Write};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::finding::Diagnosis;
+use super::words::list;
+use crate::trace::explain::diagnosis::cause::Cause;
+use crate::trace::explain::diagnosis::context::IncidentContext;
+use crate::trace::explain::timeline::campaign::{Campaign, campaigns};
+use crate::trace::explain::timeline::eras::Era;
+use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::incident::IncidentKind;
+use crate::trace::explain::timeline::intervals::Outage;
+use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
+use crate::trace::explain::timeline::phases::{FORMER_LEASE, phases};
+use crate::trace::name::plain;
+use crate::trace::{Fact, Name};
+
+const LISTED_MAX: usize = 3;
+
+/// Selects the incident to explain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Wanted {
+    /// An ongoing outage, or else the most significant recent incident.
+    Newest,
+    /// The incident that led to this term.
+    Term(u64),
+    /// The incident at this time, or the nearest one.
+    At(Moment),
+    /// The incident that this trace id belongs to.
+    Trace(u128),
+}
+
+/// An incident's timeline, cause and advice. `Display` is the full text, `brief` the short one.
+#[derive(Debug, Clone)]
+pub struct Explanation {
+    /// The cluster.
+    pub cluster: Name,
+    /// The group.
+    pub group: Name,
+    /// The start time.
+    pub from: Moment,
+    /// The end time; `None` if it is ongoing at the end of the trace.
+    pub until: Option<Moment>,
+    /// The cause of most of the time without a leader.
+    pub cause: Diagnosis,
+    /// The initial fault, if it differs from the cause.
+    pub trigger: Option<Diagnosis>,
+    /// The timeline of the incident.
+    pub story: Vec<(Moment, String)>,
+    /// Whether the group had no leader meanwhile.
+    pub is_leaderless: bool,
+    /// The time without a leader, by phase.
+    pub phases: Vec<(&'static str, Duration)>,
+    /// The time in which the application's leader-only work did not run, if any ran before.
+    pub workless: Option<Duration>,
+    /// Caveats about the input, such as missing records or corrected clocks.
+    pub notes: Vec<String>,
+    /// The trace of its last election, where spans were read.
+    pub trace: Option<u128>,
+}
+
+impl IncidentContext<'_> {
+    fn trace(&self) -> Option<u128> {
+        let mut elections = self.events.iter().rev().filter(|event| {
+            matches!(event.record.fact, Fact::Elected { .. } | Fact::ElectionEnded { .. })
+        });
+        elections.find_map(|event| event.record.source.span).map(|(trace, _)| trace)
+    }
+
+    fn story(&self) -> Vec<(Moment, String)> {
+        let mut story = vec![(self.incident.from, self.beginning())];
+        let campaigns = campaigns(self.events);
+        let is_last = |campaign: &&Campaign| {
+            self.after.is_some_and(|era| {
+                campaign.elected.is_some()
+                    && campaign.candidate == era.leader
+                    && campaign.at <= era.since
+            })
+        };
+        let winner = campaigns.iter().rev().find(is_last);
+        let in_time = |campaign: &&Campaign| {
+            campaign.at <= self.until && winner.is_none_or(|winner| winner.at != campaign.at)
+        };
+        let unsuccessful: Vec<&Campaign> = campaigns.iter().filter(in_time).collect();
+        let how = |campaign: &Campaign| match &campaign.outcome {
+            Some(outcome) => format!("{}; {}", campaign.describe(), plain(outcome)),
+            None => campaign.describe(),
+        };
+        let failed: u64 = self.failures().values().sum();
+        let listed = if unsuccessful.len().max(failed as usize) <= LISTED_MAX {
+            unsuccessful.len()
+        } else {
+            1
+        };
+        story.extend(unsuccessful.iter().take(listed).map(|campaign| (campaign.at, how(campaign))));
+        if let Some(next) = unsuccessful.get(listed) {
+            story.push((next.at, self.failed(unsuccessful.len() - listed)));
+        }
+        story.extend(winner.map(|winner| (winner.at, winner.describe())));
+        story.extend(self.ending());
+        story[1..].sort_by_key(|(at, _)| *at);
+        // A hand-over begins while its leader still leads.
+        story[0].0 = story.iter().map(|(at, _)| *at).min().unwrap_or(self.from);
+        story
+    }
+
+    fn failed(&self, more: usize) -> String {
+        let failures = self.failures();
+        let total: u64 = failures.values().sum();
+        let ways: Vec<String> = failures
+            .iter()
+            .map(|(outcome, count)| format!("{count} {}", plain(outcome.code())))
+            .collect();
+        match ways.is_empty() {
+            true => format!("{more} more elections failed"),
+            false => format!("{total} elections failed in total: {}", ways.join(", ")),
+        }
+    }
+
+    fn beginning(&self) -> String {
+        let member = match (&self.incident.kind, self.before) {
+            (IncidentKind::Change { .. }, Some(leader)) => return self.loss(leader),
+            (IncidentKind::Change { .. }, None) => return "no leader yet".to_owned(),
+            (IncidentKind::Apart(member) | IncidentKind::Member(member), _) => member,
+        };
+        let what = self.events.iter().find_map(|event| {
+            let (by, is_own) = (event.node(), event.node() == member);
+            let after = spoken(event.at.since(self.from));
+            Some(match &event.record.fact {
+                Fact::LeaderLost { leader, .. } if is_own => {
+                    format!("{member} last heard from leader {leader}, and declared it lost {after} later")
+                }
+                Fact::PeerLost { peer, cause, .. } if peer == member => {
+                    let cause = plain(cause); format!("last sign of {member}; leader {by} lost contact {after} later ({cause})")
+                }
+                Fact::Paused { lag } if is_own => format!("{member} stalled for {}", spoken(*lag)),
+                Fact::Stopped { .. } if is_own => format!("{member} stopped"),
+                Fact::Started { .. } if is_own => format!("{member} restarted {after} later"),
+                _ => return None,
+            })
+        });
+        what.unwrap_or_else(|| format!("the incident on {member} begins"))
+    }
+
+    fn loss(&self, leader: &Era) -> String {
+        let (name, led) = (&leader.leader, leader.tenure());
+        let is_seen = leader.lasted().is_some() || leader.led_until() > leader.since;
+        let led = if is_seen { format!(" (led for {led})") } else { String::new() };
+        let who = format!("leader {name} of T{}{led}", leader.term);
+        if let Some(end) = &leader.end {
+            return format!("{who} stepped down ({})", plain(end));
+        }
+        let noticed = self.events.iter().find_map(|event| match &event.record.fact {
+            Fact::LeaderLost { leader, cause, .. } if leader == name => {
+                let after = spoken(event.at.since(self.incident.from));
+                let (by, cause) = (event.node(), plain(cause));
+                Some(format!("; {by} noticed the loss {after} later ({cause})"))
+            }
+            _ => None,
+        });
+        let asked = leader.revoked.as_ref().filter(|_| leader.runs.is_open());
+        let asked =
+            asked.map(|(at, _)| format!(", whose work was asked to stop at {}", at.clock()));
+        format!("last sign of {who}{}{}", asked.unwrap_or_default(), noticed.unwrap_or_default())
+    }
+
+    fn ending(&self) -> Option<(Moment, String)> {
+        if let Some(era) = self.after {
+            let mut text = format!("{} leads T{}", era.leader, era.term);
+            if !era.has_beginning {
+                text += ", since an election that is not in the evidence";
+            } else if let Some(exclusive) = era.exclusive {
+                let after = spoken(exclusive.since(era.since));
+                let _ = write!(text, ", exclusive {after} after its election");
+            }
+            if let Some(run) = era.runs.all.first().filter(|run| run.has_start) {
+                let _ = write!(text, ", work began at {}", run.from.clock());
+            }
+            return Some((era.established.unwrap_or(era.since), text));
+        }
+        match (&self.incident.kind, self.incident.until) {
+            (_, None) => Some((
+                self.history.span().1,
+                "the evidence ends before the incident does".to_owned(),
+            )),
+            (IncidentKind::Apart(member) | IncidentKind::Member(member), Some(until)) => {
+                Some((until, format!("{member} is back")))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl History {
+    fn notes(&self, at: Moment, outage: Option<Outage>) -> Vec<String> {
+        let (history, mut notes) = (self, Vec::new());
+        let outage = outage.filter(|outage| !outage.unobserved.is_zero());
+        for node in self.members.nodes().filter(|_| outage.is_some()) {
+            let first = self.members.processes(node).first();
+            notes.extend(first.filter(|process| !process.has_start && process.first > at).map(|process| {
+                let begin = process.first.clock();
+                format!("the records of {node} begin at {begin}: older ones were rotated away or not read")
+            }));
+        }
+        notes.extend(outage.map(|outage| {
+            let signs = self.members.interval().map(|interval| {
+                let interval = spoken(interval);
+                format!(", though a running member records a sign of life every {interval}")
+            });
+            let (unobserved, signs) = (spoken(outage.unobserved), signs.unwrap_or_default());
+            format!(
+                "{unobserved} unobserved: too few members recorded anything in that time{signs}"
+            )
+        }));
+        let silent = history.silent();
+        if !silent.is_empty() {
+            let silent = list(&silent);
+            notes.push(format!(
+                "there are no records from {silent}: they could change the diagnosis"
+            ));
+        }
+        if let Some((node, offset)) = history.offsets(at).largest()
+            && offset.ahead.unsigned_abs() > 50_000_000
+        {
+            let off = spoken(Duration::from_nanos(offset.ahead.unsigned_abs()));
+            let side = if offset.ahead > 0 { "ahead" } else { "behind" };
+            notes.push(format!(
+                "the clock of {node} is {off} {side}: its times are corrected in this report"
+            ));
+        }
+        if history.left_out > 0 {
+            let count = history.left_out;
+            notes.push(format!("{count} records were left out: too old, or without a time"));
+        }
+        notes
+    }
+}
+
+impl Explanation {
+    /// `context` is `None` for a gap in the work under a single leader.
+    pub(crate) fn of(
+        history: &History,
+        context: Option<&IncidentContext<'_>>,
+        cause: Diagnosis,
+    ) -> Explanation {
+        let from = context.map_or(history.span().1, |context| context.incident.from);
+        Explanation {
+            cluster: history.cluster.clone(),
+            group: history.group.clone(),
+            from,
+            until: context.and_then(|context| context.incident.until),
+            story: context.map(IncidentContext::story).unwrap_or_default(),
+            cause,
+            trigger: None,
+            is_leaderless: context.is_some_and(IncidentContext::is_change),
+            phases: context.map(|context| phases(history, context.incident)).unwrap_or_default(),
+            workless: None,
+            notes: history
+                .notes(from, context.and_then(|context| history.outage(context.incident))),
+            trace: context.and_then(IncidentContext::trace),
+        }
+    }
+
+    /// Returns the incident's duration (for an outage, an upper bound); `None` if it is ongoing.
+    #[must_use]
+    pub fn lasted(&self) -> Option<Duration> {
+        self.until.map(|until| until.since(self.from))
+    }
+
+    /// Returns a short report of the gap in the application's work, the cause, advice and timeline.
+    #[must_use]
+    pub fn brief(&self) -> String {
+        self.text(false)
+    }
+
+    fn text(&self, in_full: bool) -> String {
+        let gap =
+            self.workless.map(|workless| format!("Gap: no work for up to {}.\n", spoken(workless)));
+        let (causes, closing) = (self.causes(in_full), self.closing(&self.cause.advice()));
+        let (gap, election) = (gap.unwrap_or_default(), self.election(in_full, None));
+        format!("{gap}{causes}\n{closing}\n\n{election}")
+    }
+
+    pub(crate) fn causes(&self, in_full: bool) -> String {
+        let mut lines = Vec::new();
+        for (title, found) in
+            [("Cause", Some(&self.cause)), ("It began with", self.trigger.as_ref())]
+        {
+            match found {
+                Some(found) if in_full => {
+                    lines.push(format!("{title}: {}", found.headline()));
+                    lines.extend(found.support.iter().map(|line| format!("  for      {line}")));
+                    lines.extend(found.against.iter().map(|line| format!("  against  {line}")));
+                }
+                Some(found) => lines.push(format!("{title}: {}.", found.summary())),
+                None => {}
+            }
+        }
+        lines.join("\n")
+    }
+
+    /// Formats the timeline and duration. With `in_full`, lists every step and a bar per phase.
+    pub(crate) fn election(&self, in_full: bool, outage: Option<Outage>) -> String {
+        let mut text = if in_full { "What happened\n".to_owned() } else { String::new() };
+        let last = self.story.len().saturating_sub(2);
+        for (at, (when, what)) in self.story.iter().enumerate() {
+            // The brief text omits the first of many failed elections, and those of a cold start.
+            let is_usual = self.story.len() > 4 && at == 1
+                || self.cause.cause == Cause::ColdStart && (1..last).contains(&at);
+            if in_full {
+                let after = spoken(when.since(self.from));
+                let _ = writeln!(text, "  {}  +{after:<10} {what}.", when.clock());
+            } else if !is_usual {
+                let _ = writeln!(text, "{}  {what}.", when.clock());
+            }
+        }
+        let total: u128 = self.phases.iter().map(|(_, took)| took.as_nanos()).sum();
+        if in_full && total > 0 {
+            text += "\nWhere the time went\n";
+            for (phase, took) in &self.phases {
+                let width = usize::try_from((took.as_nanos() * 40).div_ceil(total));
+                let bar = "#".repeat(width.unwrap_or_default());
+                let _ = writeln!(text, "  {phase:<16} {:>9}  {bar}", spoken(*took));
+            }
+            text += "\n";
+        }
+        text + &self.duration(outage)
+    }
+
+    pub(crate) fn closing(&self, advice: &str) -> String {
+        let notes = self.notes.iter().map(|note| format!("\nNote: {note}."));
+        format!("Do: {advice}{}", notes.collect::<String>())
+    }
+
+    pub(crate) fn duration(&self, outage: Option<Outage>) -> String {
+        let is_partial = self.phases.iter().any(|(phase, _)| *phase == "unobserved");
+        let mut text = match (outage, self.lasted()) {
+            (Some(Outage { at_least, at_most, unobserved, has_beginning, is_over }), _) => {
+                let rest = match (has_beginning, is_over) {
+                    (true, true) => "",
+                    (true, false) => " by the end of the evidence",
+                    (false, true) => " from the beginning of the evidence",
+                    (false, false) => ", which is all the time that the evidence covers",
+                };
+                match (at_least == at_most, unobserved.is_zero()) {
+                    (true, _) => format!("No leader for {}{rest}", spoken(at_most)),
+                    (_, true) => format!("No leader for up to {}{rest}", spoken(at_most)),
+                    _ => format!(
+                        "No leader for up to {}{rest}, and for at least {}",
+                        spoken(at_most),
+                        spoken(at_least)
+                    ),
+                }
+            }
+            (None, Some(lasted)) if self.is_leaderless => {
+                let bound = if is_partial { "up to " } else { "" };
+                format!("No leader for {bound}{}", spoken(lasted))
+            }
+            (None, Some(lasted)) => {
+                format!("It lasted {}; the leader did not change", spoken(lasted))
+            }
+            (None, None) => match self.story.last().map(|(end, _)| end.since(self.from)) {
+                None | Some(Duration::ZERO) => "The evidence shows no recovery".to_owned(),
+                Some(lasted) => format!("Still ongoing after {}", spoken(lasted)),
+            },
+        };
+        // The wait for the former lease comes after the outage.
+        let (lease, led): (Vec<_>, Vec<_>) =
+            self.phases.iter().partition(|(phase, _)| *phase == FORMER_LEASE);
+        // Detection counts from the last heartbeat, which precedes the fault.
+        let is_bound = outage.is_none_or(|outage| outage.at_least < outage.at_most);
+        let part = |(phase, took): &&(&str, Duration)| match *phase {
+            "detection" if is_bound => format!("detection up to {}", spoken(*took)),
+            _ => format!("{phase} {}", spoken(*took)),
+        };
+        let parts: Vec<String> = led.iter().map(part).collect();
+        if !parts.is_empty() {
+            let _ = write!(text, " ({})", parts.join(", "));
+        }
+        if let [(_, took)] = &*lease {
+            let _ = write!(text, "; the former leader's lease ran for another {}", spoken(*took));
+        }
+        text + "."
+    }
+
+    /// Returns the JSON representation.
+    #[must_use]
+    pub fn to_json(&self) -> Value {
+        let story = self.story.iter().map(|(at, what)| json!({ "at": iso(*at), "what": what }));
+        let phases = self.phases.iter().map(|(phase, took)| json!([phase, took.as_secs_f64()]));
+        json!({
+            "cluster": &*self.cluster,
+            "group": &*self.group,
+            "from": iso(self.from),
+            "to": self.until.map(iso),
+            "leaderless_s": self.lasted().filter(|_| self.is_leaderless).map(|d| d.as_secs_f64()),
+            "workless_s": self.workless.map(|workless| workless.as_secs_f64()),
+            "cause": self.cause.to_json(),
+            "trigger": self.trigger.as_ref().map(Diagnosis::to_json),
+            "story": story.collect::<Vec<_>>(),
+            "phases_s": phases.collect::<Vec<_>>(),
+            "notes": self.notes,
+            "trace": self.trace.map(|trace| format!("{trace:032x}")),
+        })
+    }
+}
+
+impl fmt::Display for Explanation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{}/{}, {} UTC", self.cluster, self.group, self.from)?;
+        f.write_str(&self.text(true))
+    }
+}

@@ -1,0 +1,152 @@
+//! The advice for each cause and remedy.
+
+use std::time::Duration;
+
+use super::words::list;
+use crate::trace::Name;
+use crate::trace::explain::diagnosis::cause::Cause;
+use crate::trace::explain::diagnosis::fault::{Fault, Remedy};
+use crate::trace::explain::diagnosis::pauses::TOLERANCE_RECOMMENDED;
+
+const TOLERANCE_MAX: Duration = Duration::from_secs(300);
+
+const RECOVERY: &str = "bring back the lost disks if they still exist. Otherwise run `hustings disk recover` on one \
+                        member that kept its disk: see docs/recovery.md.";
+
+impl Cause {
+    /// Returns the advice, with `{}` in place of the affected members.
+    // tidy: a table, one arm each
+    pub(crate) fn advice(self) -> &'static str {
+        match self {
+            Cause::ColdStart | Cause::Planned => "this event needs no action.",
+            Cause::Crash => {
+                "find out why {} exited: check the process log, the kernel log (out of memory) and \
+                 the orchestrator's events."
+            }
+            Cause::RestartLoop => {
+                "keep {} stopped until you know why it exits: check its log, exit code, memory limit \
+                 and liveness probe."
+            }
+            Cause::Paused => {
+                "find out what paused {}: a suspended VM, a debugger, a snapshot, a long garbage \
+                 collection or CPU throttling."
+            }
+            Cause::StarvedCpu => {
+                "give {} more CPU, or move other workloads off the host: check throttling and steal time."
+            }
+            Cause::OneWayCut => "check firewalls, security groups and routes {}.",
+            Cause::Cut => "check the network of {}: interface, switch, firewall and routes.",
+            Cause::FlappingLink => {
+                "look for an intermittent fault in the network of {}: cable, interface or overloaded \
+                 proxy. Meanwhile, `hustings transfer` moves leadership off that link."
+            }
+            Cause::ShortTimeouts => {
+                "raise the heartbeat interval (`Timing::of`) on all members, or reduce the latency \
+                 between them: `hustings stats` suggests a value."
+            }
+            Cause::SlowDisk => {
+                "check the disk of {}: latency, burst credits and competing I/O. Until it is fixed, \
+                 one more failure can stop the group."
+            }
+            Cause::FailedDisk => "check the disk of {}: free space, mount and kernel log.",
+            Cause::SplitVote => {
+                "nothing, if it is rare. Otherwise give each member a different `priority`, and keep \
+                 `succession_slot` above one round trip plus one disk write."
+            }
+            Cause::NoQuorum => "bring {} back: an election starts as soon as a quorum is running.",
+            Cause::Unknown => {
+                "check whether {} can be reached (`hustings status`), and run this command again \
+                 with the journals of all members."
+            }
+            Cause::LostDisk => {
+                "find out why the data directory of {} did not survive the restart, and keep it on a \
+                 persistent volume."
+            }
+            Cause::Misconfigured => {
+                "compare the cluster name, peer addresses, certificates and timing of {} with those of \
+                 the other members."
+            }
+            Cause::WorkFailed => {
+                "read the work's own log on {}. If the failures began with a deploy, roll it back."
+            }
+            Cause::WorkStalled => {
+                "find out what the work on {} waited for. If a step may take that long, set a \
+                 higher `work_timeout`."
+            }
+            Cause::WorkFinished => {
+                "to run a command again, use `hustings resign`, or `--restart always` for every \
+                 exit. In Rust, call `while_leader` again."
+            }
+            Cause::Drained => "run `hustings undrain` on a member that is up and drained: {}.",
+            Cause::NoWorker => {
+                "start a member that runs the work and is no witness, or read in the application's \
+                 log why it does not call `while_leader`."
+            }
+            Cause::CertificateExpired => {
+                "renew the certificates of {}. Members load new files without a restart."
+            }
+        }
+    }
+}
+
+impl Fault {
+    /// `general`: the usual advice for its cause.
+    pub(crate) fn advice(&self, general: String) -> String {
+        let members = list(&self.members);
+        let advice = match &self.remedy {
+            Remedy::General => general,
+            Remedy::WaitUntilReady => {
+                "wait until a restarted member is ready before you stop the next.".to_owned()
+            }
+            Remedy::ReadMemberLog(node) => format!("read the log of {node} at that time."),
+            Remedy::ReadWorkLog => format!("read the work's log on {members}."),
+            Remedy::ReadUnfitLog(node) => format!(
+                "read the application's log on {node}: its work stalled, or it reported itself unfit."
+            ),
+            Remedy::ReadApplicationLog(nodes) => application_advice(nodes),
+            Remedy::FindProgram => format!(
+                "status 127 usually means that a program was not found or could not be started, \
+                 which the member's log shows. Otherwise {general}"
+            ),
+            Remedy::StopCopies(node) => format!(
+                "stop every process of {node}, and start one at the address that the other members \
+                 have for it. Never start a copy of a data directory."
+            ),
+            Remedy::RestoreNoBackup(node) => format!(
+                "do not restore the data directory of {node} from a backup or snapshot: a copy \
+                 lacks the later votes."
+            ),
+            Remedy::CheckHost(node) => format!(
+                "nothing listened at the address of {node}: check on its host why its process \
+                 ended. If it still runs, look for a firewall or proxy that refuses connections."
+            ),
+            Remedy::CheckAddresses => format!(
+                "check the peer addresses and ports of {members}, and any firewall that rejects \
+                 connections."
+            ),
+            Remedy::RecoverDisks => return RECOVERY.to_owned(),
+            Remedy::AlreadyRemoved => {
+                format!("{members} has been removed since: only its host can show why it went.")
+            }
+        };
+        if self.is_past { format!("next time (the work has resumed), {advice}") } else { advice }
+    }
+}
+
+pub(crate) fn application_advice(nodes: &[Name]) -> String {
+    format!(
+        "read the application's log on {}. If this began with a deploy, stop it and roll back.",
+        list(nodes)
+    )
+}
+
+/// Returns the advice for a pause of this length.
+pub(crate) fn pause_advice(pause: Duration) -> String {
+    if pause >= TOLERANCE_MAX {
+        return "no value of `tolerate_pauses` covers such a pause".to_owned();
+    }
+    let seconds = (pause.as_secs() + 1).max(TOLERANCE_RECOMMENDED.as_secs());
+    format!(
+        "to keep the leader through such a pause, set `tolerate_pauses` to {seconds}s on all members"
+    )
+}

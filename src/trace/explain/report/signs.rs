@@ -1,0 +1,299 @@
+//! The sentences for the evidence of a fault.
+
+use super::words::list;
+use crate::trace::explain::diagnosis::cause::Cause;
+use crate::trace::explain::diagnosis::fault::{Check, Doubt};
+use crate::trace::explain::diagnosis::sign::{Disk, Failures, OwnRecords, Sign, Silence};
+use crate::trace::explain::timeline::codes::{Problem, Reason};
+use crate::trace::explain::timeline::members::Standby;
+use crate::trace::explain::timeline::moment::{Moment, spoken};
+use crate::trace::explain::timeline::runs::End;
+use crate::trace::name::plain;
+use crate::trace::{Name, printable};
+
+impl Sign {
+    // tidy: a table, one arm each
+    pub(crate) fn describe(&self) -> String {
+        match self {
+            Sign::StoppedEarly { node, unready } => {
+                format!("{node} stopped before {unready} was ready again")
+            }
+            Sign::CampaignedOnRequest(node) => format!("{node} campaigned on request"),
+            Sign::UnrecordedHandover { leader, to } => {
+                format!("{leader} handed leadership to {to}, and its records are missing")
+            }
+            Sign::Started(nodes) => format!("{} started, and there was no leader yet", list(nodes)),
+            Sign::OutOfContact(node) => {
+                format!("{node} was out of contact, and no record shows why")
+            }
+            Sign::Deposed(node) => {
+                format!("a rival's higher term deposed {node} just after its election")
+            }
+            Sign::ResignedForDisk(node) => {
+                format!("{node} resigned because a disk write did not complete")
+            }
+            Sign::ResignedWithoutReason(node) => {
+                format!("{node} resigned, and its record of the reason is missing")
+            }
+            Sign::Unexplained => "no record shows why the group had no leader".to_owned(),
+            Sign::RecordsEnd => {
+                "all records end here: every member went down, or the evidence is an older copy"
+                    .to_owned()
+            }
+            Sign::ReportsFailingWork(node) => {
+                format!("{node} reported that the work keeps failing")
+            }
+            Sign::TooFewVoters { running, voters } => {
+                format!("{running} of {voters} voters ran, and {} are needed", voters / 2 + 1)
+            }
+            Sign::TooFewForBootstrap { running, voters } => {
+                format!("{running} of {voters} voters ran, and bootstrap needs all of them")
+            }
+            Sign::ElectionWaitedForDisk { node, took } => format!(
+                "the election waited for a disk write on {node} that took {}",
+                spoken(*took)
+            ),
+            Sign::SplitVotes { split, failed } => format!(
+                "in {split} of {failed} failed elections the votes went to several candidates"
+            ),
+            Sign::ElectionsFailed(lasted) => format!("elections failed for {}", spoken(*lasted)),
+            Sign::SlowElection(took) => format!("the election took {}", spoken(*took)),
+            Sign::Copied { node, stopped } => format!(
+                "two processes ran on copies of the data directory of {node}, and one stopped at {}",
+                stopped.clock()
+            ),
+            Sign::HandedOverForFailure(node) => {
+                format!("{node} gave up leadership because its work failed or stalled")
+            }
+            Sign::HandedOver { node, to, reason } => format!(
+                "{node} gave up leadership{} ({})",
+                to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default(),
+                describe_handover(reason)
+            ),
+            Sign::HandoverReceived { node, reason, has_stalled } => format!(
+                "{node} gave up leadership ({}), and its own records are missing",
+                describe_received(reason, *has_stalled)
+            ),
+            Sign::Refused(node) => format!("connections to {node} were refused"),
+            Sign::DidNotResign(node) => format!("{node} did not resign"),
+            Sign::RestartedOn { node, at, disk } => {
+                format!("{node} restarted at {} {}", at.clock(), describe_disk(*disk))
+            }
+            Sign::StartedOn { node, at, disk } => {
+                format!("{node} started at {} {}", at.clock(), describe_disk(*disk))
+            }
+            Sign::ShutDown { node, back } => {
+                format!("{node} shut down cleanly{}", describe_restart(*back))
+            }
+            Sign::ExitUnrecorded { node, back, last } => format!(
+                "{node} exited{}, but its records end earlier, at {}",
+                describe_restart(*back),
+                last.clock()
+            ),
+            Sign::Crashed { node, back } => {
+                format!("{node} exited without recording a shutdown{}", describe_restart(*back))
+            }
+            Sign::Restarts { node, count, within } => format!(
+                "{node} restarted {count} times within {} without recording a shutdown",
+                spoken(*within)
+            ),
+            Sign::WriteFailed { node, error } => format!("a disk write on {node} failed: {error}"),
+            Sign::StorageFailed(node) => format!("{node} reports that its storage failed"),
+            Sign::WritePending { node, took } => {
+                format!("a disk write on {node} was pending for {}", spoken(*took))
+            }
+            Sign::Stalls { node, count, longest } => {
+                format!("{node} stalled {count} times, for up to {}", spoken(*longest))
+            }
+            Sign::Stalled { node, lag } => {
+                format!("{node} stalled: its timers fired {} late", spoken(*lag))
+            }
+            Sign::Silent { node, how, records } => describe_silence(node, *how, *records),
+            Sign::Reports { by, peers, problem } => describe_report(by, peers, problem),
+            Sign::Logs { node, text } => format!("{node} logs: {text}"),
+            Sign::Expired(nodes) => {
+                format!("a certificate of {} has expired, and TLS connections fail", list(nodes))
+            }
+            Sign::Latency(least) => {
+                format!("even the fastest request took {} one way", spoken(*least))
+            }
+            Sign::TooFar(nodes) => {
+                format!("{} measured round trips that are too long for a lease", list(nodes))
+            }
+            Sign::ElectionTimeout(timeout) => {
+                format!("the election timeout is {}", spoken(*timeout))
+            }
+            Sign::LostContact { near, far } => format!(
+                "{} lost contact with {}, while all of them were running",
+                list(near),
+                list(far)
+            ),
+            Sign::Unacknowledged(node) => format!(
+                "{node} received no acknowledgements in time, and no other fault is recorded"
+            ),
+            Sign::ArrivedBothWays => "some messages arrived in each direction".to_owned(),
+            Sign::ArrivedFrom(nodes) => format!("messages from {} still arrived", list(nodes)),
+            Sign::RefusedWhileRunning { by, peer } => format!(
+                "{by} and {peer} were both running but could not reach each other: connections were refused"
+            ),
+            Sign::Flapped { nodes, count } => {
+                format!("contact with {} broke {count} times", list(nodes))
+            }
+            Sign::Finished { node, at, leader, is_over } => {
+                describe_finish(node, *at, leader, *is_over)
+            }
+            Sign::IdleLeader { leader, standby } => describe_idle(leader, *standby),
+            Sign::NobodyTookOver { leader, standby } => {
+                format!("{}, and no other member took over", describe_idle(leader, *standby))
+            }
+            Sign::ApplicationsDown { leader, down } => {
+                format!("{}{down}", describe_idle(leader, None))
+            }
+            Sign::Failed(failures) => describe_failures(failures),
+        }
+    }
+}
+
+impl Doubt {
+    pub(crate) fn describe(&self) -> String {
+        let labels: Vec<String> = self.candidates.iter().map(|cause| cause.label()).collect();
+        let possible = format!("possible causes: {}", list(&labels));
+
+        let check = match &self.check {
+            Check::JournalOrLog => "add its journal or read its log",
+            Check::Log => "read its log",
+            Check::JournalsOrLoad => {
+                "add the journals of all members, or check packet loss and CPU pressure at that time"
+            }
+            Check::EarlierJournals => {
+                "add the journals of all members from a few seconds earlier, or read their logs if the journals have rotated"
+            }
+            Check::EarlierRecords => "add its records from a few seconds earlier",
+            Check::CompleteJournal => "add its complete journal",
+            Check::EarlierRecordsOrHost => {
+                "read its records from an earlier time, or check its host"
+            }
+            Check::Host => "check the process and its host, or add a current journal",
+            Check::Load => "check packet loss and CPU pressure on the hosts at that time",
+            Check::RoundTrip => "measure the round trip between them",
+            Check::Addresses => "check the peer addresses in their configuration",
+            Check::Status => "run `hustings status`; for an older copy, pass its time as --until",
+            Check::JournalsOf(nodes) => &format!("add the journal of {}", list(nodes)),
+            Check::Impossible => return format!("{possible}; this release does not record which"),
+        };
+        format!("{possible}; to find out, {check}")
+    }
+}
+
+impl Cause {
+    pub(crate) fn label(self) -> String {
+        self.code().replace('_', " ")
+    }
+}
+
+fn describe_handover(reason: &Reason) -> String {
+    match reason {
+        Reason::Drain | Reason::Drained => "it was drained".to_owned(),
+        Reason::Witness => "it is a witness".to_owned(),
+        Reason::Failback => "failback to a higher priority".to_owned(),
+        Reason::Balance => "it led more than its share of the groups".to_owned(),
+        Reason::Removal => "it was being removed".to_owned(),
+        Reason::Shutdown => "it shut down".to_owned(),
+        Reason::Request | Reason::Resigning => "on request".to_owned(),
+        Reason::Api => "a transfer".to_owned(),
+        Reason::Finished => "its work finished".to_owned(),
+        Reason::WorkEnded => "its work ended".to_owned(),
+        Reason::Idle => "it had no work".to_owned(),
+        other => plain(other.code()),
+    }
+}
+
+fn describe_received(reason: &Reason, has_stalled: bool) -> String {
+    match reason {
+        Reason::Failure if has_stalled => {
+            "its work stalled, for a time that the gap omits".to_owned()
+        }
+        Reason::Failure => "its work failed".to_owned(),
+        other => describe_handover(other),
+    }
+}
+
+fn describe_restart(at: Option<Moment>) -> String {
+    at.map(|at| format!(", and restarted at {}", at.clock())).unwrap_or_default()
+}
+
+fn describe_disk(disk: Disk) -> &'static str {
+    match disk {
+        Disk::Empty => "without its stored state",
+        Disk::OldCopy => "with an old copy of its data",
+    }
+}
+
+fn describe_silence(node: &Name, how: Silence, records: OwnRecords) -> String {
+    let records = match records {
+        OwnRecords::Missing => "there are no records from it".to_owned(),
+        OwnRecords::EndAt(at) => format!("its records end at {}", at.clock()),
+        OwnRecords::BeginAt(at, None) => format!("its records begin only at {}", at.clock()),
+        OwnRecords::BeginAt(at, Some(disk)) => {
+            format!("its records begin at {}, {}", at.clock(), describe_disk(disk))
+        }
+    };
+    match how {
+        Silence::GaveUp => format!("{node} gave up leadership, and {records}"),
+        Silence::Refused => format!("connections to {node} were refused, and {records}"),
+        Silence::StoppedLeading => format!("{node} stopped leading, and {records}"),
+        Silence::NoAnswer => format!("{node} does not answer, and {records}"),
+    }
+}
+
+fn describe_report(by: &Name, peers: &[Name], problem: &Problem) -> String {
+    let problem = plain(problem.code());
+    match peers {
+        [] => format!("{by} reports: {problem}"),
+        _ => format!("{by} reports about {}: {problem}", list(peers)),
+    }
+}
+
+fn describe_finish(node: &Name, at: Option<Moment>, leader: &Name, is_over: bool) -> String {
+    let when = at.map(|at| format!(" at {}", at.clock())).unwrap_or_default();
+    let leads = if is_over { "led, and did" } else { "leads, and does" };
+    format!(
+        "the work on {node} ended without an error (a command exits with 0){when}; {leader} \
+         {leads} not start it again"
+    )
+}
+
+fn describe_idle(leader: &Name, standby: Option<Standby>) -> String {
+    match standby {
+        Some(Standby::Drained) => format!("{leader} leads but is drained"),
+        Some(Standby::Witness) => format!("{leader} leads but is a witness"),
+        None => format!("{leader} leads, and no work runs or waits there"),
+    }
+}
+
+fn describe_failures(failures: &Failures) -> String {
+    let Failures { nodes, errors, has_stalled, count, is_partial, first, last } = failures;
+    let what = match (errors.is_empty(), has_stalled) {
+        (true, true) => "stopped showing progress".to_owned(),
+        (true, false) => "ended by itself".to_owned(),
+        (false, true) => format!("failed ({}; stalled)", printable(&errors.join("; "))),
+        (false, false) => format!("failed ({})", printable(&errors.join("; "))),
+    };
+
+    let from = first.until.clock();
+    let until = last.until.clock();
+    let when = match count {
+        1 if first.has_end => format!("at {from}"),
+        1 => format!("before {from}"),
+        _ if *is_partial => format!("at least {count} times from {from} to {until}"),
+        _ => format!("{count} times from {from} to {until}"),
+    };
+
+    let mut text = format!("the work on {} {what} {when}", list(nodes));
+    if last.has_start && last.has_end {
+        let run = if *count == 1 { "it" } else { "the last run" };
+        let had = if last.end == End::Stalled { "had shown progress" } else { "had run" };
+        text += &format!("; {run} {had} for {}", spoken(last.until.since(last.from)));
+    }
+    text
+}

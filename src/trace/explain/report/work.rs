@@ -1,0 +1,166 @@
+//! The text and JSON of the work: its timeline, its gaps and its present state.
+
+use std::fmt;
+
+use serde_json::{Value, json};
+
+use crate::trace::explain::diagnosis::dropped::DroppedWork;
+use crate::trace::explain::diagnosis::work_status::{WorkState, WorkStatus};
+use crate::trace::explain::timeline::codes::Reason;
+use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::moment::{iso, spoken};
+use crate::trace::explain::timeline::work::{Gap, Stretch, Work};
+
+impl History {
+    /// Returns a JSON array of the periods in which the leader-only application code was running,
+    /// was not running, or was unobserved.
+    #[must_use]
+    pub fn work_to_json(&self) -> Value {
+        self.work.iter().map(|stretch| stretch.to_json()).collect()
+    }
+}
+
+impl Stretch {
+    pub(crate) fn to_json(self) -> Value {
+        let kind = match self.work {
+            Work::Running => "running",
+            Work::Idle => "none",
+            Work::Unproven | Work::Unrecorded | Work::Unobserved => "unobserved",
+        };
+        json!({ "from": iso(self.from), "to": iso(self.until), "kind": kind })
+    }
+}
+
+impl WorkStatus {
+    /// Returns advice if the work is absent or slow to stop, whatever the cause.
+    pub(crate) fn advice(&self) -> Option<String> {
+        match self.state {
+            _ if self.is_slow_to_stop() => Some(
+                "check whether the work is finishing its job: no successor starts until it returns or reaches `drain_limit`.".to_owned(),
+            ),
+            WorkState::Absent if self.finished > 1 => Some(format!(
+                "the work has ended without an error {} times under this leader: if it should keep running, read its log.",
+                self.finished
+            )),
+            WorkState::Absent => Some(
+                "no work ran when the evidence ends: run this command again in a few seconds, or read a longer time.".to_owned(),
+            ),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
+        json!({
+            "state": match self.state { WorkState::Running => "running", WorkState::Failing => "failing", WorkState::Absent => "none", WorkState::Unknown => "unknown" },
+            "node": self.node.as_deref(),
+            "since": self.since.map(iso),
+            "stopping_since": self.stopping.map(|(at, _)| iso(at)),
+        })
+    }
+}
+
+impl fmt::Display for WorkStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(since) = self.since else { return f.write_str("whether work runs is unknown") };
+        match (self.state, &self.node) {
+            (WorkState::Failing, _) => {
+                let failed = if self.is_partial { "failed at least" } else { "failed" };
+                let verb = if self.has_returned { "ended" } else { failed };
+                write!(f, "the work has {verb} {} times", self.failures)?;
+            }
+            (_, Some(node)) => write!(f, "work is running on {node},")?,
+            _ => f.write_str("no work is running,")?,
+        }
+        let bound = if self.has_beginning { "" } else { " at least" };
+        write!(f, "{bound} since {} ({})", since.clock(), spoken(self.lasted))?;
+        if let Some((_, lasted)) = self.stopping {
+            write!(f, ", and was asked to stop {} ago", spoken(lasted))?;
+        }
+        match self.node.as_ref().filter(|_| self.state == WorkState::Failing) {
+            Some(node) => write!(f, ", and has started again on {node}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Gap {
+    pub(crate) fn length(&self) -> String {
+        let (least, most) = (spoken(self.at_least), spoken(self.at_most));
+        let mut text = match self.after {
+            after if after == Some(Work::Unrecorded) || self.before.is_none() => {
+                format!("no work for at least {least}")
+            }
+            _ if least == most => format!("no work for {most}"),
+            _ if self.at_least.as_secs() == 0 => format!("no work for up to {most}"),
+            _ => format!("no work for up to {most} (at least {least})"),
+        };
+        let whole = self.until.since(self.from);
+        if whole > self.at_most {
+            text += &format!(" in total, within {}", spoken(whole));
+        }
+        text += match self.before {
+            None => " from the beginning of the evidence",
+            Some(Work::Unrecorded) => " after the former leader, whose work may have ended earlier",
+            Some(_) => "",
+        };
+        text + match self.after {
+            None => ", to the end of the evidence",
+            Some(Work::Unrecorded) => "; the next leader's work is unobserved",
+            Some(_) => "",
+        }
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
+        json!({
+            "from": iso(self.from),
+            "to": self.after.map(|_| iso(self.until)),
+            "length_s": self.until.since(self.from).as_secs_f64(),
+            "min_s": self.at_least.as_secs_f64(),
+            "max_s": self.workless().filter(|_| self.before == Some(Work::Running)).map(|it| it.as_secs_f64()),
+            "failures": self.failures.len(),
+        })
+    }
+}
+
+impl DroppedWork {
+    pub(crate) fn advice(&self) -> &'static str {
+        match self.cause == Reason::DrainLimit {
+            true if self.has_stalled => {
+                "to replace stalled work sooner, lower `drain_limit`, but not below the longest job."
+            }
+            true => {
+                "set `drain_limit` above the longest job, and the platform's grace period above \
+                 that; in Rust, wait between jobs with `lead.sleep` or `lead.ticker`."
+            }
+            false => {
+                "to keep work through pauses and brief network cuts, set `tolerate_pauses` above their length."
+            }
+        }
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
+        json!({
+            "node": &*self.node,
+            "term": self.term,
+            "at": iso(self.at),
+            "cause": self.cause.code(),
+            "drain_limit_s": self.drain_limit.as_secs_f64(),
+            "workless_s": self.gap.as_ref().map(|gap| gap.at_most.as_secs_f64()),
+            "advice": self.advice(),
+        })
+    }
+}
+
+impl fmt::Display for DroppedWork {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Work dropped at {}: {} ", self.at.clock(), self.node)?;
+        match self.cause == Reason::DrainLimit {
+            true => write!(f, "reached its drain limit of {}", spoken(self.drain_limit))?,
+            false => write!(f, "lost its lease")?,
+        }
+        match &self.gap {
+            Some(gap) => write!(f, " in T{}; {}.", self.term, gap.length()),
+            None => write!(f, " in T{}; the evidence does not show when work resumed.", self.term),
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! The first stage: what happened. It orders the records, and reconstructs from them the processes,
+//! leaderships and runs of the work. It names no cause.
+
+pub(super) mod agent_state;
+pub(super) mod campaign;
+pub(super) mod codes;
+pub(super) mod contact;
+pub(super) mod eras;
+pub(super) mod event;
+pub(super) mod histories;
+pub(super) mod history;
+pub(super) mod incident;
+pub(super) mod intervals;
+pub(super) mod leaderships;
+pub(super) mod members;
+pub(super) mod moment;
+pub(super) mod order;
+pub(super) mod phases;
+pub(super) mod runs;
+pub(super) mod spread;
+pub(super) mod state;
+pub(super) mod work;

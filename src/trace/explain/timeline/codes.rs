@@ -1,0 +1,208 @@
+//! The telemetry codes that the rules depend on. No other module compares a code with text.
+
+use crate::trace::{Name, SignOfLife};
+
+/// Declares enums of codes. `Other` keeps a code that no rule needs, or that a later release adds.
+macro_rules! codes {
+    ($($(#[$doc:meta])* $vis:vis enum $name:ident { $($variant:ident = $code:literal,)* })*) => {$(
+        $(#[$doc])*
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        $vis enum $name {
+            $($variant,)*
+            Other(Name),
+        }
+
+        impl $name {
+            $vis fn of(code: &Name) -> $name {
+                match &**code {
+                    $($code => $name::$variant,)*
+                    _ => $name::Other(code.clone()),
+                }
+            }
+
+            $vis fn code(&self) -> &str {
+                match self {
+                    $($name::$variant => $code,)*
+                    $name::Other(code) => code,
+                }
+            }
+        }
+
+        /// Alphabetical, as reports list them.
+        impl Ord for $name {
+            fn cmp(&self, other: &$name) -> std::cmp::Ordering {
+                self.code().cmp(other.code())
+            }
+        }
+
+        impl PartialOrd for $name {
+            fn partial_cmp(&self, other: &$name) -> Option<std::cmp::Ordering> {
+                Some(self.cmp(other))
+            }
+        }
+    )*};
+}
+
+codes! {
+    /// The reason why a leader stopped its work, handed over or stepped down.
+    pub(crate) enum Reason {
+        Api = "api",
+        Balance = "balance",
+        Drain = "drain",
+        DrainLimit = "drain_limit",
+        Drained = "drained",
+        Failback = "failback",
+        Failure = "failure",
+        Finished = "finished",
+        HigherTerm = "higher_term",
+        Idle = "idle",
+        LeaseLapsed = "lease_lapsed",
+        Paused = "paused",
+        QuorumLost = "quorum_lost",
+        Removal = "removal",
+        Removed = "removed",
+        Request = "request",
+        Resigned = "resigned",
+        Resigning = "resigning",
+        Shutdown = "shutdown",
+        Storage = "storage",
+        StorageStalled = "storage_stalled",
+        Transferred = "transferred",
+        Unfit = "unfit",
+        Witness = "witness",
+        WorkEnded = "work_ended",
+        WorkStalled = "work_stalled",
+    }
+
+    /// The reason why a member gave up its leader, or campaigned.
+    pub(crate) enum Trigger {
+        ConnectionLost = "connection_lost",
+        LeaderResigned = "leader_resigned",
+        Manual = "manual",
+        Resigned = "resigned",
+        Timeout = "timeout",
+        Transfer = "transfer",
+    }
+
+    /// The end of one candidate's election.
+    pub(crate) enum ElectionOutcome {
+        Cancelled = "cancelled",
+        HigherTerm = "higher_term",
+        Lost = "lost",
+        NotEstablished = "not_established",
+        SplitVote = "split_vote",
+        Superseded = "superseded",
+        VotesLate = "votes_late",
+        Won = "won",
+    }
+
+    /// The end of one attempt of a job.
+    pub(crate) enum JobOutcome {
+        Failed = "failed",
+        Interrupted = "interrupted",
+        Succeeded = "succeeded",
+        TimedOut = "timed_out",
+        Unknown = "unknown",
+    }
+
+    /// An alarm, a condition, or the reason why a member did not reach a peer.
+    pub(crate) enum Problem {
+        Amnesiac = "amnesiac",
+        AnsweredByAnother = "answered_by_another",
+        CertificateExpiring = "certificate_expiring",
+        ClusterExists = "cluster_exists",
+        CommandFailing = "command_failing",
+        Refused = "connection_refused",
+        DifferentTiming = "different_timing",
+        DiskAdmissionImpossible = "disk_admission_impossible",
+        DiskNotAdmitted = "disk_not_admitted",
+        DuplicateNode = "duplicate_node",
+        JobClock = "job_clock",
+        JobFailing = "job_failing",
+        JobGaveUp = "job_gave_up",
+        JobOverdue = "job_overdue",
+        JobTable = "job_table",
+        LeadsWithoutWork = "leads_without_work",
+        MalformedReply = "malformed_reply",
+        Misaddressed = "misaddressed",
+        NoAddress = "no_address",
+        NoLeader = "no_leader",
+        NoSuchGroup = "no_such_group",
+        OtherBootstrap = "other_bootstrap",
+        OtherCluster = "other_cluster",
+        Outlived = "outlived",
+        Silent = "silent",
+        StorageFailed = "storage_failed",
+        StorageSlow = "storage_slow",
+        Tls = "tls",
+        TooFar = "too_far",
+        Unanswered = "unanswered",
+        Unheard = "unheard",
+        Unreachable = "unreachable",
+        UnsupportedVersion = "unsupported_version",
+        Untried = "untried",
+        WaitsForMembers = "waits_for_members",
+        WorkAbsent = "work_absent",
+        WorkFailing = "work_failing",
+        WorkStalled = "work_stalled",
+        WrongAddress = "wrong_address",
+        WrongCluster = "wrong_cluster",
+    }
+}
+
+impl SignOfLife {
+    pub(crate) fn reports(&self, problem: &Problem) -> bool {
+        self.conditions.iter().any(|code| *code == problem.code())
+    }
+}
+
+/// The end of a command, which release 0.1.0 (b7a8ccd) records only as a status text.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum CommandStatus {
+    Finished,
+    Failed { term: u64, exit: Box<str> },
+}
+
+impl CommandStatus {
+    pub(crate) fn parse(status: &str) -> Option<CommandStatus> {
+        if status == "the command exited with 0 and is not running" {
+            return Some(CommandStatus::Finished);
+        }
+
+        let rest = status.strip_prefix("the command failed (")?;
+        let (exit, fence) = rest.rsplit_once(") at fence ")?;
+        Some(CommandStatus::Failed {
+            term: fence.parse().ok()?,
+            exit: exit.replace(':', "").into(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_keeps_its_text_whether_it_is_known_or_not() {
+        for (code, expected) in [
+            ("lease_lapsed", Reason::LeaseLapsed),
+            ("of_a_later_release", Reason::Other("of_a_later_release".into())),
+        ] {
+            let parsed = Reason::of(&code.into());
+            assert_eq!((parsed.code(), &parsed), (code, &expected));
+        }
+    }
+
+    #[test]
+    fn the_status_texts_of_release_0_1_0_are_parsed() {
+        let failed = CommandStatus::Failed { term: 7, exit: "exit status 3".into() };
+        for (status, expected) in [
+            ("the command exited with 0 and is not running", Some(CommandStatus::Finished)),
+            ("the command failed (exit status: 3) at fence 7", Some(failed)),
+            ("the command failed (exit status: 3) at fence x", None),
+            ("warming up", None),
+        ] {
+            assert_eq!(CommandStatus::parse(status), expected, "{status}");
+        }
+    }
+}

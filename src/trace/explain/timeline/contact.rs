@@ -1,0 +1,73 @@
+//! Reads from a record which peers its member failed to reach (*misses*), and its round trips.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::codes::{Problem, Reason, Trigger};
+use super::event::Event;
+use super::moment::Moment;
+use crate::trace::{Ballot, Fact, Name};
+
+impl Fact {
+    pub(crate) fn misses<'f>(&'f self, mut each: impl FnMut(&'f Name, Problem)) {
+        match self {
+            Fact::CallFailed { to, error, .. } if Problem::of(error) != Problem::Unanswered => {
+                each(to, Problem::of(error))
+            }
+            Fact::PeerLost { peer, cause, .. } => each(peer, Problem::of(cause)),
+            Fact::LeaderLost { leader, cause, .. }
+                if Trigger::of(cause) == Trigger::ConnectionLost =>
+            {
+                each(leader, Problem::Refused);
+            }
+            Fact::LeaderLost { leader, cause, .. } if Trigger::of(cause) == Trigger::Timeout => {
+                each(leader, Problem::Unheard);
+            }
+            Fact::LeadershipEnded { cause, missing, .. }
+                if matches!(Reason::of(cause), Reason::LeaseLapsed | Reason::QuorumLost) =>
+            {
+                missing.iter().for_each(|peer| each(peer, Problem::Silent));
+            }
+            Fact::Alive(sign) => {
+                for peer in sign.peers.iter().filter(|peer| peer.in_contact == Some(false)) {
+                    each(&peer.node, peer.cause.as_ref().map_or(Problem::Silent, Problem::of));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn finds_gone(&self, node: &Name) -> bool {
+        let mut is_gone = false;
+        self.misses(|peer, cause| is_gone |= peer == node && cause == Problem::Refused);
+        is_gone
+    }
+}
+
+pub(crate) type PendingRequests<'h> = BTreeMap<(&'h Name, &'h Name, Ballot, Option<u64>), Moment>;
+
+impl Event {
+    /// Calls `each` with every round trip that this completes or reports, less the peer's own time.
+    pub(crate) fn round_trips<'h>(
+        &'h self,
+        sent: &mut PendingRequests<'h>,
+        mut each: impl FnMut(&'h Name, Duration),
+    ) {
+        match &self.record.fact {
+            Fact::VoteRequested { ballot, voter, request, .. } => {
+                sent.insert((self.node(), voter, *ballot, *request), self.at);
+            }
+            Fact::VoteCounted { ballot, voter, request, peer_took, .. } => {
+                if let Some(sent) = sent.remove(&(self.node(), voter, *ballot, *request)) {
+                    each(voter, self.at.since(sent).saturating_sub(peer_took.unwrap_or_default()));
+                }
+            }
+            Fact::Alive(sign) => {
+                let measured =
+                    sign.peers.iter().filter_map(|peer| Some((&peer.node, peer.round_trip?)));
+                measured.for_each(|(peer, took)| each(peer, took));
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! Merges the records of all members into one ordered history per group. A record is one event from
+//! a journal or span. A *sign of life* is a periodic status report.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::codes::Reason;
+use super::eras::{self, Era};
+use super::event::Event;
+use super::incident::{self, Incident, IncidentKind};
+use super::intervals::{self, Interval, IntervalKind, Outage};
+use super::leaderships::Leaderships;
+use super::members::{Members, Process};
+use super::moment::Moment;
+use super::work::{self, Gap, PAIR_WITHIN, Stretch};
+use crate::trace::{Clocks, Name, Offsets};
+
+/// The merged records of one group, with its leaderships and incidents.
+#[derive(Debug)]
+pub struct History {
+    /// The cluster.
+    pub cluster: Name,
+    /// The group.
+    pub group: Name,
+    /// The events, in order of corrected time.
+    pub events: Vec<Event>,
+    /// The number of records dropped: those without a time, and the oldest if there were too many.
+    pub left_out: u64,
+    clocks: Clocks,
+    traces: BTreeMap<u128, (Name, u64)>,
+    pub(crate) members: Members,
+    eras: Vec<Era>,
+    intervals: Vec<Interval>,
+    incidents: Vec<Incident>,
+    pub(crate) work: Vec<Stretch>,
+    pub(crate) gaps: Vec<Gap>,
+    /// The voters that are down or out of contact at the end, each since when.
+    pub(crate) absent: Vec<(Name, Moment)>,
+}
+
+impl History {
+    /// `events` must be in order.
+    pub(super) fn of(
+        cluster: Name,
+        group: Name,
+        events: Vec<Event>,
+        left_out: u64,
+        clocks: Clocks,
+        traces: BTreeMap<u128, (Name, u64)>,
+    ) -> History {
+        let members = Members::of(&events);
+        let eras = eras::reconstruct(&events, &members);
+
+        let known = Leaderships { events: &events, members: &members, eras: &eras };
+        let (incidents, absent) = incident::find(known);
+        let intervals = intervals::divide(known, &incidents);
+        let work = work::timeline(known, &intervals);
+        let gaps = work::gaps(known, &work);
+
+        History {
+            cluster,
+            group,
+            events,
+            left_out,
+            clocks,
+            traces,
+            members,
+            eras,
+            intervals,
+            incidents,
+            work,
+            gaps,
+            absent,
+        }
+    }
+
+    fn leaderships(&self) -> Leaderships<'_> {
+        Leaderships { events: &self.events, members: &self.members, eras: &self.eras }
+    }
+
+    /// Returns every term that had a leader, in order.
+    #[must_use]
+    pub fn eras(&self) -> &[Era] {
+        &self.eras
+    }
+
+    /// Returns the recorded time, divided into led, leaderless and unobserved intervals.
+    #[must_use]
+    pub fn intervals(&self) -> &[Interval] {
+        &self.intervals
+    }
+
+    /// Returns all leader changes and member faults, in time order.
+    #[must_use]
+    pub fn incidents(&self) -> &[Incident] {
+        &self.incidents
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        let is_stopped =
+            |node| self.members.processes(node).last().is_none_or(|process| process.is_stopped);
+        self.members.voters(self.span().1).iter().all(is_stopped)
+    }
+
+    pub(crate) fn processes(&self) -> impl Iterator<Item = &Process> {
+        self.members.nodes().flat_map(|node| self.members.processes(node))
+    }
+
+    /// Returns the times of the first and the last event.
+    #[must_use]
+    pub fn span(&self) -> (Moment, Moment) {
+        self.leaderships().span()
+    }
+
+    /// Estimates how far each member's clock was from the median clock at the time `at`.
+    #[must_use]
+    pub fn offsets(&self, at: Moment) -> Offsets {
+        self.clocks.at(at.0)
+    }
+
+    /// Returns the time of the first record read from the trace `id`; `None` if that id is unknown.
+    #[must_use]
+    pub fn trace(&self, id: u128) -> Option<Moment> {
+        let (node, wall) = self.traces.get(&id)?;
+        Some(Moment(self.clocks.at(*wall).correct(node, *wall)))
+    }
+
+    /// Returns the voters that have no records of their own.
+    #[must_use]
+    pub fn silent(&self) -> Vec<Name> {
+        let voters = self.members.voters(self.span().1).iter();
+        voters.filter(|node| self.members.processes(node).is_empty()).cloned().collect()
+    }
+
+    /// Returns bounds on the time without a leader in `incident`; `None` if it is no leader change.
+    #[must_use]
+    pub fn outage(&self, incident: &Incident) -> Option<Outage> {
+        let IncidentKind::Change { before, .. } = incident.kind else { return None };
+        let until = incident.until.unwrap_or(self.span().1);
+        let first = self.intervals().partition_point(|interval| interval.from < incident.from);
+        let within =
+            self.intervals()[first..].iter().take_while(|interval| interval.until <= until);
+        let unobserved = within.filter(|interval| interval.kind == IntervalKind::Unobserved);
+        let (at_most, unobserved) =
+            (until.since(incident.from), unobserved.map(Interval::lasted).sum());
+        // A leader that did not record its end may have held its lease after the last contact.
+        let unannounced = before
+            .map(|at| &self.eras()[at])
+            .filter(|era| matches!(era.step_down, None | Some(Reason::Paused)));
+        let lease = unannounced.map_or(Duration::ZERO, |era| {
+            let expiry = incident.from.after(self.members.timeout(incident.from));
+            let mut events = self.during(incident.from, expiry).iter();
+            let gone = events.find(|event| event.record.fact.finds_gone(&era.leader));
+            gone.map_or(expiry, |event| event.at).since(incident.from)
+        });
+        let opening = self.intervals().get(first).filter(|i| i.kind == IntervalKind::Unobserved);
+        let lease = lease.saturating_sub(opening.map_or(Duration::ZERO, Interval::lasted));
+        let at_least = at_most.saturating_sub(unobserved + lease);
+        let is_first_start = |process: &Process| process.has_start && process.incarnation == 1;
+        let first_process =
+            self.events.first().and_then(|event| self.members.processes(event.node()).first());
+        let has_beginning = before.is_some() || first_process.is_some_and(is_first_start);
+        Some(Outage {
+            at_least,
+            at_most,
+            unobserved,
+            has_beginning,
+            is_over: incident.until.is_some(),
+        })
+    }
+
+    pub(crate) fn failures(&self) -> impl Iterator<Item = Moment> {
+        self.gaps.iter().flat_map(|gap| &gap.failures).map(|(_, run)| run.until)
+    }
+
+    /// Whether a member's records are missing, or begin too late to hold all failures of `gap`.
+    pub(crate) fn may_lack_failures(&self, gap: &Gap) -> bool {
+        let is_cut = |it: &Process| !it.has_start && gap.from <= it.first.after(PAIR_WITHIN);
+        !self.silent().is_empty() || self.processes().any(is_cut)
+    }
+
+    pub(crate) fn gaps_during(&self, from: Moment, until: Moment) -> &[Gap] {
+        let gaps = &self.gaps[self.gaps.partition_point(|gap| gap.until < from)..];
+        &gaps[..gaps.partition_point(|gap| gap.from <= until)]
+    }
+
+    /// Returns the members that have records.
+    #[must_use]
+    pub fn nodes(&self) -> Vec<Name> {
+        self.members.nodes().cloned().collect()
+    }
+
+    /// Returns the group's events from `from` to `until`, both included, in time order.
+    #[must_use]
+    pub fn during(&self, from: Moment, until: Moment) -> &[Event] {
+        self.leaderships().during(from, until)
+    }
+}
+
+/// Returns every term that had a leader, in order.
+#[must_use]
+pub fn eras(history: &History) -> Vec<Era> {
+    history.eras().to_vec()
+}
+
+/// Returns the leader changes and member faults of `history`, in order. `_eras` is ignored.
+#[must_use]
+pub fn incidents(history: &History, _eras: &[Era]) -> Vec<Incident> {
+    history.incidents().to_vec()
+}

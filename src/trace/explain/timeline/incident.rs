@@ -1,0 +1,238 @@
+//! Finds incidents: leader changes, and members that lost contact, stalled or restarted. An *era*
+//! is a term that had a leader. A *sign of life* is a member's periodic status report.
+
+use std::collections::BTreeMap;
+
+use super::codes::{Problem, Trigger};
+use super::leaderships::Leaderships;
+use super::members::CLOCK_ERROR;
+use super::moment::Moment;
+use crate::trace::{Fact, Name, Role};
+
+/// A leader change or a member fault in a group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Incident {
+    /// The kind of incident.
+    pub kind: IncidentKind,
+    /// The start time. For a leader change, the last evidence that the former leader led.
+    pub from: Moment,
+    /// The end time; `None` if it is ongoing at the end of the trace.
+    pub until: Option<Moment>,
+}
+
+/// The kind of an [`Incident`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum IncidentKind {
+    /// A leader was lost or stepped down. The fields are indexes into [`History::eras`](crate::trace::explain::History::eras).
+    Change {
+        /// The era that ended; `None` for the first leader.
+        before: Option<usize>,
+        /// The era that followed, if one did.
+        after: Option<usize>,
+    },
+    /// A member lost contact with a leader that the others still followed.
+    Apart(Name),
+    /// A member was down, stalled or had a disk fault, and the leader stayed.
+    Member(Name),
+}
+
+impl Incident {
+    pub(crate) fn is_change(&self) -> bool {
+        matches!(self.kind, IncidentKind::Change { .. })
+    }
+
+    pub(crate) fn end(&self) -> Moment {
+        self.until.unwrap_or(Moment(u64::MAX))
+    }
+}
+
+/// Returns all incidents, and the voters that are still absent at the end, each since when.
+pub(crate) fn find(known: Leaderships<'_>) -> (Vec<Incident>, Vec<(Name, Moment)>) {
+    let mut found = changes(known);
+    let incidents = MemberIncidents::of(known);
+    let member = |incident: &Incident| match (&incident.kind, incident.until) {
+        (IncidentKind::Apart(node) | IncidentKind::Member(node), None) => {
+            Some((node.clone(), incident.from))
+        }
+        _ => None,
+    };
+    let absent = incidents.iter().filter_map(member).collect();
+    // A member incident that begins with a leader change is part of that change.
+    let lead = known.members.interval().unwrap_or_default();
+    let is_separate = |incident: &Incident| {
+        let timeout = known.members.timeout(incident.from);
+        let change =
+            found.partition_point(|change| change.end().after(CLOCK_ERROR) < incident.from);
+        found.get(change).is_none_or(|change| {
+            incident.from.after(lead + 2 * timeout) < change.from
+                || incident.end().after(timeout) < change.from
+        })
+    };
+    let separate: Vec<Incident> = incidents.into_iter().filter(is_separate).collect();
+    found.extend(separate);
+    found.sort_by_key(|incident| incident.from);
+    (found, absent)
+}
+
+/// Returns the leader changes. Leaders that were never established are ignored.
+fn changes(known: Leaderships<'_>) -> Vec<Incident> {
+    let is_leaderless = |fact: &Fact| match fact {
+        Fact::Alive(sign) => sign.leader.is_none(),
+        _ => matches!(
+            fact,
+            Fact::Started { .. } | Fact::ElectionStarted { .. } | Fact::Elected { .. }
+        ),
+    };
+    let first = known.events.iter().find(|event| is_leaderless(&event.record.fact));
+    let (mut found, mut before, mut from) = (Vec::new(), None, first.map(|event| event.at));
+    for (at, era) in known.eras.iter().enumerate().filter(|(_, era)| era.is_established()) {
+        let kind = IncidentKind::Change { before, after: Some(at) };
+        let until = Some(era.established.unwrap_or(era.since));
+        // A slice of the evidence may begin under a leader.
+        let began = from.filter(|from| before.is_some() || *from <= era.since);
+        found.extend(began.map(|from| Incident { kind, from: from.min(era.since), until }));
+        (before, from) = (Some(at), era.until.map(|_| era.led_until()));
+    }
+    let kind = IncidentKind::Change { before, after: None };
+    found.extend(from.map(|from| Incident { kind, from, until: None }));
+    found
+}
+
+/// The times in which single members were down, stalled, out of contact, or had a faulty disk.
+struct MemberIncidents<'h> {
+    known: Leaderships<'h>,
+    found: Vec<Incident>,
+    /// The index in `found` of the newest incident, by member and whether it is of its disk.
+    newest: BTreeMap<(&'h Name, bool), usize>,
+}
+
+impl<'h> MemberIncidents<'h> {
+    fn of(known: Leaderships<'h>) -> Vec<Incident> {
+        let mut incidents = MemberIncidents { known, found: Vec::new(), newest: BTreeMap::new() };
+        for event in known.events {
+            incidents.apply_own(event.node(), event.at, &event.record.fact);
+            incidents.apply_leader_view(event.node(), event.at, &event.record.fact);
+        }
+        let voters = known.members.voters(known.span().1);
+        for ((node, _), place) in incidents.newest {
+            let incident = &mut incidents.found[place];
+            incident.until = incident.until.or((!voters.contains(node)).then_some(incident.from));
+        }
+        incidents.found
+    }
+
+    fn apply_own(&mut self, me: &'h Name, at: Moment, fact: &'h Fact) {
+        let members = self.known.members;
+        match fact {
+            Fact::LeaderLost { leader, contact_age, cause, term }
+                if leader != me
+                    && (Trigger::of(cause) == Trigger::Timeout
+                        || Trigger::of(cause) == Trigger::ConnectionLost) =>
+            {
+                let eras = self.known.eras;
+                let era = eras.get(eras.partition_point(|era| era.term < *term));
+                match era.filter(|era| era.end.is_none()).and_then(|era| era.until) {
+                    Some(until) if until <= at => self.open((leader, false), until, false),
+                    _ => self.open((me, false), at.before(*contact_age), true),
+                }
+            }
+            Fact::LeaderKnown { .. } | Fact::Elected { .. } => self.close((me, false), at),
+            Fact::Stopped { .. } => self.open((me, false), at, false),
+            Fact::Started { .. } => {
+                let Some(former) = members.former(me, at) else {
+                    return;
+                };
+                // Without signs of life, its last record may be long before its exit.
+                self.open((me, false), former.interval.map_or(at, |_| former.last), false);
+            }
+            Fact::Paused { lag } if !self.is_open((me, false)) => {
+                self.open((me, false), at.before(*lag), false);
+                self.close((me, false), at);
+            }
+            Fact::PersistStalled { outstanding } => {
+                self.open((me, true), at.before(*outstanding), false);
+            }
+            Fact::PersistEnded { error: Some(_), .. } => self.open((me, true), at, false),
+            Fact::PersistEnded { .. } => self.close((me, true), at),
+            // A failed write that no operation waited for has no span of its own.
+            Fact::Condition { condition, holds, .. }
+                if Problem::of(condition) == Problem::StorageFailed =>
+            {
+                match holds {
+                    true => self.open((me, true), at, false),
+                    false => self.close((me, true), at),
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn apply_leader_view(&mut self, me: &Name, at: Moment, fact: &'h Fact) {
+        let eras = self.known.eras;
+        let leads = || {
+            let era = eras[..eras.partition_point(|era| era.since <= at)].last();
+            era.filter(|era| era.leader == *me && at <= era.led_until())
+        };
+        match fact {
+            Fact::PeerLost { peer, silent_for, .. } => {
+                let Some(era) = leads() else { return };
+                let from = silent_for.map_or(era.since, |silent| at.before(silent).max(era.since));
+                self.open((peer, false), from, false);
+            }
+            Fact::PeerRegained { peer } if leads().is_some() => self.close((peer, false), at),
+            Fact::Alive(sign) if sign.role == Role::Leader => {
+                let Some(era) = leads() else { return };
+                // A leader does not repeat the lost peers that it reported as a candidate.
+                let from = if at.since(era.since) <= sign.interval { era.since } else { at };
+                for peer in &sign.peers {
+                    // A peer counts as in contact for a moment after its end, and after an election.
+                    let process = self.known.members.process(&peer.node, at);
+                    let has_answered = peer.round_trip.is_some()
+                        && process.is_none_or(|process| at <= process.last);
+                    match peer.in_contact {
+                        Some(false) => {
+                            // A member follows its leader before the leader has its answer.
+                            let last = self.newest.get(&(&peer.node, false));
+                            if let Some(last) = last.map(|place| &mut self.found[*place]) {
+                                last.until
+                                    .take_if(|until| at.since(*until) < sign.election_timeout);
+                            }
+                            self.open((&peer.node, false), from, false);
+                        }
+                        Some(true) if has_answered => self.close((&peer.node, false), at),
+                        _ => {}
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn is_open(&self, key: (&'h Name, bool)) -> bool {
+        self.newest.get(&key).is_some_and(|place| self.found[*place].until.is_none())
+    }
+
+    fn open(&mut self, key: (&'h Name, bool), from: Moment, is_apart: bool) {
+        if !self.known.members.voters(from).contains(key.0) {
+            return;
+        }
+        // The member and its leader both record the same incident.
+        let last = self.newest.get(&key).map(|place| &mut self.found[*place]);
+        if let Some(last) =
+            last.filter(|last| last.until.is_none() || from < last.end() && is_apart)
+        {
+            last.until = None;
+            return;
+        }
+        let from = self.newest.get(&key).map_or(from, |last| from.max(self.found[*last].end()));
+        let kind = if is_apart { IncidentKind::Apart } else { IncidentKind::Member };
+        self.newest.insert(key, self.found.len());
+        self.found.push(Incident { kind: kind(key.0.clone()), from, until: None });
+    }
+
+    fn close(&mut self, key: (&'h Name, bool), at: Moment) {
+        if let Some(place) = self.newest.get(&key) {
+            self.found[*place].until.get_or_insert(at);
+        }
+    }
+}

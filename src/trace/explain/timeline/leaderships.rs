@@ -1,0 +1,27 @@
+//! The first results of the timeline, from which incidents, intervals and the work are derived.
+
+use super::eras::Era;
+use super::event::Event;
+use super::members::Members;
+use super::moment::Moment;
+
+/// The ordered events of a group, with its members and the terms that had a leader.
+#[derive(Clone, Copy)]
+pub(crate) struct Leaderships<'h> {
+    pub(crate) events: &'h [Event],
+    pub(crate) members: &'h Members,
+    pub(crate) eras: &'h [Era],
+}
+
+impl<'h> Leaderships<'h> {
+    pub(crate) fn span(self) -> (Moment, Moment) {
+        let at = |event: Option<&Event>| event.map_or(Moment(0), |event| event.at);
+        (at(self.events.first()), at(self.events.last()))
+    }
+
+    pub(crate) fn during(self, from: Moment, until: Moment) -> &'h [Event] {
+        let start = self.events.partition_point(|event| event.at < from);
+        let end = self.events.partition_point(|event| event.at <= until);
+        self.events.get(start..end).unwrap_or_default()
+    }
+}

@@ -1,0 +1,446 @@
+//! Tracks each member's processes and stalls, the set of voters, and the election timeout.
+//!
+//! A *sign of life* is the status report that a running member records every few seconds. Older
+//! releases record none. A *stall* is a time in which a process did not run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::codes::{Problem, Reason};
+use super::event::Event;
+use super::moment::Moment;
+use crate::trace::{Fact, LogId, Name, Role, SignOfLife};
+
+/// The smallest election timeout, where the evidence shows none.
+const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);
+/// The longest gap in the records of a running, leaderless member that writes no signs of life. It
+/// still writes a summary once a minute.
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(75);
+/// The error that may remain between two corrected clocks.
+pub(crate) const CLOCK_ERROR: Duration = Duration::from_millis(50);
+
+/// One process of a member, from its first record to its last.
+#[derive(Debug, Clone)]
+pub(crate) struct Process {
+    pub(crate) node: Name,
+    pub(crate) incarnation: u64,
+    pub(crate) first: Moment,
+    pub(crate) last: Moment,
+    /// Whether its shutdown is recorded.
+    pub(crate) is_stopped: bool,
+    /// Whether its start is recorded. If not, it may have run long before `first`.
+    pub(crate) has_start: bool,
+    /// Whether it runs on an empty disk, or on an older copy of its own.
+    pub(crate) has_lost_disk: bool,
+    /// Whether it learned of a later start of its data directory.
+    pub(crate) is_outlived: bool,
+    /// Whether it learned that another process runs under its name.
+    pub(crate) is_duplicate: bool,
+    /// Whether any of its records came from a journal, rather than from spans.
+    pub(crate) is_journal: bool,
+    /// The time between its signs of life; `None` if it records none.
+    pub(crate) interval: Option<Duration>,
+    /// The time ranges that its records cover without a long gap.
+    pub(crate) observed: Vec<(Moment, Moment)>,
+    /// When a peer first found nothing listening at its address, after its last record.
+    pub(crate) refused_at: Option<Moment>,
+    /// Its records end well before a leader last heard it.
+    pub(crate) is_incomplete: bool,
+    /// The peers that it has heard from.
+    pub(crate) reached: BTreeSet<Name>,
+    /// Its random process id. Older spans have none.
+    start: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Stall {
+    /// The bounds of the stall, which may be shorter.
+    pub(crate) from: Moment,
+    pub(crate) until: Moment,
+    /// How late its timers fired.
+    pub(crate) lag: Duration,
+    /// Whether it has its own record. A shorter stall shows only in the next sign of life.
+    pub(crate) is_exact: bool,
+}
+
+/// The reason why a member votes, but runs no work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Standby {
+    Drained,
+    Witness,
+}
+
+/// An operator's change to a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Maintenance {
+    Added,
+    Drained,
+    Removed,
+    Undrained,
+}
+
+/// Each member's processes and stalls. A `Vec<(Moment, _)>` lists a value's changes in time order.
+#[derive(Debug, Default)]
+pub(crate) struct Members {
+    processes: BTreeMap<Name, Vec<Process>>,
+    stalls: BTreeMap<Name, Vec<Stall>>,
+    voters: Vec<(Moment, BTreeSet<Name>)>,
+    /// Each member's changes of certificate state; `true` means that a certificate has expired.
+    expired: BTreeMap<Name, Vec<(Moment, bool)>>,
+    /// The log entry of the newest membership seen.
+    entry: Option<LogId>,
+    /// The nodes that have records, or that others name in an election.
+    named: BTreeSet<Name>,
+    timeouts: Vec<(Moment, Duration)>,
+
+    standby: BTreeMap<Name, Vec<(Moment, Option<Standby>)>>,
+}
+
+impl Members {
+    pub(crate) fn of(events: &[Event]) -> Members {
+        let mut members = Members::default();
+        for event in events {
+            members.add_to_process(event);
+            members.apply(event);
+        }
+        members.named.extend(members.processes.keys().cloned());
+        events.iter().for_each(|event| members.apply_contact(event));
+        members.apply_refusals(events);
+        members
+    }
+
+    /// Marks a process as incomplete if a peer heard it well after its last record.
+    fn apply_contact(&mut self, event: &Event) {
+        let mut heard = |peer: &Name, at: Moment, within: Duration| {
+            if let Some(process) = self.process_mut(peer, at) {
+                process.is_incomplete |= process.is_overdue(at.before(within));
+            }
+        };
+        match &event.record.fact {
+            Fact::PeerLost { peer, silent_for: Some(silent), .. } => {
+                heard(peer, event.at.before(*silent), Duration::ZERO);
+            }
+            Fact::Alive(sign) => {
+                let peers = sign.peers.iter().filter(|peer| peer.round_trip.is_some());
+                let peers = peers.filter(|peer| peer.in_contact == Some(true));
+                peers.for_each(|peer| heard(&peer.node, event.at, sign.election_timeout));
+            }
+            _ => {}
+        }
+    }
+
+    fn process_mut(&mut self, node: &Name, at: Moment) -> Option<&mut Process> {
+        let processes = self.processes.get_mut(node)?;
+        let begun = processes.partition_point(|process| process.first <= at);
+        // A process whose start is not in the evidence may have run long before its first record.
+        processes[..begun.max(1)].last_mut().filter(|process| begun > 0 || !process.has_start)
+    }
+
+    /// A refused connection shows that a process exited, unless that peer was also refused while it
+    /// ran, which points to a wrong address or a firewall.
+    fn apply_refusals(&mut self, events: &[Event]) {
+        let mut refused_while_up: BTreeMap<(&Name, &Name), Moment> = BTreeMap::new();
+        for event in events {
+            let (by, at, timeout) = (event.node(), event.at, self.timeout(event.at));
+            event.record.fact.misses(|peer, cause| {
+                let Some(process) =
+                    self.process_mut(peer, at).filter(|_| cause == Problem::Refused)
+                else {
+                    return;
+                };
+                // A sign of life repeats the outcome of an earlier attempt.
+                let is_new = !matches!(event.record.fact, Fact::Alive(_)) || process.is_overdue(at);
+                let was_refused = refused_while_up
+                    .get(&(by, peer))
+                    .filter(|when| **when >= process.first || !process.has_start);
+                if at.after(CLOCK_ERROR) < process.last {
+                    let listens = !process.has_start || at > process.first.after(2 * timeout);
+                    refused_while_up.extend(listens.then_some(((by, peer), at)));
+                } else if is_new
+                    && !process.is_incomplete
+                    && was_refused.is_none_or(|when| process.last.since(*when) > SILENCE_MAX)
+                {
+                    process.refused_at.get_or_insert(at);
+                }
+            });
+        }
+    }
+
+    fn add_to_process(&mut self, event: &Event) {
+        let (who, fact, at) = (&event.record.who, &event.record.fact, event.at);
+        let processes = self.processes.entry(who.node.clone()).or_default();
+        let is_start = matches!(fact, Fact::Started { .. });
+        // Older spans identify a process by its incarnation alone, which an empty disk resets.
+        let is_same = |process: &Process| match process.start.zip(who.start) {
+            Some((one, other)) => one == other,
+            None => {
+                process.incarnation == who.incarnation && !(is_start && process.began_before(at))
+            }
+        };
+        let recent = processes.len().saturating_sub(2);
+        let known = processes[recent..].iter().rposition(is_same).map(|at| recent + at);
+        let place = known.unwrap_or_else(|| {
+            let has_lost_disk = processes.last().is_some_and(|l| l.incarnation >= who.incarnation);
+            processes.push(Process { has_lost_disk, ..Process::new(event) });
+            processes.len() - 1
+        });
+        processes[place].apply(event);
+    }
+
+    fn apply(&mut self, event: &Event) {
+        let (me, at) = (event.node(), event.at);
+        match &event.record.fact {
+            Fact::Alive(sign) => self.apply_sign_of_life(me, at, sign),
+            Fact::Condition { condition, holds, text, .. }
+                if Problem::of(condition) == Problem::CertificateExpiring =>
+            {
+                let has_expired = *holds && text.contains("has expired");
+                change(self.expired.entry(me.clone()).or_default(), at, has_expired);
+            }
+            Fact::WillingnessChanged { willingness, why } => {
+                // Release 0.1.0 (b7a8ccd) records `idle`, with the reason as text.
+                match (Reason::of(willingness), why) {
+                    (Reason::Idle, Some(why)) => self.apply_standby(me, at, why),
+                    _ => self.apply_standby(me, at, willingness),
+                }
+            }
+            Fact::Paused { lag } => {
+                let stall = Stall { from: at.before(*lag), until: at, lag: *lag, is_exact: true };
+                self.stalls.entry(me.clone()).or_default().push(stall);
+            }
+            // Each member records each change, and one that returns records old ones late.
+            Fact::MembersChanged { voters, entry, .. }
+                if entry.is_none() || *entry > self.entry =>
+            {
+                self.entry = *entry;
+                change(&mut self.voters, at, voters.iter().cloned().collect());
+            }
+            Fact::ElectionStarted { timeout: Some(timeout), .. } => {
+                change(&mut self.timeouts, at, timeout.min);
+            }
+            Fact::Started { quarantine, .. } if self.timeouts.is_empty() => {
+                self.timeouts.extend((!quarantine.is_zero()).then_some((at, *quarantine)));
+            }
+            Fact::VoteRequested { voter: other, .. }
+            | Fact::VoteCast { candidate: other, .. }
+            | Fact::LeaderKnown { leader: other }
+            | Fact::LeaderLost { leader: other, .. } => drop(self.named.insert(other.clone())),
+            _ => {}
+        }
+    }
+
+    fn apply_standby(&mut self, me: &Name, at: Moment, reason: &Name) {
+        let standby = match Reason::of(reason) {
+            Reason::Drained => Some(Standby::Drained),
+            Reason::Witness => Some(Standby::Witness),
+            _ => None,
+        };
+        change(self.standby.entry(me.clone()).or_default(), at, standby);
+    }
+
+    fn apply_sign_of_life(&mut self, me: &Name, at: Moment, sign: &SignOfLife) {
+        sign.idle.iter().for_each(|idle| self.apply_standby(me, at, idle));
+        change(&mut self.timeouts, at, sign.election_timeout);
+        if sign.role == Role::Leader || self.voters.is_empty() && !sign.peers.is_empty() {
+            let others = sign.peers.iter().filter(|peer| peer.votes).map(|peer| &peer.node);
+            change(&mut self.voters, at, others.chain([me]).cloned().collect());
+        }
+        if sign.stall >= sign.election_timeout / 2 {
+            let (stalls, from) = (self.stalls.entry(me.clone()).or_default(), sign.interval);
+            let from = at.before(from + sign.stall);
+            if stalls.last().is_none_or(|last| !last.is_exact || last.until < from) {
+                stalls.push(Stall { from, until: at, lag: sign.stall, is_exact: false });
+            }
+        }
+    }
+
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = &Name> {
+        self.processes.keys()
+    }
+
+    pub(crate) fn processes(&self, node: &Name) -> &[Process] {
+        self.processes.get(node).map_or(&[], Vec::as_slice)
+    }
+
+    /// The newest process of a member that had begun by then, and the one after it.
+    pub(crate) fn process_at(
+        &self,
+        node: &Name,
+        at: Moment,
+    ) -> (Option<&Process>, Option<&Process>) {
+        let processes = self.processes(node);
+        let (before, after) =
+            processes.split_at(processes.partition_point(|process| process.first <= at));
+        (before.last(), after.first())
+    }
+
+    pub(crate) fn process(&self, node: &Name, at: Moment) -> Option<&Process> {
+        self.process_at(node, at).0
+    }
+
+    /// Returns the process that recorded `event`. Two overlap if a data directory was copied.
+    pub(crate) fn process_of(&self, event: &Event) -> Option<&Process> {
+        let (who, at) = (&event.record.who, event.at);
+        let is_author = |it: &&Process| at <= it.last && it.incarnation == who.incarnation;
+        self.former(&who.node, at).filter(is_author).or_else(|| self.process(&who.node, at))
+    }
+
+    /// Returns the process before the one that ran at `at`.
+    pub(crate) fn former(&self, node: &Name, at: Moment) -> Option<&Process> {
+        let processes = self.processes(node);
+        processes.get(processes.partition_point(|process| process.first <= at).checked_sub(2)?)
+    }
+
+    /// Returns the member's stalls that overlap a time range.
+    pub(crate) fn stalls(&self, node: &Name, from: Moment, until: Moment) -> &[Stall] {
+        let stalls = self.stalls.get(node).map_or(&[][..], Vec::as_slice);
+        let stalls = &stalls[stalls.partition_point(|stall| stall.until < from)..];
+        &stalls[..stalls.iter().take_while(|stall| stall.from <= until).count()]
+    }
+
+    /// Returns the voters at `at`, or all known nodes if no membership is recorded.
+    pub(crate) fn voters(&self, at: Moment) -> &BTreeSet<Name> {
+        in_force(&self.voters, at).unwrap_or(&self.named)
+    }
+
+    pub(crate) fn standby(&self, node: &Name, at: Moment) -> Option<Standby> {
+        let changes = self.standby.get(node)?;
+        changes[..changes.partition_point(|(since, _)| *since <= at)].last()?.1
+    }
+
+    pub(crate) fn has_expired(&self, node: &Name, from: Moment, until: Moment) -> bool {
+        let changes = self.expired.get(node).map_or(&[][..], Vec::as_slice);
+        let first = changes.partition_point(|(since, _)| *since <= from).saturating_sub(1);
+        changes[first..].iter().any(|(since, has_expired)| *has_expired && *since <= until)
+    }
+
+    /// Returns the voter changes, drains and undrains in a time range.
+    pub(crate) fn maintenance(
+        &self,
+        from: Moment,
+        until: Moment,
+    ) -> Vec<(Moment, Name, Maintenance)> {
+        let mut found = Vec::new();
+        for ((_, old), (at, new)) in self.voters.iter().zip(self.voters.iter().skip(1)) {
+            found.extend(new.difference(old).map(|node| (*at, node.clone(), Maintenance::Added)));
+            found.extend(old.difference(new).map(|node| (*at, node.clone(), Maintenance::Removed)));
+        }
+
+        for (node, changes) in &self.standby {
+            for ((_, old), (at, new)) in changes.iter().zip(changes.iter().skip(1)) {
+                // A process that starts reports the drain that it has stored.
+                if self.process(node, *at).is_some_and(|it| at.since(it.first).as_secs() < 1) {
+                    continue;
+                }
+                if *new == Some(Standby::Drained) {
+                    found.push((*at, node.clone(), Maintenance::Drained));
+                } else if *old == Some(Standby::Drained) {
+                    found.push((*at, node.clone(), Maintenance::Undrained));
+                }
+            }
+        }
+
+        found.retain(|(at, ..)| (from..=until).contains(at));
+        found.sort();
+        found
+    }
+
+    /// Whether losing this many voters leaves no quorum.
+    pub(crate) fn blocks_quorum(&self, members: usize, at: Moment) -> bool {
+        members * 2 >= self.voters(at).len()
+    }
+
+    /// Returns the smallest election timeout in force at `at`.
+    pub(crate) fn timeout(&self, at: Moment) -> Duration {
+        in_force(&self.timeouts, at).copied().unwrap_or(TIMEOUT_DEFAULT)
+    }
+
+    /// The longest interval between signs of life; `None` in a recording without them.
+    pub(crate) fn interval(&self) -> Option<Duration> {
+        self.processes.values().filter_map(|processes| processes.last()?.interval).max()
+    }
+}
+
+impl Process {
+    fn new(event: &Event) -> Process {
+        let who = &event.record.who;
+        Process {
+            node: who.node.clone(),
+            incarnation: who.incarnation,
+            first: event.at,
+            last: event.at,
+            is_stopped: false,
+            has_start: false,
+            has_lost_disk: false,
+            is_outlived: false,
+            is_duplicate: false,
+            is_journal: false,
+            interval: None,
+            observed: Vec::new(),
+            refused_at: None,
+            is_incomplete: false,
+            reached: BTreeSet::new(),
+            start: who.start,
+        }
+    }
+
+    /// Whether a sign of life is missing at `at`: after 1.2 intervals in a journal, and after 2.2
+    /// in spans, which wait for their batch to be exported.
+    pub(crate) fn is_overdue(&self, at: Moment) -> bool {
+        let tenths = if self.is_journal { 12 } else { 22 };
+        self.interval.is_some_and(|interval| at.since(self.last) > interval * tenths / 10)
+    }
+
+    /// Whether a start recorded at `at` must be that of another process.
+    fn began_before(&self, at: Moment) -> bool {
+        self.has_start || at.since(self.first) > Duration::from_secs(1)
+    }
+
+    fn apply(&mut self, event: &Event) {
+        let (record, at) = (&event.record, event.at);
+        let mut since = at;
+        match &record.fact {
+            Fact::Started { .. } => self.has_start = true,
+            Fact::Stopped { .. } | Fact::RoleChanged { to: Role::Stopped, .. } => {
+                self.is_stopped = true;
+            }
+            Fact::Alarm { alarm, .. } if Problem::of(alarm) == Problem::Amnesiac => {
+                self.has_lost_disk = true
+            }
+            Fact::Alarm { alarm, about: Some(about) } if *about == self.node => {
+                self.is_outlived |= Problem::of(alarm) == Problem::Outlived;
+                self.is_duplicate |= Problem::of(alarm) == Problem::DuplicateNode;
+            }
+            Fact::Alive(sign) => {
+                self.interval = Some(sign.interval);
+                self.reached.extend(sign.leader.clone());
+            }
+            Fact::VoteCounted { voter: peer, .. }
+            | Fact::PeerRegained { peer }
+            | Fact::LeaderKnown { leader: peer } => drop(self.reached.insert(peer.clone())),
+            Fact::Paused { lag: ago } | Fact::LeaderLost { contact_age: ago, .. } => {
+                since = at.before(*ago);
+            }
+            _ => {}
+        }
+        let silence_max = self.interval.map_or(SILENCE_MAX, |interval| interval * 5 / 2);
+        match self.observed.last_mut() {
+            Some((_, until)) if since.since(*until) <= silence_max => *until = at,
+            _ => self.observed.push((since, at)),
+        }
+        self.is_journal |= record.local.is_some();
+        (self.last, self.start) = (at, self.start.or(record.who.start));
+    }
+}
+
+fn change<T: PartialEq>(values: &mut Vec<(Moment, T)>, at: Moment, value: T) {
+    if values.last().is_none_or(|(_, last)| *last != value) {
+        values.push((at, value));
+    }
+}
+
+/// Returns the value at `at`, or the first value if `at` precedes all changes.
+fn in_force<T>(values: &[(Moment, T)], at: Moment) -> Option<&T> {
+    let later = values.partition_point(|(since, _)| *since <= at);
+    values.get(later.saturating_sub(1)).map(|(_, value)| value)
+}

@@ -1,0 +1,72 @@
+//! Wall-clock timestamps and their arithmetic.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::trace::time::{When, clock, date, length, nanos};
+
+/// A moment by the wall clock, in nanoseconds since 1970.
+///
+/// ```
+/// use hustings::trace::explain::Moment;
+///
+/// let moment = Moment(1_797_765_238_853_866_526);
+/// assert_eq!(moment.to_string(), "2026-12-20 11:13:58.853");
+/// assert_eq!(Moment::parse("11:13:58.853", moment).unwrap().to_string(), moment.to_string());
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct Moment(pub u64);
+
+impl Moment {
+    /// Returns the time since `earlier`, or zero if that is later.
+    #[must_use]
+    pub fn since(self, earlier: Moment) -> Duration {
+        Duration::from_nanos(self.0.saturating_sub(earlier.0))
+    }
+
+    /// Subtracts `duration`, saturating.
+    #[must_use]
+    pub fn before(self, duration: Duration) -> Moment {
+        Moment(self.0.saturating_sub(nanos(duration)))
+    }
+
+    /// Adds `duration`, saturating.
+    #[must_use]
+    pub fn after(self, duration: Duration) -> Moment {
+        Moment(self.0.saturating_add(nanos(duration)))
+    }
+
+    /// Formats the time of day in UTC: `11:13:58.853`.
+    #[must_use]
+    pub fn clock(self) -> String {
+        clock(self.0)
+    }
+
+    /// Parses any form of [`When`]. A time of day is the one nearest to `newest`, and `90min`
+    /// counts back from `newest`. `now` uses this machine's clock.
+    ///
+    /// # Errors
+    /// A message that lists the accepted forms.
+    pub fn parse(text: &str, newest: Moment) -> Result<Moment, String> {
+        let named: When =
+            text.parse().map_err(|error| format!("{text:?} is not a valid time: {error}"))?;
+        Ok(Moment(named.nearest(newest.0)))
+    }
+}
+
+/// `2026-12-20 11:13:58.853`, in UTC.
+impl fmt::Display for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", date(self.0), self.clock())
+    }
+}
+
+/// Formats a duration for display: `2.4 ms`, `27 ms`, `6.10 s`, `3 min 43 s`.
+#[must_use]
+pub fn spoken(duration: Duration) -> String {
+    length(nanos(duration))
+}
+
+pub(crate) fn iso(moment: Moment) -> String {
+    moment.to_string().replace(' ', "T") + "Z"
+}

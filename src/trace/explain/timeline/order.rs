@@ -1,0 +1,96 @@
+//! Puts the records of all members on one clock and in one order.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::event::Event;
+use super::moment::Moment;
+use crate::trace::{Clocks, Fact, Name, Offsets};
+
+const CLOCKS_EVERY: Duration = Duration::from_secs(600);
+
+/// Corrects the times of `events`, sorts them, and removes duplicates.
+pub(crate) fn arrange(events: &mut Vec<Event>, clocks: &Clocks) {
+    remove_duplicate_spans(events);
+    correct_times(events, clocks);
+    order_by_sequence(events);
+
+    events.sort_unstable_by(|a, b| {
+        order(a).cmp(&order(b)).then_with(|| tie_break(a).cmp(&tie_break(b)))
+    });
+    events.dedup_by(|a, b| order(a) == order(b) && a.record.fact == b.record.fact);
+}
+
+fn order(event: &Event) -> (Moment, &Name, u64, Option<u64>) {
+    let who = &event.record.who;
+    (event.at, &who.node, who.incarnation, event.record.sequence)
+}
+
+/// Orders simultaneous records without a sequence: request, response, end of the round.
+fn tie_break(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
+    let stage = match event.record.fact {
+        Fact::ElectionStarted { .. } => 0,
+        Fact::RoundStarted { .. } => 1,
+        Fact::VoteRequested { .. } => 2,
+        Fact::RoundEnded { .. } => 4,
+        Fact::Established { .. } => 5,
+        Fact::ElectionEnded { .. } => 6,
+        _ => 3,
+    };
+    (stage, event.record.source.span, event.record.source.line)
+}
+
+fn remove_duplicate_spans(events: &mut Vec<Event>) {
+    const NEAR: Duration = Duration::from_secs(1);
+    let mut journals: BTreeMap<(Name, u64), (Moment, Moment)> = BTreeMap::new();
+    let key = |event: &Event| (event.node().clone(), event.record.who.incarnation);
+    for event in events.iter().filter(|event| event.record.local.is_some()) {
+        let (first, last) = journals.entry(key(event)).or_insert((event.at, event.at));
+        (*first, *last) = (event.at.min(*first), event.at.max(*last));
+    }
+    events.retain(|event| {
+        let is_in_journal = |(first, last): &(Moment, Moment)| {
+            first.before(NEAR) <= event.at && event.at <= last.after(NEAR)
+        };
+        event.record.local.is_some()
+            || !journals.get(&key(event)).is_some_and(is_in_journal)
+            || matches!(
+                event.record.fact,
+                Fact::HeartbeatGap { .. } | Fact::CollectiveState { .. } | Fact::Leaderless { .. }
+            )
+    });
+}
+
+fn correct_times(events: &mut [Event], clocks: &Clocks) {
+    events.sort_unstable_by_key(|event| event.at);
+    let mut offsets: Option<(Moment, Offsets)> = None;
+    for event in events {
+        let wall = event.at;
+        let known = offsets.take().filter(|(at, _)| wall.since(*at) < CLOCKS_EVERY);
+        let (_, offsets) = offsets.insert(known.unwrap_or_else(|| (wall, clocks.at(wall.0))));
+        event.at = Moment(offsets.correct(&event.record.who.node, wall.0));
+    }
+}
+
+/// Makes times follow each process's sequence numbers, even if its clock was set back.
+fn order_by_sequence(events: &mut [Event]) {
+    // Older spans do not tell two processes with one incarnation apart, except by their starts.
+    let mut processes: BTreeMap<_, (Moment, Vec<(u64, usize)>)> = BTreeMap::new();
+    let mut starts = BTreeMap::new();
+    for (place, event) in events.iter().enumerate() {
+        let (who, Some(sequence)) = (&event.record.who, event.record.sequence) else { continue };
+        let key = (&who.node, who.incarnation, who.start);
+        if who.start.is_none() && matches!(event.record.fact, Fact::Started { .. }) {
+            starts.insert(key, event.at);
+        }
+        processes.entry((key, starts.get(&key).copied())).or_default().1.push((sequence, place));
+    }
+    let processes: Vec<_> = processes.into_values().collect();
+    for (mut latest, mut places) in processes {
+        places.sort_unstable();
+        for (_, place) in places {
+            latest = latest.max(events[place].at);
+            events[place].at = latest;
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Splits the time without a leader into phases, from detecting the loss to the first commit.
+
+use std::time::Duration;
+
+use super::campaign::campaigns;
+use super::history::History;
+use super::incident::{Incident, IncidentKind};
+use super::intervals::IntervalKind;
+use super::moment::Moment;
+use crate::trace::{Ballot, Fact, Name};
+
+pub(crate) const VOTES_ON_DISK: &str = "votes on disk";
+pub(crate) const ESTABLISHMENT: &str = "establishment";
+pub(crate) const FORMER_LEASE: &str = "former lease";
+
+/// The parts of the time without a leader, in their order. Unobserved time is in no other part.
+pub(crate) fn phases(history: &History, incident: &Incident) -> Vec<(&'static str, Duration)> {
+    let IncidentKind::Change { after: Some(after), .. } = incident.kind else { return Vec::new() };
+    let era = &history.eras()[after];
+    let established = era.established.unwrap_or(era.since);
+    let campaigns = campaigns(history.during(incident.from, era.since));
+    let Some(winner) = campaigns.iter().rfind(|own| own.candidate == era.leader) else {
+        return Vec::new();
+    };
+    let first = campaigns[0].at.max(incident.from);
+    let campaigned = winner.at.max(first);
+    let vote = winner.rounds.iter().find(|round| round.ballot == Ballot::Vote);
+    let voted = vote.map_or(campaigned, |round| round.at.max(campaigned));
+    let intervals = history.intervals();
+    let intervals = &intervals[intervals.partition_point(|one| one.until <= incident.from)..];
+    let unobserved = |from: Moment, until: Moment| -> Duration {
+        let within = intervals.iter().take_while(|one| one.from < until);
+        let within = within.filter(|one| one.kind == IntervalKind::Unobserved);
+        within.map(|one| one.until.min(until).since(one.from.max(from))).sum()
+    };
+    let observed = |from: Moment, until: Moment| until.since(from) - unobserved(from, until);
+    let voting = observed(voted, era.since);
+    let disk = disk(history, &era.leader, voted, era.since).min(voting);
+    let phases = [
+        ("unobserved", unobserved(incident.from, established)),
+        ("detection", observed(incident.from, first)),
+        ("failed elections", observed(first, campaigned)),
+        ("pre-vote", observed(campaigned, voted)),
+        (VOTES_ON_DISK, disk),
+        ("votes under way", voting - disk),
+        (ESTABLISHMENT, observed(era.since, established)),
+        (FORMER_LEASE, era.exclusive.map_or(Duration::ZERO, |at| at.since(established))),
+    ];
+    phases.into_iter().filter(|(_, took)| took.as_micros() >= 5).collect()
+}
+
+/// The longest time that a decisive vote waited for its disk.
+fn disk(history: &History, winner: &Name, from: Moment, until: Moment) -> Duration {
+    let events = history.during(from, until);
+    let mut writers = vec![winner];
+    let mut longest = Duration::ZERO;
+    for event in events.iter().filter(|event| event.node() == winner) {
+        if let Fact::VoteCounted { ballot: Ballot::Vote, voter, peer_took, granted: true, .. } =
+            &event.record.fact
+        {
+            writers.push(voter);
+            longest = longest.max(peer_took.unwrap_or_default());
+        }
+    }
+
+    // A slow voter is asked more than once, and its reply times only the last request.
+    for writer in writers {
+        let own = events.iter().filter(|event| event.node() == writer);
+        let writes = own.filter_map(|event| match event.record.fact {
+            Fact::PersistEnded { took, .. } => Some(took),
+            _ => None,
+        });
+        longest = longest.max(writes.sum());
+    }
+    longest
+}

@@ -1,0 +1,236 @@
+//! Reconstructs the runs of the work (the leader-only application code) from one leader's records.
+//! Its signs of life (periodic status reports) fill in for missing starts and ends.
+
+use std::time::Duration;
+
+use super::codes::{Problem, Reason};
+use super::members::CLOCK_ERROR;
+use super::moment::Moment;
+use crate::trace::{Fact, Role, SignOfLife};
+
+/// Records of one end of a run lie within this time of each other.
+const SAME_END: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Run {
+    pub(crate) from: Moment,
+    pub(crate) until: Moment,
+    /// False if the run began before `from`.
+    pub(crate) has_start: bool,
+    /// False if the run ended at an unknown time before `until`.
+    pub(crate) has_end: bool,
+    pub(crate) end: End,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum End {
+    Open,
+    /// Asked to stop, or killed.
+    Stopped,
+    /// Ended without an error.
+    Finished,
+    Failed(Box<str>),
+    /// The run ends with its last progress.
+    Stalled,
+    /// Ended by itself. Release 0.1.0 (b7a8ccd) does not record whether it failed.
+    Returned,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Runs {
+    pub(crate) all: Vec<Run>,
+    /// The time ranges in which the records do not show whether work ran.
+    pub(crate) unrecorded: Vec<(Moment, Moment)>,
+    /// When the leader reported that no work runs or waits, and whether it had finished.
+    pub(crate) idle: Vec<(Moment, bool)>,
+    /// The time of the last record that showed the state of the work.
+    known: Option<Moment>,
+    /// Set while signs of life still report work that has stalled or finished.
+    is_masked: bool,
+}
+
+/// The state of the work by the records so far.
+enum State {
+    Unknown,
+    Running,
+    /// A sign of life may still report the run that has ended.
+    JustEnded,
+    Idle,
+}
+
+impl Run {
+    pub(crate) fn has_failed(&self) -> bool {
+        matches!(self.end, End::Failed(_) | End::Stalled | End::Returned)
+    }
+
+    /// A start that fails within a second counts as no work.
+    pub(crate) fn is_work(&self) -> bool {
+        let is_brief = self.has_start && self.until.since(self.from) < Duration::from_secs(1);
+        !(is_brief && matches!(self.end, End::Failed(_)))
+    }
+}
+
+impl Runs {
+    /// `since`: the first evidence of the leadership.
+    pub(crate) fn apply(&mut self, since: Moment, at: Moment, fact: &Fact) {
+        let known = self.known.unwrap_or(since);
+        match fact {
+            Fact::Elected { .. } => {}
+            Fact::WorkStarted => {
+                // A sign of life can announce the run just before its start is recorded.
+                let is_early = |run: &mut Run| {
+                    run.end == End::Open && !run.has_start && at.since(run.from) <= CLOCK_ERROR
+                };
+                if self.all.pop_if(is_early).is_some() {
+                    self.unrecorded.pop();
+                }
+                self.close(known, End::Stopped);
+                self.open(at, true);
+            }
+            Fact::WorkEnded { .. } => self.apply_end(known, at),
+            Fact::WorkOutcome { ran, failure, .. } => {
+                self.apply_outcome(at, *ran, failure.clone().map_or(End::Finished, End::Failed));
+            }
+            Fact::WorkStalled { silent_for, holds: true, .. } => self.stall(at.before(*silent_for)),
+            Fact::WorkStalled { silent_for, .. } if self.is_masked => {
+                self.open(at.before(*silent_for), true);
+            }
+            Fact::Condition { condition, holds: true, .. }
+                if Problem::of(condition) == Problem::LeadsWithoutWork =>
+            {
+                return self.idle.push((at, false));
+            }
+            Fact::Alive(sign) if sign.role == Role::Leader => {
+                self.apply_sign_of_life(known, at, sign);
+            }
+            _ => return,
+        }
+        self.known = Some(at);
+    }
+
+    pub(crate) fn apply_finished(&mut self, at: Moment) {
+        self.close(at, End::Finished);
+        self.is_masked = true;
+        self.idle.push((at, true));
+    }
+
+    pub(crate) fn apply_outcome(&mut self, at: Moment, ran: Duration, end: End) {
+        let began = at.before(ran);
+        match self.all.last_mut().filter(|run| run.end == End::Open || began <= run.until) {
+            Some(run) if run.end == End::Open => (run.until, run.end) = (at, end),
+            Some(run) if run.end == End::Stopped => run.end = end,
+            Some(_) => {}
+            None if self.is_masked => {}
+            None => {
+                self.all.push(Run { from: began, until: at, has_start: true, has_end: true, end });
+            }
+        }
+    }
+
+    fn apply_end(&mut self, known: Moment, at: Moment) {
+        let has_ended = self.all.last().is_some_and(|run| at.since(run.until) <= SAME_END);
+        if !(self.is_open() || has_ended || self.is_masked) {
+            self.unrecorded.push((known, at));
+            self.open(at, false);
+        }
+        self.close(at, End::Stopped);
+        self.is_masked = false;
+    }
+
+    fn apply_sign_of_life(&mut self, known: Moment, at: Moment, sign: &SignOfLife) {
+        if sign.reports(&Problem::LeadsWithoutWork) {
+            let has_finished = sign.idle.as_ref().map(Reason::of) == Some(Reason::Finished);
+            self.idle.push((at, has_finished));
+        }
+
+        // Stalled work has recovered if a later sign no longer reports the stall.
+        let reports_stall = sign.reports(&Problem::WorkStalled);
+        let was_stalled = self.all.last().is_some_and(|run| run.end == End::Stalled);
+        if was_stalled && !reports_stall && at.since(known) > SAME_END {
+            self.is_masked = false;
+        }
+
+        // If the sign contradicts the records so far, a start or an end is missing from them.
+        let is_working = sign.is_working && !self.is_masked;
+        let is_news = match self.state(at) {
+            State::Unknown => true,
+            State::Running => !is_working,
+            State::JustEnded => false,
+            State::Idle => is_working,
+        };
+        if is_news {
+            self.unrecorded.push((known, at));
+            self.close(known, End::Stopped);
+            if is_working {
+                self.open(at, false);
+            }
+        }
+
+        if reports_stall && self.is_open() {
+            self.stall(at);
+            if let Some(run) = self.all.last_mut() {
+                run.has_end = false;
+            }
+        }
+    }
+
+    fn state(&self, at: Moment) -> State {
+        match self.all.last() {
+            _ if self.known.is_none() => State::Unknown,
+            Some(run) if run.end == End::Open => State::Running,
+            Some(run) if at.since(run.until) <= SAME_END => State::JustEnded,
+            _ => State::Idle,
+        }
+    }
+
+    fn stall(&mut self, last_progress: Moment) {
+        if self.all.is_empty() {
+            self.open(last_progress, false);
+        }
+        // If the records begin during a run, its first sign can be later than its last progress.
+        if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Open && !run.has_start)
+        {
+            run.from = run.from.min(last_progress);
+            self.unrecorded.iter_mut().for_each(|(_, end)| *end = last_progress.min(*end));
+        }
+        // A sign of life that came just before the report has ended the run too late.
+        if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Stalled) {
+            run.until = run.until.min(last_progress.max(run.from));
+            run.has_end |= run.has_start || run.from <= last_progress;
+        }
+        self.close(last_progress, End::Stalled);
+        self.is_masked = true;
+    }
+
+    /// Ends the evidence at `until`. The leader's records are complete up to `recorded`.
+    pub(crate) fn finish(&mut self, since: Moment, recorded: Moment, until: Moment) {
+        let recorded = self.known.map_or(since, |known| known.max(recorded).min(until));
+        self.unrecorded.iter_mut().for_each(|(_, end)| *end = until.min(*end));
+        self.unrecorded.push((recorded, until));
+        if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Open) {
+            run.until = recorded.max(run.from);
+        }
+    }
+
+    /// A leader that stalled past its lease records the end of its work only when it wakes.
+    pub(crate) fn cut(&mut self, until: Moment) {
+        if let Some(run) = self.all.last_mut().filter(|run| run.until > until) {
+            (run.until, run.end) = (until.max(run.from), End::Open);
+        }
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.all.last().is_some_and(|run| run.end == End::Open)
+    }
+
+    fn open(&mut self, at: Moment, has_start: bool) {
+        self.all.push(Run { from: at, until: at, has_start, has_end: true, end: End::Open });
+        self.is_masked = false;
+    }
+
+    fn close(&mut self, at: Moment, end: End) {
+        if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Open) {
+            (run.until, run.end) = (at.max(run.from), end);
+        }
+    }
+}
