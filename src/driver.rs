@@ -54,7 +54,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use caller::Caller;
 use command::AddressCheck;
 #[doc(hidden)]
-pub use command::{ApplicationEvent, WorkEnd};
+pub use command::{ApplicationEvent, WorkEnd, WorkEvent};
 pub(crate) use command::{Command, DrainChange, MemberChange, Transfer};
 pub use command::{OnStall, StartWhen, TransferDone};
 pub use error::{

@@ -56,7 +56,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 #[doc(hidden)]
-pub use crate::driver::{ApplicationEvent, WorkEnd};
+pub use crate::driver::{ApplicationEvent, WorkEnd, WorkEvent};
 pub use crate::driver::{
     BoxError, Cause, Events, GiveUp, LeadError, LossCause, MembershipError, OnStall, ProclaimError,
     RETRY_MAX, RETRY_MIN, ResignError, StartError, StartWhen, StatusError, TransferDone,

@@ -19,6 +19,7 @@ pub mod journal;
 mod lifecycle;
 pub mod log;
 mod peers;
+mod progress;
 mod repeats;
 pub(crate) mod report;
 mod reservation;
@@ -39,6 +40,8 @@ pub(crate) use jobs::{JobProblem, JobSummary, StoredTable};
 pub(crate) use lifecycle::HandoverNote;
 pub use lifecycle::{HandoverReason, WorkFailure, WorkState};
 pub use peers::{PeerGauges, Peers};
+#[doc(hidden)]
+pub use progress::Progress;
 pub use report::{JobAttempt, MemberReport, PeerContact, ReportKind, SignOfLife};
 pub use reservation::Reservation;
 pub use sample::{ClockOffset, HeartbeatSample, SampleKind};

@@ -62,7 +62,7 @@ pub use check::{
     Report, Verdict,
 };
 pub use clocks::{Clocks, Offset, Offsets};
-pub use fact::{Ballot, Fact, JobAttempt, LogId, Peer, Role, SignOfLife, Timeout};
+pub use fact::{Ballot, Fact, JobAttempt, LogId, Peer, Progress, Role, SignOfLife, Timeout};
 pub use input::{Evidence, Reader};
 pub use name::{Name, printable};
 

@@ -16,8 +16,8 @@ use super::lease::lease_cell::OnHandover;
 use super::policy::applicants::Applicant;
 use super::policy::spread::GroupReport;
 use crate::event::Change;
-use crate::observer::{CollectiveState, HandoverReason, STATUS_LEN_MAX, WorkFailure};
-use crate::types::{NodeId, Term, TraceContext};
+use crate::observer::{CollectiveState, HandoverReason, Progress, STATUS_LEN_MAX, WorkFailure};
+use crate::types::{NodeId, Term, Time, TraceContext};
 
 /// When a newly elected leader may start its work, the application's leader-only code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -82,11 +82,33 @@ pub enum ApplicationEvent {
     CommandFinished,
 }
 
+/// News of work that runs in another process. Public only for `hustings run`, and not part of the
+/// API.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WorkEvent {
+    /// The work has reported progress, which it had made by this time.
+    Progressed(Time),
+    /// The work need not show progress at present, so its `work_timeout` starts again.
+    Excused,
+    /// A socket's holder has got its lease, or asks to renew it.
+    Renewed,
+    /// The holder has let its lease run out, although the member still leads.
+    FellSilent,
+    /// A holder that fell silent renews again.
+    Resumed,
+    /// The holder leaves without being asked to.
+    Released,
+    /// The work was ended because the member did not extend its lease in time.
+    LeaseRanOut,
+}
+
 #[derive(Debug)]
 pub(crate) struct EndedRun {
     pub(crate) term: Term,
     pub(crate) ran: Duration,
     pub(crate) end: WorkEnd,
+    pub(crate) progress: Progress,
 }
 
 /// The result of a completed leadership transfer.
@@ -134,6 +156,7 @@ pub(crate) enum Command {
     },
     /// Give up leadership. If the work asks, `term` is set, and it applies only to that term.
     Resign {
+        reason: HandoverReason,
         term: Option<Term>,
         caller: Option<Caller<Result<(), ResignError>>>,
     },

@@ -28,7 +28,8 @@ impl Elector {
         let (caller, outcome) = Caller::new();
         let work = current_work::of(&self.shared.handle);
         let term = work.as_ref().map(|work| work.lease.term);
-        self.shared.handle.send(Command::Resign { term, caller: Some(caller) });
+        let reason = HandoverReason::Request;
+        self.shared.handle.send(Command::Resign { reason, term, caller: Some(caller) });
         match current_work::await_reply(work, outcome).await {
             None => Err(ResignError::AfterThisWork),
             Some(Ok(resigned)) => {

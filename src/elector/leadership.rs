@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Fence, StatusError, TransferDone, TransferError, current_work};
 use crate::driver::{
     self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer, WorkEnd,
+    WorkEvent,
 };
 use crate::observer::{HandoverReason, ReportKind, WorkFailure};
 use crate::types::{NodeId, Time, TraceContext, whole_millis};
@@ -158,7 +159,8 @@ impl Leadership {
 
     /// Reports progress for [`ElectorBuilder::work_timeout`](super::ElectorBuilder::work_timeout),
     /// for example once for each operation. Costs a few nanoseconds, and never waits. Each
-    /// `while_leader` or `campaign` call is timed separately.
+    /// `while_leader` or `campaign` call is timed separately. Even without a timeout, `hustings why`
+    /// uses these reports to tell working from merely running.
     pub fn alive(&self) {
         self.session.record_progress();
     }
@@ -318,8 +320,7 @@ impl Leadership {
     ///
     /// If the work then returns `Ok`, `while_leader` runs it again when this node next leads.
     pub fn resign(&self) {
-        self.session.lease.resign();
-        self.session.send(Command::Resign { term: Some(self.session.lease.term), caller: None });
+        self.session.resign(HandoverReason::Request);
     }
 
     /// Reports that the work has failed, and drops this handle. Use it with
@@ -339,6 +340,12 @@ impl Leadership {
             WorkEnd::Killed => drop(record_kill(&self.session)),
             end => self.session.set_work_end(end),
         }
+    }
+
+    /// Reports news of work in another process. For `hustings run`; not part of the API.
+    #[doc(hidden)]
+    pub fn report_work(&self, event: WorkEvent) {
+        self.session.record(event);
     }
 
     /// The end of the lease, which is still renewed while the work drains; `None` once it is lost.

@@ -412,6 +412,8 @@ impl fmt::Display for Description<'_> {
                     write!(f, ", non-voters {}", NodeList(non_voters))
                 }
             }
+            // The core cannot tell an operator's transfer from one that the driver chose.
+            E::TransferStarted { to, cause: TransferCause::Api } => write!(f, "transfer to {to}"),
             E::TransferStarted { to, cause } => write!(f, "transfer to {to} ({cause})"),
             E::TransferEnded { to, outcome } => write!(f, "transfer to {to} {outcome}"),
             E::RequestReceived { call: _, id, from, kind, asked_term, last: _, context } => {

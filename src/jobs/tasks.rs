@@ -35,7 +35,7 @@ pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
         biased;
         result = schedule(&lead, &jobs.plan, sender) => result,
         never = spawn_attempts => never,
-        never = report_progress(&lead) => never,
+        never = excuse_waiting(&lead) => never,
     };
 
     let error: BoxError = match (fatal_errors.try_recv(), result) {
@@ -49,12 +49,12 @@ pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
 }
 
 /// Keeps the wait for a due time from counting as a stall. Each attempt is timed separately.
-async fn report_progress<T>(lead: &Leadership) -> T {
+async fn excuse_waiting<T>(lead: &Leadership) -> T {
     let limit = lead.session.timeout.map_or(Duration::MAX, |(limit, _)| limit);
     let interval = (limit / 4).min(PROGRESS_INTERVAL_MAX);
     let clock = lead.session.lease.clock();
     loop {
-        lead.alive();
+        lead.report_work(driver::WorkEvent::Excused);
         driver::until(clock.now() + interval, clock).await;
     }
 }

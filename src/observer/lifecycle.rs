@@ -160,6 +160,8 @@ pub enum HandoverReason {
     Storage,
     /// The member leads more than its share of the groups.
     Balance,
+    /// A client of the socket of `hustings run` left unasked, as a recycled worker does.
+    Released,
 }
 
 codes! {
@@ -176,6 +178,7 @@ codes! {
         Unfit => "unfit",
         Storage => "storage",
         Balance => "balance",
+        Released => "released",
     }
 }
 
@@ -183,7 +186,7 @@ impl HandoverReason {
     #[cfg(feature = "telemetry")]
     pub(crate) const CODES: &[&str] = &[
         "failure", "finished", "drain", "witness", "failback", "removal", "shutdown", "request",
-        "idle", "unfit", "storage", "balance",
+        "idle", "unfit", "storage", "balance", "released",
     ];
 }
 
@@ -207,7 +210,8 @@ impl HandoverNote {
     pub(crate) fn parse(code: &[u8]) -> Option<HandoverNote> {
         use HandoverReason as R;
         let planned = [R::Drain, R::Witness, R::Failback, R::Removal, R::Shutdown, R::Request];
-        let others = [R::Failure, R::Finished, R::Idle, R::Unfit, R::Storage, R::Balance];
+        let others =
+            [R::Failure, R::Finished, R::Idle, R::Unfit, R::Storage, R::Balance, R::Released];
         let notes = planned.into_iter().chain(others).map(|reason| (reason, false));
         let mut notes = notes
             .chain([(R::Failure, true)])

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use super::condition::{Condition, ConditionKind, PeerCause};
-use super::{HandoverReason, WorkFailure};
+use super::{HandoverReason, Progress, WorkFailure};
 use crate::event::Role;
 use crate::message::Identity;
 use crate::types::{NodeId, Term, Time};
@@ -86,8 +86,11 @@ pub enum ReportKind {
         ran: Duration,
         /// `None` if it finished.
         failure: Option<WorkFailure>,
+        #[doc(hidden)]
+        progress: Progress,
     },
-    /// Work has shown no progress within the `work_timeout`, or shows progress again.
+    /// Work has shown no progress within the `work_timeout`, or shows progress again. Also a
+    /// socket's holder that has let its lease run out, or renews it again.
     #[non_exhaustive]
     WorkStalled {
         /// The term under which the work began.
@@ -96,6 +99,8 @@ pub enum ReportKind {
         silent_for: Duration,
         /// `false` if it shows progress again.
         holds: bool,
+        #[doc(hidden)]
+        progress: Progress,
     },
     /// The leader gives up leadership, and asks its work to stop. This cannot be called off.
     #[non_exhaustive]
@@ -176,6 +181,7 @@ pub struct SignOfLife {
     pub stall: Duration,
     /// The conditions that hold.
     pub conditions: Vec<ConditionKind>,
+    pub(crate) progress: Progress,
 }
 
 /// The state of a member's contact with a peer.
@@ -192,6 +198,18 @@ pub struct PeerContact {
     /// The median round trip since the previous report, without the peer's processing time, in
     /// whole microseconds.
     pub round_trip: Option<Duration>,
+}
+
+impl ReportKind {
+    /// The progress of the work; empty in a kind of report that has none.
+    pub(crate) fn progress(&self) -> Progress {
+        match self {
+            ReportKind::Alive(SignOfLife { progress, .. })
+            | ReportKind::WorkOutcome { progress, .. }
+            | ReportKind::WorkStalled { progress, .. } => *progress,
+            _ => Progress::default(),
+        }
+    }
 }
 
 /// Formats peers for journals and spans: `b=140 c=silent d=non_voter,ok e`. Names contain no space,

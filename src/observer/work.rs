@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use super::progress::{Progress, ProgressTimes};
 use super::{ConditionKind, JobSummary, STATUS_LEN_MAX, WorkFailure, WorkState};
 use crate::types::{Term, Time, truncated};
 
@@ -65,8 +66,10 @@ pub(crate) struct FailedRun {
 /// The progress of one instance of work.
 #[derive(Debug)]
 pub(crate) struct Liveness {
+    /// The time from which a stall counts. The start, and a wait for a due time, set it too.
     alive_at: AtomicU64,
     stalled: AtomicBool,
+    pub(crate) reported: ProgressTimes,
 }
 
 impl RunningWork {
@@ -125,6 +128,14 @@ impl RunningWork {
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn progress(&self, now: Time) -> Progress {
+        let running = self.running();
+        running
+            .iter()
+            .map(|work| work.reported.before(now))
+            .fold(Progress::default(), Progress::merge)
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.running().len()
     }
@@ -134,8 +145,11 @@ impl RunningWork {
     }
 
     pub(crate) fn begin(&self, now: Time) -> Arc<Liveness> {
-        let work =
-            Arc::new(Liveness { alive_at: AtomicU64::new(now.0), stalled: AtomicBool::new(false) });
+        let work = Arc::new(Liveness {
+            alive_at: AtomicU64::new(now.0),
+            stalled: AtomicBool::new(false),
+            reported: ProgressTimes::new(),
+        });
         self.running().push(work.clone());
         work
     }

@@ -106,6 +106,21 @@ pub struct SignOfLife {
     pub stall: Duration,
     /// The codes of the conditions that hold now.
     pub conditions: Box<[Name]>,
+    /// The progress of the work that runs under its leadership.
+    pub(super) progress: Progress,
+}
+
+/// The reported progress of one run of the work, as times before the record. Its start is no
+/// report, nor is a renewal. Recordings of release 0.1.1 and earlier have none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Progress {
+    /// The run's first report of progress.
+    pub(super) first_ago: Option<Duration>,
+    /// Its last report of progress.
+    pub(super) last_ago: Option<Duration>,
+    /// The last renewal by a socket's holder, or else its grant.
+    pub(super) renewed_ago: Option<Duration>,
 }
 
 /// A member's view of one peer.
@@ -142,6 +157,8 @@ pub struct JobAttempt {
     pub gave_up: bool,
     /// The due times that were missed just before this one. Only journals have them.
     pub(super) missed: u64,
+    /// The attempt's duration, if recorded.
+    pub(super) ran: Option<Duration>,
 }
 
 /// An event on a node. Reasons, causes and outcomes are telemetry codes, such as `already_voted`.
@@ -552,8 +569,11 @@ pub enum Fact {
         ran: Duration,
         /// Its error, exit status or signal; `None` if it finished.
         failure: Option<Box<str>>,
+        /// The progress that the run had reported.
+        progress: Progress,
     },
-    /// Work has shown no progress within the `work_timeout`, or shows progress again.
+    /// Work has shown no progress within the `work_timeout`, or shows progress again. Also a
+    /// socket's holder that has let its lease run out, or renews it again.
     #[non_exhaustive]
     WorkStalled {
         /// The term under which the work began.
@@ -562,6 +582,8 @@ pub enum Fact {
         silent_for: Duration,
         /// `false` if it shows progress again.
         holds: bool,
+        /// The progress that the run had reported.
+        progress: Progress,
     },
     /// The leader gives up leadership.
     #[non_exhaustive]

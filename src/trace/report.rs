@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::State;
-use super::fact::{Fact, JobAttempt, Peer, Role, SignOfLife};
+use super::fact::{Fact, JobAttempt, Peer, Progress, Role, SignOfLife};
 use super::name::{Name, Names};
 use super::span::Span;
 use super::value::Fields;
@@ -20,7 +20,7 @@ pub(super) fn state(line: &Fields<'_>, node: &Name, names: &mut Names) -> Option
 }
 
 pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Option<Fact> {
-    let millis = |key| line.number(key).map(|ms| Duration::from_millis(ms.min(1 << 42)));
+    let millis = |key| line.number(key).map(duration_of_millis);
     let mut name = |key| Some(names.get(line.text(key)?));
     if let Some(peer) = name("peer_lost") {
         let (cause, silent_for) = (name("cause")?, millis("silent_ms"));
@@ -32,11 +32,12 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
         return Some(Fact::WorkDropped { term, cause, drain_limit });
     } else if let Some(work @ ("stalled" | "resumed")) = line.text("work") {
         let (term, silent_for) = (line.number("work_term")?, millis("silent_ms")?);
-        return Some(Fact::WorkStalled { term, silent_for, holds: work == "stalled" });
+        let progress = progress_of_line(line);
+        return Some(Fact::WorkStalled { term, silent_for, holds: work == "stalled", progress });
     } else if let Some(work) = line.text("work") {
         let failure = if work == "finished" { None } else { Some(line.text("text")?.into()) };
         let (term, ran) = (line.number("work_term")?, millis("ran_ms")?);
-        return Some(Fact::WorkOutcome { term, ran, failure });
+        return Some(Fact::WorkOutcome { term, ran, failure, progress: progress_of_line(line) });
     } else if line.text("command") == Some("started") {
         return Some(Fact::CommandStarted);
     } else if line.text("command") == Some("exited") {
@@ -68,7 +69,19 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
         election_timeout: millis("timeout_ms")?,
         stall: millis("stall_ms")?,
         conditions: words(line.text("conditions")).map(|code| names.get(code)).collect(),
+        progress: progress_of_line(line),
     })))
+}
+
+fn progress_of_line(line: &Fields<'_>) -> Progress {
+    let times = line.list("ago_ms");
+    let ago = |index: usize| times.get(index)?.number().map(duration_of_millis);
+    Progress { first_ago: ago(0), last_ago: ago(1), renewed_ago: ago(2) }
+}
+
+/// Limits the value, so that sums of durations from a damaged line cannot overflow.
+fn duration_of_millis(millis: u64) -> Duration {
+    Duration::from_millis(millis.min(1 << 42))
 }
 
 pub(super) fn attempt_of_line(line: &Fields<'_>, names: &mut Names) -> Option<Fact> {
@@ -80,6 +93,7 @@ pub(super) fn attempt_of_line(line: &Fields<'_>, names: &mut Names) -> Option<Fa
         error: line.text("error").map(Into::into),
         gave_up: line.flag("gave_up").unwrap_or(false),
         missed: line.number("missed").unwrap_or(0),
+        ran: line.number("ran_ms").map(duration_of_millis),
     })))
 }
 
@@ -98,6 +112,7 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
             election_timeout: attributes.seconds("raft.timeout.min")?,
             stall: attributes.seconds("raft.driver.lag")?,
             conditions: attributes.names("raft.conditions", names),
+            progress: progress_of_span(span),
         })),
         "raft.peer.lost" => Fact::PeerLost {
             peer: name("raft.peer.id")?,
@@ -117,23 +132,17 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
                 "raft.work.failed" => Some(attributes.text("raft.work.error")?.into()),
                 _ => None,
             },
+            progress: progress_of_span(span),
         },
         "raft.work.stalled" | "raft.work.resumed" => Fact::WorkStalled {
             term: attributes.number("raft.term.work")?,
             silent_for: attributes.seconds("raft.work.silence")?,
             holds: span.name == "raft.work.stalled",
+            progress: progress_of_span(span),
         },
         // Any other outcome is read from `raft.job.failed`.
         "raft.job" if attributes.text("raft.job.outcome") != Some("succeeded") => return None,
-        "raft.job" | "raft.job.failed" => Fact::JobAttempt(Box::new(JobAttempt {
-            job: name("raft.job.name")?,
-            due: attributes.text("raft.job.due").map(Into::into),
-            attempt: attributes.number("raft.job.attempt")?,
-            outcome: name("raft.job.outcome")?,
-            error: attributes.text("raft.work.error").map(Into::into),
-            gave_up: attributes.flag("raft.job.gave_up").unwrap_or(false),
-            missed: 0,
-        })),
+        "raft.job" | "raft.job.failed" => attempt_of_span(span, names)?,
         "raft.command.started" => Fact::CommandStarted,
         "raft.command.exited" => {
             Fact::CommandExited { exit: attributes.text("raft.work.error")?.into() }
@@ -152,6 +161,34 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
         }
         _ => return None,
     })
+}
+
+fn progress_of_span(span: &Span<'_>) -> Progress {
+    Progress {
+        first_ago: span.attributes.seconds("raft.work.first_progress.age"),
+        last_ago: span.attributes.seconds("raft.work.last_progress.age"),
+        renewed_ago: span.attributes.seconds("raft.work.renewal.age"),
+    }
+}
+
+fn attempt_of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
+    let attributes = &span.attributes;
+    let ran = match span.name {
+        "raft.job" => span.end.checked_sub(span.start).map(Duration::from_nanos),
+        _ => attributes.seconds("raft.work.duration"),
+    };
+
+    let mut name = |key| Some(names.get(attributes.text(key)?));
+    Some(Fact::JobAttempt(Box::new(JobAttempt {
+        job: name("raft.job.name")?,
+        due: attributes.text("raft.job.due").map(Into::into),
+        attempt: attributes.number("raft.job.attempt")?,
+        outcome: name("raft.job.outcome")?,
+        error: attributes.text("raft.work.error").map(Into::into),
+        gave_up: attributes.flag("raft.job.gave_up").unwrap_or(false),
+        missed: 0,
+        ran,
+    })))
 }
 
 fn condition(

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use hustings::elector::{ElectorBuilder, OnStall, WorkEnd, WorkFailure, WorkState};
+use hustings::elector::{ElectorBuilder, OnStall, WorkEnd, WorkEvent, WorkFailure, WorkState};
 use hustings::trace::explain::{Histories, History, Wanted, review};
-use hustings::trace::{Evidence, Reader};
+use hustings::trace::{Evidence, Fact, Reader};
 use hustings::transport::memory::MemoryNetwork;
 use opentelemetry::KeyValue;
 use opentelemetry::trace::Status;
@@ -143,6 +143,69 @@ pub(crate) async fn the_survivors_know_why_their_leader_handed_over() {
             );
         }
     }
+}
+
+#[tokio::test]
+pub(crate) async fn journals_and_spans_record_reported_progress_and_renewals() {
+    let exported = Exported::default();
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("journal");
+    let build = |_, builder: ElectorBuilder| {
+        builder.timing(steady()).journal(&file).telemetry(virtual_spans(exported.provider()))
+    };
+    let elector = members_with(&MemoryNetwork::new(1), 1, build).await.remove(0);
+
+    let mut expected = Vec::new();
+    for end in [WorkEnd::Finished, WorkEnd::Failed(WorkFailure::Exit(1))] {
+        let lead = patiently(elector.campaign()).await.expect("it leads");
+        lead.alive();
+        let first = sleep_from_now(1).await;
+        lead.alive();
+        let last = sleep_from_now(1).await;
+        lead.report_work(WorkEvent::Renewed);
+        let renewed = sleep_from_now(6).await;
+
+        let ago =
+            |at: Instant| Some(Duration::from_millis(at.elapsed().as_millis().try_into().ok()?));
+        expected.extend(vec![progress_text([first, last, renewed].map(ago)); 3]);
+        lead.report_work(WorkEvent::FellSilent);
+        lead.report_work(WorkEvent::Resumed);
+        lead.end(end);
+    }
+
+    // A new run inherits no progress, and a wait for a due time is none.
+    let lead = patiently(elector.campaign()).await.expect("it leads");
+    lead.report_work(WorkEvent::Excused);
+    lead.fail("no database");
+    patiently(elector.shutdown()).await;
+
+    expected.push(progress_text([None; 3]));
+    assert_eq!(recorded_progress(&file), expected);
+    assert_eq!(recorded_progress(&exported.all()), expected);
+}
+
+/// Returns when the sleep began.
+async fn sleep_from_now(seconds: u64) -> Instant {
+    let began = Instant::now();
+    tokio::time::sleep(Duration::from_secs(seconds)).await;
+    began
+}
+
+/// The fields of `Progress` are private, so its `Debug` text is compared.
+fn progress_text([first, last, renewed]: [Option<Duration>; 3]) -> String {
+    format!("Progress {{ first_ago: {first:?}, last_ago: {last:?}, renewed_ago: {renewed:?} }}")
+}
+
+fn recorded_progress(evidence: &impl Evidence) -> Vec<String> {
+    let mut found = Vec::new();
+    evidence.read(&mut Reader::new(), &mut |record| {
+        if let Fact::WorkOutcome { progress, .. } | Fact::WorkStalled { progress, .. } =
+            record.expect("a record").fact
+        {
+            found.push(format!("{progress:?}"));
+        }
+    });
+    found
 }
 
 /// From the journal, and from the spans.

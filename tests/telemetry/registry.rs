@@ -68,6 +68,7 @@ const PLAYS: &[fn()] = &[
     rollout::why_names_the_exit_that_left_no_worker,
     outcomes::a_stall_counts_from_the_last_progress_until_the_next,
     outcomes::the_survivors_know_why_their_leader_handed_over,
+    outcomes::journals_and_spans_record_reported_progress_and_renewals,
     outcomes::outcomes_of_work_are_in_spans_and_journals,
     application::an_application_span_links_to_the_election_that_authorized_it,
     jobs::an_attempt_is_a_linked_span_above_the_spans_of_its_job,

@@ -98,6 +98,13 @@ export class Connection {
 
   /** Tells the member that the work has ended, or that this client waits no more, and closes. */
   release(error?: string, finished = false): void {
+    // The record of a short run would lack its progress. Past the lease's end, a renewal would
+    // hide from the member that the lease ran out.
+    const hasOutcome = error !== undefined || finished;
+    if (hasOutcome && this.#lease?.holds() && this.#lease.takeProgress()) {
+      this.#send(protocol.renewLine({ progress: true }, []));
+    }
+
     // Node writes to a Unix socket before `write` returns, unless the socket's buffer is full.
     if (this.hasAskedToLead) this.#send(protocol.releaseLine(error, finished));
     this.#socket.destroy();

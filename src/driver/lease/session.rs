@@ -11,6 +11,7 @@
 
 #[cfg(feature = "jobs")]
 mod attempts;
+mod progress;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
@@ -25,7 +26,7 @@ use crate::driver::Handle;
 use crate::driver::command::{Command, EndedRun, OnStall, WorkEnd};
 use crate::driver::error::LossCause;
 use crate::message::Identity;
-use crate::observer::{Liveness, ReportKind, RunningWork, WorkFailure};
+use crate::observer::{HandoverReason, Liveness, RunningWork, WorkFailure};
 use crate::types::{Millis, Time, whole_millis};
 
 /// Work that delays the end of a leadership for this long is logged.
@@ -222,8 +223,13 @@ impl Session {
         self.stop_cause().unwrap_or(LossCause::Stopped)
     }
 
-    pub(crate) fn record_progress(&self) {
-        self.liveness.renew(self.lease.now());
+    /// Asks the work to stop, and the driver to give up the leadership.
+    pub(crate) fn resign(&self, reason: HandoverReason) {
+        // The work may react to a lapse that the watchdog has not noted yet.
+        self.lease.tick(self.lease.now());
+
+        self.lease.resign();
+        self.send(Command::Resign { reason, term: Some(self.lease.term), caller: None });
     }
 
     /// When the work counts as stalled, unless it reports progress before then.
@@ -251,12 +257,7 @@ impl Session {
 
     fn report_stall(&self, now: Time, is_stalled: bool, on_stall: OnStall) {
         let silent_for = whole_millis(now.since(self.liveness.alive_at()));
-        let work_term = self.lease.term;
-        self.send(Command::Report(ReportKind::WorkStalled {
-            work_term,
-            silent_for,
-            holds: is_stalled,
-        }));
+        self.report_silence(now, silent_for, is_stalled);
         if is_stalled && on_stall == OnStall::HandOver {
             self.hand_over_stalled(WorkFailure::Stalled);
         }
@@ -355,12 +356,17 @@ impl Session {
     }
 
     fn ended_run(&self) -> EndedRun {
+        // Work that saw its lease lapse before the watchdog did has not finished.
+        let now = self.lease.now();
+        self.lease.tick(now);
+
         let is_given_back = self.owner.is_some() && self.lease.stop_cause().is_none();
         let unreported = if is_given_back { WorkEnd::Finished } else { WorkEnd::Stopped };
         EndedRun {
             term: self.lease.term,
-            ran: whole_millis(self.lease.now().since(self.began)),
+            ran: whole_millis(now.since(self.began)),
             end: self.work_end.get().cloned().unwrap_or(unreported),
+            progress: self.progress(now),
         }
     }
 

@@ -13,7 +13,8 @@ use super::backoff::{FULL_RUN, RECENT, RETRY_MAX, backoff};
 use super::short_terms::ShortTerms;
 use crate::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
 use crate::observer::{
-    ApplicationFault, FailedRun, ReportKind, RunningWork, WorkFailure, WorkState, WorkSummary,
+    ApplicationFault, FailedRun, Progress, ReportKind, RunningWork, WorkFailure, WorkState,
+    WorkSummary,
 };
 use crate::types::{Term, Time};
 
@@ -42,6 +43,7 @@ struct LastRun {
     term: Term,
     ran: Duration,
     end: WorkEnd,
+    progress: Progress,
     /// When work may start again in the same term.
     restart_at: Time,
 }
@@ -131,7 +133,7 @@ impl Lifecycle {
 
     /// `others_failed`: the number of other members whose work has failed recently.
     pub(crate) fn record_end(&mut self, now: Time, run: EndedRun, others_failed: u32) {
-        let EndedRun { term, ran, end } = run;
+        let EndedRun { term, ran, end, progress } = run;
         let restart_at = match &end {
             WorkEnd::Failed(failure) => {
                 let failed = FailedRun { at: now, term, failure: failure.clone() };
@@ -155,7 +157,7 @@ impl Lifecycle {
                 now
             }
         };
-        self.last_run = Some(LastRun { term, ran, end, restart_at });
+        self.last_run = Some(LastRun { term, ran, end, progress, restart_at });
     }
 
     /// Returns the backoff.
@@ -273,6 +275,11 @@ impl Lifecycle {
     /// Returns the outcome and the duration of the last run in that term.
     pub(crate) fn end_in(&self, term: Term) -> Option<(&WorkEnd, Duration)> {
         self.run_in(term).map(|run| (&run.end, run.ran))
+    }
+
+    /// Returns the progress of the last run in that term, as of its end.
+    pub(crate) fn progress_in(&self, term: Term) -> Progress {
+        self.run_in(term).map(|run| run.progress).unwrap_or_default()
     }
 
     pub(crate) fn has_failed_in(&self, term: Term) -> bool {

@@ -97,8 +97,10 @@ impl Maintenance {
 
     /// Records a handover by this member or by its leader.
     pub(crate) fn record_handover(&mut self, reason: HandoverReason) {
-        self.was_moved_by_user |=
-            matches!(reason, HandoverReason::Request | HandoverReason::Shutdown);
+        self.was_moved_by_user |= matches!(
+            reason,
+            HandoverReason::Request | HandoverReason::Released | HandoverReason::Shutdown
+        );
     }
 
     pub(crate) fn has_failback(&self) -> bool {

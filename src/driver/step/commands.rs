@@ -12,7 +12,7 @@ use crate::driver::lease::lease_cell::OnHandover;
 use crate::driver::lease::waiter::Waiter;
 use crate::job_table::is_table;
 use crate::node::Input;
-use crate::observer::{CollectiveState, UserCommand, UserCommandKind};
+use crate::observer::{CollectiveState, HandoverReason, UserCommand, UserCommandKind};
 use crate::types::{Term, TraceContext};
 
 impl GroupMut<'_> {
@@ -30,7 +30,7 @@ impl GroupMut<'_> {
             Command::CommitJobs { term, replaced, value, caller } => {
                 self.replace_value(Some(term), value, caller, |newest| *newest == replaced)
             }
-            Command::Resign { term, caller } => self.resign(term, caller),
+            Command::Resign { reason, term, caller } => self.resign(reason, term, caller),
             Command::Transfer(transfer) => self.transfer(transfer),
             Command::ChangeMembers(change) => self.change_members(change),
             Command::Campaign { context } => self.campaign(context),
@@ -172,6 +172,7 @@ impl GroupMut<'_> {
 
     fn resign(
         &mut self,
+        reason: HandoverReason,
         term: Option<Term>,
         caller: Option<Caller<Result<(), ResignError>>>,
     ) -> Result<(), HasLeft> {
@@ -186,6 +187,9 @@ impl GroupMut<'_> {
         if let Some(caller) = caller {
             self.group.wait(Waiter::Resign { lease, caller });
         }
+
+        self.revoke_lapsed()?;
+        self.group.handovers.plan(reason);
         self.receive(Input::Resign)
     }
 

@@ -132,7 +132,8 @@ impl GroupMut<'_> {
         }
         if now >= diagnosis.reports.alive_at() {
             let contacts = peers.take_contacts(now, node);
-            io.observers.push_report(diagnosis.reports.sign_of_life(now, node, contacts));
+            let progress = heartbeats.gauges().running_work().progress(now);
+            io.observers.push_report(diagnosis.reports.sign_of_life(now, node, contacts, progress));
         }
         for update in updates {
             io.observers.push_condition(update);

@@ -31,11 +31,11 @@ impl GroupMut<'_> {
             WorkEnd::Failed(failure) => Some(failure.clone()),
             _ => None,
         };
-        let (work_term, ran) = (run.term, run.ran);
+        let EndedRun { term: work_term, ran, progress, .. } = run;
         self.group.lifecycle.record_end(self.io.clock.now(), run, others_failed);
         let Some(failure) = failure else { return Ok(()) };
         self.log_failure(work_term, Millis(ran), failure.clone());
-        self.report(ReportKind::WorkOutcome { work_term, ran, failure: Some(failure) });
+        self.report(ReportKind::WorkOutcome { work_term, ran, failure: Some(failure), progress });
         self.drive_willingness()
     }
 
@@ -120,7 +120,8 @@ impl GroupMut<'_> {
             Some((WorkEnd::Stopped | WorkEnd::Killed, _)) | None => (None, true),
         };
         if let Some(ran) = has_finished {
-            self.report(ReportKind::WorkOutcome { work_term: term, ran, failure: None });
+            let progress = self.group.lifecycle.progress_in(term);
+            self.report(ReportKind::WorkOutcome { work_term: term, ran, failure: None, progress });
         }
         if let Some(lease) = self.group.lease_in(Some(term)).filter(|_| resigns) {
             lease.revoke(LossCause::WorkEnded);
@@ -172,6 +173,8 @@ impl GroupMut<'_> {
             events.first().is_some_and(|event| self.group.lifecycle.has_failed_in(event.term));
         let Some(reason) = self.group.handovers.record(events, has_failed) else { return };
         self.report(ReportKind::Handover { reason });
+        self.log_handover(reason);
+
         let Some(term) = events.first().map(|event| event.term) else { return };
         let is_stall = |event: &Event| {
             matches!(event.kind, EventKind::GuardRevoked { cause: Revocation::WorkStalled, .. })
@@ -187,6 +190,26 @@ impl GroupMut<'_> {
         };
         let note = HandoverNote { reason, has_stalled };
         self.io.inbox.set_handover(self.group.id.clone(), term, note);
+    }
+
+    /// Logs the reasons that the core's own lines do not show.
+    fn log_handover(&mut self, reason: HandoverReason) {
+        let why = match reason {
+            HandoverReason::Balance => "this member leads more than its share of the groups",
+            HandoverReason::Failback => "a member with a higher priority is back",
+            HandoverReason::Removal => "this member is being removed",
+            HandoverReason::Released => "the client that led is leaving",
+            HandoverReason::Request => "an operator or the application asked for it",
+            _ => return,
+        };
+
+        let who = self.group.node.identity().clone();
+        self.io.observers.log(move || {
+            tracing::info!(
+                target: "hustings::election", group = %who.group, node = %who.node,
+                "handing over: {why}"
+            );
+        });
     }
 
     /// Reports the reason that came with a request, if it is about the current leader. Call before

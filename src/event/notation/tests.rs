@@ -434,7 +434,7 @@ fn leadership_events_have_their_lines() {
     assert_eq!(text(EventKind::WorkEnded { work_term: Term(4) }), "work ended under T4");
     assert_eq!(
         text(EventKind::TransferStarted { to: node("n1"), cause: TransferCause::Api }),
-        "transfer to n1 (on request)"
+        "transfer to n1"
     );
     assert_eq!(
         text(EventKind::TransferEnded { to: node("n1"), outcome: TransferOutcome::CalledOff }),

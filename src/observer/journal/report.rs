@@ -22,6 +22,9 @@ pub(super) struct ReportLine<'a> {
     run: RunWithStartId,
     #[serde(flatten)]
     body: Body<'a>,
+    /// The work's first and last progress, and its holder's last renewal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ago_ms: Option<[Option<u64>; 3]>,
     #[serde(flatten)]
     term: TermField,
     /// Omitted by the leader itself.
@@ -202,10 +205,10 @@ impl ReportLine<'_> {
                 let drain_limit_ms = millis(drain_limit);
                 Body::WorkDropped { work_dropped: cause, work_term, drain_limit_ms, role }
             }
-            &ReportKind::WorkOutcome { work_term, ran, failure: None } => {
+            &ReportKind::WorkOutcome { work_term, ran, failure: None, .. } => {
                 Body::WorkFinished { work: "finished", work_term, ran_ms: millis(ran), role }
             }
-            ReportKind::WorkOutcome { work_term, ran, failure: Some(failure) } => {
+            ReportKind::WorkOutcome { work_term, ran, failure: Some(failure), .. } => {
                 Body::WorkFailed {
                     work: "failed",
                     work_term: *work_term,
@@ -214,7 +217,7 @@ impl ReportLine<'_> {
                     role,
                 }
             }
-            &ReportKind::WorkStalled { work_term, silent_for, holds } => {
+            &ReportKind::WorkStalled { work_term, silent_for, holds, .. } => {
                 let work = if holds { "stalled" } else { "resumed" };
                 Body::WorkStalled { work, work_term, silent_ms: millis(silent_for), role }
             }
@@ -243,6 +246,7 @@ impl ReportLine<'_> {
             v: JOURNAL_VERSION,
             run: RunWithStartId::new(who, *at, anchor),
             body,
+            ago_ms: report.kind.progress().to_millis(),
             term,
             leader: leader.as_ref().filter(|_| report.role != Role::Leader),
             vote: (voted_for != leader).then_some(voted_for),

@@ -7,7 +7,7 @@ use opentelemetry::trace::SpanKind;
 use super::trace::Trace;
 use crate::job_table::WallTime;
 use crate::observer::report::{causes_text, conditions_text, peers_text};
-use crate::observer::{JobAttempt, MemberReport, ReportKind, SignOfLife, WorkFailure};
+use crate::observer::{JobAttempt, MemberReport, Progress, ReportKind, SignOfLife, WorkFailure};
 use crate::telemetry::keys::{self, span};
 
 pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
@@ -25,6 +25,7 @@ pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
     plan.attributes.push(keys::code("raft.role", report.role.code()));
     plan.attributes.extend(report.leader.iter().map(|leader| keys::node("raft.leader.id", leader)));
     plan.attributes.extend(attributes);
+    plan.attributes.extend(progress_attributes(report.kind.progress()));
     let key = trace.tree.root(plan);
     match &report.kind {
         ReportKind::WorkDropped { cause, .. } => {
@@ -68,7 +69,7 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
                 keys::seconds("raft.work.drain_limit", *drain_limit),
             ],
         ),
-        ReportKind::WorkOutcome { work_term, ran, failure } => {
+        ReportKind::WorkOutcome { work_term, ran, failure, .. } => {
             let mut attributes = vec![
                 keys::count("raft.term.work", work_term.0),
                 keys::seconds("raft.work.duration", *ran),
@@ -77,7 +78,7 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
             attributes.extend(failure_attributes(failure));
             (span::WORK_FAILED, attributes)
         }
-        ReportKind::WorkStalled { work_term, silent_for, holds } => (
+        ReportKind::WorkStalled { work_term, silent_for, holds, .. } => (
             if *holds { span::WORK_STALLED } else { span::WORK_RESUMED },
             vec![
                 keys::count("raft.term.work", work_term.0),
@@ -104,6 +105,15 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
     }
 }
 
+fn progress_attributes(progress: Progress) -> impl Iterator<Item = KeyValue> {
+    let ages = [
+        ("raft.work.first_progress.age", progress.first_ago),
+        ("raft.work.last_progress.age", progress.last_ago),
+        ("raft.work.renewal.age", progress.renewed_ago),
+    ];
+    ages.into_iter().filter_map(|(key, age)| Some(keys::seconds(key, age?)))
+}
+
 fn failure_attributes(failure: &WorkFailure) -> Vec<KeyValue> {
     let number = |key, value: Option<i32>| Some(KeyValue::new(key, i64::from(value?)));
     let mut attributes = vec![
@@ -124,6 +134,7 @@ fn attempt_attributes(attempt: &JobAttempt) -> Vec<KeyValue> {
         keys::flag("raft.job.gave_up", attempt.gave_up),
     ];
     attributes.extend(due.map(|due| KeyValue::new("raft.job.due", due)));
+    attributes.extend(attempt.ran.map(|ran| keys::seconds("raft.work.duration", ran)));
     attributes.extend(attempt.error.clone().map(|error| KeyValue::new("raft.work.error", error)));
     attributes
 }

@@ -240,6 +240,13 @@ class Connection(asyncio.Protocol):
 
     def release(self, error: str | None = None, finished: bool = False) -> None:
         """Tells the member that the work has ended."""
+        # The record of a short run would lack its progress. Past the lease's end, a renewal
+        # would hide from the member that the lease ran out.
+        lease = self._lease
+        has_outcome = error is not None or finished
+        if has_outcome and lease and now() < lease.valid_until and lease.take_progress():
+            self._send(_protocol.renew_line(deque(), progress=True))
+
         self._send(_protocol.release_line(error, finished))
 
     def abandon(self) -> None:

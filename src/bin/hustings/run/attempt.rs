@@ -5,7 +5,7 @@
 use std::io;
 use std::time::Duration;
 
-use hustings::elector::{Elector, Leadership};
+use hustings::elector::{Elector, Leadership, WorkEvent};
 use hustings::types::Time;
 use rustix::process::{Pid, Signal};
 use tokio::time::sleep;
@@ -108,6 +108,14 @@ impl Runner {
                     (ending, !self.reaper.sweep(attempt.group).await)
                 }
             };
+
+        // A short run may end before the first look at its file.
+        self.read_progress(purpose.leadership(lead));
+        if matches!(ending, Ending::Lapsed) {
+            // The guard acts a moment before the member would notice the lapse.
+            lead.report_work(WorkEvent::LeaseRanOut);
+        }
+
         if survivors {
             error!(
                 "processes of the command still exist {SWEEP_LIMIT:?} after SIGKILL: they wait for a \

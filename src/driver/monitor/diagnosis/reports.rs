@@ -9,8 +9,8 @@ use crate::message::{Request, Willingness};
 use crate::node::Node;
 use crate::observer::report::ALIVE_INTERVAL;
 use crate::observer::{
-    Condition, ConditionKind, ConditionNews, ConditionStage, MemberReport, PeerContact, ReportKind,
-    SignOfLife, journal,
+    Condition, ConditionKind, ConditionNews, ConditionStage, MemberReport, PeerContact, Progress,
+    ReportKind, SignOfLife, journal,
 };
 use crate::types::{Time, whole_millis};
 
@@ -108,12 +108,15 @@ impl Reports {
         now: Time,
         node: &Node,
         peers: Vec<PeerContact>,
+        progress: Progress,
     ) -> MemberReport {
-        let leads = node.role() == Role::Leader;
+        let is_working = node.role() == Role::Leader && node.working() == Some(node.term());
         let mut sign = SignOfLife {
             interval: self.interval(),
             is_exclusive: node.lease().is_some_and(|lease| lease.is_exclusive(now)),
-            is_working: leads && node.working() == Some(node.term()),
+            is_working,
+            // Work of an earlier term may still be ending.
+            progress: if is_working { progress } else { Progress::default() },
             idle: match node.willingness() {
                 standby @ (Willingness::Drained | Willingness::Witness) => Some(standby.code()),
                 _ => self.has_finished.then_some("finished"),

@@ -19,6 +19,9 @@ pub(super) const ALIVE: Span = span(
         "raft.alive.exclusive",
         "raft.work.running",
         "raft.work.idle",
+        "raft.work.first_progress.age",
+        "raft.work.last_progress.age",
+        "raft.work.renewal.age",
         "raft.peers",
         "raft.timeout.min",
         "raft.driver.lag",
@@ -93,7 +96,16 @@ pub(super) const WORK_FINISHED: Span = span(
     Internal,
     "",
     "work ended by itself, without an error",
-    &["raft.election.id", "raft.role", "raft.leader.id", "raft.term.work", "raft.work.duration"],
+    &[
+        "raft.election.id",
+        "raft.role",
+        "raft.leader.id",
+        "raft.term.work",
+        "raft.work.duration",
+        "raft.work.first_progress.age",
+        "raft.work.last_progress.age",
+        "raft.work.renewal.age",
+    ],
     &[],
 );
 
@@ -108,6 +120,9 @@ pub(super) const WORK_FAILED: Span = span(
         "raft.leader.id",
         "raft.term.work",
         "raft.work.duration",
+        "raft.work.first_progress.age",
+        "raft.work.last_progress.age",
+        "raft.work.renewal.age",
         "raft.work.failure",
         "raft.work.error",
         "raft.work.exit_status",
@@ -144,8 +159,16 @@ pub(super) const COMMAND_EXITED: Span = span(
     &[],
 );
 
-const PROGRESS: &[&str] =
-    &["raft.election.id", "raft.role", "raft.leader.id", "raft.term.work", "raft.work.silence"];
+const PROGRESS: &[&str] = &[
+    "raft.election.id",
+    "raft.role",
+    "raft.leader.id",
+    "raft.term.work",
+    "raft.work.silence",
+    "raft.work.first_progress.age",
+    "raft.work.last_progress.age",
+    "raft.work.renewal.age",
+];
 
 pub(super) const JOB_FAILED: Span = span(
     "raft.job.failed",
@@ -162,6 +185,7 @@ pub(super) const JOB_FAILED: Span = span(
         "raft.job.attempt",
         "raft.job.outcome",
         "raft.job.gave_up",
+        "raft.work.duration",
         "raft.work.error",
     ],
     &[],
@@ -171,7 +195,7 @@ pub(super) const WORK_STALLED: Span = span(
     "raft.work.stalled",
     Internal,
     "",
-    "work has shown no progress within the `work_timeout`",
+    "work has shown no progress within the `work_timeout`, or a socket's holder has let its lease run out",
     PROGRESS,
     &[],
 );

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hustings::elector::{ApplicationEvent, Elector, Leadership, LossCause, WorkEnd, WorkFailure};
+use hustings::elector::{
+    ApplicationEvent, Elector, Leadership, LossCause, WorkEnd, WorkEvent, WorkFailure,
+};
 use hustings::jobs::internal::Plan;
 use hustings::message::Willingness;
 use hustings::types::NodeId;
@@ -139,7 +141,7 @@ impl Client {
                 if Some(lead.fence().get()) != slot.fence {
                     return Some((slot, lead));
                 }
-                lead.resign();
+                lead.report_work(WorkEvent::Released);
                 lead.end(WorkEnd::Stopped);
             }
         };
@@ -163,7 +165,13 @@ impl Client {
         }
         let end = self.hold(&lead, policy, requested_at).await;
 
-        let has_resigned = !lead.is_valid() && lead.lost().await == LossCause::Resigning;
+        let cause = if lead.is_valid() { None } else { Some(lead.lost().await) };
+        let has_resigned = match cause {
+            Some(LossCause::Resigning) => true,
+            // A single member has lost only its client's lease, and has nobody to wait for.
+            Some(LossCause::LeaseLapsed) => elector.members().len() == 1,
+            _ => false,
+        };
         let has_released = matches!(end, WorkEnd::Finished) || has_resigned;
         slot.is_vacant = has_released && !is_another_willing(elector, lead.node()).await;
         match end {

@@ -4,7 +4,7 @@
 use std::future::pending;
 use std::time::Duration;
 
-use hustings::elector::{Leadership, LossCause, WorkEnd, WorkFailure};
+use hustings::elector::{Leadership, LossCause, WorkEnd, WorkEvent, WorkFailure};
 use hustings::jobs::internal::schedule;
 use hustings::types::Time;
 use tokio::sync::mpsc::unbounded_channel;
@@ -25,6 +25,20 @@ use crate::run::deadline::{Deadline, TICK, Timestamp};
 /// pauses as the member's.
 const STEP_MAX: Duration = Duration::from_millis(200);
 
+/// A client counts its lease from before its request, so it sees the end before the member does.
+/// A lease counts as running out in its last sixteenth, and for at most this long.
+const LAST_STRETCH_MAX: Duration = Duration::from_millis(250);
+
+/// The state of the client's renewals.
+#[derive(Clone, Copy, PartialEq)]
+enum Renewals {
+    Timely,
+    /// The member's last response may have come after the client had given up its lease.
+    AnsweredLate,
+    /// The client has let its lease run out, and that is recorded.
+    Missed,
+}
+
 pub(super) struct Holder<'a> {
     lead: &'a Leadership,
     policy: &'a Policy,
@@ -37,7 +51,12 @@ pub(super) struct Holder<'a> {
     requested_at: Option<Timestamp>,
     /// The latest end of any lease that the client was granted.
     granted: Option<Deadline>,
+    /// See [`LAST_STRETCH_MAX`].
+    last_stretch: Duration,
+    /// The time of the last response with a lease.
+    answered_at: Time,
     has_renewed: bool,
+    renewals: Renewals,
     /// The reason to stop the work, and whether the client has been notified.
     stop: Option<(LossCause, bool)>,
     /// `None` if the client has declared no job.
@@ -68,7 +87,10 @@ pub(super) async fn hold(
         grant: Some(grant),
         requested_at: Some(requested_at),
         granted: None,
+        last_stretch: Duration::ZERO,
+        answered_at: hustings::clock::now(),
         has_renewed: false,
+        renewals: Renewals::Timely,
         stop: None,
         jobs: None,
     };
@@ -94,6 +116,7 @@ pub(super) async fn hold(
 
 impl Holder<'_> {
     async fn serve(mut self, process: &Process) -> WorkEnd {
+        self.lead.report_work(WorkEvent::Renewed);
         let end = self.run(process).await;
         if self.requested_at.is_some() {
             self.connection.send(&Response::Idle);
@@ -145,7 +168,7 @@ impl Holder<'_> {
                 },
                 () = process.ended() => return self.end_of_process(),
                 () = receive_attempts(self.jobs.as_mut()) => {}
-                () = sleep(tick) => {}
+                () = sleep(tick) => self.check_silence(),
             }
         }
     }
@@ -170,6 +193,14 @@ impl Holder<'_> {
             return Ok(());
         }
         self.policy.leases().record(deadline.kill.remaining())?;
+
+        if self.is_response_overdue() {
+            self.renewals = Renewals::AnsweredLate;
+        }
+        self.last_stretch =
+            (deadline.terminate.remaining() / 16).clamp(self.last_stretch, LAST_STRETCH_MAX);
+        self.answered_at = hustings::clock::now();
+
         self.granted = self.granted.into_iter().chain([deadline]).max_by_key(|it| it.kill);
         self.requested_at = None;
         self.stop.iter_mut().for_each(|(_, is_notified)| *is_notified = true);
@@ -182,6 +213,40 @@ impl Holder<'_> {
             orders: self.jobs.as_mut().map(RemoteJobs::take_orders).unwrap_or_default(),
         });
         Ok(())
+    }
+
+    /// Whether the client asked in time, and its lease is running out while it waits.
+    fn is_response_overdue(&self) -> bool {
+        let (Some(requested_at), Some(granted)) = (self.requested_at, self.granted) else {
+            return false;
+        };
+        requested_at < granted.terminate && granted.terminate.remaining() <= self.last_stretch
+    }
+
+    /// Records a lost lease if that is why the client ends, whatever the client says.
+    fn check_lapse(&self) {
+        let has_run_out = self.renewals == Renewals::AnsweredLate || self.is_response_overdue();
+        if has_run_out && self.lead.is_valid() {
+            self.lead.report_work(WorkEvent::LeaseRanOut);
+        }
+    }
+
+    /// Records, once, that a frozen or blocked client has let its lease run out.
+    fn check_silence(&mut self) {
+        let owes_renewal = self.requested_at.is_none() && self.connection.is_open();
+        if owes_renewal
+            && self.renewals == Renewals::Timely
+            && self.granted.is_some_and(|granted| granted.kill.has_passed())
+            && self.may_work()
+        {
+            self.renewals = Renewals::Missed;
+            self.lead.report_work(WorkEvent::FellSilent);
+        }
+    }
+
+    /// Whether the member holds its lease, and has not given up on the work.
+    fn may_work(&self) -> bool {
+        self.lead.holds_lease() && !matches!(self.stop, Some((LossCause::WorkStalled, _)))
     }
 
     /// Responds to the pending request now, since each request gets one response, in order.
@@ -197,18 +262,30 @@ impl Holder<'_> {
         (self.requested_at, self.has_renewed) = (Some(Timestamp::now()), true);
 
         // Each attempt of a job is timed separately.
-        if renewal.progress || self.policy.work_timeout.is_none() || self.jobs.is_some() {
-            self.lead.alive();
+        if self.policy.work_timeout.is_none() || self.jobs.is_some() {
+            self.lead.report_work(WorkEvent::Excused);
         }
         self.record(renewal);
+
+        if self.renewals == Renewals::Missed && self.may_work() {
+            self.lead.report_work(WorkEvent::Resumed);
+        }
+        self.renewals = Renewals::Timely;
     }
 
     fn record(&mut self, renewal: Renewal) {
+        self.lead.report_work(WorkEvent::Renewed);
+        // A client renews as soon as it has a response. If it is later, it was blocked, and its
+        // progress may date from before that.
+        if renewal.progress {
+            self.lead.report_work(WorkEvent::Progressed(self.answered_at));
+        }
+
         if renewal.stop && self.lead.is_valid() {
-            self.lead.resign();
+            self.lead.report_work(WorkEvent::Released);
         }
         if let Some(jobs) = &mut self.jobs {
-            jobs.record(renewal.ended, &renewal.alive);
+            jobs.record(renewal.ended, &renewal.alive, self.answered_at);
         }
     }
 
@@ -219,6 +296,7 @@ impl Holder<'_> {
 
     fn release(&mut self, error: Option<String>, finished: bool) -> WorkEnd {
         cancel_kill(self.pending_kill);
+        self.check_lapse();
 
         if self.requested_at.take().is_some() {
             self.connection.send(&Response::Idle);
@@ -231,7 +309,7 @@ impl Holder<'_> {
             Some(error) => failed(&error),
             None if finished => WorkEnd::Finished,
             None => {
-                self.lead.resign();
+                self.lead.report_work(WorkEvent::Released);
                 WorkEnd::Stopped
             }
         }
@@ -251,6 +329,7 @@ impl Holder<'_> {
     }
 
     fn end_unreleased(&self, reason: &str) -> WorkEnd {
+        self.check_lapse();
         if self.lead.is_valid() { failed(reason) } else { WorkEnd::Stopped }
     }
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::future::pending;
 
-use hustings::elector::WorkFailure;
+use hustings::elector::{WorkEvent, WorkFailure};
 use hustings::jobs::internal::{Attempt, Ending, Plan};
+use hustings::types::Time;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::protocol::{EndedAttempt, JobOrders, StartOrder, millis};
@@ -110,9 +111,9 @@ impl<'a> RemoteJobs<'a> {
         }
     }
 
-    pub(super) fn record(&mut self, ended: Vec<EndedAttempt>, alive: &[u64]) {
+    pub(super) fn record(&mut self, ended: Vec<EndedAttempt>, alive: &[u64], alive_at: Time) {
         for (attempt, _) in alive.iter().filter_map(|id| self.attempts.get(id)) {
-            attempt.lead.alive();
+            attempt.lead.report_work(WorkEvent::Progressed(alive_at));
         }
 
         for EndedAttempt { id, error, interrupted } in ended {

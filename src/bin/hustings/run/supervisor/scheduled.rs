@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hustings::elector::{Elector, Leadership, WorkEnd, WorkFailure};
+use hustings::elector::{Elector, Leadership, WorkEnd, WorkEvent, WorkFailure};
 use hustings::jobs::internal::{self as jobs, Attempt, Plan};
 use hustings::status::Status;
 use tokio::sync::mpsc::unbounded_channel;
@@ -44,16 +44,16 @@ impl Supervisor {
         };
 
         // Waiting for a due time is no stall. Each attempt is timed separately.
-        let report_progress = async {
+        let excuse_waiting = async {
             loop {
-                lead.alive();
+                lead.report_work(WorkEvent::Excused);
                 sleep(PROGRESS_INTERVAL).await;
             }
         };
 
         let (result, end) = tokio::select! {
             ended = async { tokio::join!(jobs::schedule(lead, plan, sender), run_attempts) } => ended,
-            never = report_progress => never,
+            never = excuse_waiting => never,
         };
         result.map_or_else(WorkEnd::Failed, |()| end)
     }

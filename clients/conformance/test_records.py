@@ -1,0 +1,98 @@
+"""A member's journal has the progress of its work, and the true reason why that ended."""
+
+import json
+import signal
+import time
+
+import pytest
+
+from harness import LONG_LEASE, PROGRAM, SHORT_LEASE, now, wait_until
+
+
+def journal(lab):
+    files = (lab.directory / "a").glob("hustings.journal")
+    # The last line may be incomplete.
+    return [json.loads(line) for file in files for line in file.read_text().split("\n")[:-1]]
+
+
+def recorded(lab, key, value):
+    def find():
+        return next((line for line in journal(lab) if line.get(key) == value), None)
+
+    return wait_until(find, f"the journal has {key}: {value}")
+
+
+@pytest.mark.parametrize("step", ["alive", "nothing"])
+def test_a_failure_has_progress_only_if_the_client_reported_some(lab, client, step):
+    driver = lab.driver(client.command, lab.member(LONG_LEASE).socket)
+    driver.started()
+    driver.ask(step)
+    driver.tell("fail", "no database")
+
+    first, last, renewed = recorded(lab, "work", "failed")["ago_ms"]
+    assert (first is not None) == (last is not None) == (step == "alive")
+    assert renewed is not None
+
+
+def test_the_failure_of_a_short_command_has_its_progress(lab):
+    member = ["--single", f"--data={lab.directory / 'a'}", f"--listen=127.0.0.1:{lab.port()}"]
+    # A new inode shows even within one tick of the file system's clock.
+    script = 'touch "$TMPDIR/new"; mv "$TMPDIR/new" "$HUSTINGS_ALIVE_FILE"; exit 1'
+    lab.spawn("a", [PROGRAM, "run", *member, "--", "sh", "-c", script])
+
+    first, last, renewed = recorded(lab, "work", "failed")["ago_ms"]
+    assert first >= last and renewed is None
+
+
+def test_a_blocked_holder_is_stalled_from_its_last_renewal_until_its_next(lab):
+    holder = lab.member(SHORT_LEASE).connect()
+    holder.ask("lead")
+    lease_ms = holder.ask("renew")["lease_ms"]
+
+    stall = recorded(lab, "work", "stalled")
+    assert stall["ago_ms"] == [None, None, stall["silent_ms"]]
+    assert stall["silent_ms"] >= lease_ms
+
+    assert holder.ask("renew", progress=True)["state"] == "leading"
+    _, last, renewed = recorded(lab, "work", "resumed")["ago_ms"]
+    assert last > renewed + 1000, "the progress may date from before the block"
+
+
+@pytest.mark.parametrize("announces", [False, True])
+def test_a_holder_that_leaves_was_not_requested_to(lab, announces):
+    holder = lab.member(LONG_LEASE).connect()
+    holder.ask("lead")
+    holder.ask("renew", stop=announces)
+    holder.ask("release")
+    recorded(lab, "handover", "released")
+
+
+@pytest.mark.parametrize("outcome", [{}, {"finished": True}, {"error": "lost"}], ids=str)
+def test_a_release_for_want_of_an_answer_is_a_lost_lease(lab, outcome):
+    # A single member's own lease never lapses, so the client is certain to notice first.
+    member = lab.member(SHORT_LEASE)
+    holder = member.connect()
+    holder.ask("lead")
+    answer = pause_with_unanswered_renewal(member, holder)
+
+    time.sleep(max(holder.lease_end(answer) - now(), 0))
+    holder.request("release", **outcome)
+    member.signal(signal.SIGCONT)
+
+    assert member.connect().ask("lead")["state"] == "leading"
+    wait_until(lambda: "lease_lapsed" in str(journal(lab)), "the lapse is recorded")
+    assert not [line for line in journal(lab) if "handover" in line or "work" in line]
+
+
+def pause_with_unanswered_renewal(member, holder):
+    """Returns the last answer."""
+    while True:
+        # The member answers the first when it reads the second, and holds that one back.
+        holder.request("renew")
+        answer = holder.ask("renew")
+        assert member.connect().ask("renew")["state"] == "idle"
+        member.signal(signal.SIGSTOP)
+        if holder.is_silent(0.01):
+            return answer
+        member.signal(signal.SIGCONT)
+        holder.receive()
