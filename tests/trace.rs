@@ -14,6 +14,7 @@ mod trace {
     #[cfg(all(feature = "jobs", feature = "testing", feature = "otel-sdk"))]
     mod jobs;
     mod lives;
+    mod outages;
     mod partial;
     mod readers;
     mod render;

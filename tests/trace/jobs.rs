@@ -137,6 +137,22 @@ async fn an_applications_value_is_not_summarized_and_why_reports_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn one_failing_job_is_an_incident_of_its_own() {
+    async fn fail(_: Leadership) -> Result<(), BoxError> {
+        Err("no mail server".into())
+    }
+    let jobs = [Job::scheduled("report", "1s", succeed), Job::scheduled("mail", "5s", fail)];
+    let group = Recorded::start(3, jobs).await;
+    sleep(20 * SECOND).await;
+
+    let review = why(&group.journal());
+    let json = review.to_json();
+    assert_eq!(json["gap"]["job"], "mail", "{review}");
+    assert_eq!(json["cause"]["cause"], "work_failed", "{review}");
+    assert_eq!(json["state"]["work"]["state"], "running", "{review}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn why_names_a_run_that_gave_up_also_after_a_success() {
     static IS_FIXED: AtomicBool = AtomicBool::new(false);
     let report = |_: Leadership, _: Run| async {
@@ -174,7 +190,9 @@ async fn why_names_a_run_that_gave_up_also_after_a_success() {
     IS_FIXED.store(true, Ordering::Relaxed);
     sleep(15 * SECOND).await;
     for review in group.reviews() {
-        assert!(review.is_nothing_to_do() && review.brief().contains(gave_up), "{review}");
+        assert_eq!(review.state.status, Status::Healthy, "{review}");
+        assert!(!review.is_nothing_to_do() && review.brief().contains(gave_up), "{review}");
+        assert_eq!(review.to_json()["cause"]["cause"], "work_failed", "{review}");
         let failure = &review.to_json()["state"]["jobs"]["failures"][0];
         assert_eq!(failure["due"], "2100-01-01T00:00:20Z");
         assert!(failure["cleared"].is_string());

@@ -59,7 +59,7 @@ fn work_that_is_slow_to_stop_is_reported() {
 fn work_that_keeps_exiting_with_0_is_reported() {
     let review = window("exits_0_repeatedly.journal", "20:21:00", "20:22:01");
     assert_eq!(review.state.status, Status::Degraded);
-    assert!(review.advice().contains("ended without an error"), "{review}");
+    assert!(review.brief().contains("ended without an error several times"), "{review}");
 }
 
 #[test]

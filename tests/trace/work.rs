@@ -232,7 +232,7 @@ fn copied_directories_and_rotated_journals_are_not_blamed_on_the_network() {
         ("rotated_at_handover.journal", "unknown n1", "possible causes: planned"),
         ("old_copy_restored.journal", "lost_disk", "with an old copy of its data"),
         ("old_copy_restored.journal", "lost_disk", "from a backup or snapshot"),
-        ("leader_copied_late_exit.journal", "misconfigured n1", "Do: stop every process of n1"),
+        ("leader_copied_late_exit.journal", "misconfigured n1", "Do: 1. stop every process of n1"),
         ("leader_copied_late_exit.journal", "misconfigured n1", "Gap: no work for 2.4"),
         ("crash_beside_copy.journal", "crash n1", "Gap: no work for up to 2.6"),
         ("restored_follower.journal", "lost_disk n1", "DEGRADED: work is running"),

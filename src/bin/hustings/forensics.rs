@@ -15,6 +15,7 @@ use super::Verdict;
 use super::input::Input;
 use super::table::table;
 
+mod arguments;
 mod state;
 mod stats;
 
@@ -22,7 +23,7 @@ mod stats;
 pub(crate) enum Command {
     /// Explain an incident in full: timeline, votes, cause, time per phase, and what to do.
     Explain(Explain),
-    /// Summarize the state of a group and its newest incident.
+    /// Summarize the state of a group and its worst recent incident, and list the others.
     Why(Explain),
     /// List each term's leader, its start and end, and why it ended.
     Terms(ReportArgs),
@@ -144,7 +145,11 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
     // Print the newest incident last, next to the shell prompt.
     explained.sort_by_key(|review| review.explanation.as_ref().map(|explanation| explanation.from));
     let input = &arguments.asked.input;
+    let typed = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
+    let evidence = arguments::of_evidence(typed, trace);
+
     for (at, review) in explained.iter_mut().enumerate() {
+        review.set_arguments(&evidence);
         review.observed_until(input.observed_until());
         let (cluster, group) = (review.cluster.clone(), review.group.clone());
         let scope = Some((&*cluster, &*group));

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::trace::explain::timeline::codes::Problem;
+use crate::trace::explain::timeline::codes::{CommandStatus, Problem};
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::{Fact, Name};
 
 /// Longer than the time between two signs of life, or between two exits of a crash loop.
 const LOOKBACK: Duration = Duration::from_secs(600);
+/// An application that has not come back within this time is more than restarting.
+const ABSENT_AFTER: Duration = Duration::from_secs(15);
 
 /// The members whose application is down at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -19,6 +21,8 @@ pub(crate) struct DownApplications(pub(crate) BTreeMap<Name, Application>);
 pub(crate) struct Application {
     pub(crate) fault: Option<Absence>,
     pub(crate) is_socket_lost: bool,
+    /// The restarts of its standby command, in the spans of release 0.1.1.
+    restarts: u64,
     /// The last exit status or signal of its standby command.
     pub(crate) last_exit: Option<Box<str>>,
 }
@@ -51,6 +55,21 @@ impl DownApplications {
             }
         }
 
+        // Release 0.1.1 has no conditions for this, but records that nothing asks for leadership.
+        for (node, application) in &mut applications {
+            let Some(since) = history.members.idle_since(node, at) else { continue };
+            if history.members.standby(node, at).is_some() {
+                continue;
+            }
+            if application.restarts > 1 {
+                application.fault.get_or_insert(Absence::CommandFailing);
+            } else if at.since(since) >= ABSENT_AFTER
+                && history.members.had_application(node, since)
+            {
+                application.fault.get_or_insert(Absence::WorkAbsent);
+            }
+        }
+
         applications.retain(|_, application| application.fault.is_some());
         DownApplications(applications)
     }
@@ -72,6 +91,13 @@ impl Application {
             }
             Fact::Condition { condition, .. } if Absence::of(condition) == self.fault => {
                 self.fault = None;
+            }
+            Fact::CollectiveState { status: Some(status), .. } => {
+                if let Some(CommandStatus::Restarted { count, exit }) = CommandStatus::parse(status)
+                {
+                    self.restarts = count;
+                    self.last_exit = Some(exit);
+                }
             }
             Fact::CommandExited { exit } => self.last_exit = Some(exit.clone()),
             _ => {}

@@ -65,6 +65,9 @@ impl<'h> IncidentContext<'h> {
         for event in history.during(from, until.after(2 * timeout)) {
             let (by, at) = (event.node(), event.at);
             let fact = &event.record.fact;
+            if at > until && is_of_other_time(event, incident) {
+                continue;
+            }
             fact.misses(|peer, cause| misses.push(ContactFailure { by, peer, at, cause }));
         }
         // A process that wakes from a stall finds that nobody answered it.
@@ -182,5 +185,21 @@ impl<'h> IncidentContext<'h> {
         }
         failures.retain(|outcome, _| !matches!(outcome, Won | Superseded | HigherTerm | Cancelled));
         failures
+    }
+}
+
+/// Whether a miss that is recorded after an incident says nothing about it.
+fn is_of_other_time(event: &Event, incident: &Incident) -> bool {
+    let end = incident.end().after(MARGIN);
+    match &event.record.fact {
+        // The peer was still heard after the election.
+        Fact::LeaderLost { contact_age: silent, .. }
+        | Fact::PeerLost { silent_for: Some(silent), .. } => {
+            incident.is_change() && event.at.before(*silent) > end
+        }
+        // A call from before a repair times out after it, and a sign of life repeats old news.
+        Fact::CallFailed { .. } => !incident.is_change() && event.at > end,
+        Fact::Alive(_) => event.at > end,
+        _ => false,
     }
 }

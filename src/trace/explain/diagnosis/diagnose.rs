@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::cause::{Cause, HANDOVER_CAUSES};
 use super::context::IncidentContext;
 use super::fault::{Check, Fault, Remedy, owned};
+use super::quorum::no_quorum;
 use super::sign::Sign;
 use crate::trace::explain::timeline::codes::{ElectionOutcome, Problem, Reason, Trigger};
 use crate::trace::explain::timeline::event::Event;
@@ -25,7 +26,7 @@ pub(crate) struct Findings {
 impl IncidentContext<'_> {
     pub(crate) fn diagnose(&self) -> Findings {
         let mut found = self.faults();
-        let no_quorum = self.no_quorum(&found).filter(|_| !self.is_prompt_start());
+        let no_quorum = if self.is_prompt_start() { None } else { no_quorum(self) };
         let subject = match &self.incident.kind {
             IncidentKind::Apart(member) | IncidentKind::Member(member) => Some(member),
             IncidentKind::Change { .. } => self.before.map(|era| &era.leader),
@@ -116,7 +117,8 @@ impl IncidentContext<'_> {
             }
             _ => None,
         })?;
-        let before = self.before?;
+        // A lone member campaigns in this way after its lease has lapsed.
+        let before = self.before.filter(|era| era.lapsed.is_none())?;
 
         // Failed work is handed over in the same way. Releases without periodic status reports
         // resigned instead.
@@ -200,59 +202,6 @@ impl IncidentContext<'_> {
             let is_failing = sign.reports(&Problem::WorkFailing);
             is_failing.then(|| Sign::ReportsFailingWork(event.node().clone()))
         })
-    }
-
-    /// Finds a loss of quorum during which at least one voter ran.
-    fn no_quorum(&self, found: &[Fault]) -> Option<Fault> {
-        let outage = self.history.outage(self.incident)?;
-        let is_first_start = self.before.is_none() && outage.has_beginning;
-        // Whether the node was down at the beginning of the records, and restarted later.
-        let starts_later = |node: &Name| match self.members.process_at(node, self.from) {
-            (None, Some(next)) => next.has_start && next.incarnation > 1 && !is_first_start,
-            _ => false,
-        };
-        let has_ended = |node: &Name| {
-            let ends = [Cause::Crash, Cause::RestartLoop, Cause::Planned];
-            let has_finding =
-                found.iter().any(|f| ends.contains(&f.cause) && f.members.contains(node));
-            // A member that left no record refuses connections also if its address is wrong.
-            has_finding
-                || is_first_start && self.members.process(node, self.from).is_none()
-                || starts_later(node)
-        };
-        // The refused connections, each of which shows a voter down.
-        let mut refusals = self
-            .misses
-            .iter()
-            .filter(|miss| miss.at <= self.until && miss.cause == Problem::Refused);
-        let is_bootstrap = is_first_start && !outage.is_over;
-        let gone: Vec<&Name> = refusals.find_map(|miss| {
-            let is_down = |node: &&Name| {
-                let process = self.members.process(node, miss.at);
-                process.is_none_or(|process| process.last <= miss.at)
-                    && has_ended(node)
-                    && *node != miss.by
-                    && (self.is_refusing(node) || process.is_some() || starts_later(node))
-            };
-            let gone: Vec<&Name> = self.voters().iter().filter(is_down).collect();
-            let is_survivor = self.incident.until.is_none() || !has_ended(miss.by);
-            let waits = is_bootstrap
-                && self.alarms().any(|(_, alarm, _)| alarm == Problem::WaitsForMembers);
-            (is_survivor
-                && !gone.is_empty()
-                && (waits || self.members.blocks_quorum(gone.len(), self.from)))
-            .then_some(gone)
-        })?;
-        let voters = self.voters().len();
-        let running = voters - gone.len();
-        let sign = if is_bootstrap && gone.len() * 2 < voters {
-            Sign::TooFewForBootstrap { running, voters }
-        } else {
-            Sign::TooFewVoters { running, voters }
-        };
-        let is_brief = outage.is_over && outage.at_most < self.timeout;
-        (!is_brief && !self.history.is_stopped())
-            .then(|| self.finding(Cause::NoQuorum, &gone, sign))
     }
 
     /// Returns the fault that prolonged the outage, if it accounts for most of the time.

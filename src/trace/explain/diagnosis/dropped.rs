@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use crate::trace::Name;
 use crate::trace::explain::timeline::codes::Reason;
+use crate::trace::explain::timeline::gaps::Gap;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::incident::{Incident, IncidentKind};
 use crate::trace::explain::timeline::members::CLOCK_ERROR;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::runs::End;
-use crate::trace::explain::timeline::work::{Gap, Work};
+use crate::trace::explain::timeline::work::Work;
 
 #[derive(Debug, Clone)]
 pub(crate) struct DroppedWork {

@@ -3,6 +3,7 @@
 use super::cause::Cause;
 use super::sign::Sign;
 use crate::trace::Name;
+use crate::trace::explain::timeline::gaps::Loss;
 use crate::trace::explain::timeline::moment::Moment;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,6 +63,10 @@ pub(crate) enum Remedy {
     CheckAddresses,
     RecoverDisks,
     AlreadyRemoved,
+    InspectWork(Loss),
+    ShortenDowntime,
+    UseSchedule,
+    AddEvidence,
 }
 
 impl Fault {
@@ -100,6 +105,22 @@ impl Fault {
 
     pub(crate) fn is_routine(&self) -> bool {
         matches!(self.cause, Cause::ColdStart | Cause::Planned) && self.remedy == Remedy::General
+    }
+
+    pub(crate) fn is_about_part_of(&self, other: &Fault) -> bool {
+        self.members.iter().all(|node| other.members.contains(node))
+    }
+
+    /// Whether it is a planned handover, without a shutdown.
+    pub(crate) fn is_handover_only(&self) -> bool {
+        self.is_routine() && !self.signs.iter().any(|sign| matches!(sign, Sign::ShutDown { .. }))
+    }
+
+    /// Whether it is a fault of the work, which can outlast any one election.
+    pub(crate) fn is_of_work(&self) -> bool {
+        use Cause::{Drained, NoWorker, WorkFinished};
+        matches!(self.cause, Drained | NoWorker | WorkFinished)
+            || matches!(self.signs[0], Sign::Failed(_))
     }
 
     /// Adds another fault with the same cause.

@@ -12,8 +12,9 @@ use crate::trace::explain::timeline::eras::Era;
 use crate::trace::explain::timeline::event::Event;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::intervals::IntervalKind;
-use crate::trace::explain::timeline::members::{SILENCE_MAX, Standby};
+use crate::trace::explain::timeline::members::Standby;
 use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::explain::timeline::process::SILENCE_MAX;
 use crate::trace::{Fact, Name};
 
 /// Conditions under which a group with a leader tolerates fewer failures than it should.
@@ -48,6 +49,8 @@ pub struct Health {
     pub(crate) jobs: JobProblems,
     pub(crate) down: DownApplications,
     pub(crate) drained: Vec<Name>,
+    /// The member whose clock is furthest from the others, if the evidence shows it.
+    pub(crate) wrong_clock: Option<Name>,
 }
 
 /// The overall status of a group.
@@ -138,6 +141,7 @@ impl History {
             jobs,
             down,
             drained,
+            wrong_clock: self.offsets(at).largest().map(|(node, _)| node.clone()),
         }
     }
 

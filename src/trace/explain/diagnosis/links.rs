@@ -268,7 +268,21 @@ impl<'h> IncidentContext<'h> {
         let delivered = self.delivered(links, first);
         let answered = delivered.iter().find(|(.., is_answer)| *is_answer).map(|(at, ..)| *at);
         if answered.is_some_and(|answered| last > answered.after(2 * self.timeout)) {
-            return (true, true);
+            // A stateful firewall blocks the calls of one side, and lets its answers through.
+            let during = delivered.iter().filter(|(at, ..)| *at < last.before(self.timeout));
+            let callers: BTreeSet<bool> =
+                during.map(|(_, from, is_answer)| one.contains(from) != *is_answer).collect();
+            let has_failed_call = |side: bool| {
+                self.misses.iter().any(|miss| {
+                    links.contains(&miss.link())
+                        && one.contains(&miss.by) == side
+                        && miss.cause != Problem::Unheard
+                })
+            };
+            return match *Vec::from_iter(callers) {
+                [side] if !has_failed_call(side) => (side, !side),
+                _ => (true, true),
+            };
         }
         // A link that heals lets the stale messages of one direction through first.
         let is_long = |until: &Moment| !self.is_change() || until.since(first) > 4 * self.timeout;
@@ -316,7 +330,11 @@ impl<'h> IncidentContext<'h> {
             }
             _ => None,
         });
-        let is_recent = |contact| self.incident.from.since(contact) < self.timeout / 2;
+        let is_recent = |contact: Moment| {
+            // A link that heals delivers old heartbeats much later.
+            self.incident.from.since(contact) < self.timeout / 2
+                && contact.since(self.incident.from) < self.timeout / 2
+        };
         contacts.any(is_recent).then_some(&era.leader)
     }
 }

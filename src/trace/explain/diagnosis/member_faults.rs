@@ -11,8 +11,9 @@ use super::sign::{Disk, OwnRecords, Sign, Silence};
 use super::work_causes::failed;
 use crate::trace::explain::timeline::codes::{Problem, Reason, Trigger};
 use crate::trace::explain::timeline::eras::Era;
-use crate::trace::explain::timeline::members::{CLOCK_ERROR, Process, Standby};
+use crate::trace::explain::timeline::members::{CLOCK_ERROR, Standby};
 use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::explain::timeline::process::Process;
 use crate::trace::{Fact, Name};
 
 /// The number of crashes that make a restart loop, and of stalls that make CPU starvation.
@@ -89,7 +90,18 @@ impl<'h> IncidentContext<'h> {
         if let Some(run) = era.runs.all.last().filter(|run| run.has_failed()) {
             return failed(&[(node, run)], false);
         }
-        if era.hides_failure() {
+        if self.has_resigned_at_lapse(era) {
+            return None;
+        }
+        if era.handover == Some(Reason::Failure) {
+            // A member that is still backing off passes leadership on without a run of its own.
+            let earlier =
+                self.history.eras_until(era.since).iter().rev().filter(|it| it.leader == *node);
+            let run = earlier.filter_map(|it| it.runs.all.last()).next();
+            if let Some(run) = run.filter(|run| run.has_failed() && !era.hides_failure()) {
+                return failed(&[(node, run)], false);
+            }
+
             let sign = Sign::HandedOverForFailure(node.clone());
             return Some(
                 self.finding(Cause::Unknown, &[node], sign)
@@ -108,14 +120,32 @@ impl<'h> IncidentContext<'h> {
         let reason = era.handover.clone().or(standby).or(cause.flatten()).or(revoked);
         let reason = reason.or(era.step_down.clone())?;
 
-        let is_unfit =
-            has_stalled || matches!(reason, Reason::Unfit | Reason::Failure | Reason::WorkStalled);
+        let is_unfit = has_stalled || matches!(reason, Reason::Unfit | Reason::WorkStalled);
         let sign = Sign::HandedOver { node: node.clone(), to, reason };
         let mut finding = self.finding(Cause::Planned, &[node], sign);
         if is_unfit {
             finding.remedy = Remedy::ReadUnfitLog(node.clone());
         }
         Some(finding)
+    }
+
+    /// Whether the leader had lost its quorum when it resigned. In release 0.1.1, a holder that
+    /// sees its lease run out before its member does is recorded as a request.
+    fn has_resigned_at_lapse(&self, era: &Era) -> bool {
+        let earlier = era.led_until().before(self.timeout / 2);
+        let was_down = |node: &&Name| {
+            self.members
+                .process(node, earlier)
+                .is_some_and(|it| it.last <= earlier && (it.is_stopped || it.refused_at.is_some()))
+        };
+        let is_unheard = era.last_contact.is_some_and(|contact| contact < earlier);
+        let down = self.voters().iter().filter(|node| {
+            was_down(node) || self.members.processes(node).is_empty() && self.is_refusing(node)
+        });
+
+        era.handover == Some(Reason::Request)
+            && era.transfer.is_none()
+            && (is_unheard || self.members.blocks_quorum(down.count(), earlier))
     }
 
     /// Uses the reason that the leader sent to a follower, if its own records lack the handover.
@@ -228,7 +258,8 @@ impl<'h> IncidentContext<'h> {
             }
             _ => None,
         });
-        if let Some(sign) = failure {
+        let earlier = || self.had_failed_disk(node).then(|| Sign::StorageFailed(node.clone()));
+        if let Some(sign) = failure.or_else(earlier) {
             return Some(self.finding(Cause::FailedDisk, &[node], sign));
         }
         let stall = own().find(|event| matches!(event.record.fact, Fact::PersistStalled { .. }));
@@ -239,6 +270,22 @@ impl<'h> IncidentContext<'h> {
         let sign = Sign::WritePending { node: node.clone(), took };
         let is_running = stalls.iter().all(|stall| stall.lag < took / 2);
         is_running.then(|| self.finding(Cause::SlowDisk, &[node], sign))
+    }
+
+    /// Whether the member's last word before a leader change was that its storage had failed.
+    fn had_failed_disk(&self, node: &Name) -> bool {
+        let since = self.from.before(self.members.interval().unwrap_or_default());
+        let own = self.history.during(since, self.from).iter().filter(|event| event.node() == node);
+        let last = own.rev().find_map(|event| match &event.record.fact {
+            Fact::Alive(sign) => Some(sign.reports(&Problem::StorageFailed)),
+            Fact::Condition { condition, holds, .. }
+                if Problem::of(condition) == Problem::StorageFailed =>
+            {
+                Some(*holds)
+            }
+            _ => None,
+        });
+        self.is_change() && last == Some(true)
     }
 
     fn stall_finding(&self, node: &Name) -> Option<Fault> {
@@ -331,7 +378,7 @@ impl<'h> IncidentContext<'h> {
         is_silent.then(|| finding.one_of(candidates, check))
     }
 
-    fn was_reached(&self, node: &Name) -> bool {
+    pub(crate) fn was_reached(&self, node: &Name) -> bool {
         let processes = self.voters().iter().filter_map(|other| Some(self.process(other)?.0));
         processes.into_iter().any(|process| process.reached.contains(node))
     }

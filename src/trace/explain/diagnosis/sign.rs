@@ -1,12 +1,15 @@
 //! The pieces of evidence for a fault. `report/signs.rs` has the sentence for each.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::applications::DownApplications;
 use crate::trace::Name;
 use crate::trace::explain::timeline::codes::{Problem, Reason};
-use crate::trace::explain::timeline::members::{Process, Standby};
+use crate::trace::explain::timeline::gaps::Loss;
+use crate::trace::explain::timeline::members::Standby;
 use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::explain::timeline::process::Process;
 use crate::trace::explain::timeline::runs::Run;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,8 +24,10 @@ pub(crate) enum Sign {
     ResignedWithoutReason(Name),
     Unexplained,
     RecordsEnd,
+    NoWorkRecorded,
     ReportsFailingWork(Name),
     TooFewVoters { running: usize, voters: usize },
+    TooFewAnswered { running: usize, voters: usize },
     TooFewForBootstrap { running: usize, voters: usize },
     ElectionWaitedForDisk { node: Name, took: Duration },
     SplitVotes { split: u64, failed: u64 },
@@ -63,6 +68,9 @@ pub(crate) enum Sign {
     NobodyTookOver { leader: Name, standby: Option<Standby> },
     ApplicationsDown { leader: Name, down: DownApplications },
     Failed(Failures),
+    LeadersLost { count: usize, loss: Loss, within: Duration },
+    RestartDelayed { node: Name },
+    OutsideEvidence { at: Moment, first: Moment, last: Moment },
 }
 
 /// The disk of a process that has lost its own.
@@ -93,6 +101,8 @@ pub(crate) enum OwnRecords {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Failures {
     pub(crate) nodes: Vec<Name>,
+    /// The jobs that failed; empty if the whole work did.
+    pub(crate) jobs: BTreeSet<Name>,
     /// A few distinct errors, the newest first.
     pub(crate) errors: Vec<Box<str>>,
     pub(crate) has_stalled: bool,

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use crate::trace::Name;
+use crate::trace::explain::timeline::gaps::Gap;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::runs::End;
-use crate::trace::explain::timeline::work::{Gap, Work};
+use crate::trace::explain::timeline::work::Work;
 
 /// Work that takes longer to stop needs a look.
 const SLOW_STOP: Duration = Duration::from_secs(5);
@@ -50,7 +51,9 @@ impl WorkStatus {
                 (WorkState::Failing, Some((gap.from, true)))
             }
             (_, Some(run)) => (WorkState::Running, Some((run.from, run.has_start))),
-            (Some(gap), None) if gap.after.is_none() => {
+            (Some(gap), None)
+                if gap.after.is_none() && !(gap.at_least.is_zero() && gap.failures.is_empty()) =>
+            {
                 (WorkState::Absent, Some((gap.from, gap.before == Some(Work::Running))))
             }
             _ => (WorkState::Unknown, None),

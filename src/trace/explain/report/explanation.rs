@@ -24,7 +24,7 @@ const LISTED_MAX: usize = 3;
 /// Selects the incident to explain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
-    /// An ongoing outage, or else the most significant recent incident.
+    /// An ongoing outage, or else the worst recent incident.
     Newest,
     /// The incident that led to this term.
     Term(u64),
@@ -183,6 +183,13 @@ impl IncidentContext<'_> {
             return Some((era.established.unwrap_or(era.since), text));
         }
         match (&self.incident.kind, self.incident.until) {
+            (IncidentKind::Change { .. }, None) if self.history.is_stopped() => {
+                Some((self.history.span().1, "all members have shut down".to_owned()))
+            }
+            (IncidentKind::Apart(member) | IncidentKind::Member(member), None) => Some((
+                self.history.span().1,
+                format!("{member} is not back when the evidence ends"),
+            )),
             (_, None) => Some((
                 self.history.span().1,
                 "the evidence ends before the incident does".to_owned(),
@@ -246,8 +253,9 @@ impl Explanation {
         history: &History,
         context: Option<&IncidentContext<'_>>,
         cause: Diagnosis,
+        began: Moment,
     ) -> Explanation {
-        let from = context.map_or(history.span().1, |context| context.incident.from);
+        let from = context.map_or(began, |context| context.incident.from);
         Explanation {
             cluster: history.cluster.clone(),
             group: history.group.clone(),

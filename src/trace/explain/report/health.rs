@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::words::list;
 use crate::trace::explain::diagnosis::applications::{Absence, DownApplications};
+use crate::trace::explain::diagnosis::cause::Cause;
 use crate::trace::explain::diagnosis::health::{Health, Status};
 use crate::trace::explain::diagnosis::jobs::is_job_condition;
 use crate::trace::explain::timeline::codes::Problem;
@@ -44,8 +45,26 @@ impl Health {
             (_, Status::Unknown) => "run `hustings status`: the evidence does not show whether all members run.".to_owned(),
             _ if conditions.is_empty() => return None,
             _ if self.conditions.contains_key(Problem::CertificateExpiring.code()) => format!("renew the certificates of {}.", list(&self.conditions[Problem::CertificateExpiring.code()])),
-            _ => format!("read the members' logs about {}.", list(&conditions)),
+            _ => self.remedy_for(conditions[0]),
         })
+    }
+
+    fn remedy_for(&self, condition: &Name) -> String {
+        let reporters = list(&self.conditions[condition]);
+        match (Problem::of(condition), &self.wrong_clock) {
+            (Problem::ClocksDiffer, Some(node)) => {
+                format!("check time synchronization (NTP) on {node}.")
+            }
+            (Problem::ClocksDiffer, None) => {
+                "check time synchronization (NTP) on all members.".to_owned()
+            }
+            (Problem::StorageFailed, _) => Cause::FailedDisk.advice().replace("{}", &reporters),
+            (Problem::StorageSlow, _) => Cause::SlowDisk.advice().replace("{}", &reporters),
+            _ => format!(
+                "run `hustings status` for the details and the remedy of the warning on {reporters} ({}).",
+                plain(condition)
+            ),
+        }
     }
 
     /// Returns the JSON representation.
@@ -109,6 +128,14 @@ impl fmt::Display for Health {
                 || is_job_condition(code)
         };
         for (code, nodes) in self.conditions.iter().filter(|(code, _)| !is_covered(code)) {
+            // The member that reports a difference need not be the one that is wrong.
+            if Problem::of(code) == Problem::ClocksDiffer {
+                match &self.wrong_clock {
+                    Some(node) => write!(f, "; the clock of {node} is off")?,
+                    None => f.write_str("; the clocks differ")?,
+                }
+                continue;
+            }
             let or_worse =
                 if *code == Problem::CertificateExpiring.code() { " or expired" } else { "" };
             write!(f, "; {}{or_worse} on {}", plain(code), list(nodes))?;

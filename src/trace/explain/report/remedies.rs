@@ -7,6 +7,7 @@ use crate::trace::Name;
 use crate::trace::explain::diagnosis::cause::Cause;
 use crate::trace::explain::diagnosis::fault::{Fault, Remedy};
 use crate::trace::explain::diagnosis::pauses::TOLERANCE_RECOMMENDED;
+use crate::trace::explain::timeline::gaps::Loss;
 
 const TOLERANCE_MAX: Duration = Duration::from_secs(300);
 
@@ -50,7 +51,7 @@ impl Cause {
             }
             Cause::FailedDisk => "check the disk of {}: free space, mount and kernel log.",
             Cause::SplitVote => {
-                "nothing, if it is rare. Otherwise give each member a different `priority`, and keep \
+                "if this happens often, give each member a different `priority`, and keep \
                  `succession_slot` above one round trip plus one disk write."
             }
             Cause::NoQuorum => "bring {} back: an election starts as soon as a quorum is running.",
@@ -79,8 +80,8 @@ impl Cause {
             }
             Cause::Drained => "run `hustings undrain` on a member that is up and drained: {}.",
             Cause::NoWorker => {
-                "start a member that runs the work and is no witness, or read in the application's \
-                 log why it does not call `while_leader`."
+                "start the application on a member that is no witness, or read in its log why it does \
+                 not ask for leadership. If this began with a deploy, roll it back."
             }
             Cause::CertificateExpired => {
                 "renew the certificates of {}. Members load new files without a restart."
@@ -93,8 +94,16 @@ impl Fault {
     /// `general`: the usual advice for its cause.
     pub(crate) fn advice(&self, general: String) -> String {
         let members = list(&self.members);
-        let advice = match &self.remedy {
-            Remedy::General => general,
+        match &self.remedy {
+Remedy::General if self.is_past => self.advice_for_next_time().unwrap_or(general),
+Remedy::General => general,
+Remedy::InspectWork(Loss::Exit) => "find out why the work kills its member: check its memory use against the limit, \
+                 and the job that it ran.".to_owned(),
+Remedy::InspectWork(Loss::Stall) => "find out why the work stalls its member: look for a blocking call on the member's \
+                 runtime, swapping or CPU throttling.".to_owned(),
+Remedy::ShortenDowntime => "restart one member at a time, and wait for its `/ready/work` before the next.".to_owned(),
+Remedy::UseSchedule => "read the work's log if it should keep running, or else declare it as a scheduled job.".to_owned(),
+Remedy::AddEvidence => "add journals or spans of that time, or check the time: it is read as UTC.".to_owned(),
             Remedy::WaitUntilReady => {
                 "wait until a restarted member is ready before you stop the next.".to_owned()
             }
@@ -104,10 +113,8 @@ impl Fault {
                 "read the application's log on {node}: its work stalled, or it reported itself unfit."
             ),
             Remedy::ReadApplicationLog(nodes) => application_advice(nodes),
-            Remedy::FindProgram => format!(
-                "status 127 usually means that a program was not found or could not be started, \
-                 which the member's log shows. Otherwise {general}"
-            ),
+            Remedy::FindProgram => format!("check that the command exists on {members}: status 127 usually means that a program \
+                 was not found or could not be started. If this began with a deploy, roll it back."),
             Remedy::StopCopies(node) => format!(
                 "stop every process of {node}, and start one at the address that the other members \
                  have for it. Never start a copy of a data directory."
@@ -117,19 +124,39 @@ impl Fault {
                  lacks the later votes."
             ),
             Remedy::CheckHost(node) => format!(
-                "nothing listened at the address of {node}: check on its host why its process \
-                 ended. If it still runs, look for a firewall or proxy that refuses connections."
+                "check on the host of {node} why its process ended. If it still runs, look for a \
+                 firewall or proxy that refuses connections."
             ),
             Remedy::CheckAddresses => format!(
                 "check the peer addresses and ports of {members}, and any firewall that rejects \
                  connections."
             ),
-            Remedy::RecoverDisks => return RECOVERY.to_owned(),
+            Remedy::RecoverDisks => RECOVERY.to_owned(),
             Remedy::AlreadyRemoved => {
-                format!("{members} has been removed since: only its host can show why it went.")
+                format!("check the host of {members} if you need to know why it went: it has been removed since.")
             }
+        }
+    }
+
+    /// Replaces advice that would end a fault which is over.
+    fn advice_for_next_time(&self) -> Option<String> {
+        let advice = match self.cause {
+            Cause::NoQuorum => {
+                "keep a majority running: stop a member only while `hustings status` shows all others up."
+            }
+            Cause::Drained => {
+                "keep one member undrained: run `hustings undrain` on the last before you drain the next."
+            }
+            Cause::NoWorker => {
+                "read in the application's log why it did not ask for leadership at that time."
+            }
+            Cause::WorkFinished => {
+                "use `--restart always` if the command should run again after each exit. In Rust, \
+                 call `while_leader` again."
+            }
+            _ => return None,
         };
-        if self.is_past { format!("next time (the work has resumed), {advice}") } else { advice }
+        Some(advice.to_owned())
     }
 }
 

@@ -5,6 +5,7 @@ use crate::trace::explain::diagnosis::cause::Cause;
 use crate::trace::explain::diagnosis::fault::{Check, Doubt};
 use crate::trace::explain::diagnosis::sign::{Disk, Failures, OwnRecords, Sign, Silence};
 use crate::trace::explain::timeline::codes::{Problem, Reason};
+use crate::trace::explain::timeline::gaps::Loss;
 use crate::trace::explain::timeline::members::Standby;
 use crate::trace::explain::timeline::moment::{Moment, spoken};
 use crate::trace::explain::timeline::runs::End;
@@ -46,6 +47,11 @@ impl Sign {
             Sign::TooFewVoters { running, voters } => {
                 format!("{running} of {voters} voters ran, and {} are needed", voters / 2 + 1)
             }
+            Sign::TooFewAnswered { running, voters } => format!(
+                "{} of {voters} voters did not answer, and {} are needed",
+                voters - running,
+                voters / 2 + 1
+            ),
             Sign::TooFewForBootstrap { running, voters } => {
                 format!("{running} of {voters} voters ran, and bootstrap needs all of them")
             }
@@ -149,6 +155,26 @@ impl Sign {
             Sign::ApplicationsDown { leader, down } => {
                 format!("{}{down}", describe_idle(leader, None))
             }
+            Sign::LeadersLost { count, loss, within } => {
+                let how = match loss {
+                    Loss::Exit => "crashed",
+                    Loss::Stall => "stalled",
+                };
+                format!(
+                    "{count} leaders in a row {how} within {}, each while it ran the work",
+                    spoken(*within)
+                )
+            }
+            Sign::RestartDelayed { node } => format!(
+                "the work on {node} has ended without an error several times, and each restart waits for a backoff"
+            ),
+            Sign::OutsideEvidence { at, first, .. } if at < first => {
+                format!("the evidence begins {} later, at {first} UTC", spoken(first.since(*at)))
+            }
+            Sign::OutsideEvidence { at, last, .. } => {
+                format!("the evidence ends {} earlier, at {last} UTC", spoken(at.since(*last)))
+            }
+            Sign::NoWorkRecorded => "no record shows why no work ran".to_owned(),
             Sign::Failed(failures) => describe_failures(failures),
         }
     }
@@ -200,6 +226,7 @@ fn describe_handover(reason: &Reason) -> String {
         Reason::Removal => "it was being removed".to_owned(),
         Reason::Shutdown => "it shut down".to_owned(),
         Reason::Request | Reason::Resigning => "on request".to_owned(),
+        Reason::Released => "its application left, as a recycled worker does".to_owned(),
         Reason::Api => "a transfer".to_owned(),
         Reason::Finished => "its work finished".to_owned(),
         Reason::WorkEnded => "its work ended".to_owned(),
@@ -272,12 +299,12 @@ fn describe_idle(leader: &Name, standby: Option<Standby>) -> String {
 }
 
 fn describe_failures(failures: &Failures) -> String {
-    let Failures { nodes, errors, has_stalled, count, is_partial, first, last } = failures;
+    let Failures { nodes, jobs, errors, has_stalled, count, is_partial, first, last } = failures;
     let what = match (errors.is_empty(), has_stalled) {
+        (true, true) if !jobs.is_empty() => "timed out".to_owned(),
         (true, true) => "stopped showing progress".to_owned(),
         (true, false) => "ended by itself".to_owned(),
-        (false, true) => format!("failed ({}; stalled)", printable(&errors.join("; "))),
-        (false, false) => format!("failed ({})", printable(&errors.join("; "))),
+        (false, _) => format!("failed ({})", printable(&errors.join("; "))),
     };
 
     let from = first.until.clock();
@@ -289,10 +316,19 @@ fn describe_failures(failures: &Failures) -> String {
         _ => format!("{count} times from {from} to {until}"),
     };
 
-    let mut text = format!("the work on {} {what} {when}", list(nodes));
+    let subject = match &*Vec::from_iter(jobs) {
+        [] => "the work".to_owned(),
+        [job] => format!("job {job}"),
+        jobs => format!("jobs {}", list(jobs)),
+    };
+    let mut text = format!("{subject} on {} {what} {when}", list(nodes));
     if last.has_start && last.has_end {
         let run = if *count == 1 { "it" } else { "the last run" };
-        let had = if last.end == End::Stalled { "had shown progress" } else { "had run" };
+        let had = if last.end == End::Stalled && jobs.is_empty() {
+            "had shown progress"
+        } else {
+            "had run"
+        };
         text += &format!("; {run} {had} for {}", spoken(last.until.since(last.from)));
     }
     text

@@ -202,9 +202,10 @@ impl Stats {
         let of =
             |work| history.work.iter().filter(|one| one.work == work).map(Stretch::lasted).sum();
         (self.worked, bounds.unrecorded) = (of(Work::Running), of(Work::Unrecorded));
-        bounds.work_unobserved = bounds.unrecorded + of(Work::Unobserved);
+        let unproven: Duration = of(Work::Unproven);
+        bounds.work_unobserved = bounds.unrecorded + unproven + of(Work::Unobserved);
         let tails = history.eras().iter().map(|era| era.may_work_until.since(era.led_until()));
-        let possible = bounds.unrecorded + bounds.perhaps_led + tails.sum::<Duration>();
+        let possible = bounds.unrecorded + unproven + bounds.perhaps_led + tails.sum::<Duration>();
         bounds.perhaps_worked = bounds.work_unobserved.min(possible);
         let is_unknown = |one: &&Stretch| matches!(one.work, Work::Unrecorded | Work::Unobserved);
         let opening = history.work.iter().take_while(is_unknown);
@@ -217,7 +218,8 @@ impl Stats {
     }
 
     /// Returns the total time for which the records do not show whether a leader ran application
-    /// code, for example because the leader's own records are missing.
+    /// code that worked: the leader's own records are missing, or an attempt among failures
+    /// reported no progress.
     #[must_use]
     pub fn work_unobserved(&self) -> Duration {
         self.leaderless.1.as_ref().map_or(Duration::ZERO, |bounds| bounds.work_unobserved)

@@ -7,9 +7,10 @@ use serde_json::{Value, json};
 use crate::trace::explain::diagnosis::dropped::DroppedWork;
 use crate::trace::explain::diagnosis::work_status::{WorkState, WorkStatus};
 use crate::trace::explain::timeline::codes::Reason;
+use crate::trace::explain::timeline::gaps::Gap;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::moment::{iso, spoken};
-use crate::trace::explain::timeline::work::{Gap, Stretch, Work};
+use crate::trace::explain::timeline::work::{Stretch, Work};
 
 impl History {
     /// Returns a JSON array of the periods in which the leader-only application code was running,
@@ -84,10 +85,33 @@ impl fmt::Display for WorkStatus {
 }
 
 impl Gap {
+    /// Says what the bounds rest on, if the failed work reported no progress.
+    pub(crate) fn note_on_progress(&self) -> Option<String> {
+        let (_, first) =
+            self.failures.first().filter(|(_, run)| run.progress.is_none() && run.job.is_none())?;
+        let limit = if self.follows_unknown_wait() {
+            "it may have stopped working some time before it failed"
+        } else if self.from < first.until && first.is_work() && self.failures.len() > 1 {
+            "the upper bound counts each attempt, and one attempt's length before and after them"
+        } else {
+            return None;
+        };
+        Some(format!("the work reported no progress (see docs/work.md), so {limit}"))
+    }
+
     pub(crate) fn length(&self) -> String {
+        if let Some(job) = &self.job {
+            let so_far = if self.after.is_none() { ", to the end of the evidence" } else { "" };
+            return format!("no success of job {job} for {}{so_far}", spoken(self.at_most));
+        }
+
         let (least, most) = (spoken(self.at_least), spoken(self.at_most));
         let mut text = match self.after {
-            after if after == Some(Work::Unrecorded) || self.before.is_none() => {
+            after
+                if after == Some(Work::Unrecorded)
+                    || self.before.is_none()
+                    || self.follows_unknown_wait() =>
+            {
                 format!("no work for at least {least}")
             }
             _ if least == most => format!("no work for {most}"),
@@ -116,8 +140,9 @@ impl Gap {
             "to": self.after.map(|_| iso(self.until)),
             "length_s": self.until.since(self.from).as_secs_f64(),
             "min_s": self.at_least.as_secs_f64(),
-            "max_s": self.workless().filter(|_| self.before == Some(Work::Running)).map(|it| it.as_secs_f64()),
+            "max_s": self.upper_bound().map(|it| it.as_secs_f64()),
             "failures": self.failures.len(),
+            "job": self.job.as_deref(),
         })
     }
 }
@@ -159,6 +184,7 @@ impl fmt::Display for DroppedWork {
             false => write!(f, "lost its lease")?,
         }
         match &self.gap {
+            Some(gap) if gap.failures.len() > 1 => write!(f, " in T{}.", self.term),
             Some(gap) => write!(f, " in T{}; {}.", self.term, gap.length()),
             None => write!(f, " in T{}; the evidence does not show when work resumed.", self.term),
         }

@@ -59,6 +59,7 @@ codes! {
         LeaseLapsed = "lease_lapsed",
         Paused = "paused",
         QuorumLost = "quorum_lost",
+        Released = "released",
         Removal = "removal",
         Removed = "removed",
         Request = "request",
@@ -110,6 +111,7 @@ codes! {
         Amnesiac = "amnesiac",
         AnsweredByAnother = "answered_by_another",
         CertificateExpiring = "certificate_expiring",
+        ClocksDiffer = "clocks_differ",
         ClusterExists = "cluster_exists",
         CommandFailing = "command_failing",
         Refused = "connection_refused",
@@ -156,17 +158,33 @@ impl SignOfLife {
     }
 }
 
-/// The end of a command, which release 0.1.0 (b7a8ccd) records only as a status text.
+/// The end of a command, which earlier releases record only as a status text.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum CommandStatus {
     Finished,
-    Failed { term: u64, exit: Box<str> },
+    Failed {
+        term: u64,
+        exit: Box<str>,
+    },
+    /// Of a standby command, in release 0.1.1.
+    Restarted {
+        count: u64,
+        exit: Box<str>,
+    },
 }
 
 impl CommandStatus {
     pub(crate) fn parse(status: &str) -> Option<CommandStatus> {
         if status == "the command exited with 0 and is not running" {
             return Some(CommandStatus::Finished);
+        }
+
+        if let Some(rest) = status.strip_prefix("the command ended (") {
+            let (exit, count) = rest.rsplit_once("); restart ")?;
+            return Some(CommandStatus::Restarted {
+                count: count.parse().ok()?,
+                exit: exit.into(),
+            });
         }
 
         let rest = status.strip_prefix("the command failed (")?;
@@ -176,6 +194,11 @@ impl CommandStatus {
             exit: exit.replace(':', "").into(),
         })
     }
+}
+
+/// Whether a failure is the death of a process, rather than an error that it may have waited for.
+pub(crate) fn is_death(failure: &str) -> bool {
+    failure.starts_with("signal ") || failure.starts_with("the holder's process ended")
 }
 
 #[cfg(test)]
@@ -194,12 +217,16 @@ mod tests {
     }
 
     #[test]
-    fn the_status_texts_of_release_0_1_0_are_parsed() {
+    fn the_status_texts_of_earlier_releases_are_parsed() {
         let failed = CommandStatus::Failed { term: 7, exit: "exit status 3".into() };
         for (status, expected) in [
             ("the command exited with 0 and is not running", Some(CommandStatus::Finished)),
             ("the command failed (exit status: 3) at fence 7", Some(failed)),
             ("the command failed (exit status: 3) at fence x", None),
+            (
+                "the command ended (exit status 1); restart 9",
+                Some(CommandStatus::Restarted { count: 9, exit: "exit status 1".into() }),
+            ),
             ("warming up", None),
         ] {
             assert_eq!(CommandStatus::parse(status), expected, "{status}");

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use super::codes::{CommandStatus, Reason, Trigger};
 use super::event::Event;
-use super::members::{Members, Process};
+use super::members::Members;
 use super::moment::Moment;
+use super::process::Process;
 use super::runs::{End, Run, Runs};
 use crate::trace::{Ballot, Fact, Name, Role, SignOfLife};
 
@@ -434,7 +435,7 @@ impl EraBuilder<'_> {
         era.last_contact = lost.keys().filter_map(|node| heard.get(node)).copied().max();
         era.is_gone = lost.values().any(|(at, refused)| *refused && seen <= at.after(timeout));
         let (process, next_process) = members.process_at(&era.leader, own);
-        let interval = process.and_then(|process| process.interval);
+        let interval = process.map_or(members.interval(), |process| process.interval);
         let is_overdue = interval.is_some_and(|interval| end.since(seen) > 2 * interval);
         let is_abandoned =
             lost.values().any(|(at, _)| *at >= seen) && members.blocks_quorum(lost.len(), seen);

@@ -7,12 +7,16 @@ use std::time::Duration;
 use super::codes::Reason;
 use super::eras::{self, Era};
 use super::event::Event;
+use super::gaps::{self, Gap};
 use super::incident::{self, Incident, IncidentKind};
 use super::intervals::{self, Interval, IntervalKind, Outage};
+use super::job_failures::failing_jobs;
 use super::leaderships::Leaderships;
-use super::members::{Members, Process};
+use super::members::Members;
 use super::moment::Moment;
-use super::work::{self, Gap, PAIR_WITHIN, Stretch};
+use super::process::Process;
+use super::series::PAIR_WITHIN;
+use super::work::{self, Stretch};
 use crate::trace::{Clocks, Name, Offsets};
 
 /// The merged records of one group, with its leaderships and incidents.
@@ -34,6 +38,8 @@ pub struct History {
     incidents: Vec<Incident>,
     pub(crate) work: Vec<Stretch>,
     pub(crate) gaps: Vec<Gap>,
+    /// The times in which single jobs failed, while others worked.
+    pub(crate) job_gaps: Vec<Gap>,
     /// The voters that are down or out of contact at the end, each since when.
     pub(crate) absent: Vec<(Name, Moment)>,
 }
@@ -54,8 +60,10 @@ impl History {
         let known = Leaderships { events: &events, members: &members, eras: &eras };
         let (incidents, absent) = incident::find(known);
         let intervals = intervals::divide(known, &incidents);
-        let work = work::timeline(known, &intervals);
-        let gaps = work::gaps(known, &work);
+        let jobs = failing_jobs(known);
+        let work = work::timeline(known, &intervals, &jobs);
+        let gaps = gaps::find(known, &work, &jobs);
+        let job_gaps = jobs.into_iter().filter(|job| job.is_alone).map(Gap::of_job).collect();
 
         History {
             cluster,
@@ -70,6 +78,7 @@ impl History {
             incidents,
             work,
             gaps,
+            job_gaps,
             absent,
         }
     }
@@ -182,6 +191,16 @@ impl History {
     pub(crate) fn gaps_during(&self, from: Moment, until: Moment) -> &[Gap] {
         let gaps = &self.gaps[self.gaps.partition_point(|gap| gap.until < from)..];
         &gaps[..gaps.partition_point(|gap| gap.from <= until)]
+    }
+
+    pub(crate) fn work_during(&self, from: Moment, until: Moment) -> &[Stretch] {
+        let work = &self.work[self.work.partition_point(|one| one.until <= from)..];
+        &work[..work.partition_point(|one| one.from < until)]
+    }
+
+    /// Returns the eras that had begun by `at`.
+    pub(crate) fn eras_until(&self, at: Moment) -> &[Era] {
+        &self.eras[..self.eras.partition_point(|era| era.since <= at)]
     }
 
     /// Returns the members that have records.

@@ -9,48 +9,13 @@ use std::time::Duration;
 use super::codes::{Problem, Reason};
 use super::event::Event;
 use super::moment::Moment;
+use super::process::{Process, SILENCE_MAX};
 use crate::trace::{Fact, LogId, Name, Role, SignOfLife};
 
 /// The smallest election timeout, where the evidence shows none.
 const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);
-/// The longest gap in the records of a running, leaderless member that writes no signs of life. It
-/// still writes a summary once a minute.
-pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(75);
 /// The error that may remain between two corrected clocks.
 pub(crate) const CLOCK_ERROR: Duration = Duration::from_millis(50);
-
-/// One process of a member, from its first record to its last.
-#[derive(Debug, Clone)]
-pub(crate) struct Process {
-    pub(crate) node: Name,
-    pub(crate) incarnation: u64,
-    pub(crate) first: Moment,
-    pub(crate) last: Moment,
-    /// Whether its shutdown is recorded.
-    pub(crate) is_stopped: bool,
-    /// Whether its start is recorded. If not, it may have run long before `first`.
-    pub(crate) has_start: bool,
-    /// Whether it runs on an empty disk, or on an older copy of its own.
-    pub(crate) has_lost_disk: bool,
-    /// Whether it learned of a later start of its data directory.
-    pub(crate) is_outlived: bool,
-    /// Whether it learned that another process runs under its name.
-    pub(crate) is_duplicate: bool,
-    /// Whether any of its records came from a journal, rather than from spans.
-    pub(crate) is_journal: bool,
-    /// The time between its signs of life; `None` if it records none.
-    pub(crate) interval: Option<Duration>,
-    /// The time ranges that its records cover without a long gap.
-    pub(crate) observed: Vec<(Moment, Moment)>,
-    /// When a peer first found nothing listening at its address, after its last record.
-    pub(crate) refused_at: Option<Moment>,
-    /// Its records end well before a leader last heard it.
-    pub(crate) is_incomplete: bool,
-    /// The peers that it has heard from.
-    pub(crate) reached: BTreeSet<Name>,
-    /// Its random process id. Older spans have none.
-    start: Option<u64>,
-}
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stall {
@@ -94,6 +59,8 @@ pub(crate) struct Members {
     timeouts: Vec<(Moment, Duration)>,
 
     standby: BTreeMap<Name, Vec<(Moment, Option<Standby>)>>,
+    /// Whether no application asked for leadership on each member.
+    idle: BTreeMap<Name, Vec<(Moment, bool)>>,
 }
 
 impl Members {
@@ -189,6 +156,10 @@ impl Members {
 
     fn apply(&mut self, event: &Event) {
         let (me, at) = (event.node(), event.at);
+        if matches!(event.record.fact, Fact::WorkStarted) {
+            change(self.idle.entry(me.clone()).or_default(), at, false);
+        }
+
         match &event.record.fact {
             Fact::Alive(sign) => self.apply_sign_of_life(me, at, sign),
             Fact::Condition { condition, holds, text, .. }
@@ -198,6 +169,9 @@ impl Members {
                 change(self.expired.entry(me.clone()).or_default(), at, has_expired);
             }
             Fact::WillingnessChanged { willingness, why } => {
+                let is_idle = Reason::of(willingness) == Reason::Idle;
+                self.idle.entry(me.clone()).or_default().push((at, is_idle));
+
                 // Release 0.1.0 (b7a8ccd) records `idle`, with the reason as text.
                 match (Reason::of(willingness), why) {
                     (Reason::Idle, Some(why)) => self.apply_standby(me, at, why),
@@ -308,6 +282,33 @@ impl Members {
         changes[..changes.partition_point(|(since, _)| *since <= at)].last()?.1
     }
 
+    /// Returns since when no application had asked for leadership on `node`, if none did at `at`.
+    pub(crate) fn idle_since(&self, node: &Name, at: Moment) -> Option<Moment> {
+        let changes = self.idle.get(node)?;
+        let (since, is_idle) =
+            changes[..changes.partition_point(|(since, _)| *since <= at)].last()?;
+        // A new process records its own state.
+        let is_current = self.process(node, at).is_some_and(|process| process.first <= *since);
+        (*is_idle && is_current).then_some(*since)
+    }
+
+    /// Whether an application had ever asked for leadership on `node` before `at`.
+    pub(crate) fn had_application(&self, node: &Name, at: Moment) -> bool {
+        self.idle.get(node).into_iter().flatten().any(|(since, is_idle)| *since < at && !is_idle)
+    }
+
+    /// Returns the times in a range at which `node` became able to run the work, or unable.
+    pub(crate) fn readiness_changes(
+        &self,
+        node: &Name,
+        from: Moment,
+        until: Moment,
+    ) -> Vec<Moment> {
+        let idle = self.idle.get(node).map(|changes| times_within(changes, from, until));
+        let standby = self.standby.get(node).map(|changes| times_within(changes, from, until));
+        idle.into_iter().flatten().chain(standby.into_iter().flatten()).collect()
+    }
+
     pub(crate) fn has_expired(&self, node: &Name, from: Moment, until: Moment) -> bool {
         let changes = self.expired.get(node).map_or(&[][..], Vec::as_slice);
         let first = changes.partition_point(|(since, _)| *since <= from).saturating_sub(1);
@@ -361,78 +362,6 @@ impl Members {
     }
 }
 
-impl Process {
-    fn new(event: &Event) -> Process {
-        let who = &event.record.who;
-        Process {
-            node: who.node.clone(),
-            incarnation: who.incarnation,
-            first: event.at,
-            last: event.at,
-            is_stopped: false,
-            has_start: false,
-            has_lost_disk: false,
-            is_outlived: false,
-            is_duplicate: false,
-            is_journal: false,
-            interval: None,
-            observed: Vec::new(),
-            refused_at: None,
-            is_incomplete: false,
-            reached: BTreeSet::new(),
-            start: who.start,
-        }
-    }
-
-    /// Whether a sign of life is missing at `at`: after 1.2 intervals in a journal, and after 2.2
-    /// in spans, which wait for their batch to be exported.
-    pub(crate) fn is_overdue(&self, at: Moment) -> bool {
-        let tenths = if self.is_journal { 12 } else { 22 };
-        self.interval.is_some_and(|interval| at.since(self.last) > interval * tenths / 10)
-    }
-
-    /// Whether a start recorded at `at` must be that of another process.
-    fn began_before(&self, at: Moment) -> bool {
-        self.has_start || at.since(self.first) > Duration::from_secs(1)
-    }
-
-    fn apply(&mut self, event: &Event) {
-        let (record, at) = (&event.record, event.at);
-        let mut since = at;
-        match &record.fact {
-            Fact::Started { .. } => self.has_start = true,
-            Fact::Stopped { .. } | Fact::RoleChanged { to: Role::Stopped, .. } => {
-                self.is_stopped = true;
-            }
-            Fact::Alarm { alarm, .. } if Problem::of(alarm) == Problem::Amnesiac => {
-                self.has_lost_disk = true
-            }
-            Fact::Alarm { alarm, about: Some(about) } if *about == self.node => {
-                self.is_outlived |= Problem::of(alarm) == Problem::Outlived;
-                self.is_duplicate |= Problem::of(alarm) == Problem::DuplicateNode;
-            }
-            Fact::Alive(sign) => {
-                self.interval = Some(sign.interval);
-                self.reached.extend(sign.leader.clone());
-            }
-            Fact::VoteCounted { voter: peer, .. }
-            | Fact::PeerRegained { peer }
-            | Fact::LeaderKnown { leader: peer } => drop(self.reached.insert(peer.clone())),
-            Fact::Paused { lag: ago } | Fact::LeaderLost { contact_age: ago, .. } => {
-                since = at.before(*ago);
-            }
-            _ => {}
-        }
-        let silence_max = self.interval.map_or(SILENCE_MAX, |interval| interval * 5 / 2);
-        match self.observed.last_mut() {
-            Some((_, until)) if since.since(*until) <= silence_max => *until = at,
-            _ => self.observed.push((since, at)),
-        }
-        self.is_journal |= record.local.is_some();
-        (self.last, self.start) = (at, self.start.or(record.who.start));
-    }
-}
-
 fn change<T: PartialEq>(values: &mut Vec<(Moment, T)>, at: Moment, value: T) {
     if values.last().is_none_or(|(_, last)| *last != value) {
         values.push((at, value));
@@ -443,4 +372,13 @@ fn change<T: PartialEq>(values: &mut Vec<(Moment, T)>, at: Moment, value: T) {
 fn in_force<T>(values: &[(Moment, T)], at: Moment) -> Option<&T> {
     let later = values.partition_point(|(since, _)| *since <= at);
     values.get(later.saturating_sub(1)).map(|(_, value)| value)
+}
+
+fn times_within<T>(
+    values: &[(Moment, T)],
+    from: Moment,
+    until: Moment,
+) -> impl Iterator<Item = Moment> {
+    let later = &values[values.partition_point(|(since, _)| *since <= from)..];
+    later.iter().map(|(since, _)| *since).take_while(move |since| *since < until)
 }

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use super::codes::{Problem, Reason};
+use super::codes::{JobOutcome, Problem, Reason};
 use super::members::CLOCK_ERROR;
 use super::moment::Moment;
-use crate::trace::{Fact, Role, SignOfLife};
+use crate::trace::{Fact, JobAttempt, Name, Progress, Role, SignOfLife};
 
 /// Records of one end of a run lie within this time of each other.
 const SAME_END: Duration = Duration::from_secs(1);
@@ -20,6 +20,12 @@ pub(crate) struct Run {
     /// False if the run ended at an unknown time before `until`.
     pub(crate) has_end: bool,
     pub(crate) end: End,
+    /// The job whose attempt this is, or whose failure ended this run of the scheduler.
+    pub(crate) job: Option<Name>,
+    /// The first and the last progress that it reported.
+    pub(crate) progress: Option<(Moment, Moment)>,
+    /// The time that its stall took to be noticed, or its job to fail.
+    pub(crate) waited: Option<Duration>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +53,8 @@ pub(crate) struct Runs {
     known: Option<Moment>,
     /// Set while signs of life still report work that has stalled or finished.
     is_masked: bool,
+    /// The newest attempt of a job, and when it ended.
+    last_attempt: Option<(Moment, Box<JobAttempt>)>,
 }
 
 /// The state of the work by the records so far.
@@ -59,6 +67,28 @@ enum State {
 }
 
 impl Run {
+    pub(crate) fn new(from: Moment, until: Moment, end: End) -> Run {
+        Run {
+            from,
+            until,
+            has_start: true,
+            has_end: true,
+            end,
+            progress: None,
+            waited: None,
+            job: None,
+        }
+    }
+
+    fn add_progress(&mut self, first: Moment, last: Moment) {
+        let (earliest, latest) = self.progress.unwrap_or((first, last));
+        self.progress = Some((first.min(earliest).max(self.from), last.max(latest).max(self.from)));
+    }
+
+    pub(crate) fn lasted(&self) -> Duration {
+        self.until.since(self.from)
+    }
+
     pub(crate) fn has_failed(&self) -> bool {
         matches!(self.end, End::Failed(_) | End::Stalled | End::Returned)
     }
@@ -67,6 +97,16 @@ impl Run {
     pub(crate) fn is_work(&self) -> bool {
         let is_brief = self.has_start && self.until.since(self.from) < Duration::from_secs(1);
         !(is_brief && matches!(self.end, End::Failed(_)))
+    }
+}
+
+impl End {
+    pub(crate) fn of_failed(attempt: &JobAttempt) -> Option<End> {
+        match JobOutcome::of(&attempt.outcome) {
+            JobOutcome::Failed => Some(End::Failed(attempt.error.clone().unwrap_or_default())),
+            JobOutcome::TimedOut => Some(End::Stalled),
+            _ => None,
+        }
     }
 }
 
@@ -90,8 +130,13 @@ impl Runs {
             Fact::WorkEnded { .. } => self.apply_end(known, at),
             Fact::WorkOutcome { ran, failure, .. } => {
                 self.apply_outcome(at, *ran, failure.clone().map_or(End::Finished, End::Failed));
+                self.blame_job(at);
             }
-            Fact::WorkStalled { silent_for, holds: true, .. } => self.stall(at.before(*silent_for)),
+            Fact::WorkStalled { silent_for, holds: true, progress, .. } => {
+                self.stall(at.before(*silent_for));
+                self.apply_silence(*silent_for, progress);
+            }
+            Fact::JobAttempt(attempt) => return self.apply_attempt(at, attempt),
             Fact::WorkStalled { silent_for, .. } if self.is_masked => {
                 self.open(at.before(*silent_for), true);
             }
@@ -106,6 +151,59 @@ impl Runs {
             _ => return,
         }
         self.known = Some(at);
+        self.apply_progress(at, fact);
+    }
+
+    fn apply_progress(&mut self, at: Moment, fact: &Fact) {
+        let progress = match fact {
+            Fact::Alive(sign) => &sign.progress,
+            Fact::WorkOutcome { progress, .. } | Fact::WorkStalled { progress, .. } => progress,
+            _ => return,
+        };
+        let Some(run) = self.all.last_mut() else { return };
+        if let Some((first, last)) = progress.first_ago.zip(progress.last_ago) {
+            run.add_progress(at.before(first), at.before(last));
+        }
+    }
+
+    fn apply_silence(&mut self, silent_for: Duration, progress: &Progress) {
+        let Some(run) = self.all.last_mut() else { return };
+        run.waited.get_or_insert(silent_for);
+
+        // Before release 0.1.2, a stall is the only record of progress.
+        if *progress == Progress::default() && run.lasted() > CLOCK_ERROR {
+            run.add_progress(run.from, run.until);
+        }
+    }
+
+    fn apply_attempt(&mut self, at: Moment, attempt: &JobAttempt) {
+        if let Some(run) = self.all.last_mut()
+            && JobOutcome::of(&attempt.outcome) == JobOutcome::Succeeded
+        {
+            run.add_progress(at, at);
+        }
+        self.last_attempt = Some((at, Box::new(attempt.clone())));
+    }
+
+    /// A scheduler whose jobs all fail ends with the failure of the last.
+    fn blame_job(&mut self, at: Moment) {
+        let Some(((ended, attempt), run)) = self.last_attempt.as_ref().zip(self.all.last_mut())
+        else {
+            return;
+        };
+        if at.since(*ended) > SAME_END || !matches!(run.end, End::Failed(_)) {
+            return;
+        }
+
+        if let Some(end) = End::of_failed(attempt) {
+            run.end = end;
+            run.job = Some(attempt.job.clone());
+            run.waited = attempt.due.as_ref().and(attempt.ran);
+        }
+    }
+
+    pub(crate) fn has_jobs(&self) -> bool {
+        self.last_attempt.is_some()
     }
 
     pub(crate) fn apply_finished(&mut self, at: Moment) {
@@ -122,7 +220,7 @@ impl Runs {
             Some(_) => {}
             None if self.is_masked => {}
             None => {
-                self.all.push(Run { from: began, until: at, has_start: true, has_end: true, end });
+                self.all.push(Run::new(began, at, end));
             }
         }
     }
@@ -146,7 +244,8 @@ impl Runs {
         // Stalled work has recovered if a later sign no longer reports the stall.
         let reports_stall = sign.reports(&Problem::WorkStalled);
         let was_stalled = self.all.last().is_some_and(|run| run.end == End::Stalled);
-        if was_stalled && !reports_stall && at.since(known) > SAME_END {
+        let is_unrenewed = sign.progress.renewed_ago.is_some_and(|ago| at.before(ago) < known);
+        if was_stalled && !reports_stall && !is_unrenewed && at.since(known) > SAME_END {
             self.is_masked = false;
         }
 
@@ -224,13 +323,89 @@ impl Runs {
     }
 
     fn open(&mut self, at: Moment, has_start: bool) {
-        self.all.push(Run { from: at, until: at, has_start, has_end: true, end: End::Open });
+        self.all.push(Run { has_start, ..Run::new(at, at, End::Open) });
         self.is_masked = false;
     }
 
     fn close(&mut self, at: Moment, end: End) {
         if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Open) {
             (run.until, run.end) = (at.max(run.from), end);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn sign(is_working: bool, renewed_ago: Option<Duration>) -> Fact {
+        Fact::Alive(Box::new(SignOfLife {
+            interval: 5 * SECOND,
+            role: Role::Leader,
+            leader: None,
+            is_exclusive: true,
+            is_working,
+            idle: None,
+            peers: Box::default(),
+            election_timeout: SECOND,
+            stall: Duration::ZERO,
+            conditions: Box::default(),
+            progress: Progress { renewed_ago, ..Progress::default() },
+        }))
+    }
+
+    fn stalled(seconds: u32) -> Fact {
+        Fact::WorkStalled {
+            term: 1,
+            silent_for: seconds * SECOND,
+            holds: true,
+            progress: Progress::default(),
+        }
+    }
+
+    #[test]
+    fn signs_of_life_fill_in_only_what_the_records_lack() {
+        let started = || (1, Fact::WorkStarted);
+        let ended = || (8, Fact::WorkEnded { term: 1 });
+        for (case, records, expected) in [
+            (
+                "a whole run",
+                vec![started(), (5, sign(true, None)), ended()],
+                vec![(1, 8, End::Stopped)],
+            ),
+            ("no start", vec![(5, sign(true, None)), ended()], vec![(5, 8, End::Stopped)]),
+            (
+                "no end",
+                vec![started(), (5, sign(true, None)), (10, sign(false, None))],
+                vec![(1, 5, End::Stopped)],
+            ),
+            (
+                "a late sign",
+                vec![started(), ended(), (8, sign(true, None))],
+                vec![(1, 8, End::Stopped)],
+            ),
+            (
+                "a recovery",
+                vec![started(), (6, stalled(3)), (10, sign(true, None))],
+                vec![(1, 3, End::Stalled), (10, 10, End::Open)],
+            ),
+            (
+                "a frozen holder",
+                vec![started(), (6, stalled(3)), (10, sign(true, Some(7 * SECOND)))],
+                vec![(1, 3, End::Stalled)],
+            ),
+        ] {
+            let mut runs = Runs::default();
+            for (second, fact) in records {
+                runs.apply(Moment(0), Moment(0).after(second * SECOND), &fact);
+            }
+
+            let second = |at: Moment| at.since(Moment(0)).as_secs();
+            let found =
+                runs.all.into_iter().map(|run| (second(run.from), second(run.until), run.end));
+            assert_eq!(Vec::from_iter(found), expected, "{case}");
         }
     }
 }

@@ -1,25 +1,20 @@
 //! The timeline of the work (the application code that runs only on the leader): when it ran, when
 //! it did not, and when the records do not say. An *era* is a term that had a leader.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::eras::Era;
 use super::intervals::{Interval, IntervalKind};
+use super::job_failures::FailingJob;
 use super::leaderships::Leaderships;
 use super::moment::Moment;
-use super::runs::{End, Run};
+use super::series::{Proof, unproven};
 
-/// Two failures belong together if the work ran no longer than this between them.
-pub(crate) const PAIR_WITHIN: Duration = Duration::from_secs(15);
-/// Replaces `PAIR_WITHIN` in a series of three or more failures.
-const STREAK_WITHIN: Duration = Duration::from_secs(600);
-
-/// The state of the work. If several apply, the first variant wins.
+/// The state of the work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Work {
     Running,
     /// An attempt in a run of failures, beyond the progress that it reported.
-    #[allow(dead_code)]
     Unproven,
     /// Somebody led, and that leader's records are missing.
     Unrecorded,
@@ -35,121 +30,94 @@ pub(crate) struct Stretch {
     pub(crate) work: Work,
 }
 
-/// A time without work. A run of failures is one gap, with the runs between them.
-#[derive(Debug, Clone)]
-pub(crate) struct Gap {
-    pub(crate) from: Moment,
-    pub(crate) until: Moment,
-    /// The stretches before and after it; `None` at an end of the evidence.
-    pub(crate) before: Option<Work>,
-    pub(crate) after: Option<Work>,
-    pub(crate) at_least: Duration,
-    pub(crate) at_most: Duration,
-    /// The runs that failed, each with the position of its era.
-    pub(crate) failures: Vec<(usize, Run)>,
-}
-
-pub(crate) fn timeline(known: Leaderships<'_>, intervals: &[Interval]) -> Vec<Stretch> {
-    const KINDS: [Work; 4] = [Work::Running, Work::Unproven, Work::Unrecorded, Work::Unobserved];
+pub(crate) fn timeline(
+    known: Leaderships<'_>,
+    intervals: &[Interval],
+    jobs: &[FailingJob],
+) -> Vec<Stretch> {
     let (first, last) = known.span();
     let mut edges = vec![(last, 0, 0)];
     let mut add = |work: Work, from: Moment, until: Moment| {
-        let (from, until) = (from.max(first), until.min(last));
-        if from < until {
-            edges.extend([(from, work as usize, 1), (until, work as usize, -1)]);
+        if from.max(first) < until.min(last) {
+            edges.extend([
+                (from.max(first), work as usize, 1),
+                (until.min(last), work as usize, -1),
+            ]);
         }
     };
+
+    let proof = proof(known.eras);
+    let mut runs = Vec::new();
     for era in known.eras.iter().filter(|era| era.is_established()) {
-        let runs = era.runs.all.iter().filter(|run| run.is_work());
-        runs.for_each(|run| add(Work::Running, run.from, run.until));
+        runs.extend(&era.runs.all);
         era.runs.unrecorded.iter().for_each(|(from, until)| add(Work::Unrecorded, *from, *until));
         add(Work::Unobserved, era.led_until(), era.may_work_until);
+
+        // A job cannot start without a commit, so it stops when the quorum goes, before the lease does.
+        if let Some(lapsed) = era.lapsed
+            && proof == Proof::Jobs
+            && !era.runs.is_open()
+        {
+            add(Work::Unproven, lapsed.before(known.members.timeout(lapsed)), lapsed);
+        }
     }
-    let blind = intervals.iter().filter(|one| one.kind == IntervalKind::Unobserved);
-    blind.for_each(|interval| add(Work::Unobserved, interval.from, interval.until));
+    for run in runs.iter().filter(|run| run.is_work()) {
+        add(Work::Running, run.from, run.until);
+    }
+    for (from, until) in unproven(&runs, proof) {
+        add(Work::Unproven, from, until);
+    }
+    for job in jobs.iter().filter(|job| !job.is_alone) {
+        add(Work::Unproven, job.from, job.until);
+    }
+    for blind in intervals.iter().filter(|one| one.kind == IntervalKind::Unobserved) {
+        add(Work::Unobserved, blind.from, blind.until);
+    }
+
     edges.sort_unstable();
-    let (mut stretches, mut open, mut from) = (Vec::<Stretch>::new(), [0; 4], first);
+    let mut stretches = Vec::<Stretch>::new();
+    let mut open = [0; 4];
+    let mut from = first;
     for (until, kind, step) in edges {
-        let work = open.iter().position(|count| *count > 0).map_or(Work::Idle, |at| KINDS[at]);
+        let work = prevailing(open.map(|count| count > 0));
         match stretches.last_mut() {
             _ if until == from => {}
             Some(last) if last.work == work => last.until = until,
             _ => stretches.push(Stretch { from, until, work }),
         }
-        (open[kind], from) = (open[kind] + step, until);
+        open[kind] += step;
+        from = until;
     }
     stretches
 }
 
-pub(crate) fn gaps(known: Leaderships<'_>, all: &[Stretch]) -> Vec<Gap> {
-    let eras = known.eras.iter().enumerate();
-    let runs = eras.flat_map(|(at, era)| era.runs.all.iter().map(move |run| (at, run.clone())));
-    let mut failures = runs.filter(|(_, run)| run.has_failed()).peekable();
-    // The recorded end of a run shows that work ran just before, even if nothing else does.
-    let eras = known.eras.iter().filter(|era| !era.hides_failure());
-    let ended =
-        eras.flat_map(|era| &era.runs.all).filter(|run| run.end != End::Open && run.has_end);
-    let ends: BTreeSet<_> = ended.filter(|run| run.is_work()).map(|run| run.until).collect();
-    let mut gaps = Vec::new();
-    let mut at = 0;
-    let is_gap = |one: &Stretch| matches!(one.work, Work::Idle | Work::Unobserved);
-    for part in all.chunk_by(|one, next| is_gap(one) == is_gap(next)) {
-        let (before, after) = (all[..at].last(), all.get(at + part.len()));
-        at += part.len();
-        if !is_gap(&part[0]) {
-            continue;
-        }
-        let (from, until) = (part[0].from, part[part.len() - 1].until);
-        gaps.push(Gap {
-            from,
-            until,
-            before: ends.contains(&from).then_some(Work::Running).or(before.map(|one| one.work)),
-            after: after.map(|one| one.work),
-            at_least: part.iter().filter(|one| one.work == Work::Idle).map(Stretch::lasted).sum(),
-            at_most: until.since(from),
-            failures: std::iter::from_fn(|| failures.next_if(|(_, run)| run.until <= until))
-                .collect(),
-        });
+fn proof(eras: &[Era]) -> Proof {
+    if eras.iter().any(|era| era.runs.has_jobs()) {
+        Proof::Jobs
+    } else if eras.iter().flat_map(|era| &era.runs.all).any(|run| run.progress.is_some()) {
+        Proof::Reports
+    } else {
+        Proof::None
     }
-    // The records of the members never begin and end at the same moment.
-    gaps.retain(|gap| {
-        gap.before.and(gap.after).is_some() || !gap.at_least.is_zero() || !gap.failures.is_empty()
-    });
-    let follows = |within| {
-        move |one: &Gap, next: &Gap| {
-            !one.failures.is_empty()
-                && !next.failures.is_empty()
-                && next.from.since(one.until) <= within
-        }
-    };
-    let streaks = gaps.chunk_by(follows(STREAK_WITHIN)).flat_map(|streak| {
-        let count: usize = streak.iter().map(|gap| gap.failures.len()).sum();
-        streak.chunk_by(follows(if count > 2 { STREAK_WITHIN } else { PAIR_WITHIN }))
-    });
-    streaks.flat_map(|streak| streak.iter().cloned().reduce(|a, b| a.join(b, all))).collect()
+}
+
+/// `applies` says which of the variants of `Work` apply, in their order.
+fn prevailing(applies: [bool; 4]) -> Work {
+    match applies {
+        [true, false, ..] => Work::Running,
+        [true, true, ..] | [_, true, true, _] => Work::Unproven,
+        [_, _, true, _] => Work::Unrecorded,
+        [.., true] => Work::Unobserved,
+        _ => Work::Idle,
+    }
 }
 
 impl Stretch {
+    pub(crate) fn is_gap(&self) -> bool {
+        matches!(self.work, Work::Idle | Work::Unobserved | Work::Unproven)
+    }
+
     pub(crate) fn lasted(&self) -> Duration {
         self.until.since(self.from)
-    }
-}
-
-impl Gap {
-    /// Adds the next gap. A leader without records in between may have run no work either.
-    fn join(mut self, next: Gap, all: &[Stretch]) -> Gap {
-        let at = |moment| all.partition_point(|one| one.from < moment);
-        let unknown =
-            all[at(self.until)..at(next.from)].iter().filter(|it| it.work != Work::Running);
-        (self.until, self.after) = (next.until, next.after);
-        self.at_least += next.at_least;
-        self.at_most += next.at_most + unknown.map(Stretch::lasted).sum::<Duration>();
-        self.failures.extend(next.failures);
-        self
-    }
-
-    /// Returns `at_most`, unless the gap begins the records or is followed by unrecorded work.
-    pub(crate) fn workless(&self) -> Option<Duration> {
-        (self.before.is_some() && self.after != Some(Work::Unrecorded)).then_some(self.at_most)
     }
 }

@@ -1,0 +1,173 @@
+//! Divides a history into *episodes*, and selects the one to explain. An episode is a gap in the
+//! work with the leader changes in it, or a fault that cost no work.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use super::ranking::{NEAR, Severity};
+use super::work_causes::PASSING;
+use crate::trace::explain::timeline::gaps::Gap;
+use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::incident::Incident;
+use crate::trace::explain::timeline::moment::Moment;
+
+/// A gap of this length is an outage, even if it was planned.
+pub(crate) const OUTAGE_MIN: Duration = Duration::from_secs(1);
+/// Whoever asks this soon after a fault was probably alerted to it.
+const JUST_NOW: Duration = Duration::from_secs(15 * 60);
+/// A long weekend. Older faults are listed, and explained only on request.
+const RECENT: Duration = Duration::from_secs(4 * 24 * 3600);
+
+#[derive(Debug)]
+pub(crate) struct Episode<'h> {
+    pub(crate) from: Moment,
+    pub(crate) until: Moment,
+    pub(crate) is_over: bool,
+    pub(crate) gap: Option<&'h Gap>,
+    /// The leader changes in the gap, or else the one incident.
+    pub(crate) incidents: Vec<&'h Incident>,
+    pub(crate) severity: Severity,
+}
+
+/// Returns all episodes, by their beginning.
+pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
+    let mut found: Vec<Episode<'_>> = history.gaps.iter().map(Episode::of_gap).collect();
+    let mut others: Vec<Episode<'_>> = history.job_gaps.iter().map(Episode::of_gap).collect();
+
+    // In a group that runs no work, one gap would swallow every election.
+    let has_work = history.eras().iter().any(|era| !era.runs.all.is_empty());
+    if !has_work
+        && history.eras().iter().all(|era| era.runs.idle.is_empty())
+        && found.len() == 1
+        && !history.eras().is_empty()
+    {
+        found.clear();
+    }
+
+    for incident in history.incidents() {
+        let next =
+            found.partition_point(|episode| episode.is_over && episode.until <= incident.from);
+        let overlapping =
+            found[next..].iter_mut().take_while(|episode| episode.from <= incident.end());
+        match overlapping.last() {
+            Some(episode) if incident.is_change() => episode.incidents.push(incident),
+            _ => others.push(Episode::of_incident(history, incident)),
+        }
+    }
+
+    found.append(&mut others);
+    found.retain_mut(|episode| episode.rate(history));
+    found.sort_by_key(|episode| episode.from);
+    found
+}
+
+/// Returns the ongoing outage, or else the worst recent episode, or else the newest.
+pub(crate) fn worst<'e, 'h>(episodes: &'e [Episode<'h>], now: Moment) -> Option<&'e Episode<'h>> {
+    for (within, least) in [(JUST_NOW, Severity::Fault), (RECENT, Severity::MemberFault)] {
+        let recent =
+            episodes.iter().filter(|it| it.severity >= least && now.since(it.until) <= within);
+        if let Some(worst) = recent.max_by_key(|episode| episode.rank()) {
+            return Some(worst);
+        }
+    }
+
+    // The handover of a deploy says more than the restarts of followers after it.
+    episodes.iter().max_by_key(|it| {
+        (
+            it.severity > Severity::Start,
+            it.from.after(if it.is_outage() { NEAR } else { Duration::ZERO }),
+        )
+    })
+}
+
+/// Returns the episode that begins at `at`, or else the one in progress, or else the nearest.
+pub(crate) fn nearest<'e, 'h>(episodes: &'e [Episode<'h>], at: Moment) -> Option<&'e Episode<'h>> {
+    // Reports print times to the millisecond.
+    let begins = |episode: &Episode<'_>| episode.from.0 / 1_000_000 == at.0 / 1_000_000;
+    // A member that is down for good does not hide what happens meanwhile.
+    episodes
+        .iter()
+        .min_by_key(|it| (!begins(it), it.distance(at, at), !it.is_outage(), Reverse(it.from)))
+}
+
+impl<'h> Episode<'h> {
+    fn of_gap(gap: &'h Gap) -> Episode<'h> {
+        Episode {
+            from: gap.from,
+            until: gap.until,
+            is_over: gap.after.is_some(),
+            gap: Some(gap),
+            incidents: Vec::new(),
+            severity: Severity::Start,
+        }
+    }
+
+    fn of_incident(history: &History, incident: &'h Incident) -> Episode<'h> {
+        Episode {
+            from: incident.from,
+            until: incident.until.unwrap_or(history.span().1),
+            is_over: incident.until.is_some(),
+            gap: None,
+            incidents: vec![incident],
+            severity: Severity::Start,
+        }
+    }
+
+    /// Sets the severity. Returns false for a pause between two runs that needs no explanation.
+    fn rate(&mut self, history: &History) -> bool {
+        let of_incidents = self.incidents.iter().map(|incident| incident.severity(history)).max();
+        let severity =
+            of_incidents.max(self.gap.and_then(|gap| gap_severity(history, gap, of_incidents)));
+        self.severity = severity.unwrap_or(Severity::Start);
+        severity.is_some()
+    }
+
+    /// Whether the group was without work or without a leader.
+    pub(crate) fn is_outage(&self) -> bool {
+        self.gap.is_some() || self.incidents.iter().any(|incident| incident.is_change())
+    }
+
+    /// Returns the most time for which the group was without work or without a leader.
+    pub(crate) fn cost(&self) -> Duration {
+        match self.gap {
+            Some(gap) => gap.at_most,
+            None if self.is_outage() => self.until.since(self.from),
+            None => Duration::ZERO,
+        }
+    }
+
+    /// The worst has the highest rank. Among about equal ones, that is the newest.
+    fn rank(&self) -> impl Ord {
+        (self.severity, self.is_outage(), self.cost().as_secs(), self.from)
+    }
+
+    pub(crate) fn distance(&self, from: Moment, until: Moment) -> Duration {
+        self.from.since(until).max(from.since(self.until))
+    }
+}
+
+fn gap_severity(history: &History, gap: &Gap, of_incidents: Option<Severity>) -> Option<Severity> {
+    let is_open = gap.after.is_none() && !history.is_stopped();
+    if !gap.failures.is_empty() {
+        let goes_on = gap.job.is_none() && (is_open || history.is_failing(gap));
+        return Some(if goes_on { Severity::Ongoing } else { Severity::Fault });
+    }
+
+    // A leader that has just been elected, or whose work has just finished, may be about to start it.
+    let led = history.eras_until(gap.until).last().filter(|era| era.led_until() > gap.from);
+    let is_idle = led.is_some_and(|era| {
+        let since = era.exclusive.unwrap_or(era.led_until()).max(gap.from);
+        gap.until.min(era.led_until()).since(since) >= PASSING
+            || is_open && history.members.standby(&era.leader, gap.until).is_some()
+    });
+
+    // At a first start, a service may load for a while before it asks for leadership.
+    let is_start = gap.before.is_none()
+        && (of_incidents.is_some() || led.is_none_or(|era| era.runs.idle.is_empty()));
+    let is_long = gap.at_least >= OUTAGE_MIN && gap.after.is_some() && of_incidents.is_some();
+    match (is_idle, is_open) {
+        (true, true) => Some(Severity::Ongoing),
+        _ if is_start => None,
+        _ => (is_idle || is_long).then_some(Severity::Fault),
+    }
+}

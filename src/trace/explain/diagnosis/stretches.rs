@@ -1,0 +1,306 @@
+//! Divides a gap by what blocked the work. At each moment it asks in order: was there a quorum, a
+//! leader, a lease, a member able to work, running work, progress?
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::cause::Cause;
+use super::context::IncidentContext;
+use super::diagnose::Findings;
+use super::fault::{Fault, Remedy};
+use super::quorum::shortages;
+use super::sign::Sign;
+use super::work_causes::{BACKOFF_MAX, PASSING, failures_of, idleness, last_run};
+use crate::trace::explain::timeline::gaps::Gap;
+use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::incident::Incident;
+use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::explain::timeline::runs::{End, Run};
+use crate::trace::explain::timeline::work::Work;
+
+/// The first thing that the work lacked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Blocker {
+    Quorum,
+    Leader,
+    Lease,
+    Worker,
+    Work,
+    Progress,
+}
+
+/// A stretch of a gap.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Blocked {
+    pub(crate) from: Moment,
+    pub(crate) until: Moment,
+    pub(crate) by: Blocker,
+    /// The position of the fault behind it; `None` if the evidence shows none.
+    pub(crate) fault: Option<usize>,
+}
+
+/// The stretches of a gap, and the faults behind them.
+pub(crate) struct Stretches<'h> {
+    history: &'h History,
+    gap: &'h Gap,
+    pub(crate) all: Vec<Blocked>,
+    pub(crate) faults: Vec<Fault>,
+    pub(crate) changes: Vec<Change<'h>>,
+    /// The faults that sum up the gap's errors, and its stalls.
+    errors: Option<usize>,
+    stalls: Option<usize>,
+}
+
+/// A diagnosed leader change. Its faults are positions in `Stretches::faults`.
+pub(crate) struct Change<'h> {
+    pub(crate) incident: &'h Incident,
+    pub(crate) cause: usize,
+    pub(crate) trigger: Option<usize>,
+    without_quorum: Vec<(Moment, Moment)>,
+}
+
+impl Blocked {
+    pub(crate) fn lasted(&self) -> Duration {
+        self.until.since(self.from)
+    }
+}
+
+impl<'h> Stretches<'h> {
+    pub(crate) fn of(
+        history: &'h History,
+        gap: &'h Gap,
+        changes: &[&'h Incident],
+    ) -> Stretches<'h> {
+        let mut stretches = Stretches {
+            history,
+            gap,
+            all: Vec::new(),
+            faults: Vec::new(),
+            changes: Vec::new(),
+            errors: None,
+            stalls: None,
+        };
+        stretches.errors = failures_of(history, gap, false).map(|fault| stretches.add(fault));
+        stretches.stalls = failures_of(history, gap, true).map(|fault| stretches.add(fault));
+        if gap.job.is_some() {
+            stretches.all.push(Blocked {
+                from: gap.from,
+                until: gap.until,
+                by: Blocker::Progress,
+                fault: stretches.failure_near(gap.until),
+            });
+            return stretches;
+        }
+
+        changes.iter().for_each(|incident| stretches.add_change(incident));
+        let edges = stretches.edges();
+        for (&from, &until) in edges.iter().zip(edges.iter().skip(1)) {
+            stretches.add_stretch(from, until);
+        }
+        stretches.explain_idleness();
+        stretches
+    }
+
+    fn add(&mut self, fault: Fault) -> usize {
+        // The failure behind a handover is one of those that are summed up.
+        let mut summaries = [self.errors, self.stalls].into_iter().flatten();
+        let is_covered = |at: &usize| {
+            self.faults[*at].cause == fault.cause
+                && matches!(fault.signs[0], Sign::Failed(_) | Sign::HandoverReceived { .. })
+        };
+        summaries.find(is_covered).unwrap_or_else(|| {
+            self.faults.push(fault);
+            self.faults.len() - 1
+        })
+    }
+
+    fn add_change(&mut self, incident: &'h Incident) {
+        // A contested election only completes the one before.
+        if let Some(last) = self.changes.last()
+            && incident.is_runoff(self.history)
+        {
+            return self.changes.push(Change { incident, without_quorum: Vec::new(), ..*last });
+        }
+
+        let context = IncidentContext::new(self.history, incident);
+        let Findings { cause, trigger, others } = context.diagnose();
+        let is_passed_on = cause.is_handover_only()
+            && context.before.is_some_and(|era| {
+                era.runs.all.is_empty() && era.led_until().since(era.since) < PASSING
+            });
+        let own = self.add(cause);
+        // A leader that cannot work hands over at once. Its successor waits for the same former lease.
+        let cause = match self.changes.last() {
+            Some(last) if is_passed_on => last.cause,
+            _ => own,
+        };
+        let trigger = trigger.map(|fault| self.add(fault));
+        others.into_iter().for_each(|fault| _ = self.add(fault));
+
+        let without_quorum = shortages(&context).iter().map(|it| (it.from, it.until)).collect();
+        self.changes.push(Change { incident, cause, trigger, without_quorum });
+    }
+
+    /// Returns the moments at which an answer can change.
+    fn edges(&self) -> BTreeSet<Moment> {
+        let Gap { from, until, .. } = *self.gap;
+        let mut edges = BTreeSet::from([from, until]);
+        edges.extend(self.history.work_during(from, until).iter().map(|stretch| stretch.from));
+        edges.extend(self.gap.failures.iter().map(|(_, run)| run.until));
+
+        for change in &self.changes {
+            edges.extend([change.incident.from, change.incident.end()]);
+            edges.extend(change.without_quorum.iter().flat_map(|(from, until)| [*from, *until]));
+        }
+        for era in
+            self.history.eras_until(until).iter().rev().take_while(|era| era.led_until() >= from)
+        {
+            edges.extend(era.exclusive);
+            edges.extend(self.history.members.readiness_changes(
+                &era.leader,
+                era.since,
+                era.led_until(),
+            ));
+        }
+
+        edges.retain(|at| (from..=until).contains(at));
+        edges
+    }
+
+    fn add_stretch(&mut self, from: Moment, until: Moment) {
+        let Some((by, fault)) = self.blocker(from, until) else { return };
+        match self.all.last_mut() {
+            Some(last) if (last.until, last.by, last.fault) == (from, by, fault) => {
+                last.until = until
+            }
+            _ => self.all.push(Blocked { from, until, by, fault }),
+        }
+    }
+
+    /// Returns what blocked the work between two neighbouring edges; `None` if it was not blocked.
+    fn blocker(&self, from: Moment, until: Moment) -> Option<(Blocker, Option<usize>)> {
+        let work =
+            self.history.work_during(from, until).first().filter(|stretch| stretch.is_gap())?.work;
+        let begun = self.changes.partition_point(|change| change.incident.from <= from);
+        let change = self.changes[..begun].last();
+
+        if let Some(change) = change.filter(|change| from < change.incident.end()) {
+            let has_no_quorum =
+                change.without_quorum.iter().any(|it| it.0 <= from && until <= it.1);
+            return Some((
+                if has_no_quorum { Blocker::Quorum } else { Blocker::Leader },
+                Some(change.cause),
+            ));
+        }
+
+        let Some(era) = self.history.eras_until(from).iter().rfind(|era| era.is_established())
+        else {
+            return Some((Blocker::Leader, None));
+        };
+        if change.is_some() && era.exclusive.is_none_or(|exclusive| from < exclusive) {
+            return Some((Blocker::Lease, change.map(|change| change.cause)));
+        }
+
+        // A leader stops its work before it steps down, and a lease ends before its leader notices.
+        let next = self.changes.get(begun).map(|next| next.trigger.unwrap_or(next.cause));
+        let run = era.runs.all[..era.runs.all.partition_point(|run| run.from <= from)].last();
+        if work != Work::Unproven
+            && next.is_some()
+            && run.is_some_and(|run| matches!(run.end, End::Stopped | End::Open))
+            && era.led_until().since(from) < PASSING
+        {
+            return Some((Blocker::Lease, next));
+        }
+
+        let members = &self.history.members;
+        let is_stalled = run.is_some_and(|run| run.end == End::Stalled);
+        let is_unable = members.standby(&era.leader, from).is_some()
+            || members.idle_since(&era.leader, from).is_some();
+        if is_unable && work != Work::Unproven {
+            return Some((Blocker::Worker, None));
+        }
+
+        if work == Work::Unproven {
+            let timeout = members.timeout(from);
+            if era.lapsed.is_some_and(|lapsed| lapsed.since(from) <= timeout) && next.is_some() {
+                return Some((Blocker::Quorum, next));
+            }
+            let last = change.map(|change| change.cause);
+            return Some((Blocker::Progress, self.failure_near(until).or(next).or(last)));
+        }
+        if is_stalled {
+            return Some((Blocker::Progress, self.stalls));
+        }
+
+        // The work waits for the end of its backoff.
+        let failed = self.gap.failures.partition_point(|(_, run)| run.until <= from);
+        let fault = self.gap.failures[..failed].last().and_then(|(_, run)| self.summary_of(run));
+        let has_finished =
+            last_run(self.history, from).is_some_and(|(_, run)| run.end == End::Finished);
+        Some((Blocker::Work, if has_finished { None } else { fault }))
+    }
+
+    /// Returns the fault of the first failure from `at` on, or else of the last.
+    fn failure_near(&self, at: Moment) -> Option<usize> {
+        let failures = &self.gap.failures;
+        let next = failures.get(failures.partition_point(|(_, run)| run.until < at));
+        self.summary_of(&next.or(failures.last())?.1)
+    }
+
+    fn summary_of(&self, run: &Run) -> Option<usize> {
+        if run.end == End::Stalled { self.stalls } else { self.errors }
+    }
+
+    /// Gives a fault to each stretch in which a leader ran no work, although none had failed.
+    fn explain_idleness(&mut self) {
+        for at in 0..self.all.len() {
+            let stretch = self.all[at];
+            if stretch.fault.is_some() {
+                continue;
+            }
+
+            // A leader needs a moment to start the work or to hand over. That is part of the fault before.
+            let previous = at.checked_sub(1).and_then(|at| self.all[at].fault);
+            let fault = self.idleness(stretch).map(|fault| self.add(fault));
+            self.all[at].fault =
+                fault.or(previous).or(self.changes.first().map(|change| change.cause));
+        }
+    }
+
+    fn idleness(&self, stretch: Blocked) -> Option<Fault> {
+        let Blocked { from, until, by, .. } = stretch;
+        let era = self.history.eras_until(until.before(Duration::from_nanos(1))).last()?;
+        let is_over = self.gap.after.is_some() || until < self.gap.until;
+
+        let is_standby = self.history.members.standby(&era.leader, from).is_some();
+        let is_passing = stretch.lasted() < PASSING && (is_over || !is_standby);
+        let is_loading = self.gap.before.is_none()
+            && self.gap.after.is_some()
+            && self
+                .changes
+                .first()
+                .is_some_and(|first| self.faults[first.cause].cause == Cause::ColdStart);
+        // An application can back off by itself, and asks for no leadership meanwhile.
+        let failures = self.gap.failures.first().zip(self.gap.failures.last());
+        let is_backoff = !is_standby
+            && stretch.lasted() <= BACKOFF_MAX + PASSING / 2
+            && failures
+                .is_some_and(|((_, first), (_, last))| first.until <= from && until <= last.until);
+        if is_passing || is_loading || is_backoff {
+            return None;
+        }
+
+        let fault = idleness(self.history, era, from, until, is_over);
+        let restarts = era.runs.all.iter().filter(|run| run.end == End::Finished).nth(1).is_some();
+        if by == Blocker::Work && fault.cause == Cause::WorkFinished && restarts {
+            let sign = Sign::RestartDelayed { node: era.leader.clone() };
+            return Some(Fault { signs: vec![sign], ..fault.with_remedy(Remedy::UseSchedule) });
+        }
+
+        // Without a record that the leader was idle, the reason may lie before the evidence.
+        let is_shown = by == Blocker::Worker
+            || !era.runs.idle.is_empty()
+            || fault.cause == Cause::WorkFinished;
+        is_shown.then_some(fault)
+    }
+}

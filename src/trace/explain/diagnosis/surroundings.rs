@@ -1,0 +1,165 @@
+//! Adds to a verdict what happened around its episode, without repeating a fault.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use super::cause::Cause;
+use super::context::IncidentContext;
+use super::dropped::DroppedWork;
+use super::episode::{Episode, nearest};
+use super::fault::{Fault, Remedy};
+use super::member_faults::REPEATED;
+use super::pauses;
+use super::ranking::NEAR;
+use super::sign::Sign;
+use super::verdict::Verdict;
+use crate::trace::Name;
+use crate::trace::explain::timeline::codes::Problem;
+use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::members::{Maintenance, Members};
+use crate::trace::explain::timeline::moment::Moment;
+
+/// The most episodes, and the most changes by operators, that are shown around one.
+const NEAR_MAX: usize = 16;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Surroundings {
+    pub(crate) dropped: Vec<DroppedWork>,
+    /// The longest stall that cost a lease.
+    pub(crate) pause: Option<Duration>,
+    pub(crate) maintenance: Vec<(Moment, Name, Maintenance)>,
+}
+
+impl Verdict {
+    /// Adds the faults within a minute of `episode`. `until_now` adds those of members that are still absent.
+    pub(crate) fn look_around(
+        &mut self,
+        history: &History,
+        episodes: &[Episode<'_>],
+        episode: &Episode<'_>,
+        until_now: bool,
+    ) -> Surroundings {
+        // A member can be absent for weeks.
+        let end = |it: &Episode<'_>| if it.is_over || it.is_outage() { it.until } else { it.from };
+        let from = episode.from.before(NEAR);
+        let until = end(episode).after(NEAR);
+
+        let mut near =
+            Vec::from_iter(episodes.iter().filter(|it| it.from <= until && from <= end(it)));
+        near.retain(|it| !matches!(*it.incidents, [only] if only.is_runoff(history)));
+        near.sort_by_key(|it| (Reverse(it.severity), it.distance(episode.from, episode.from)));
+        near.truncate(NEAR_MAX);
+        if until_now {
+            near.extend(history.absent.iter().filter_map(|(_, since)| nearest(episodes, *since)));
+        }
+        near.sort_by_key(|it| it.from);
+        near.dedup_by(|one, other| std::ptr::eq(*one, *other));
+        near.retain(|it| !std::ptr::eq(*it, episode));
+
+        for other in &near {
+            let Verdict { causes, others, .. } = Verdict::of(history, other);
+            self.others.extend(causes.into_iter().chain(others));
+        }
+        self.join_cuts(&history.members);
+        self.remove_repeats();
+        self.settle_remedies(history, episode);
+
+        let incidents = [episode].into_iter().chain(near).flat_map(|it| &it.incidents);
+        let mut maintenance =
+            history.members.maintenance(from, if until_now { history.span().1 } else { until });
+        maintenance.drain(..maintenance.len().saturating_sub(NEAR_MAX / 2));
+        Surroundings {
+            dropped: incidents
+                .filter_map(|it| DroppedWork::of(history, it))
+                .take(NEAR_MAX / 2)
+                .collect(),
+            pause: pauses::costly(history, from, until).max(),
+            maintenance,
+        }
+    }
+
+    /// Merges repeated cuts into one flapping link.
+    fn join_cuts(&mut self, members: &Members) {
+        let Some(first) = self.causes.iter_mut().find(|fault| is_cut(fault)) else { return };
+        let mut common = first.members.clone();
+        // The elections and the members each show the same break.
+        let mut breaks = vec![first.at];
+        let timeout = members.timeout(first.at);
+        for other in self.others.iter().filter(|other| is_cut(other)) {
+            // A member that wakes behind a cut reads old heartbeats, and loses its leader once more.
+            let has_woken = other
+                .members
+                .iter()
+                .any(|node| !members.stalls(node, other.at.before(timeout), other.at).is_empty());
+            if !has_woken && common.iter().any(|node| other.members.contains(node)) {
+                common.retain(|node| other.members.contains(node));
+                breaks.push(other.at);
+            }
+        }
+        breaks.sort();
+        breaks.dedup_by(|next, last| next.since(*last) <= timeout);
+        let count = breaks.len();
+
+        if count >= REPEATED {
+            let sign = Sign::Flapped { nodes: common.clone(), count };
+            *first = Fault::new(Cause::FlappingLink, &Vec::from_iter(&common), first.at, sign);
+            self.others.retain(|other| {
+                !is_cut(other) || !common.iter().any(|node| other.members.contains(node))
+            });
+        }
+
+        // A link that flaps accounts for the brief losses of contact around it.
+        if first.cause == Cause::FlappingLink {
+            self.others.retain(|other| !other.candidates().contains(&Cause::FlappingLink));
+        }
+    }
+
+    fn remove_repeats(&mut self) {
+        for fault in std::mem::take(&mut self.others) {
+            if fault.cause != Cause::ColdStart && !self.all().any(|known| repeats(&fault, known)) {
+                self.others.push(fault);
+            }
+        }
+    }
+
+    fn settle_remedies(&mut self, history: &History, episode: &Episode<'_>) {
+        let voters = history.members.voters(history.span().1);
+        for (at, fault) in self.causes.iter_mut().chain(&mut self.others).enumerate() {
+            let is_removed = !fault.members.is_empty()
+                && fault.members.iter().all(|node| !voters.contains(node));
+            if fault.cause == Cause::Unknown && is_removed {
+                fault.remedy = Remedy::AlreadyRemoved;
+            }
+            fault.is_past = episode.is_over || at > 0;
+        }
+
+        let last = episode.incidents.last().map(|incident| IncidentContext::new(history, incident));
+        if let Some(context) = last
+            && context.after.is_none()
+            && context.alarms().any(|(_, alarm, _)| alarm == Problem::DiskAdmissionImpossible)
+        {
+            self.causes[0].remedy = Remedy::RecoverDisks;
+        }
+    }
+}
+
+fn is_cut(fault: &Fault) -> bool {
+    matches!(fault.cause, Cause::Cut | Cause::OneWayCut | Cause::FlappingLink)
+}
+
+/// Whether `fault` says nothing that `known` does not.
+fn repeats(fault: &Fault, known: &Fault) -> bool {
+    let is_same = match fault.cause {
+        Cause::Unknown => !fault.members.is_empty() || known.cause == Cause::Unknown,
+        Cause::Cut => is_cut(known),
+        // A member's second crash is news, unless it has been counted.
+        Cause::Crash if known.remedy == Remedy::General => {
+            let mut exits = fault.signs.iter().filter(|sign| matches!(sign, Sign::Crashed { .. }));
+            known.cause == Cause::Crash && exits.all(|exit| known.signs.contains(exit))
+        }
+        // A drain includes its handover.
+        Cause::Planned if known.cause == Cause::Drained => fault.is_handover_only(),
+        _ => known.cause == fault.cause,
+    };
+    is_same && fault.is_about_part_of(known)
+}

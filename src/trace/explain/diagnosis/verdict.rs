@@ -1,0 +1,204 @@
+//! Names the cause of an episode: what blocks the work now, or else what blocked it longest. What
+//! blocked it first is the trigger.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::cause::{Cause, HANDOVER_CAUSES};
+use super::context::IncidentContext;
+use super::diagnose::Findings;
+use super::episode::{Episode, OUTAGE_MIN};
+use super::fault::{Check, Fault, Remedy};
+use super::ranking::Severity;
+use super::sign::Sign;
+use super::stretches::{Blocked, Stretches};
+use crate::trace::Name;
+use crate::trace::explain::timeline::gaps::{Gap, Loss};
+use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::incident::Incident;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Verdict {
+    /// The cause, followed by the trigger if there is one.
+    pub(crate) causes: Vec<Fault>,
+    pub(crate) others: Vec<Fault>,
+    pub(crate) stretches: Vec<Blocked>,
+    /// The faults that the stretches refer to.
+    pub(crate) faults: Vec<Fault>,
+    /// The election or member fault that shows the cause best.
+    pub(crate) incident: Option<Incident>,
+}
+
+impl Verdict {
+    pub(crate) fn of(history: &History, episode: &Episode<'_>) -> Verdict {
+        let mut verdict = match episode.gap {
+            Some(gap) => Verdict::of_gap(history, gap, &episode.incidents),
+            None => Verdict::of_incident(history, episode.incidents[0]),
+        };
+
+        let is_costly = episode.severity >= Severity::Fault
+            && episode.gap.is_some_and(|gap| gap.at_least >= OUTAGE_MIN);
+        let cause = &mut verdict.causes[0];
+        if is_costly && cause.cause == Cause::Planned && cause.is_routine() {
+            cause.remedy = Remedy::ShortenDowntime;
+        }
+        verdict
+    }
+
+    pub(crate) fn of_fault(fault: Fault) -> Verdict {
+        Verdict { causes: vec![fault], ..Verdict::default() }
+    }
+
+    pub(crate) fn of_incident(history: &History, incident: &Incident) -> Verdict {
+        let Findings { cause, trigger, others } =
+            IncidentContext::new(history, incident).diagnose();
+        Verdict {
+            causes: [cause].into_iter().chain(trigger).collect(),
+            others,
+            incident: Some(incident.clone()),
+            ..Verdict::default()
+        }
+    }
+
+    fn of_gap(history: &History, gap: &Gap, changes: &[&Incident]) -> Verdict {
+        let Stretches { all, faults, changes, .. } = Stretches::of(history, gap, changes);
+        let Some(cause) = main_fault(&all, &faults, gap.after.is_none()) else {
+            return Verdict::of_fault(
+                Fault::new(Cause::Unknown, &[], gap.from, Sign::NoWorkRecorded)
+                    .one_of(&HANDOVER_CAUSES, Check::EarlierJournals),
+            );
+        };
+
+        // A first stretch without a leader may have had a trigger of its own.
+        let first = all.iter().find_map(|stretch| stretch.fault);
+        let opening = changes.first().filter(|change| Some(change.cause) == first);
+        let trigger = opening.and_then(|change| change.trigger).or(first);
+        let trigger = trigger.filter(|at| is_trigger(&faults[*at], &faults[cause]));
+
+        let mut verdict = Verdict::default();
+        for (at, fault) in faults.iter().enumerate().filter(|(at, _)| *at != cause) {
+            let list = if Some(at) == trigger { &mut verdict.causes } else { &mut verdict.others };
+            list.push(fault.clone());
+        }
+        verdict.causes.insert(0, faults[cause].clone());
+        verdict.join_lost_leaders(gap);
+
+        let change = changes.iter().find(|change| change.cause == cause).or(changes.first());
+        Verdict {
+            incident: change.map(|change| change.incident.clone()),
+            stretches: all,
+            faults,
+            ..verdict
+        }
+    }
+
+    /// The same fault on successive leaders points to what they have in common: the work.
+    fn join_lost_leaders(&mut self, gap: &Gap) {
+        let Some((first, loss)) = gap.losses.first() else { return };
+        let lost = gap.losses.iter().filter(|(_, other)| other == loss).map(|(leader, _)| leader);
+        let leaders: BTreeSet<&Name> = lost.clone().collect();
+        let causes = match loss {
+            Loss::Exit => [Cause::Crash, Cause::RestartLoop],
+            Loss::Stall => [Cause::Paused, Cause::StarvedCpu],
+        };
+        if leaders.iter().all(|leader| *leader == first) || !causes.contains(&self.causes[0].cause)
+        {
+            return;
+        }
+
+        // A fault that also hit followers is none of the work.
+        let mut same =
+            self.causes.iter().chain(&self.others).filter(|fault| causes.contains(&fault.cause));
+        if *loss == Loss::Stall && same.any(|fault| fault.members.len() > 1) {
+            return;
+        }
+
+        let sign = Sign::LeadersLost {
+            count: lost.count(),
+            loss: *loss,
+            within: gap.until.since(gap.from),
+        };
+        let joined = Fault::new(causes[0], &Vec::from_iter(leaders), gap.from, sign)
+            .with_remedy(Remedy::InspectWork(*loss));
+        self.others.append(&mut self.causes);
+        self.others
+            .retain(|fault| !causes.contains(&fault.cause) || !fault.is_about_part_of(&joined));
+        self.causes.push(joined);
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Fault> {
+        self.causes.iter().chain(&self.others)
+    }
+}
+
+/// Returns the fault of the last stretch if the gap is open, or else of the cause that blocked longest.
+fn main_fault(stretches: &[Blocked], faults: &[Fault], is_open: bool) -> Option<usize> {
+    // The evidence can end in a handover, or in the shutdown of a group that did not work.
+    let last = stretches.last().and_then(|stretch| stretch.fault);
+
+    if is_open && last.is_some_and(|at| !faults[at].is_routine()) {
+        return last;
+    }
+
+    let mut by_fault = BTreeMap::<usize, Duration>::new();
+    let mut by_cause = BTreeMap::<Cause, Duration>::new();
+    for stretch in stretches {
+        let Some(at) = stretch.fault else { continue };
+        *by_fault.entry(at).or_default() += stretch.lasted();
+        *by_cause.entry(faults[at].cause).or_default() += stretch.lasted();
+    }
+
+    // A start, or the moment that a handover takes, does not outweigh a fault.
+    let weight = |at: &usize| {
+        let Fault { cause, .. } = faults[*at];
+        let is_minor =
+            cause == Cause::ColdStart || cause == Cause::Planned && by_cause[&cause] < OUTAGE_MIN;
+        (!is_minor, cause != Cause::ColdStart, by_cause[&cause], by_fault[at])
+    };
+    by_fault.keys().copied().max_by_key(weight)
+}
+
+fn is_trigger(first: &Fault, cause: &Fault) -> bool {
+    if cause.cause == Cause::Drained && first.is_handover_only() {
+        return false;
+    }
+    first.cause != Cause::ColdStart
+        && (first.cause != cause.cause || !first.is_about_part_of(cause) && !first.is_routine())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::trace::explain::diagnosis::stretches::Blocker;
+    use crate::trace::explain::timeline::moment::Moment;
+
+    #[test]
+    fn the_cause_is_what_blocks_now_or_else_what_blocked_longest() {
+        use Cause::{ColdStart, Crash, NoQuorum, NoWorker, Planned, WorkFailed};
+        for (blocked_ms, is_open, expected) in [
+            (vec![(WorkFailed, 50), (NoWorker, 27_000)], false, NoWorker),
+            (vec![(WorkFailed, 30_000), (NoQuorum, 4000)], false, WorkFailed),
+            (vec![(WorkFailed, 30_000), (NoQuorum, 4000)], true, NoQuorum),
+            (vec![(Crash, 2500), (NoWorker, 4000), (Crash, 2500)], false, Crash),
+            (vec![(WorkFailed, 30_000), (Planned, 20)], true, WorkFailed),
+            (vec![(WorkFailed, 10), (Planned, 200)], false, WorkFailed),
+            (vec![(WorkFailed, 10), (Planned, 60_000)], false, Planned),
+            (vec![(ColdStart, 9000), (WorkFailed, 10)], false, WorkFailed),
+        ] {
+            let mut faults = Vec::new();
+            let mut stretches = Vec::new();
+            for (cause, ms) in &blocked_ms {
+                stretches.push(Blocked {
+                    from: Moment(0),
+                    until: Moment(ms * 1_000_000),
+                    by: Blocker::Work,
+                    fault: Some(faults.len()),
+                });
+                faults.push(Fault::new(*cause, &[], Moment(0), Sign::Unexplained));
+            }
+
+            let found = main_fault(&stretches, &faults, is_open).map(|at| faults[at].cause);
+            assert_eq!(found, Some(expected), "{blocked_ms:?}, open: {is_open}");
+        }
+    }
+}

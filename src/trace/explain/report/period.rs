@@ -1,0 +1,152 @@
+//! The period that a report covers, and the list of the other incidents in it.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::finding::Diagnosis;
+use crate::trace::explain::diagnosis::episode::Episode;
+use crate::trace::explain::diagnosis::fault::Fault;
+use crate::trace::explain::diagnosis::ranking::{NEAR, Severity};
+use crate::trace::explain::diagnosis::verdict::Verdict;
+use crate::trace::explain::timeline::gaps::Gap;
+use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
+
+const LINES_MAX: usize = 5;
+const DIAGNOSED_MAX: usize = 200;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Period {
+    pub(crate) from: Moment,
+    pub(crate) until: Moment,
+    /// Longest first.
+    incidents: Vec<Listed>,
+    count: usize,
+    /// The arguments with which `hustings why` reads the same evidence.
+    pub(crate) arguments: String,
+}
+
+#[derive(Debug, Clone)]
+struct Listed {
+    from: Moment,
+    until: Option<Moment>,
+    gap: Option<Gap>,
+    cost: Duration,
+    cause: Fault,
+}
+
+impl Period {
+    pub(crate) fn of(history: &History) -> Period {
+        let (from, until) = history.span();
+        Period { from, until, incidents: Vec::new(), count: 0, arguments: "FILES".to_owned() }
+    }
+
+    pub(crate) fn list_others(
+        &mut self,
+        history: &History,
+        episodes: &[Episode<'_>],
+        explained: Option<&Episode<'_>>,
+    ) {
+        let mut others =
+            Vec::from_iter(episodes.iter().filter(|it| it.severity >= Severity::MemberFault));
+        if let Some(explained) = explained {
+            // The report has a line for each fault of a member around its incident.
+            others.retain(|it| {
+                !std::ptr::eq(*it, explained)
+                    && (it.is_outage() || it.distance(explained.from, explained.from) > NEAR)
+            });
+        }
+        others.dedup_by_key(|episode| episode.from);
+        self.count = others.len();
+
+        let newest = others.last().map(|episode| episode.from);
+        others.sort_by_key(|it| Reverse((it.cost(), it.until.since(it.from))));
+        for (at, episode) in others.into_iter().enumerate() {
+            if at < DIAGNOSED_MAX || Some(episode.from) == newest {
+                self.incidents.push(Listed {
+                    from: episode.from,
+                    until: episode.is_over.then_some(episode.until),
+                    gap: episode.gap.cloned(),
+                    cost: episode.cost(),
+                    cause: Verdict::of(history, episode).causes.swap_remove(0),
+                });
+            }
+        }
+    }
+
+    pub(crate) fn heading(&self) -> String {
+        format!(
+            "The evidence covers {}, from {} UTC.",
+            spoken(self.until.since(self.from)),
+            self.from
+        )
+    }
+
+    /// Lists the longest of the other incidents, and the newest.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let mut lines = match self.count {
+            0 => return Vec::new(),
+            1 => vec!["\n1 other incident in this period:".to_owned()],
+            count => vec![format!("\n{count} other incidents in this period, longest first:")],
+        };
+
+        let newest = self.incidents.iter().map(|listed| listed.from).max();
+        for (at, listed) in self.incidents.iter().enumerate() {
+            if at < LINES_MAX || Some(listed.from) == newest {
+                let headline = Diagnosis::of(&listed.cause).headline();
+                lines.push(format!(
+                    "  {}  {headline}: {}\n    {}",
+                    listed.from,
+                    listed.length(),
+                    self.command(listed)
+                ));
+            }
+        }
+
+        let more = self.count + 1 - lines.len();
+        if more > 0 {
+            lines.push(format!(
+                "  and {more} more: use --json, or narrow the period with --since and --until"
+            ));
+        }
+        lines
+    }
+
+    fn command(&self, listed: &Listed) -> String {
+        format!("hustings why --at {} {}", iso(listed.from), self.arguments)
+    }
+
+    pub(crate) fn add_to(&self, report: &mut Value) {
+        let one = |listed: &Listed| {
+            let gap = listed.gap.as_ref();
+            json!({
+                "from": iso(listed.from),
+                "to": listed.until.map(iso),
+                "min_s": gap.map(|gap| gap.at_least.as_secs_f64()),
+                "max_s": gap.and_then(Gap::upper_bound).map(|most| most.as_secs_f64()),
+                "job": gap.and_then(|gap| gap.job.as_deref()),
+                "cause": listed.cause.cause.code(),
+                "about": listed.cause.members.iter().map(|node| &**node).collect::<Value>(),
+                "command": self.command(listed),
+            })
+        };
+        report["covers"] = json!({ "from": iso(self.from), "to": iso(self.until) });
+        report["incidents"] = self.incidents.iter().map(one).collect();
+        report["incidents_omitted"] = (self.count - self.incidents.len()).into();
+    }
+}
+
+impl Listed {
+    fn length(&self) -> String {
+        match (&self.gap, self.until) {
+            (Some(gap), _) => gap.length(),
+            _ if !self.cost.is_zero() => format!("no leader for up to {}", spoken(self.cost)),
+            (None, Some(until)) => {
+                format!("a member's fault of {}", spoken(until.since(self.from)))
+            }
+            (None, None) => "a member's fault that is not over".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Chooses the steps of `Do:`: first what is still wrong, then what prevents a repeat.
+
+use std::collections::HashSet;
+
+use super::finding::Finding;
+use super::remedies::{application_advice, pause_advice};
+use crate::trace::explain::diagnosis::cause::Cause;
+use crate::trace::explain::diagnosis::fault::Fault;
+use crate::trace::explain::diagnosis::health::{Health, Status};
+use crate::trace::explain::diagnosis::sign::Sign;
+use crate::trace::explain::diagnosis::surroundings::Surroundings;
+use crate::trace::explain::diagnosis::verdict::Verdict;
+
+const STEPS_MAX: usize = 3;
+
+pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) -> Vec<String> {
+    // The advice for the state covers the end of all records.
+    let faults =
+        verdict.all().filter(|fault| !fault.is_routine() && fault.signs != [Sign::RecordsEnd]);
+    let mut faults = Vec::from_iter(faults);
+    // Once a quorum is back, the faults that took its members matter more.
+    faults.sort_by_key(|fault| fault.cause == Cause::NoQuorum && fault.is_past);
+    let mut of_faults = faults.iter().map(|fault| Finding::of(fault).advice);
+
+    // A rollout that is still under way makes this the most urgent step.
+    let mut steps = Vec::new();
+    if !state.down.nodes().is_empty() {
+        steps.push(application_advice(&state.down.nodes()));
+    }
+    steps.extend(of_faults.next());
+
+    let is_vague = state.status == Status::Unknown && state.silent_for.is_none();
+    if steps.is_empty() || !is_vague {
+        steps.extend(state.advice());
+    }
+    steps.extend(state.jobs.advice().map(str::to_owned));
+
+    steps.extend(around.pause.map(|pause| pause_advice(pause) + "."));
+    steps.extend(of_faults.next());
+
+    // A measured pause has given the advice for a lost lease, with a value.
+    let could_tolerate = around.pause.is_none() && verdict.all().any(is_passing_silence);
+    let dropped = around.dropped.iter().filter(|work| could_tolerate || !work.has_lost_lease());
+    steps.extend(dropped.map(|work| work.advice().to_owned()));
+    steps.extend(of_faults);
+
+    if steps.is_empty() && state.status == Status::Degraded {
+        steps.extend(state.work.advice());
+    }
+    if steps.is_empty() && state.status != Status::Healthy {
+        steps.push("check `hustings status`. If a member is down, start it.".to_owned());
+    }
+
+    let mut seen = HashSet::new();
+    steps.retain(|step| seen.insert(step.clone()));
+    steps.truncate(STEPS_MAX);
+    steps
+}
+
+/// Whether a longer lease could have outlasted the fault.
+fn is_passing_silence(fault: &Fault) -> bool {
+    use Cause::{Cut, FlappingLink, OneWayCut, Paused, StarvedCpu};
+    matches!(fault.cause, Paused | StarvedCpu | Cut | OneWayCut | FlappingLink)
+}
+
+/// Joins steps into one paragraph.
+pub(crate) fn as_sentences(steps: &[String]) -> String {
+    let Some((first, rest)) = steps.split_first() else { return "nothing.".to_owned() };
+    let mut text = first.clone();
+    for step in rest {
+        let mut letters = step.chars();
+        text.push(' ');
+        text.extend(letters.next().map(|first| first.to_ascii_uppercase()));
+        text.extend(letters);
+    }
+    text
+}
+
+/// Numbers the steps, each on its own line, to follow `Do: `.
+pub(crate) fn as_lines(steps: &[String]) -> String {
+    if steps.len() < 2 {
+        return as_sentences(steps);
+    }
+    let lines = (1..).zip(steps).map(|(number, step)| format!("{number}. {step}"));
+    Vec::from_iter(lines).join("\n    ")
+}

@@ -1,0 +1,211 @@
+//! Finds the times without work, and joins those in which one fault repeats.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::codes::is_death;
+use super::eras::Era;
+use super::job_failures::FailingJob;
+use super::leaderships::Leaderships;
+use super::members::Members;
+use super::moment::Moment;
+use super::process::SILENCE_MAX;
+use super::runs::{End, Run};
+use super::series::{PAIR_WITHIN, STREAK_WITHIN};
+use super::work::{Stretch, Work};
+use crate::trace::Name;
+
+/// A time without work. A series of failures is one gap, with the runs between them.
+#[derive(Debug, Clone)]
+pub(crate) struct Gap {
+    pub(crate) from: Moment,
+    pub(crate) until: Moment,
+    /// The stretches before and after it; `None` at an end of the evidence.
+    pub(crate) before: Option<Work>,
+    pub(crate) after: Option<Work>,
+    pub(crate) at_least: Duration,
+    pub(crate) at_most: Duration,
+    /// The runs that failed, each with the position of its era.
+    pub(crate) failures: Vec<(usize, Run)>,
+    /// The leaders that were lost while they ran the work.
+    pub(crate) losses: Vec<(Name, Loss)>,
+    /// Set if only this job failed, while others worked.
+    pub(crate) job: Option<Name>,
+}
+
+/// A fault of a leader that its work can cause.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loss {
+    Exit,
+    Stall,
+}
+
+pub(crate) fn find(known: Leaderships<'_>, work: &[Stretch], jobs: &[FailingJob]) -> Vec<Gap> {
+    let mut gaps = single_gaps(known, work);
+    add_failures(&mut gaps, known, jobs);
+    for era in known.eras {
+        let at = gaps.partition_point(|gap| gap.until <= era.led_until());
+        if let Some((gap, loss)) = gaps.get_mut(at).zip(Loss::of(era, known.members)) {
+            gap.losses.push((era.leader.clone(), loss));
+        }
+    }
+
+    // The records of the members never begin and end at the same moment.
+    let ragged_max = known.members.interval().map_or(SILENCE_MAX, |interval| 2 * interval);
+    gaps.retain(|gap| {
+        let is_ragged_edge =
+            gap.before.is_none() || gap.after.is_none() && gap.at_most <= ragged_max;
+        !is_ragged_edge || !gap.at_least.is_zero() || !gap.failures.is_empty()
+    });
+
+    let mut joined = Vec::new();
+    for streak in gaps.chunk_by(|one, next| one.repeats_in(next, STREAK_WITHIN)) {
+        let count: usize = streak.iter().map(|gap| gap.failures.len().max(1)).sum();
+        let within = if count > 2 { STREAK_WITHIN } else { PAIR_WITHIN };
+        for series in streak.chunk_by(|one, next| one.repeats_in(next, within)) {
+            joined.extend(series.iter().cloned().reduce(|one, next| one.join(next, work)));
+        }
+    }
+    joined
+}
+
+fn single_gaps(known: Leaderships<'_>, work: &[Stretch]) -> Vec<Gap> {
+    // The recorded end of a run shows that work ran just before, even if nothing else does.
+    let eras = known.eras.iter().filter(|era| !era.hides_failure());
+    let ended =
+        eras.flat_map(|era| &era.runs.all).filter(|run| run.end != End::Open && run.has_end);
+    let ends: BTreeSet<_> = ended.filter(|run| run.is_work()).map(|run| run.until).collect();
+
+    let mut gaps = Vec::new();
+    let mut at = 0;
+    for part in work.chunk_by(|one, next| one.is_gap() == next.is_gap()) {
+        let before = work[..at].last().map(|one| one.work);
+        at += part.len();
+        if !part[0].is_gap() {
+            continue;
+        }
+
+        let from = part[0].from;
+        gaps.push(Gap {
+            before: if ends.contains(&from) { Some(Work::Running) } else { before },
+            after: work.get(at).map(|one| one.work),
+            at_least: part.iter().filter(|one| one.work == Work::Idle).map(Stretch::lasted).sum(),
+            ..Gap::new(from, part[part.len() - 1].until)
+        });
+    }
+    gaps
+}
+
+fn add_failures(gaps: &mut [Gap], known: Leaderships<'_>, jobs: &[FailingJob]) {
+    let mut failures = Vec::new();
+    for (at, era) in known.eras.iter().enumerate() {
+        failures.extend(
+            era.runs
+                .all
+                .iter()
+                .filter(|run| run.has_failed() && run.job.is_none())
+                .map(|run| (at, run.clone())),
+        );
+    }
+    failures.extend(jobs.iter().filter(|job| !job.is_alone).flat_map(|job| job.failures.clone()));
+    failures.sort_by_key(|(_, run)| run.until);
+
+    for (era, run) in failures {
+        let at = gaps.partition_point(|gap| gap.until < run.until);
+        if let Some(gap) = gaps.get_mut(at)
+            && (run.job.is_none() || gap.from <= run.until)
+        {
+            gap.failures.push((era, run));
+        }
+    }
+}
+
+impl Loss {
+    fn of(era: &Era, members: &Members) -> Option<Loss> {
+        if era.until.is_none() || !era.runs.is_open() {
+            return None;
+        }
+        let (process, next) = members.process_at(&era.leader, era.since);
+        let process = process?;
+
+        let horizon = era.led_until().after(members.timeout(era.since));
+        if members.stalls(&era.leader, era.led_until(), horizon).iter().any(|stall| stall.is_exact)
+        {
+            return Some(Loss::Stall);
+        }
+        let has_exited =
+            process.last <= horizon && (next.is_some() || process.refused_at.is_some());
+        (has_exited && !process.is_stopped).then_some(Loss::Exit)
+    }
+}
+
+impl Gap {
+    fn new(from: Moment, until: Moment) -> Gap {
+        Gap {
+            from,
+            until,
+            before: Some(Work::Running),
+            after: None,
+            at_least: Duration::ZERO,
+            at_most: until.since(from),
+            failures: Vec::new(),
+            losses: Vec::new(),
+            job: None,
+        }
+    }
+
+    pub(crate) fn of_job(failing: FailingJob) -> Gap {
+        Gap {
+            after: failing.is_over.then_some(Work::Running),
+            failures: failing.failures,
+            job: Some(failing.job),
+            ..Gap::new(failing.from, failing.until)
+        }
+    }
+
+    /// Whether the work failed in both gaps, or two leaders in a row were lost in the same way.
+    fn repeats_in(&self, next: &Gap, within: Duration) -> bool {
+        let fails_again = !self.failures.is_empty() && !next.failures.is_empty();
+        let is_lost_again = match (self.losses.last(), next.losses.first()) {
+            (Some((_, loss)), Some((_, next_loss))) => loss == next_loss,
+            _ => false,
+        };
+        (fails_again || is_lost_again) && next.from.since(self.until) <= within
+    }
+
+    /// Adds the next gap. A leader without records in between may have run no work either.
+    fn join(mut self, next: Gap, work: &[Stretch]) -> Gap {
+        let at = |moment| work.partition_point(|one| one.from < moment);
+        let between = work[at(self.until)..at(next.from)].iter();
+        let unknown: Duration =
+            between.filter(|it| it.work != Work::Running).map(Stretch::lasted).sum();
+
+        self.until = next.until;
+        self.after = next.after;
+        self.at_least += next.at_least;
+        self.at_most += next.at_most + unknown;
+        self.failures.extend(next.failures);
+        self.losses.extend(next.losses);
+        self
+    }
+
+    /// Returns `at_most`, unless the gap begins the records or is followed by unrecorded work.
+    pub(crate) fn workless(&self) -> Option<Duration> {
+        (self.before.is_some() && self.after != Some(Work::Unrecorded)).then_some(self.at_most)
+    }
+
+    /// Returns `at_most` if the evidence shows that the work cannot have been down for longer.
+    pub(crate) fn upper_bound(&self) -> Option<Duration> {
+        if self.before != Some(Work::Running) || self.follows_unknown_wait() {
+            return None;
+        }
+        self.workless()
+    }
+
+    /// Whether it begins with a lone error, and nothing shows how long the work had waited for it.
+    pub(crate) fn follows_unknown_wait(&self) -> bool {
+        let [(_, run)] = &*self.failures else { return false };
+        let is_error = matches!(&run.end, End::Failed(how) if !is_death(how));
+        is_error && run.job.is_none() && run.progress.is_none() && run.until <= self.from
+    }
+}

@@ -1,0 +1,118 @@
+//! One process of a member, as its own records show it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::codes::Problem;
+use super::event::Event;
+use super::moment::Moment;
+use crate::trace::{Fact, Name, Role};
+
+/// The longest gap in the records of a running, leaderless member that writes no signs of life. It
+/// still writes a summary once a minute.
+pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(75);
+
+/// One process of a member, from its first record to its last.
+#[derive(Debug, Clone)]
+pub(crate) struct Process {
+    pub(crate) node: Name,
+    pub(crate) incarnation: u64,
+    pub(crate) first: Moment,
+    pub(crate) last: Moment,
+    /// Whether its shutdown is recorded.
+    pub(crate) is_stopped: bool,
+    /// Whether its start is recorded. If not, it may have run long before `first`.
+    pub(crate) has_start: bool,
+    /// Whether it runs on an empty disk, or on an older copy of its own.
+    pub(crate) has_lost_disk: bool,
+    /// Whether it learned of a later start of its data directory.
+    pub(crate) is_outlived: bool,
+    /// Whether it learned that another process runs under its name.
+    pub(crate) is_duplicate: bool,
+    /// Whether any of its records came from a journal, rather than from spans.
+    pub(crate) is_journal: bool,
+    /// The time between its signs of life; `None` if it records none.
+    pub(crate) interval: Option<Duration>,
+    /// The time ranges that its records cover without a long gap.
+    pub(crate) observed: Vec<(Moment, Moment)>,
+    /// When a peer first found nothing listening at its address, after its last record.
+    pub(crate) refused_at: Option<Moment>,
+    /// Its records end well before a leader last heard it.
+    pub(crate) is_incomplete: bool,
+    /// The peers that it has heard from.
+    pub(crate) reached: BTreeSet<Name>,
+    /// Its random process id. Older spans have none.
+    pub(super) start: Option<u64>,
+}
+
+impl Process {
+    pub(super) fn new(event: &Event) -> Process {
+        let who = &event.record.who;
+        Process {
+            node: who.node.clone(),
+            incarnation: who.incarnation,
+            first: event.at,
+            last: event.at,
+            is_stopped: false,
+            has_start: false,
+            has_lost_disk: false,
+            is_outlived: false,
+            is_duplicate: false,
+            is_journal: false,
+            interval: None,
+            observed: Vec::new(),
+            refused_at: None,
+            is_incomplete: false,
+            reached: BTreeSet::new(),
+            start: who.start,
+        }
+    }
+
+    /// Whether a sign of life is missing at `at`: after 1.2 intervals in a journal, and after 2.2
+    /// in spans, which wait for their batch to be exported.
+    pub(crate) fn is_overdue(&self, at: Moment) -> bool {
+        let tenths = if self.is_journal { 12 } else { 22 };
+        self.interval.is_some_and(|interval| at.since(self.last) > interval * tenths / 10)
+    }
+
+    /// Whether a start recorded at `at` must be that of another process.
+    pub(super) fn began_before(&self, at: Moment) -> bool {
+        self.has_start || at.since(self.first) > Duration::from_secs(1)
+    }
+
+    pub(super) fn apply(&mut self, event: &Event) {
+        let (record, at) = (&event.record, event.at);
+        let mut since = at;
+        match &record.fact {
+            Fact::Started { .. } => self.has_start = true,
+            Fact::Stopped { .. } | Fact::RoleChanged { to: Role::Stopped, .. } => {
+                self.is_stopped = true;
+            }
+            Fact::Alarm { alarm, .. } if Problem::of(alarm) == Problem::Amnesiac => {
+                self.has_lost_disk = true
+            }
+            Fact::Alarm { alarm, about: Some(about) } if *about == self.node => {
+                self.is_outlived |= Problem::of(alarm) == Problem::Outlived;
+                self.is_duplicate |= Problem::of(alarm) == Problem::DuplicateNode;
+            }
+            Fact::Alive(sign) => {
+                self.interval = Some(sign.interval);
+                self.reached.extend(sign.leader.clone());
+            }
+            Fact::VoteCounted { voter: peer, .. }
+            | Fact::PeerRegained { peer }
+            | Fact::LeaderKnown { leader: peer } => drop(self.reached.insert(peer.clone())),
+            Fact::Paused { lag: ago } | Fact::LeaderLost { contact_age: ago, .. } => {
+                since = at.before(*ago);
+            }
+            _ => {}
+        }
+        let silence_max = self.interval.map_or(SILENCE_MAX, |interval| interval * 5 / 2);
+        match self.observed.last_mut() {
+            Some((_, until)) if since.since(*until) <= silence_max => *until = at,
+            _ => self.observed.push((since, at)),
+        }
+        self.is_journal |= record.local.is_some();
+        (self.last, self.start) = (at, self.start.or(record.who.start));
+    }
+}

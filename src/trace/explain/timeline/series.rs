@@ -1,0 +1,195 @@
+//! Groups failures into series, and finds the times in which the work ran but may not have worked.
+//!
+//! An attempt that waits for a silent database runs like one that works. Around a failure, only
+//! reported progress tells them apart.
+
+use std::time::Duration;
+
+use super::moment::Moment;
+use super::runs::{End, Run};
+
+/// Two failures belong together if the work ran no longer than this between them.
+pub(crate) const PAIR_WITHIN: Duration = Duration::from_secs(15);
+/// Replaces `PAIR_WITHIN` in a series of three or more failures.
+pub(crate) const STREAK_WITHIN: Duration = Duration::from_secs(600);
+/// Replaces it if an attempt repeats an error without progress. Linux gives up a connect by then.
+const ATTEMPT_MAX: Duration = Duration::from_secs(150);
+/// The time that an attempt may take to start, before it waits.
+const START_MAX: Duration = Duration::from_secs(1);
+
+/// The way in which a group's work shows that it works.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Proof {
+    None,
+    Reports,
+    /// Its jobs succeed. Between two due times it is silent for a good reason.
+    Jobs,
+}
+
+/// Returns the unproven parts of `runs`, which are all runs of a group in time order.
+pub(crate) fn unproven(runs: &[&Run], proof: Proof) -> Vec<(Moment, Moment)> {
+    // A run without a recorded end was lost with its leader.
+    let is_lost = |at: usize| runs[at].end == End::Open && at + 1 < runs.len();
+    let failed =
+        (0..runs.len()).filter(|at| runs[*at].has_failed() || is_lost(*at) && proof != Proof::None);
+    let failed = Vec::from_iter(failed);
+    let ran_between = |one: usize, next: usize| -> Duration {
+        runs[one + 1..=next].iter().map(|run| run.lasted()).sum()
+    };
+
+    let mut found = Unproven { runs, proof, times: Vec::new() };
+    for streak in failed.chunk_by(|one, next| ran_between(*one, *next) <= STREAK_WITHIN) {
+        match *streak {
+            [one, next] if ran_between(one, next) > pair_limit(runs[one], runs[next]) => {
+                found.add_series(one, one);
+                found.add_series(next, next);
+            }
+            _ => found.add_series(streak[0], streak[streak.len() - 1]),
+        }
+    }
+    found.times.retain(|(from, until)| from < until);
+    found.times
+}
+
+fn pair_limit(one: &Run, next: &Run) -> Duration {
+    if one.has_failed() && one.end == next.end && next.progress.is_none() {
+        ATTEMPT_MAX
+    } else {
+        PAIR_WITHIN
+    }
+}
+
+struct Unproven<'r> {
+    runs: &'r [&'r Run],
+    proof: Proof,
+    times: Vec<(Moment, Moment)>,
+}
+
+impl Unproven<'_> {
+    /// `first` and `last` are the positions of the failed runs at the ends of the series.
+    fn add_series(&mut self, first: usize, last: usize) {
+        let series = &self.runs[first..=last];
+        if first == last && !series[0].has_failed() {
+            return;
+        }
+
+        // The attempts show how long the work can wait before it fails. The first may have worked for long.
+        let has_own_wait = series[0].waited.is_some()
+            || self.proof == Proof::Reports
+                && (series[0].progress.is_some() || series[0].lasted() <= ATTEMPT_MAX);
+        let attempts = series
+            .iter()
+            .skip(usize::from(!has_own_wait))
+            .filter(|run| run.is_work() && run.end != End::Stopped);
+        let wait = attempts.clone().map(|run| wait_of(run)).max().unwrap_or_default();
+        self.add_onset(first, wait);
+
+        for run in &series[1..] {
+            match run.progress {
+                Some((first, last)) => self.times.extend([(run.from, first), (last, run.until)]),
+                None => self.times.push((run.from, run.until)),
+            }
+        }
+
+        // Another stall would have been recorded.
+        let errors = attempts.filter(|run| run.end != End::Stalled);
+        self.add_recovery(last, errors.map(|run| wait_of(run)).max().unwrap_or_default());
+    }
+
+    /// The trouble began after the last progress, and up to `wait` before a run's end. If that leaves
+    /// nothing of the run, it may have begun in the one before, which a restart cut short.
+    fn add_onset(&mut self, first: usize, wait: Duration) {
+        for run in self.runs[..=first].iter().rev().take_while(|run| run.end != End::Finished) {
+            let onset = run.until.before(wait).max(last_progress(run));
+            self.times.push((onset, run.until));
+            if onset.since(run.from) > START_MAX || run.progress.is_some() || wait.is_zero() {
+                break;
+            }
+            self.times.push((run.from, onset));
+        }
+    }
+
+    /// The work has recovered once a run reports progress, or outlasts `wait`.
+    fn add_recovery(&mut self, last: usize, wait: Duration) {
+        for run in self.runs[last + 1..].iter().take_while(|run| !run.has_failed()) {
+            let outlasted = run.from.after(wait);
+            let proven = run.progress.map_or(outlasted, |(first, _)| first.min(outlasted));
+            self.times.push((run.from, proven.min(run.until)));
+            if proven <= run.until || run.end == End::Finished {
+                break;
+            }
+        }
+    }
+}
+
+fn wait_of(run: &Run) -> Duration {
+    run.waited.unwrap_or(run.until.since(last_progress(run)))
+}
+
+fn last_progress(run: &Run) -> Moment {
+    run.progress.map_or(run.from, |(_, last)| last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    fn ran(from: u64, until: u64) -> Run {
+        Run::new(Moment(from * SECOND), Moment(until * SECOND), End::Stopped)
+    }
+
+    fn failed(from: u64, until: u64) -> Run {
+        Run { end: End::Failed("timed out".into()), ..ran(from, until) }
+    }
+
+    fn reporting(run: Run, first: u64, last: u64) -> Run {
+        Run { progress: Some((Moment(first * SECOND), Moment(last * SECOND))), ..run }
+    }
+
+    #[test]
+    fn around_failures_only_reported_progress_is_proven_work() {
+        for (case, runs, expected) in [
+            ("no failure", vec![ran(0, 50), ran(51, 90)], vec![]),
+            ("one failure", vec![failed(0, 50), ran(51, 90)], vec![]),
+            (
+                "one failure, with progress",
+                vec![reporting(failed(0, 50), 1, 45), reporting(ran(51, 90), 52, 89)],
+                vec![(45, 50), (51, 52)],
+            ),
+            (
+                "timeouts of 5 s",
+                vec![failed(0, 50), failed(51, 56), ran(57, 90)],
+                vec![(45, 50), (51, 56), (57, 62)],
+            ),
+            (
+                "timeouts of 2 min",
+                vec![failed(0, 500), failed(501, 621)],
+                vec![(380, 500), (501, 621)],
+            ),
+            (
+                "a restart among them",
+                vec![failed(0, 50), ran(51, 53), failed(54, 59)],
+                vec![(45, 50), (51, 53), (54, 59)],
+            ),
+            (
+                "work between them",
+                vec![reporting(failed(0, 50), 0, 50), reporting(failed(51, 60), 52, 59)],
+                vec![(51, 52), (59, 60)],
+            ),
+            (
+                "a restart before them",
+                vec![ran(0, 50), failed(51, 56), failed(57, 62)],
+                vec![(45, 50), (51, 56), (57, 62)],
+            ),
+            ("two unrelated failures", vec![failed(0, 50), failed(51, 400)], vec![]),
+        ] {
+            let proof = if runs[0].progress.is_some() { Proof::Reports } else { Proof::None };
+            let mut found = unproven(&Vec::from_iter(&runs), proof);
+            found.sort();
+            let seconds = found.iter().map(|(from, until)| (from.0 / SECOND, until.0 / SECOND));
+            assert_eq!(Vec::from_iter(seconds), expected, "{case}");
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Everyday outages of real services. The right answers are what their work wrote.
+
+use std::time::Duration;
+
+use hustings::trace::explain::{Moment, Status, Wanted, review, stats};
+use serde_json::Value;
+
+use super::incidents::{findings, history, records, whole};
+
+/// The sample, its cause and trigger, the seconds without work, and what blocked longest.
+const OUTAGES: [(&str, &[&str], f64, &str); 12] = [
+    ("db_timeouts_5s", &["work_failed m1 m2 m3"], 36.5, "progress"),
+    ("apps_killed_and_back", &["no_worker", "work_failed m1"], 27.0, "worker"),
+    ("restart_during_db_outage", &["work_failed m1 m2 m3"], 44.0, "work"),
+    ("oom_follows_the_leader", &["crash m1 m2 m3"], 10.5, "lease"),
+    ("deploy_with_a_member_down", &["no_quorum m1 m3", "crash m1"], 13.0, "quorum"),
+    ("lost_lease_as_request", &["no_quorum m2 m3", "crash m2"], 15.0, "quorum"),
+    ("morning_after", &["work_failed planner-0 planner-1 planner-2"], 31.5, "work"),
+    ("frozen_job_holder", &["work_stalled c"], 11.4, "progress"),
+    ("jobs_without_quorum", &["no_quorum a b", "planned a b"], 10.7, "quorum"),
+    ("jobs_time_out", &["work_stalled a b"], 8.4, "progress"),
+    ("hang_then_restart", &["work_stalled b c"], 10.3, "progress"),
+    ("all_links_cut", &["cut a"], 10.3, "leader"),
+];
+
+fn seconds(value: &Value) -> f64 {
+    value.as_f64().expect("seconds")
+}
+
+#[test]
+fn an_outage_is_explained_by_what_blocked_the_work() {
+    for (sample, causes, truth, blocker) in OUTAGES {
+        let (_, review) = whole(&format!("{sample}.journal"));
+        let json = review.to_json();
+        assert_eq!(findings(&review)[..causes.len()], *causes, "{sample}\n{review}");
+
+        let most = seconds(&json["gap"]["max_s"]);
+        assert!(seconds(&json["gap"]["min_s"]) < truth + 0.5, "{sample}\n{review}");
+        assert!(truth - 0.5 < most && most < truth + 6.0, "{sample}\n{review}");
+
+        let stretches = json["stretches"].as_array().expect("stretches");
+        let length = |stretch: &Value| seconds(&stretch["length_s"]);
+        assert!((stretches.iter().map(length).sum::<f64>() - most).abs() < 0.001, "{sample}");
+        let blocked = stretches.iter().filter(|stretch| stretch["blocked_by"] == blocker);
+        assert!(blocked.map(length).sum::<f64>() > most / 2.0, "{sample}\n{review}");
+
+        let steps = json["steps"].as_array().expect("steps");
+        assert!((1..=3).contains(&steps.len()), "{sample}\n{review}");
+    }
+}
+
+#[test]
+fn nothing_is_named_that_did_not_happen() {
+    for (sample, invention) in [
+        ("restart_during_db_outage", "stalled"),
+        ("restart_during_db_outage", "(failure)"),
+        ("lost_lease_as_request", "on request"),
+        ("jobs_time_out", "WORK FAILED on a"),
+        ("all_links_cut", "ONE-WAY"),
+        ("inbound_firewall", "FLAPPING"),
+        ("certificates_expire", "tolerate_pauses"),
+    ] {
+        let text = whole(&format!("{sample}.journal")).1.to_string();
+        assert!(!text.contains(invention), "{text}");
+    }
+}
+
+/// The work wrote rows for half of the time.
+#[test]
+fn attempts_that_time_out_do_not_count_as_availability() {
+    let stats = stats(&whole("db_timeouts_5s.journal").0);
+    let proven = stats.share(stats.worked);
+    assert!(0.35 < proven && proven <= 0.5, "{proven}");
+    assert!(proven + stats.share(stats.work_unobserved()) >= 0.5);
+}
+
+#[test]
+fn a_lost_quorum_is_named_without_the_dead_members_journal() {
+    let mut survivors = records("deploy_with_a_member_down.journal");
+    survivors.retain(|record| record.who.node != "m1");
+
+    let review = review(&history(survivors).expect("a group"), Wanted::Newest).expect("a review");
+    assert_eq!(findings(&review)[0], "no_quorum m1 m3", "{review}");
+}
+
+#[test]
+fn successive_crashes_of_leaders_point_to_the_work() {
+    let (_, review) = whole("oom_follows_the_leader.journal");
+    assert!(review.brief().contains("4 leaders in a row crashed"), "{review}");
+    assert!(review.advice().contains("the work kills its member"), "{review}");
+}
+
+#[test]
+fn standbys_that_cannot_take_over_need_action_also_in_release_0_1_1() {
+    for (sample, expected) in [
+        ("standbys_broken.journal", "no application asks for leadership on m1"),
+        ("standbys_broken.spans", "keeps exiting on m1 (last ended by exit status 1)"),
+    ] {
+        let (_, review) = whole(sample);
+        assert!(review.state.to_string().contains(expected), "{review}");
+        assert!(review.advice().contains("on m1 and m2"), "{review}");
+    }
+}
+
+#[test]
+fn a_clean_deploy_lists_the_outages_before_it_with_their_commands() {
+    let (history, _) = whole("morning_after.journal");
+    let at = |time: &str| Wanted::At(Moment::parse(time, history.span().1).expect("a time"));
+    let mut deploy = review(&history, at("03:53:07.082")).expect("a review");
+    deploy.set_arguments("planner-0:7300");
+    assert!(!deploy.brief().contains("No incident"), "{deploy}");
+
+    let json = deploy.to_json();
+    let listed = json["incidents"].as_array().expect("incidents");
+    assert_eq!(Vec::from_iter(listed.iter().map(|it| seconds(&it["max_s"]) as u64)), [31, 15]);
+    for incident in listed {
+        let from = incident["from"].as_str().expect("a time");
+        assert!(deploy.brief().contains(&format!("hustings why --at {from} planner-0:7300\n")));
+
+        let explained = review(&history, at(from)).expect("a review").to_json();
+        assert_eq!(explained["cause"]["cause"], incident["cause"]);
+        assert_eq!(explained["gap"]["max_s"], incident["max_s"]);
+    }
+}
+
+#[test]
+fn a_time_outside_the_evidence_is_unknown() {
+    let (history, _) = whole("healthy.journal");
+    let (first, last) = history.span();
+    let distance = Duration::from_secs(30);
+
+    for (at, edge) in [(first.before(distance), first), (last.after(distance), last)] {
+        let review = review(&history, Wanted::At(at)).expect("a review");
+        assert_eq!(findings(&review), ["unknown"]);
+        assert_eq!(review.state.status, Status::Unknown);
+
+        let brief = review.brief();
+        assert!(brief.contains(&format!("at {edge} UTC")) && !brief.contains("HEALTHY"), "{brief}");
+        assert!(!review.is_nothing_to_do(), "{brief}");
+    }
+}
