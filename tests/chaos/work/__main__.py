@@ -13,6 +13,7 @@ from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import random_run
 from judge import Reading
 from kinds import KINDS
 from stage import ENV, HERE, HOST, OPEN, PORTS, Disturbed, Stage, read, until
@@ -75,11 +76,18 @@ def score(directory, page=None):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", metavar="KIND[.WAY]", help="default: all")
-    parser.add_argument("--seed", type=int, help="delay each step by up to 1.5 s")
-    parser.add_argument("--jobs", type=int, default=12, help="incidents at a time")
+    parser.add_argument("--random", type=int, metavar="N", help="draw N incidents instead")
+    parser.add_argument("--seed", type=int, help="of the draw, or of a delay before each step")
+    parser.add_argument("--jobs", type=int, help="incidents at a time (12, or 9 random ones)")
     parser.add_argument("--jaeger", action="store_true", help="also read some from `jaeger`")
     parser.add_argument("--into", type=Path, help="keep the evidence here, or score what is here")
     options = parser.parse_args()
+    options.jobs = options.jobs or (9 if options.random else 12)
+    if options.random is not None:
+        if options.random < 1 or options.seed is None or options.names or options.jaeger:
+            parser.error("--random needs a count above 0 and --seed, and takes no kind or --jaeger")
+        sys.exit(random_run.run(options.random, options.seed, options.jobs, options.into))
+
     plays = {f"{kind.name}.{way}": (kind, way) for kind in KINDS for way in kind.ways.split()}
     if wrong := set(options.names) - {*plays, *(kind.name for kind in KINDS)}:
         parser.error(f"no such kind: {', '.join(wrong)}; see {HERE / 'kinds.py'}")

@@ -5,6 +5,7 @@ from datetime import datetime
 
 SLACK = 0.6  # seconds for each start or end of work: a tick, and the start of a process
 WIDTH = 3.5  # the widest range that is a right gap: one lease
+STALL = 4  # seconds until hung work is stopped: its timeout, and the tolerance
 ROUTINE = ("cold_start", "planned")
 
 
@@ -43,6 +44,11 @@ class Reading:
 
     def worked(self, begin, end):
         return sum(max(0, min(end, last) - max(begin, first)) for first, last, _ in self.runs)
+
+    def unproven(self, failures):
+        """In a run of failures, an attempt that reported no progress counts only in `max_s`."""
+        attempt = SLACK + STALL * ("hang" in self.truth["steps"])
+        return (failures + 1) * attempt if failures > 1 else 0
 
     def state(self, work):
         state = self.truth["state"]
@@ -111,7 +117,8 @@ class Reading:
         if all(b - a < SLACK for a, b in gaps) and end < self.truth["mark"]:
             return None  # the first start
         # No record shows when a killed process stopped working. A true bound is the right answer.
-        if most - least > WIDTH * slack / SLACK and self.has_end_of_work:
+        width = most - least - self.unproven(gap["failures"])
+        if width > WIDTH * slack / SLACK and self.has_end_of_work:
             self.unknown.append(f"the gap is {least:.2f} to {most:.2f} s")
         if self.truth["causes"][0][0][0] not in ROUTINE and gaps:
             gaps = [(gaps[0][0], gaps[-1][1])]

@@ -88,12 +88,7 @@ class Stage:
         self.processes, self.roles, self.links, self.killed = {}, {"N": "d"}, [], []
 
     def play(self):
-        self.dir.mkdir(parents=True)
-        (self.dir / "work.log").touch()
-        (self.dir / "job").symlink_to(sys.executable)
-        self.collector = ThreadingHTTPServer((HOST, 0), Collector)
-        self.collector.stage = self
-        spawn(self.collector.serve_forever)
+        self.prepare()
         try:
             if "certificates" in self.setup:
                 self.issue_certificates()
@@ -116,6 +111,14 @@ class Stage:
             self.kill(*self.running())
             self.collector.shutdown()
             self.collector.server_close()
+
+    def prepare(self):
+        self.dir.mkdir(parents=True)
+        (self.dir / "work.log").touch()
+        (self.dir / "job").symlink_to(sys.executable)
+        self.collector = ThreadingHTTPServer((HOST, 0), Collector)
+        self.collector.stage = self
+        spawn(self.collector.serve_forever)
 
     def collect(self, calm):
         running, end = self.running(), time.time()
@@ -217,10 +220,13 @@ class Stage:
                 OTEL_METRICS_EXPORTER="none",
                 PYTHONPATH=str(HERE.parents[2] / "clients/python/src"),
             )
-            with open(self.dir / f"{node}.log", "a") as log:
-                self.processes[node] = subprocess.Popen(
-                    command, cwd=self.dir, env=env, stdout=log, stderr=log
-                )
+            self.launch(node, command, env)
+
+    def launch(self, node, command, env, **options):
+        with open(self.dir / f"{node}.log", "a") as log:
+            self.processes[node] = subprocess.Popen(
+                command, cwd=self.dir, env=env, stdout=log, stderr=log, **options
+            )
 
     def stop(self, *nodes):
         for node in nodes:

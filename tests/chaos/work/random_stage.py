@@ -1,0 +1,308 @@
+"""Injects the faults of a plan into real processes, and records when each began and ended."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import json
+import os
+import shutil
+import signal
+import socket
+import struct
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+from draw import CLOCKS, DISKS, LINKS, STANDBY, Fault, Plan
+from kinds import Kind
+from link import Link
+from stage import HERE, HOST, PROGRAM, Disturbed, Stage, cli, until
+from truth import Truth
+
+NODES = "abc"
+EPOCH = time.time() - time.monotonic()
+WATCH = 9  # seconds from the last start or end of a fault to the reading
+
+
+def ask_why(*source: object) -> Any:
+    done = cli("why", "--json", *source)
+    return json.loads(done.stdout) if done.stdout else {"error": done.stderr}
+
+
+def family(pid: int) -> list[int]:
+    """Returns the process, and then its descendants."""
+    children = []
+    with contextlib.suppress(OSError):
+        for task in Path(f"/proc/{pid}/task").iterdir():
+            with contextlib.suppress(OSError):
+                children += (task / "children").read_text().split()
+    return [pid, *(it for child in children for it in family(int(child)))]
+
+
+def send(pids: list[int], number: int) -> None:
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, number)
+
+
+class Over(Exception):
+    """The reading was taken while the fault went on."""
+
+
+class RandomStage(Stage):
+    def __init__(self, plan: Plan, directory: Path, library: Path) -> None:
+        setup = "DRAIN_LIMIT=2s" + " WORK_TIMEOUT=2s" * plan.has_timeout
+        super().__init__(Kind("random", "", "", setup=setup), plan.way, directory, None, None)
+        self.plan = plan
+        self.library = library
+        self.acts: list[dict[str, Any]] = []
+        self.over = threading.Event()
+        self.taken = {node: threading.Lock() for node in NODES}
+
+        self.proxies: dict[tuple[str, str], Link] = {}
+        if any(fault.kind in LINKS for fault in plan.faults):
+            for source, target in itertools.permutations(NODES, 2):
+                self.proxies[source, target] = Link(self.port(target))
+
+    def play(self) -> None:
+        self.prepare()
+        pool = ThreadPoolExecutor(9)
+        try:
+            self.start_cluster()
+            calm = time.time()
+            injections = self.inject_all(pool)
+            if self.plan.deploys:
+                until(lambda: all(it.done() for it in injections), "the faults to end")
+                self.deploy()
+            for injection in injections:
+                if injection.done():
+                    injection.result()
+            self.collect(calm)
+        finally:
+            self.over.set()
+            pool.shutdown()
+            self.kill(*self.running())
+            for link in self.proxies.values():
+                link.close()
+                link.cuts.clear()
+            self.collector.shutdown()
+            self.collector.server_close()
+
+    def start_cluster(self) -> None:
+        for node in NODES:
+            (self.dir / f"{node}.clock").write_bytes(bytes(8))
+        for fault in self.plan.faults:
+            if fault.kind == "clock_offset":
+                self.set_clock(fault.kind, NODES["LFG".index(fault.targets)])
+
+        self.start(*NODES)
+        until(self.last_start, "the first work")
+        self.wait(4)
+
+    def inject_all(self, pool: ThreadPoolExecutor) -> list[Future[None]]:
+        began = time.time()
+        injections = []
+        for fault in self.plan.faults:
+            self.wait(began + fault.start - time.time())
+            leader = self.last_start()[1]
+            roles = dict(zip("LFG", leader + NODES.replace(leader, "")))
+            injections += [pool.submit(self.inject, fault, roles[it]) for it in fault.targets]
+
+        last = max(fault.start + (fault.length or 4) for fault in self.plan.faults)
+        self.wait(began + last + WATCH - time.time())
+        return injections
+
+    def deploy(self) -> None:
+        for node in NODES:
+            with self.act("deploy", node):
+                self.stop(node)
+                self.start(node)
+            # A member that has just started cannot vote for one election timeout.
+            self.wait(4)
+
+    def collect(self, calm: float) -> None:
+        answering = [node for node in self.running() if not self.taken[node].locked()]
+        live = ask_why(self.address[answering[0]]) if answering else None
+        end = time.time()
+        for node in NODES:
+            shutil.copy(self.dir / node / "hustings.journal", self.dir / f"{node}.journal")
+
+        self.wait(1.5)  # the exporters' batches
+        with self.lock:
+            shutil.copy(self.dir / "collected", self.dir / "spans.jsonl")
+        truth = {"plan": self.plan._asdict(), "acts": self.acts, "calm": calm, "end": end}
+        truth.update(answering=answering, live=live)
+
+        outages = Truth(truth, (self.dir / "work.log").read_text()).outages()
+        if any(outage.end < calm for outage in outages):
+            raise Disturbed("the work stopped before the first fault")
+        (self.dir / "truth.json").write_text(json.dumps(truth))
+
+    # The faults. Each target has a thread of its own.
+
+    def inject(self, fault: Fault, node: str) -> None:
+        if fault.kind in CLOCKS:
+            if fault.kind == "clock_step":
+                self.set_clock(fault.kind, node)
+        elif fault.kind in LINKS:
+            self.cut(fault, node)
+        elif fault.kind in DISKS:
+            self.break_disk(fault, node)
+        elif fault.kind == "drain":
+            self.keep_drained(fault, node)
+        elif fault.kind == "kill_leaders":
+            self.kill_leaders(fault)
+        elif fault.kind.startswith(("app_", "db_")):
+            self.break_application(fault, node)
+        else:
+            self.take_down(fault, node)
+
+    def take_down(self, fault: Fault, node: str) -> None:
+        if node not in self.running() or not self.taken[node].acquire(blocking=False):
+            return
+
+        with self.act(fault.kind, node):
+            if fault.kind.startswith("freeze"):
+                pid = self.processes[node].pid
+                pids = family(pid) if fault.kind == "freeze_host" else [pid]
+                send(pids, signal.SIGSTOP)
+                self.hold(fault.length)
+                send(pids, signal.SIGCONT)
+            else:
+                (self.stop if fault.kind == "stop" else self.kill)(node)
+                self.hold(fault.length)
+                self.start(node)
+        self.taken[node].release()
+
+    def kill_leaders(self, fault: Fault) -> None:
+        deadline = time.time() + (fault.length or float("inf"))
+        while time.time() < deadline:
+            self.take_down(fault._replace(length=0.5), self.last_start()[1])
+            killed = self.last_start()
+            while self.last_start() == killed and time.time() < deadline:
+                self.hold(0.2)
+            self.hold(1.5)
+
+    def keep_drained(self, fault: Fault, node: str) -> None:
+        if self.taken[node].locked():
+            return
+
+        with self.act(fault.kind, node) as act:
+            act["error"] = cli("drain", self.address[node], node, "--force").stderr
+            self.hold(fault.length)
+            while cli("undrain", self.address[node], node).returncode:
+                self.hold(0.5)
+
+    def cut(self, fault: Fault, node: str) -> None:
+        ends = {"cut": slice(2), "cut_out": slice(1), "cut_in": slice(1, 2)}[fault.kind]
+        links = [link for pair, link in self.proxies.items() if node in pair[ends]]
+        with self.act(fault.kind, node):
+            for link in links:
+                link.cuts.append(node)
+            self.hold(fault.length)
+            for link in links:
+                link.cuts.remove(node)
+
+    def break_disk(self, fault: Fault, node: str) -> None:
+        order = self.dir / f"{node}.disk"
+        if order.exists():
+            return
+
+        with self.act(fault.kind, node):
+            order.write_text("hang" if fault.kind == "disk_slow" else "fail")
+            self.hold(fault.length)
+            order.unlink()
+            # A member cannot start on a failing disk. Its supervisor would have tried again.
+            if node not in self.running() and not self.taken[node].locked():
+                self.start(node)
+
+    def break_application(self, fault: Fault, node: str) -> None:
+        order = self.dir / f"{node}.{fault.kind}"
+        if order.exists():
+            return
+
+        with self.act(fault.kind, node):
+            order.touch()
+            self.hold(fault.length)
+            order.unlink(missing_ok=True)
+            if fault.kind == "app_frozen" and node in self.running():
+                send(family(self.processes[node].pid)[1:], signal.SIGCONT)
+
+    def set_clock(self, kind: str, node: str) -> None:
+        self.acts.append({"kind": kind, "node": node, "begin": time.time(), "end": None})
+        with open(self.dir / f"{node}.clock", "r+b") as file:
+            file.write(struct.pack("q", self.plan.clock_ahead))
+
+    @contextlib.contextmanager
+    def act(self, kind: str, node: str) -> Iterator[dict[str, Any]]:
+        act = {"kind": kind, "node": node, "begin": time.time(), "end": None}
+        self.acts.append(act)
+        yield act
+        act["end"] = time.time()
+
+    def hold(self, seconds: float | None) -> None:
+        if self.over.wait(seconds):
+            raise Over
+
+    # The processes.
+
+    def launch(self, node: str, command: list[str], env: dict[str, str], **options: Any) -> None:
+        command = [PROGRAM, "run"]
+        command += ["--standby"] * (self.way in STANDBY)
+        command += ["--schedule=1s"] * (self.way == "schedule")
+        command += ["--", sys.executable, "-BS", str(HERE / "application.py")]
+        command += [node, self.way, str(self.plan.reports_progress), str(EPOCH)]
+
+        env["LD_PRELOAD"] = str(self.library)
+        env["TMPDIR"] = str(self.dir)
+        env["CHAOS_DISK"] = str(self.dir / f"{node}.disk")
+        env["CHAOS_CLOCK"] = str(self.dir / f"{node}.clock")
+        for (source, _), link in self.proxies.items():
+            if source == node:
+                env[f"CHAOS_ROUTE_{link.target}"] = str(link.port)
+
+        # Linux shares the CPU among sessions. In a common one, a build would starve the members.
+        super().launch(node, command, env, start_new_session=True, **options)
+
+        while node in self.running() and not self.listens(node):
+            self.hold(0.02)
+        self.close_links(node)
+        if node in self.running():
+            for link in self.links_to(node):
+                link.open()
+
+    def stop(self, *nodes: str) -> None:
+        for node in nodes:
+            self.processes[node].terminate()
+            while node in self.running():
+                self.hold(0.02)
+            self.close_links(node)
+
+    def kill(self, *nodes: str) -> None:
+        for node in nodes:
+            self.close_links(node)
+            send(family(self.processes[node].pid), signal.SIGKILL)
+            self.processes[node].wait()
+
+    def close_links(self, node: str) -> None:
+        for link in self.links_to(node):
+            link.close()
+
+    def links_to(self, node: str) -> list[Link]:
+        return [link for (_, target), link in self.proxies.items() if target == node]
+
+    def listens(self, node: str) -> bool:
+        with socket.socket() as probe:
+            return probe.connect_ex((HOST, self.port(node))) == 0
+
+    def port(self, node: str) -> int:
+        return int(self.listen[node].split(":")[1])
+
+    def last_start(self) -> list[str]:
+        lines = (self.dir / "work.log").read_text().splitlines()
+        return next((line.split() for line in reversed(lines) if line.endswith("start")), [])
