@@ -61,7 +61,6 @@ def work(alive: Callable[[], object], sleep: Callable[[float], bool]) -> None:
         if take("app_frozen"):
             log("frozen")
             os.kill(os.getpid(), signal.SIGSTOP)
-            log("thawed")
             if not sleep(TICK):
                 break
         if has("app_hangs"):

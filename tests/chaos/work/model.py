@@ -13,6 +13,7 @@ Blocker = frozenset[str]
 NODES = set("abc")
 STEP = 0.1
 LEASE = 2.5  # seconds for which a lost leader surely blocks its successor
+REJOIN = 3.5  # seconds until a repaired member votes again
 ELECTION = 6  # seconds by which an election has surely followed a fault or its repair
 BACKOFF = 6  # the longest wait of work that has failed, with its start
 DISK_TIMEOUT = 10  # a write that hangs for longer has failed
@@ -53,7 +54,7 @@ class Model:
         for act in self.member_faults:
             for cause in self.codes(act):
                 causes[cause] |= NODES if act.kind in LINKS else {act.node}
-            if len(absent := {it.node for it in self.absent(act.begin, ELECTION)}) > 1:
+            if len(absent := {it.node for it in self.absent(act.begin, REJOIN)}) > 1:
                 causes["no_quorum"] |= NODES if self.has(*LINKS) else absent
 
         for act in self.truth.acts:
@@ -63,7 +64,9 @@ class Model:
         for line in self.events:
             for cause in OF_WORK.get(line.what, ()):
                 causes[cause].add(line.node)
-            if line.what == "died" and self.truth.plan.way in STANDBY:
+            # An application is also down while its member starts it again.
+            is_restart = line.what == "up" and line.at > self.truth.calm
+            if is_restart or line.what == "died" and self.truth.plan.way in STANDBY:
                 causes["no_worker"].add(line.node)
 
         kills = Counter(act.node for act in self.member_faults if act.kind.startswith("kill"))

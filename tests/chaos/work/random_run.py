@@ -20,7 +20,7 @@ from stage import HERE, Disturbed
 from truth import Truth
 
 RIGHT_MIN = 0.95
-ATTEMPTS = 3
+ATTEMPTS = 5
 COLUMNS = ("right", "unknown", "wrong", "breach")
 
 

@@ -45,7 +45,10 @@ class Truth:
         self.period = PERIOD if self.plan.way in SCHEDULED else 0
         self.slack = SLACK + self.period
         self.acts = [
-            Act(it["kind"], it["node"], it["begin"], it["end"] or math.inf) for it in stored["acts"]
+            Act(it["kind"], it["node"], it["begin"], it["end"] or math.inf)
+            for it in stored["acts"]
+            # A failing disk refuses a drain.
+            if "not in effect" not in it.get("error", "")
         ]
         rows = map(str.split, log.splitlines())
         self.lines = [Line(float(at), node, what) for at, node, _, what in rows]
