@@ -42,7 +42,8 @@ struct Scene {
     clock: String,
     /// A line that names the leader.
     headline: String,
-    has_leader: bool,
+    /// Whether there is a leader and, in a real cluster, its work runs.
+    is_healthy: bool,
     /// The reason for the headline, such as how the leader was elected.
     explanation: String,
     header: Vec<String>,
@@ -67,8 +68,19 @@ struct Panel {
     lines: Vec<Line<'static>>,
     /// The number of lines that take priority over the per-member lanes when space is short.
     min_lines: usize,
-    /// If not all lines fit, show the last ones instead of the first.
-    is_log: bool,
+    kind: PanelKind,
+}
+
+/// The rule for a panel whose lines do not all fit.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum PanelKind {
+    /// Shows the first lines.
+    #[default]
+    Text,
+    /// Shows the last lines.
+    Log,
+    /// Takes space from the explanation and the table, and shows only whole entries.
+    Problems,
 }
 
 /// Maps the key `1` to index 0, and so on.

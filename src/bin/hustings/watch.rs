@@ -1,17 +1,20 @@
 //! `hustings watch`: polls the members, and prints each change.
 
+mod change_log;
+pub(crate) mod work;
+
 use std::collections::BTreeMap;
 use std::io::{self, Write};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use clap::Args;
-use hustings::trace::printable;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Verdict;
 use super::status::{partial, several_leaders};
 use super::survey::{ConnectionArgs, Group, Survey, Surveyor};
+pub(crate) use change_log::ChangeLog;
 
 #[derive(Debug, Args)]
 pub(crate) struct Watch {
@@ -21,7 +24,7 @@ pub(crate) struct Watch {
     /// Open a full-screen view, with keys to hand leadership over.
     #[arg(long)]
     pub(crate) tui: bool,
-    /// Print each change as a line of JSON.
+    /// Print each change as a line of JSON, without folding retries.
     #[arg(long, conflicts_with = "tui")]
     json: bool,
     /// Contact only the given addresses, and show their view of the other members.
@@ -38,45 +41,55 @@ pub(crate) async fn run(arguments: Watch, out: &mut dyn Write) -> io::Result<Ver
     let security = reach.security().map_err(io::Error::other)?;
     let mut surveyor = Surveyor::new(&addresses, &security, reach.timeout(), alone);
     let mut previous = Facts::new();
+    let mut log = ChangeLog::default();
+    let started = Instant::now();
     loop {
-        let facts = facts(&surveyor.survey().await);
-        let lines = if json { changes_json(&previous, &facts) } else { changes(&previous, &facts) };
+        let survey = surveyor.survey().await;
+        let lines = if json {
+            let facts = facts(&survey);
+            let lines = changes_json(&previous, &facts);
+            previous = facts;
+            lines
+        } else {
+            log.lines(&survey, started.elapsed())
+        };
+
         for change in lines {
             writeln!(out, "{change}")?;
         }
         out.flush()?;
-        previous = facts;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// The current state of each subject: a group, a member, a condition or an address.
-pub(crate) type Facts = BTreeMap<String, Fact>;
+type Facts = BTreeMap<String, Fact>;
 
 #[derive(Debug, PartialEq)]
-pub(crate) struct Fact {
+struct Fact {
+    topic: Topic,
     state: String,
     /// Extra fields for `--json`: an object, or null.
     fields: Value,
 }
 
-impl From<String> for Fact {
-    fn from(state: String) -> Fact {
-        Fact { state, fields: Value::Null }
-    }
+/// The kind of a fact, which decides whether its changes can be folded.
+#[derive(Debug, PartialEq)]
+enum Topic {
+    Leader,
+    Role {
+        group: String,
+        is_ready: bool,
+    },
+    Condition,
+    /// A member or an address that gave no status.
+    Contact,
 }
 
-/// Returns a timestamped line for each subject whose state changed or that disappeared.
-pub(crate) fn changes(previous: &Facts, facts: &Facts) -> Vec<String> {
-    let time = time_of_day(SystemTime::now());
-    let has_changed = |(subject, fact): &(&str, Option<&Fact>)| {
-        previous.get(*subject).map(|fact| &fact.state) != fact.map(|fact| &fact.state)
-    };
-    let line = |(subject, fact): (&str, Option<&Fact>)| {
-        let state = fact.map_or("no longer reported", |fact| &fact.state);
-        format!("{time}  {}: {}", printable(subject), printable(state))
-    };
-    differences(previous, facts).filter(has_changed).map(line).collect()
+impl Fact {
+    fn new(topic: Topic, state: String) -> Fact {
+        Fact { topic, state, fields: Value::Null }
+    }
 }
 
 fn changes_json(previous: &Facts, facts: &Facts) -> Vec<String> {
@@ -109,17 +122,19 @@ fn differences<'f>(
     changed.chain(removed.map(|subject| (subject.as_str(), None)))
 }
 
-pub(crate) fn facts(survey: &Survey) -> Facts {
+fn facts(survey: &Survey) -> Facts {
     let mut facts = Facts::new();
     for (name, group) in &survey.groups {
         facts.insert(name.clone(), leader_fact(group));
-        let mut add = |subject: String, state: String| facts.insert(subject, state.into());
+        let mut add = |subject, topic, state| facts.insert(subject, Fact::new(topic, state));
         for (node, status) in &group.statuses {
             let ready = if status.ready { "ready" } else { "not ready" };
             let works = if status.working == "yes" { ", work is running" } else { "" };
-            add(format!("{name} {node}"), format!("{}, {ready}{works}", status.role));
+            let topic = Topic::Role { group: name.clone(), is_ready: status.ready };
+            add(format!("{name} {node}"), topic, format!("{}, {ready}{works}", status.role));
             for condition in &status.conditions {
-                add(format!("{name} {node} {}", condition.kind), condition.message.clone());
+                let subject = format!("{name} {node} {}", condition.kind);
+                add(subject, Topic::Condition, condition.message.clone());
             }
         }
         for node in group.absent() {
@@ -128,11 +143,11 @@ pub(crate) fn facts(survey: &Survey) -> Facts {
                 (None, Some((_, error))) => format!("does not answer: {error}"),
                 (None, None) => continue,
             };
-            add(format!("{name} {node}"), state);
+            add(format!("{name} {node}"), Topic::Contact, state);
         }
     }
     for (address, error) in &survey.unanswered {
-        facts.insert(address.clone(), error.to_string().into());
+        facts.insert(address.clone(), Fact::new(Topic::Contact, error.to_string()));
     }
     facts
 }
@@ -151,11 +166,8 @@ fn leader_fact(group: &Group) -> Fact {
         "exclusive": leader.and_then(|(leader, _)| group.statuses.get(leader)?.exclusive),
         "advertised": leader.and(reporter).and_then(|status| status.advertised.as_deref()),
     });
-    Fact { state, fields }
+    Fact { topic: Topic::Leader, state, fields }
 }
 
-/// `12:03:04`, in UTC.
-fn time_of_day(now: SystemTime) -> String {
-    let s = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs() % 86_400;
-    format!("{:02}:{:02}:{:02}", s / 3_600, s / 60 % 60, s % 60)
-}
+#[cfg(test)]
+pub(crate) mod tests;

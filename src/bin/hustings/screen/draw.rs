@@ -9,15 +9,16 @@ use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
-use super::lanes::LEGEND;
+use super::lanes::{LEGEND, WORK_LEGEND};
 use super::text::{aligned, ellipsize, wrapped};
-use super::{Panel, Scene};
+use super::{Panel, PanelKind, Scene};
 
 const SIDE_BY_SIDE_WIDTH_MIN: usize = 140;
 /// A panel is omitted if fewer lines are left.
-const PANEL_MIN: usize = 3;
+pub(super) const PANEL_MIN: usize = 3;
 
 const EXPLANATION_LINES_MAX: usize = 3;
+const TABLE_ROWS_MIN: usize = 3;
 
 const BOLD: Style = Style::new().add_modifier(Modifier::BOLD);
 const DIM: Style = Style::new().add_modifier(Modifier::DIM);
@@ -50,36 +51,72 @@ fn lines(scene: &Scene, width: usize, height: usize) -> Vec<Line<'static>> {
     lines
 }
 
+/// The number of lines that each part of the body gets.
+struct Heights {
+    explanation: usize,
+    table_rows: usize,
+    has_member_lanes: bool,
+    spare: usize,
+}
+
+impl Heights {
+    /// Divides the `room` below the headline. `explanation` is that text's full height.
+    fn of(scene: &Scene, explanation: usize, room: usize) -> Heights {
+        let members = scene.rows.len();
+        let first_panel = scene.panels.first();
+        let panel = first_panel.map_or(0, |panel| panel.min_lines + 1);
+        let work_lane = if scene.lanes.has_work() { 2 } else { 0 };
+
+        // The table's header, the note and the line of leaders are always shown.
+        let mut left = room.saturating_sub(3 + work_lane + panel);
+        let mut explanation = explanation.min(EXPLANATION_LINES_MAX);
+        let mut table_rows = members;
+        if first_panel.is_some_and(|panel| panel.kind == PanelKind::Problems) {
+            table_rows = members.min(left.max(TABLE_ROWS_MIN));
+            explanation = explanation.min(left.saturating_sub(table_rows));
+        }
+        left = left.saturating_sub(table_rows + explanation);
+
+        // The members' lanes and their legend are shown only if all else fits.
+        let has_member_lanes = left > members;
+        let spare = if has_member_lanes { left - members - 1 } else { left };
+        Heights { explanation, table_rows, has_member_lanes, spare }
+    }
+}
+
 fn body(scene: &Scene, width: usize, room: usize, lines: &mut Vec<Line<'static>>) {
-    let lead = if scene.has_leader { Color::Green } else { Color::Yellow };
-    lines.push(Line::styled(format!(" {}", scene.headline), BOLD.fg(lead)));
+    let color = if scene.is_healthy { Color::Green } else { Color::Yellow };
+    let headline = wrapped(&format!(" {}", scene.headline), width);
+    lines.extend(headline.into_iter().map(|line| Line::styled(line, BOLD.fg(color))));
+
     let mut explanation = wrapped(&scene.explanation, width.saturating_sub(3));
-    if explanation.len() > EXPLANATION_LINES_MAX {
-        explanation.truncate(EXPLANATION_LINES_MAX);
+    let heights = Heights::of(scene, explanation.len(), room.saturating_sub(lines.len()));
+    if explanation.len() > heights.explanation {
+        explanation.truncate(heights.explanation);
         explanation.iter_mut().rev().take(1).for_each(|last| last.push('…'));
     }
     lines.extend(explanation.into_iter().map(|line| Line::raw(format!(" {line}"))));
-    let members = scene.rows.len();
-    let first_panel = scene.panels.first().map_or(0, |panel| panel.min_lines + 1);
-    let fixed = lines.len() + members + 2 + first_panel;
-    // Show the lanes and their legend only if all else fits. Spare rows become blank lines.
-    let lanes = if fixed + members + 2 <= room { members + 2 } else { 1 };
-    let spare_rows = room.saturating_sub(fixed + lanes);
-    let gap = |lines: &mut Vec<Line<'static>>, spare_min: usize| {
-        if spare_rows >= spare_min {
-            lines.push(Line::default());
-        }
-    };
-    gap(lines, 2);
-    table(scene, width, lines);
-    lines.push(Line::styled(ellipsize(&format!("  {}", scene.note), width), DIM));
-    gap(lines, 3);
-    lines.push(scene.lanes.leader_line());
-    if lanes > 1 {
-        lines.extend(scene.lanes.lines());
-        lines.push(Line::styled(ellipsize(&format!("  {LEGEND}"), width), DIM));
+
+    let blank = |spare_min: usize| (heights.spare >= spare_min).then(Line::default);
+    let dimmed = |text: &str| Line::styled(ellipsize(&format!("  {text}"), width), DIM);
+    lines.extend(blank(2));
+    table(scene, width, heights.table_rows, lines);
+    lines.push(match scene.rows.len() - heights.table_rows {
+        0 => dimmed(&scene.note),
+        hidden => dimmed(&format!("{} Members not shown: {hidden}; ↑ ↓ scroll.", scene.note)),
+    });
+
+    lines.extend(blank(3));
+    if scene.lanes.has_work() {
+        lines.extend([scene.lanes.work_line(), dimmed(WORK_LEGEND)]);
     }
-    gap(lines, 1);
+    lines.push(scene.lanes.leader_line());
+    if heights.has_member_lanes {
+        lines.extend(scene.lanes.lines());
+        lines.push(dimmed(LEGEND));
+    }
+
+    lines.extend(blank(1));
     panels(&scene.panels, width, room.saturating_sub(lines.len()), lines);
 }
 
@@ -90,7 +127,8 @@ fn title(scene: &Scene, width: usize) -> Line<'static> {
     Line::styled(format!("{subject}{}{clock}", " ".repeat(gap)), DIM)
 }
 
-fn table(scene: &Scene, width: usize, lines: &mut Vec<Line<'static>>) {
+/// Appends the header and `count` rows, which include the selected one.
+fn table(scene: &Scene, width: usize, count: usize, lines: &mut Vec<Line<'static>>) {
     let cells = |at: usize, cells: &[String]| {
         let cursor = if at == scene.selected { "›" } else { " " };
         let mut cells: Vec<String> = cells.iter().map(|cell| printable(cell).into()).collect();
@@ -105,7 +143,9 @@ fn table(scene: &Scene, width: usize, lines: &mut Vec<Line<'static>>) {
     let mut shown = aligned(&rows, width).into_iter();
     lines.extend(shown.next().map(|header| Line::styled(header, DIM)));
     let styles = scene.rows.iter().map(|(mark, _)| mark.style());
-    lines.extend(shown.zip(styles).map(|(row, style)| Line::styled(row, style)));
+    let skipped = (scene.selected + 1).min(scene.rows.len()).saturating_sub(count);
+    let visible = shown.zip(styles).skip(skipped).take(count);
+    lines.extend(visible.map(|(row, style)| Line::styled(row, style)));
 }
 
 /// Appends the panels that fit in `room` lines, two abreast on a wide screen.
@@ -149,12 +189,25 @@ fn side_by_side(
 }
 
 fn panel_lines(panel: &Panel, width: usize, room: usize) -> Vec<Line<'static>> {
-    let mut lines = vec![Line::styled(ellipsize(&format!(" {}", panel.title), width), BOLD)];
-    let room = room.saturating_sub(1);
-    let hidden = panel.lines.len().saturating_sub(room);
-    let skipped = if panel.is_log { hidden } else { 0 };
-    lines.extend(panel.lines.iter().skip(skipped).take(room).cloned());
+    let all = panel.lines.len();
+    let fitting = all.min(room.saturating_sub(1));
+    let (shown, hint) = match panel.kind {
+        PanelKind::Log => (all - fitting..all, ""),
+        PanelKind::Problems if fitting < all => {
+            let next_entry = (1..=fitting).rfind(|at| begins_entry(&panel.lines[*at]));
+            (0..next_entry.unwrap_or(fitting), " (`hustings status` shows all)")
+        }
+        PanelKind::Text | PanelKind::Problems => (0..fitting, ""),
+    };
+
+    let mut lines = vec![Line::styled(ellipsize(&format!(" {}{hint}", panel.title), width), BOLD)];
+    lines.extend_from_slice(&panel.lines[shown]);
     lines
+}
+
+/// An entry's first line is indented by two spaces, and its other lines by more.
+fn begins_entry(line: &Line<'_>) -> bool {
+    !line.to_string().starts_with("   ")
 }
 
 fn footer(scene: &Scene, width: usize) -> Vec<Line<'static>> {

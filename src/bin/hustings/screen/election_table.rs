@@ -8,9 +8,9 @@ use hustings::observer::explain::{Answered, Campaign, ElectionSummary, Round};
 use hustings::trace::explain::spoken;
 use ratatui::text::Line;
 
-use super::Panel;
 use super::snapshot::cause;
 use super::text::{aligned, join_names};
+use super::{Panel, PanelKind};
 
 /// Shows one term's campaigns side by side, with a row for each member in `names`. A column is a
 /// candidate's last vote round, or else its pre-vote. A single candidate gets a column for each.
@@ -52,7 +52,7 @@ pub(super) fn election_table(
         outcome(&candidacies),
         join_names(&candidates)
     );
-    Panel { title, min_lines: lines.len(), lines, is_log: false }
+    Panel { title, min_lines: lines.len(), lines, kind: PanelKind::Text }
 }
 
 /// Returns a header, a row per voter and the totals. A column is a candidate and its round.

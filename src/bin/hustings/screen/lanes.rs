@@ -1,9 +1,14 @@
-//! The timeline of roles: a line (lane) per member, and a column per time interval.
+//! The timeline of a group: a line (lane) for the work and for each member, and a column per
+//! time interval.
 
 use hustings::event::Role;
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};
 
+use crate::watch::work::Work;
+
+pub(super) const WORK_LABEL: &str = "  work  ";
+pub(super) const WORK_LEGEND: &str = "█ work runs  ▒ retrying  x failing  _ no work  ? unknown";
 pub(super) const LEGEND: &str =
     "█ leader  ▒ candidate  ░ pre-candidate  ─ follower  ╌ without a leader  · down";
 
@@ -64,6 +69,8 @@ pub(super) struct Sample {
     pub(super) marks: Vec<Mark>,
     /// The leader's index and term.
     pub(super) leader: Option<(usize, u64)>,
+    /// `None` in a simulated cluster, which has no work.
+    pub(super) work: Option<Work>,
 }
 
 #[derive(Debug)]
@@ -83,7 +90,8 @@ impl Lanes {
         columns: usize,
     ) -> Lanes {
         let first = (end / unit + 1).saturating_sub(columns as u64);
-        let empty = Sample { at: 0, marks: vec![Mark::Unknown; names.len()], leader: None };
+        let empty =
+            Sample { at: 0, marks: vec![Mark::Unknown; names.len()], leader: None, work: None };
         let mut columns = vec![empty; columns];
         for sample in samples {
             let place = (sample.at / unit).checked_sub(first);
@@ -96,6 +104,7 @@ impl Lanes {
                 *shown = mark.max(*shown);
             }
             column.leader = sample.leader.or(column.leader);
+            column.work = sample.work.max(column.work);
         }
         Lanes { names, columns }
     }
@@ -105,8 +114,24 @@ impl Lanes {
         names.iter().map(|name| name.chars().count()).max().unwrap_or(0) + 4
     }
 
+    fn indent(&self) -> usize {
+        let label = if self.has_work() { WORK_LABEL.len() } else { 0 };
+        Lanes::margin(&self.names).max(label)
+    }
+
+    pub(super) fn has_work(&self) -> bool {
+        self.columns.iter().any(|column| column.work.is_some())
+    }
+
+    pub(super) fn work_line(&self) -> Line<'static> {
+        let margin = self.indent();
+        let mut spans = vec![Span::raw(format!("{WORK_LABEL:margin$}"))];
+        spans.extend(self.columns.iter().map(|column| work_glyph(column.work)));
+        Line::from(spans)
+    }
+
     pub(super) fn lines(&self) -> Vec<Line<'static>> {
-        let margin = Lanes::margin(&self.names);
+        let margin = self.indent();
         let line = |(at, name): (usize, &String)| {
             let marks = self.columns.iter().filter_map(|column| column.marks.get(at));
             let mut spans = vec![Span::raw(format!("{:margin$}", format!("  {name}")))];
@@ -118,7 +143,7 @@ impl Lanes {
 
     /// Returns one line that shows each leader's term, and the elections between them.
     pub(super) fn leader_line(&self) -> Line<'static> {
-        let margin = Lanes::margin(&self.names);
+        let margin = self.indent();
         let mut spans = vec![Span::raw(" ".repeat(margin))];
         for period in self.columns.chunk_by(|one, next| one.leader == next.leader) {
             let Some((leader, term)) = period.first().and_then(|column| column.leader) else {
@@ -144,6 +169,18 @@ impl Lanes {
     }
 }
 
+fn work_glyph(work: Option<Work>) -> Span<'static> {
+    let (glyph, color) = match work {
+        None => (" ", Color::Reset),
+        Some(Work::Running) => ("█", Color::Green),
+        Some(Work::Retrying) => ("▒", Color::Red),
+        Some(Work::Unknown) => ("?", Color::Reset),
+        Some(Work::Absent) => ("_", Color::Red),
+        Some(Work::Failing) => ("x", Color::Red),
+    };
+    Span::styled(glyph, Style::new().fg(color))
+}
+
 fn glyphs(marks: impl Iterator<Item = Mark>) -> Vec<Span<'static>> {
     let marks: Vec<Mark> = marks.collect();
     let run = |run: &[Mark]| {
@@ -158,7 +195,7 @@ mod tests {
     use super::*;
 
     fn sample(at: u64, marks: [Mark; 2], leader: Option<(usize, u64)>) -> Sample {
-        Sample { at, marks: marks.to_vec(), leader }
+        Sample { at, marks: marks.to_vec(), leader, work: None }
     }
 
     fn text(line: &Line<'_>) -> String {

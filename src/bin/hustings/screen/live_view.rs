@@ -1,6 +1,6 @@
 //! `hustings watch --tui`: the view of a real cluster, built from its members' statuses.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, Write};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
@@ -14,13 +14,14 @@ use ratatui::crossterm::event::KeyCode;
 use ratatui::text::Line;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::super::survey::{Group, Survey, format_age, survey};
-use super::super::watch::{Facts, POLL_INTERVAL, Watch, changes, facts};
+use super::super::survey::{Group, Survey, Surveyor, format_age};
+use super::super::watch::work::{Work, repeated_failures};
+use super::super::watch::{ChangeLog, POLL_INTERVAL, Watch};
 use super::super::{Verdict, admin, reject_input, status};
-use super::draw::panel_width;
-use super::lanes::{Lanes, Mark, Sample};
+use super::draw::{PANEL_MIN, panel_width};
+use super::lanes::{Lanes, Mark, Sample, WORK_LABEL};
 use super::text::{ellipsize, wrapped};
-use super::{Panel, Scene, View, member_index, terminal};
+use super::{Panel, PanelKind, Scene, View, member_index, terminal};
 
 const KEYS: &[(&str, &str)] = &[
     ("↑ ↓", "select"),
@@ -33,7 +34,8 @@ const KEYS: &[(&str, &str)] = &[
 
 const HELP: &str = "
 This screen polls every member four times a second. Elections from before it
-was opened come from the members' own history.
+was opened come from the members' own history. In the work's lane, an attempt
+among failures shows as retrying until it has outlasted them.
 
   role   leader, follower, or a candidate that is requesting votes
   heard  when the leader last heard from the member
@@ -99,11 +101,12 @@ impl Poller {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let Ok(runtime) = runtime else { return };
         runtime.block_on(async {
+            let mut surveyor = Surveyor::new(&self.addresses, &self.security, self.timeout, false);
             loop {
                 while let Ok(order) = request_rx.try_recv() {
                     self.order(order);
                 }
-                let survey = survey(&self.addresses, &self.security, self.timeout).await;
+                let survey = surveyor.survey().await;
                 if self.updates.send(Update::Survey(survey)).is_err() {
                     return;
                 }
@@ -131,6 +134,7 @@ struct GroupSample {
     at: u64,
     marks: BTreeMap<NodeId, Mark>,
     leader: Option<(NodeId, u64)>,
+    work: Work,
 }
 
 #[derive(Debug)]
@@ -142,7 +146,7 @@ struct LiveView {
     has_answer: bool,
     /// The recent samples, by group name.
     history: BTreeMap<String, VecDeque<GroupSample>>,
-    previous_facts: Facts,
+    change_log: ChangeLog,
     changes: VecDeque<String>,
     /// The index of the shown group, modulo the number of groups.
     group: usize,
@@ -162,7 +166,7 @@ impl LiveView {
             survey: Survey::default(),
             has_answer: false,
             history: BTreeMap::new(),
-            previous_facts: Facts::new(),
+            change_log: ChangeLog::default(),
             changes: VecDeque::new(),
             group: 0,
             selected: 0,
@@ -177,18 +181,25 @@ impl LiveView {
         for (name, group) in &survey.groups {
             let marks = group.members().into_iter().map(|node| (node.clone(), mark(group, node)));
             let leader = group.leader().map(|(leader, term)| (leader.clone(), term));
+            let sample = GroupSample { at, marks: marks.collect(), leader, work: Work::of(group) };
             let polls = self.history.entry(name.clone()).or_default();
-            polls.push_back(GroupSample { at, marks: marks.collect(), leader });
+            revise_attempts(polls, &sample, group);
+            polls.push_back(sample);
+        }
+        for (name, polls) in &mut self.history {
+            if !survey.groups.contains_key(name) {
+                let marks = BTreeMap::new();
+                polls.push_back(GroupSample { at, marks, leader: None, work: Work::Unknown });
+            }
             while polls.len() > HISTORY_MAX {
                 polls.pop_front();
             }
         }
-        let facts = facts(&survey);
-        self.changes.extend(changes(&self.previous_facts, &facts));
+
+        self.changes.extend(self.change_log.lines(&survey, self.uptime));
         while self.changes.len() > CHANGES_MAX {
             self.changes.pop_front();
         }
-        self.previous_facts = facts;
         self.survey = survey;
         self.has_answer = true;
     }
@@ -231,13 +242,14 @@ impl LiveView {
 
     fn lanes(&self, name: &str, members: &[&NodeId], width: usize) -> Lanes {
         let names: Vec<String> = members.iter().map(|node| node.to_string()).collect();
-        let columns = width.saturating_sub(Lanes::margin(&names) + 2);
+        let columns = width.saturating_sub(Lanes::margin(&names).max(WORK_LABEL.len()) + 2);
         let sample = |poll: &GroupSample| {
             let mark = |node: &&NodeId| poll.marks.get(*node).copied().unwrap_or(Mark::Unknown);
             let leader = poll.leader.as_ref().and_then(|(leader, term)| {
                 Some((members.iter().position(|node| *node == leader)?, *term))
             });
-            Sample { at: poll.at, marks: members.iter().map(mark).collect(), leader }
+            let marks = members.iter().map(mark).collect();
+            Sample { at: poll.at, marks, leader, work: Some(poll.work) }
         };
         let polls = self.history.get(name);
         let end = polls.and_then(|polls| polls.back()).map_or(0, |last| last.at);
@@ -249,7 +261,7 @@ impl LiveView {
             let wrapped = texts.iter().flat_map(|text| wrapped(text, width.saturating_sub(2)));
             wrapped.map(|line| Line::from(format!("  {line}"))).collect()
         };
-        let problems = problems(group);
+        let (problems, remedies) = remedies_first(problems(group));
         let elections = group.reporter().map(|reporter| reporter.elections.iter().rev());
         let elections = elections.into_iter().flatten();
         // The newest election's outcome is already shown above the member table.
@@ -273,13 +285,17 @@ impl LiveView {
             .collect();
         let panel = |title: &str, lines: Vec<Line<'static>>| {
             let min_lines = lines.len().min(PANEL_LINES_MIN);
-            Panel { title: title.to_owned(), lines, min_lines, is_log: false }
+            Panel { title: title.to_owned(), lines, min_lines, kind: PanelKind::Text }
         };
         let mut panels = vec![panel("Recent elections, newest first", lines(&elections))];
         if !problems.is_empty() {
-            panels.insert(0, panel("Problems and remedies", lines(&problems)));
+            let mut panel = panel("Problems and remedies", lines(&problems));
+            panel.kind = PanelKind::Problems;
+            panel.min_lines =
+                lines(&problems[..remedies]).len().max(panel.min_lines).max(PANEL_MIN - 1);
+            panels.insert(0, panel);
         }
-        panels.push(Panel { is_log: true, ..panel("Changes", changes) });
+        panels.push(Panel { kind: PanelKind::Log, ..panel("Changes", changes) });
         panels
     }
 }
@@ -330,7 +346,7 @@ impl View for LiveView {
             clock: String::new(),
             headline: if self.has_answer { "No member answers" } else { "Connecting ..." }
                 .to_owned(),
-            has_leader: false,
+            is_healthy: false,
             explanation: unanswered.collect::<Vec<_>>().join(", "),
             header: Vec::new(),
             rows: Vec::new(),
@@ -351,7 +367,7 @@ impl View for LiveView {
             groups => format!("{name}, one of {groups} groups"),
         };
         scene.headline = status::headline(group);
-        scene.has_leader = group.leader().is_some();
+        scene.is_healthy = Work::of(group) == Work::Running;
         scene.explanation = status::last_election(group).unwrap_or_default();
         scene.header = header.map(str::to_owned).to_vec();
         scene.rows = members.iter().map(|node| (mark(group, node), cells(group, node))).collect();
@@ -364,6 +380,32 @@ impl View for LiveView {
         scene.panels = self.panels(group, panel_width(width));
         scene
     }
+}
+
+/// Corrects earlier samples, since only its outcome shows whether an attempt was healthy work.
+fn revise_attempts(polls: &mut VecDeque<GroupSample>, newest: &GroupSample, group: &Group) {
+    let failed_terms: Vec<u64> = repeated_failures(group).map(|failure| failure.term).collect();
+    for poll in polls.iter_mut().filter(|poll| poll.work == Work::Running) {
+        if poll.leader.as_ref().is_some_and(|(_, term)| failed_terms.contains(term)) {
+            poll.work = Work::Retrying;
+        }
+    }
+
+    if newest.work == Work::Running {
+        let same_term = polls.iter_mut().rev().take_while(|poll| poll.leader == newest.leader);
+        for poll in same_term.take_while(|poll| poll.work == Work::Retrying) {
+            poll.work = Work::Running;
+        }
+    }
+}
+
+/// Moves the first problem with each remedy to the front, and returns how many those are.
+fn remedies_first(problems: Vec<String>) -> (Vec<String>, usize) {
+    let mut remedies = BTreeSet::new();
+    let (first, rest): (Vec<String>, Vec<String>) = problems.into_iter().partition(|problem| {
+        problem.split_once('\n').is_some_and(|(_, remedy)| remedies.insert(remedy.to_owned()))
+    });
+    ([first, rest].concat(), remedies.len())
 }
 
 /// Lists the group's problems. Unreachable members come first, since they may explain the rest.

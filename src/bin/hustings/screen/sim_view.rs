@@ -19,7 +19,7 @@ use super::lanes::Lanes;
 use super::sim_cluster::{STEP, SimCluster};
 use super::snapshot::{LeaseState, Member, Snapshot};
 use super::text::{ellipsize, format_ms, gauge};
-use super::{Panel, Scene, View, member_index, terminal};
+use super::{Panel, PanelKind, Scene, View, member_index, terminal};
 
 const KEYS: &[(&str, &str)] = &[
     ("↑ ↓", "select"),
@@ -235,7 +235,7 @@ impl SimView {
         };
         let mut lines: Vec<Line<'static>> = shown.map(line).collect();
         lines.reverse();
-        Panel { title: "Events".to_owned(), lines, min_lines: 0, is_log: true }
+        Panel { title: "Events".to_owned(), lines, min_lines: 0, kind: PanelKind::Log }
     }
 }
 
@@ -326,7 +326,7 @@ impl View for SimView {
             subject: format!("simulated cluster, {} x real time", self.speed),
             clock: self.clock(snapshot),
             headline: snapshot.headline(names),
-            has_leader: snapshot.leader().is_some(),
+            is_healthy: snapshot.leader().is_some(),
             explanation: snapshot.explanation(names),
             header: header.map(str::to_owned).to_vec(),
             rows: rows.map(|(name, one)| (one.mark(), cells(name, one, names, width))).collect(),

@@ -122,7 +122,8 @@ impl Snapshot {
 
     pub(super) fn sample(&self) -> Sample {
         let leader = self.leader().and_then(|at| Some((at, self.members.get(at)?.term)));
-        Sample { at: self.at.0, marks: self.members.iter().map(Member::mark).collect(), leader }
+        let marks = self.members.iter().map(Member::mark).collect();
+        Sample { at: self.at.0, marks, leader, work: None }
     }
 
     /// Names the leader, its term, and the time since its election.

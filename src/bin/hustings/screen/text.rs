@@ -49,7 +49,17 @@ pub(super) fn wrapped(text: &str, room: usize) -> Vec<String> {
             } else if is_begun {
                 line.push(' ');
             }
-            line.push_str(word);
+
+            // A word that is longer than a line, such as a URL, continues on the next one.
+            let mut used = line.chars().count();
+            for character in word.chars() {
+                if used >= room && !line.trim_start().is_empty() {
+                    lines.push(std::mem::replace(&mut line, format!("{indent}  ")));
+                    used = line.len();
+                }
+                line.push(character);
+                used += 1;
+            }
         }
         lines.push(line);
     }
@@ -94,12 +104,12 @@ mod tests {
     }
 
     #[test]
-    fn words_stay_whole_and_keep_their_indentation() {
+    fn words_that_fit_stay_whole_and_keep_their_indentation() {
         assert_eq!(
             wrapped("one two three\n  four five", 9),
             ["one two", "  three", "  four", "    five"]
         );
-        assert_eq!(wrapped("unbreakable", 4), ["unbreakable"]);
+        assert_eq!(wrapped("overlong", 5), ["overl", "  ong"]);
     }
 
     #[test]

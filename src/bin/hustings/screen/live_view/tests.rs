@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::super::sim_view::tests::drawn;
 use super::*;
+use crate::watch::tests::{REMEDY, attempt, changed};
 
 fn name(node: &str) -> NodeId {
     NodeId::new(node).expect("a name")
@@ -140,4 +141,50 @@ fn without_replies_the_error_is_shown_and_no_command_is_sent() {
     view.handle_key(KeyCode::Char('t'));
     view.handle_key(KeyCode::Char('y'));
     assert!(request_rx.try_recv().is_err());
+}
+
+/// Polls once a second, and returns the lane of the work.
+fn work_lane(view: &mut LiveView, surveys: impl IntoIterator<Item = Survey>) -> String {
+    for survey in surveys {
+        view.apply_survey(survey);
+        view.advance(Duration::from_secs(1));
+    }
+    let lines = drawn(view, 80, 24);
+    lines.iter().find_map(|line| line.strip_prefix("  work ")).expect("a lane").trim().to_owned()
+}
+
+#[test]
+fn an_attempt_among_failures_shows_as_running_only_once_it_has_lasted() {
+    let (mut view, _updates, _request_rx) = view();
+    assert_eq!(work_lane(&mut view, (1..=4).map(|term| attempt(term, "error"))), "█▒▒▒");
+
+    let recovered = changed(attempt(4, "error"), |status| status.conditions.clear());
+    assert_eq!(work_lane(&mut view, [recovered]), "█▒▒██");
+
+    let working = |code: &str| changed(attempt(1, ""), |it| code.clone_into(&mut it.working));
+    let later = [working("stalled"), Survey::default(), working("no")];
+    assert_eq!(work_lane(&mut view, later), "█▒▒██x?_");
+}
+
+#[test]
+fn the_headline_and_the_remedy_are_whole_at_80_by_24() {
+    for silent_members in [0, 2, 6] {
+        let error = "e".repeat(256);
+        let mut survey = attempt(9, &error);
+        let group = survey.groups.get_mut("demo/main").expect("the group");
+        for number in 0..silent_members {
+            let refused = ("host:7300".to_owned(), CallError::Refused);
+            group.unreachable.insert(name(&format!("silent-{number}")), refused);
+        }
+        let headline = status::headline(group);
+
+        let (mut view, _updates, _request_rx) = view();
+        assert_eq!(work_lane(&mut view, [survey]), "▒");
+
+        let lines = drawn(&view, 80, 24);
+        let screen = lines.concat().replace(' ', "");
+        for text in [headline.as_str(), error.as_str(), REMEDY] {
+            assert!(screen.contains(&text.replace(' ', "")), "{text}: {lines:#?}");
+        }
+    }
 }

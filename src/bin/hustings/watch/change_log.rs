@@ -1,0 +1,160 @@
+//! Turns successive surveys into lines of text, and folds the changes that retries cause.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use hustings::NodeId;
+use hustings::trace::printable;
+
+use super::work::{Work, keeps_failing, last_failure};
+use super::{Fact, Topic, facts};
+use crate::status::headline;
+use crate::survey::{Group, Survey};
+
+/// The time between two lines about something that keeps repeating.
+const SUMMARY_INTERVAL: Duration = Duration::from_secs(30);
+/// The longest time after a failure in which a missing or contested leader is part of the retry.
+const HANDOVER_MS_MAX: u64 = 2_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct ChangeLog {
+    /// The last printed fact of each subject, and when it was printed.
+    printed: BTreeMap<String, (Fact, Duration)>,
+    /// The runs of failures that are being folded, by group name.
+    runs: BTreeMap<String, FailureRun>,
+}
+
+#[derive(Debug)]
+struct FailureRun {
+    /// The number of failures that each member last reported.
+    counters: BTreeMap<NodeId, u64>,
+    unreported: u64,
+    reported_at: Duration,
+    reported_work: Work,
+}
+
+impl ChangeLog {
+    /// Returns a timestamped line for each change. `now` counts from any fixed instant.
+    pub(crate) fn lines(&mut self, survey: &Survey, now: Duration) -> Vec<String> {
+        self.runs.retain(|name, _| survey.groups.contains_key(name));
+        let mut summaries = Vec::new();
+        for (name, group) in &survey.groups {
+            summaries.extend(self.summary(name, group, now).map(|text| line(name, &text)));
+        }
+
+        let facts = facts(survey);
+        let gone = self.printed.keys().filter(|subject| !facts.contains_key(*subject));
+        let gone: Vec<String> = gone.map(|subject| line(subject, "no longer reported")).collect();
+        self.printed.retain(|subject, _| facts.contains_key(subject));
+
+        let mut changed = Vec::new();
+        for (subject, fact) in facts {
+            if self.is_news(&subject, &fact, now) {
+                changed.push(line(&subject, &fact.state));
+                self.printed.insert(subject, (fact, now));
+            }
+        }
+        [changed, gone, summaries].concat()
+    }
+
+    /// Begins, continues or ends the folding of a group's retries. Returns the text that is due.
+    fn summary(&mut self, name: &str, group: &Group, now: Duration) -> Option<String> {
+        let is_retrying = is_retrying(group);
+        let Some(run) = self.runs.get_mut(name) else {
+            if !is_retrying {
+                return None;
+            }
+            self.runs.insert(name.to_owned(), FailureRun::new(group, now));
+            let seconds = SUMMARY_INTERVAL.as_secs();
+            return Some(format!("retries of the work are summarized every {seconds} s"));
+        };
+        run.count(group);
+
+        if !is_retrying {
+            return self.runs.remove(name).map(|mut run| run.report(group, now));
+        }
+        let has_changed = run.unreported > 0 || run.reported_work != Work::of(group);
+        (has_changed && now >= run.reported_at + SUMMARY_INTERVAL).then(|| run.report(group, now))
+    }
+
+    fn is_news(&self, subject: &str, fact: &Fact, now: Duration) -> bool {
+        let Some((printed, printed_at)) = self.printed.get(subject) else { return true };
+        match &fact.topic {
+            _ if fact.state == printed.state => false,
+            _ if fact.topic != printed.topic => true,
+            Topic::Leader => !self.runs.contains_key(subject),
+            Topic::Role { group, .. } => !self.runs.contains_key(group),
+            // The text of a condition can count attempts, and so change with every poll.
+            Topic::Condition => {
+                now >= *printed_at + SUMMARY_INTERVAL
+                    || without_numbers(&fact.state).ne(without_numbers(&printed.state))
+            }
+            Topic::Contact => true,
+        }
+    }
+}
+
+impl FailureRun {
+    fn new(group: &Group, now: Duration) -> FailureRun {
+        FailureRun {
+            counters: counters(group).collect(),
+            unreported: 0,
+            reported_at: now,
+            reported_work: Work::Failing,
+        }
+    }
+
+    fn count(&mut self, group: &Group) {
+        for (node, failures) in counters(group) {
+            let before = self.counters.insert(node, failures).unwrap_or(failures);
+
+            // A member that has restarted counts from zero.
+            let added = failures.checked_sub(before).unwrap_or(failures);
+            self.unreported = self.unreported.saturating_add(added);
+        }
+    }
+
+    fn report(&mut self, group: &Group, now: Duration) -> String {
+        self.reported_at = now;
+        self.reported_work = Work::of(group);
+
+        let failures = match std::mem::take(&mut self.unreported) {
+            0 => "no further failure".to_owned(),
+            1 => "1 more failure".to_owned(),
+            count => format!("{count} more failures"),
+        };
+        format!("{failures}; now {}", headline(group))
+    }
+}
+
+fn counters(group: &Group) -> impl Iterator<Item = (NodeId, u64)> {
+    let statuses = group.statuses.values();
+    statuses.filter_map(|status| Some((status.node.clone(), status.work.as_ref()?.failures)))
+}
+
+/// Whether a run of failures accounts for who leads. A crash or a lost quorum is never folded.
+fn is_retrying(group: &Group) -> bool {
+    let Some(failure) = last_failure(group) else { return false };
+    let follows_failure = group.leaders().len() <= 1
+        && group.leader().is_some_and(|(_, term)| term <= failure.term.saturating_add(1));
+    keeps_failing(group) && (follows_failure || failure.ago_ms < HANDOVER_MS_MAX)
+}
+
+/// Returns the words of `text` without counts, times and request IDs. Names such as `m1` stay.
+fn without_numbers(text: &str) -> impl Iterator<Item = &str> {
+    text.split_whitespace().filter(|word| {
+        let first = word.chars().find(|c| c.is_alphanumeric());
+        let digits = word.chars().filter(char::is_ascii_digit).count();
+        first.is_some_and(char::is_alphabetic) && digits <= 3
+    })
+}
+
+fn line(subject: &str, state: &str) -> String {
+    format!("{}  {}: {}", time_of_day(SystemTime::now()), printable(subject), printable(state))
+}
+
+/// `12:03:04`, in UTC.
+fn time_of_day(now: SystemTime) -> String {
+    let s = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs() % 86_400;
+    format!("{:02}:{:02}:{:02}", s / 3_600, s / 60 % 60, s % 60)
+}

@@ -1,0 +1,123 @@
+//! Tests of plain `hustings watch`, and the fabricated surveys that the screen's tests share.
+
+use hustings::NodeId;
+use hustings::message::CallError;
+use hustings::status::Status;
+
+use super::work::Work;
+use super::*;
+
+const NODES: [&str; 3] = ["planner-0", "planner-1", "planner-2"];
+pub(crate) const REMEDY: &str =
+    "Read the work's own log on this member. If the failures began with a deploy, roll it back.";
+
+/// The members lead in turn. The work runs in `term`, and failed with `error` in each earlier one.
+pub(crate) fn attempt(term: u64, error: &str) -> Survey {
+    let leader_of = |term: u64| NODES[usize::try_from(term % 3).expect("an index")];
+    let members = NODES.map(|node| json!({"node": node, "voter": true, "disk": "good"}));
+
+    let mut group = Group::default();
+    for node in NODES {
+        let leads = node == leader_of(term);
+        let failed: Vec<u64> = (1..term).filter(|term| leader_of(*term) == node).collect();
+        let last_failure = failed.last().map(|last| {
+            json!({"kind": "error", "message": error, "term": last, "ago_ms": (term - last) * 3_000})
+        });
+        let failing = (failed.last() > Some(&1)).then(
+            || json!({"kind": "work_failing", "for_ms": 0, "message": error, "advice": REMEDY}),
+        );
+        let status = json!({
+            "version": "0.1.1", "cluster": "demo", "group": "main", "node": node, "term": term,
+            "role": if leads { "leader" } else { "follower" }, "leader": leader_of(term),
+            "health": "healthy", "ready": true, "working": if leads { "yes" } else { "no" },
+            "work": {"state": "waiting", "failures": failed.len(), "last_failure": last_failure},
+            "members": members, "conditions": Vec::from_iter(failing),
+            "elections": [{"candidate": node, "term": term, "ago_ms": 0, "told": "won ".repeat(50)}],
+        });
+        let status: Status = serde_json::from_value(status).expect("a status");
+        group.statuses.insert(status.node.clone(), status);
+    }
+    Survey { groups: [("demo/main".to_owned(), group)].into(), unanswered: Vec::new() }
+}
+
+pub(crate) fn changed(mut survey: Survey, change: impl FnMut(&mut Status)) -> Survey {
+    survey.groups.values_mut().flat_map(|group| group.statuses.values_mut()).for_each(change);
+    survey
+}
+
+fn without(mut survey: Survey, nodes: &[&str], error: &CallError) -> Survey {
+    let group = survey.groups.get_mut("demo/main").expect("the group");
+    for node in nodes {
+        let node = NodeId::new(*node).expect("a name");
+        group.statuses.remove(&node);
+        group.unreachable.insert(node, (String::new(), error.clone()));
+    }
+    survey
+}
+
+/// A log that has seen a run of failures up to term 5.
+fn folding() -> ChangeLog {
+    let mut log = ChangeLog::default();
+    let first = log.lines(&attempt(5, "request 5 timed out"), Duration::ZERO).join("\n");
+    assert!(first.contains("leads term 5") && first.contains("timed out"), "{first}");
+    log
+}
+
+#[test]
+fn retries_are_counted_in_text_and_listed_in_json() {
+    let mut log = folding();
+    for term in 6..20 {
+        let survey = attempt(term, &format!("request {term} timed out"));
+        assert_eq!(log.lines(&survey, Duration::from_secs(term)), [""; 0]);
+    }
+    let summary = log.lines(&attempt(20, "request 5 timed out"), Duration::from_secs(30));
+    assert!(matches!(&summary[..], [line] if line.contains("15 more failures")), "{summary:?}");
+
+    let json = changes_json(&facts(&attempt(6, "error")), &facts(&attempt(7, "error")));
+    assert_eq!(json.len(), 3, "{json:?}");
+}
+
+#[test]
+fn other_changes_during_retries_are_printed_at_once() {
+    let retry = || attempt(6, "request 6 timed out");
+    for (survey, expected) in [
+        (attempt(6, "disk full"), "disk full"),
+        (without(retry(), &["planner-1"], &CallError::Refused), "planner-1: does not answer"),
+        (changed(retry(), |status| status.ready = false), "not ready"),
+        (changed(retry(), |status| status.leader = None), "main: no leader"),
+        (changed(retry(), |status| status.term = 7), "main: planner-0 leads term 7"),
+        (changed(retry(), |status| status.conditions.clear()), "leader, ready, work is running"),
+    ] {
+        let lines = folding().lines(&survey, Duration::from_secs(1)).join("\n");
+        assert!(lines.contains(expected), "{expected}: {lines}");
+    }
+}
+
+#[test]
+fn the_state_of_the_work_follows_from_the_statuses() {
+    let healthy = || attempt(1, "");
+    let working = |code: &str| changed(healthy(), |status| code.clone_into(&mut status.working));
+    let leaderless = || changed(healthy(), |status| status.leader = None);
+    let job = |outcome: &str, error: Option<&str>| {
+        let jobs = json!([{
+            "name": "report", "declared": true, "attempt": 2, "failures": 1, "missed": 0,
+            "outcome": outcome, "error": error,
+        }]);
+        changed(healthy(), |it| it.jobs = serde_json::from_value(jobs.clone()).expect("jobs"))
+    };
+
+    for (survey, expected) in [
+        (healthy(), Work::Running),
+        (attempt(3, "error"), Work::Retrying),
+        (working("no"), Work::Absent),
+        (working("stalled"), Work::Failing),
+        (without(healthy(), &["planner-1"], &CallError::Timeout), Work::Unknown),
+        (without(leaderless(), &NODES[1..], &CallError::Timeout), Work::Unknown),
+        (without(leaderless(), &NODES[1..], &CallError::Refused), Work::Absent),
+        (job("succeeded", None), Work::Running),
+        (job("running", Some("error")), Work::Retrying),
+        (job("failed", Some("error")), Work::Failing),
+    ] {
+        assert_eq!(Work::of(&survey.groups["demo/main"]), expected, "{survey:?}");
+    }
+}
