@@ -1,4 +1,4 @@
-//! Renders elections as an HTML page, an SVG image or a Mermaid diagram.
+//! Renders outages and elections as an HTML page, an SVG image or a Mermaid diagram.
 //!
 //! ```
 //! use hustings::trace::Reader;
@@ -21,6 +21,7 @@
 //! The page adds each incident's cause and advice. Text from a trace is untrusted, and is escaped.
 
 mod describe;
+mod downtime;
 mod election;
 mod lane;
 mod mermaid;
@@ -39,6 +40,7 @@ use super::explain::{Event, Histories, History, IntervalKind, Moment, campaigns}
 use super::time::{Band, length};
 pub use super::time::{NoTime, When};
 use super::{Fact, Name, Record};
+use downtime::Downtime;
 use election::Election;
 use lane::Lane;
 use tasks::Tasks;
@@ -108,7 +110,13 @@ struct GroupChart {
     /// The leaderless intervals, and the unobserved ones.
     outages: [Vec<Band>; 2],
     elections: Vec<Election>,
+    has_work: bool,
+    /// The bands of the work's lane, in the order of [`lane::WORK`].
+    work: [Vec<Band>; 5],
+    downtimes: Vec<Downtime>,
+    downtimes_left_out: usize,
     tasks: Tasks,
+    part: Part,
     shown: Band,
 }
 
@@ -184,6 +192,7 @@ impl GroupChart {
         // A leader's tasks may run long after the last record of any member.
         let time = tasks.time().into_iter().fold(Band::new(first.0, last.0), Band::with);
         let mut elections = election::elections(&history, campaigns(&history.events));
+        let mut downtimes = downtime::downtimes(&history, &mut elections);
         let mut nodes = BTreeSet::from_iter([history.nodes(), history.silent()].concat());
         nodes.extend(history.eras().iter().map(|era| era.leader.clone()));
         let nodes: Vec<Name> = nodes.into_iter().take(NODES_MAX).collect();
@@ -203,14 +212,32 @@ impl GroupChart {
                 elections.iter().map(|election| election.time.widened()).fold(at, Band::with)
             }
         };
+
         tasks.keep(shown);
+        downtimes.retain(|downtime| downtime.time.meets(shown));
+        let downtimes_left_out = downtime::diagnose(&history, &mut downtimes);
+
         let outages = [IntervalKind::Leaderless, IntervalKind::Unobserved].map(|kind| {
             let intervals = history.intervals().iter().filter(|interval| interval.kind == kind);
             intervals.map(|interval| Band::new(interval.from.0, interval.until.0)).collect()
         });
         let lanes = nodes.iter().map(|node| lane::lane(&history, node)).collect();
         let name = format!("{}/{}", history.cluster, history.group);
-        Ok(GroupChart { name, history, nodes, lanes, outages, elections, tasks, shown })
+        Ok(GroupChart {
+            name,
+            has_work: downtime::has_work(&history),
+            work: lane::work(&history),
+            history,
+            nodes,
+            lanes,
+            outages,
+            elections,
+            downtimes,
+            downtimes_left_out,
+            tasks,
+            part,
+            shown,
+        })
     }
 
     fn node(&self, name: &Name) -> Option<usize> {
@@ -221,12 +248,43 @@ impl GroupChart {
         self.history.during(Moment(time.from), Moment(time.to))
     }
 
-    /// Returns the first elections and outages, and the number left out.
+    /// Returns the first elections, at most one of each downtime, and the number left out.
     fn first(&self) -> (Vec<&Election>, usize) {
         const DRAWN_MAX: usize = 6;
-        let mut all =
-            self.elections.iter().filter(|one| one.term().is_some() || one.outage.is_some());
-        (all.by_ref().take(DRAWN_MAX).collect(), all.count())
+        let all = self.elections.iter().filter(|one| one.term().is_some() || one.outage.is_some());
+        let mut drawn: Vec<&Election> = all.collect();
+        let count = drawn.len();
+
+        if self.part == Part::All {
+            drawn
+                .dedup_by(|next, first| next.downtime.is_some() && next.downtime == first.downtime);
+        }
+        drawn.truncate(DRAWN_MAX);
+        let rest = count - drawn.len();
+        (drawn, rest)
+    }
+
+    /// Returns the most important downtimes in time order, and the number left out.
+    fn worst(&self) -> (Vec<&Downtime>, usize) {
+        const LISTED_MAX: usize = 12;
+        let mut listed: Vec<&Downtime> = self.downtimes.iter().collect();
+        listed.sort_by_key(|downtime| downtime.rank());
+        listed.truncate(LISTED_MAX);
+        listed.sort_by_key(|downtime| downtime.time.from);
+        (listed, self.downtimes.len().saturating_sub(LISTED_MAX) + self.downtimes_left_out)
+    }
+
+    /// Returns the red figures, the longest first: the times without work or, if no work is
+    /// recorded, those without a leader.
+    fn figures(&self) -> Vec<(Band, String)> {
+        let mut figures: Vec<_> =
+            self.downtimes.iter().map(|one| (one.time, one.label())).collect();
+        if !self.has_work {
+            let outages = self.elections.iter().filter_map(|election| election.outage.as_ref());
+            figures.extend(outages.map(|(time, text)| (*time, format!("no leader for {text}"))));
+        }
+        figures.sort_by_key(|(time, _)| std::cmp::Reverse(time.len()));
+        figures
     }
 
     fn remarks(&self) -> Vec<String> {
@@ -247,6 +305,9 @@ impl GroupChart {
         if let count @ 1.. = history.left_out {
             remarks
                 .push(format!("{name}: {count} records are left out: too old, or without a time"));
+        }
+        if let count @ 1.. = self.downtimes_left_out {
+            remarks.push(format!("{name}: {count} short times without work are not listed"));
         }
         if self.nodes.len() == NODES_MAX {
             remarks.push(format!("{name}: only {NODES_MAX} members are drawn"));

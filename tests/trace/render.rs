@@ -1,6 +1,7 @@
 //! Elections drawn. The samples are three elections: c is elected, killed, a follows, and hands over
 //! to b.
 
+mod downtimes;
 mod figures;
 
 use hustings::trace::agents::Act;

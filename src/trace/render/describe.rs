@@ -3,6 +3,8 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use super::GroupChart;
+use super::downtime::Downtime;
 use super::election::Election;
 use crate::trace::explain::{Answer, Campaign, IncidentKind, Round, spoken};
 use crate::trace::name::plain;
@@ -44,6 +46,10 @@ pub(super) fn headline(election: &Election) -> String {
             Some(IncidentKind::Apart(member)) => {
                 format!("{member} loses contact with the leader{open}")
             }
+            Some(IncidentKind::Member(member)) if election.is_clean_stop => {
+                let verb = if election.is_open() { "shuts down" } else { "restarts" };
+                format!("{member} {verb}")
+            }
             Some(IncidentKind::Member(member)) => format!("Incident on {member}{open}"),
             None => "No leader is elected".to_owned(),
         };
@@ -62,6 +68,39 @@ pub(super) fn title(election: &Election) -> String {
     let term = election.term().map(|term| format!("Term {term}: ")).unwrap_or_default();
     let outage = election.outage.as_ref().map(|(_, took)| format!(", {took} without a leader"));
     format!("{term}{}{}", headline(election), outage.unwrap_or_default())
+}
+
+pub(super) fn downtime_headline(downtime: &Downtime) -> String {
+    match downtime.review.as_ref().and_then(|review| review.explanation.as_ref()) {
+        Some(explanation) => explanation.cause.headline(),
+        None if downtime.failures > 0 => "The work fails".to_owned(),
+        None => "No work runs".to_owned(),
+    }
+}
+
+/// `12 failures, 11 leader changes`.
+pub(super) fn downtime_summary(downtime: &Downtime) -> String {
+    let changes = counted(downtime.leader_changes, "leader change");
+    match downtime.failures {
+        0 => changes,
+        failures => format!("{}, {changes}", counted(failures, "failure")),
+    }
+}
+
+/// Describes a downtime in one line, with the words of its row on the page.
+pub(super) fn downtime(group: &GroupChart, downtime: &Downtime) -> String {
+    match group.elections.iter().find(|election| election.downtime == Some(downtime.time)) {
+        Some(election) if !downtime.has_own_row => headline(election),
+        _ => format!("{} ({})", downtime_headline(downtime), downtime_summary(downtime)),
+    }
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    match count {
+        0 => format!("no {noun}"),
+        1 => format!("1 {noun}"),
+        _ => format!("{count} {noun}s"),
+    }
 }
 
 fn trigger(code: &str) -> String {

@@ -1,12 +1,16 @@
 //! Groups campaigns (one node's attempts to become leader) into elections for display, one per
 //! incident (a leader change or member fault).
 
-use crate::trace::Ballot;
+use std::time::Duration;
+
 use crate::trace::explain::{Campaign, Era, History, Incident, IncidentKind, Round, Status};
 use crate::trace::time::{Band, length};
+use crate::trace::{Ballot, Fact};
 
 /// Nanoseconds within which a campaign outside any incident joins an election of its term.
 const PAUSE: u64 = 1_000_000_000;
+/// A leader dates the absence of a member from their last contact, up to this long before its stop.
+const LAST_CONTACT: Duration = Duration::from_secs(1);
 
 /// An incident with the campaigns that started in it, or campaigns outside of any incident.
 #[derive(Debug)]
@@ -17,6 +21,10 @@ pub(super) struct Election {
     pub(super) previous: Option<Era>,
     pub(super) won: Option<Era>,
     pub(super) outage: Option<(Band, String)>,
+    /// The time without work that this is part of.
+    pub(super) downtime: Option<Band>,
+    /// Whether this is only a member's orderly shutdown, and its restart if one followed.
+    pub(super) is_clean_stop: bool,
 }
 
 pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<Election> {
@@ -40,7 +48,16 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
             near.find(|at| all[*at].term() == campaign.term() && all[*at].time.meets(around));
         let at = within.or(near).unwrap_or_else(|| {
             let (incident, campaigns, previous, won, outage) = Default::default();
-            all.push(Election { incident, time, campaigns, previous, won, outage });
+            all.push(Election {
+                incident,
+                time,
+                campaigns,
+                previous,
+                won,
+                outage,
+                downtime: None,
+                is_clean_stop: false,
+            });
             all.len() - 1
         });
         let election = &mut all[at];
@@ -73,8 +90,9 @@ impl Election {
             (previous, won) = (era(before), era(after));
             outage = Some((time, format!("{bound}{}{so_far}", length(time.len()))));
         }
+        let is_clean_stop = is_clean_stop(history, incident);
         let (incident, campaigns) = (Some(incident.clone()), Vec::new());
-        Election { incident, time, campaigns, previous, won, outage }
+        Election { incident, time, campaigns, previous, won, outage, downtime: None, is_clean_stop }
     }
 
     pub(super) fn term(&self) -> Option<u64> {
@@ -112,4 +130,24 @@ impl Election {
         });
         alike.map(|alike| (alike[0], alike.len())).collect()
     }
+}
+
+fn is_clean_stop(history: &History, incident: &Incident) -> bool {
+    let IncidentKind::Member(member) = &incident.kind else { return false };
+    let own_facts = |until| {
+        let events = history.during(incident.from, until).iter();
+        events.filter(|event| event.node() == member).map(|event| &event.record.fact)
+    };
+
+    let has_shut_down = own_facts(incident.from.after(LAST_CONTACT))
+        .take_while(|fact| !matches!(fact, Fact::Started { .. }))
+        .any(is_orderly_stop);
+    let has_lost_disk = own_facts(incident.until.unwrap_or(history.span().1))
+        .any(|fact| matches!(fact, Fact::Started { amnesiac: true, .. }));
+    has_shut_down && !has_lost_disk
+}
+
+/// A member also stops when it finds a duplicate of itself. Spans record no cause.
+fn is_orderly_stop(fact: &Fact) -> bool {
+    matches!(fact, Fact::Stopped { cause } if cause.as_deref().is_none_or(|it| it == "shutdown"))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::trace::explain::{Event, History};
+use crate::trace::explain::{Event, History, Work};
 use crate::trace::time::{Band, nanos};
 use crate::trace::{Fact, Name, Role};
 
@@ -30,8 +30,9 @@ pub(super) const ROLES: [Mark; 6] = [
 ];
 
 /// Work, leases and lease grants are drawn above the role, and disk writes below it.
-pub(super) const DETAILS: [Mark; 6] = [
+pub(super) const DETAILS: [Mark; 7] = [
     Mark("work", "work runs", -22.0, 3.0),
+    Mark("failing", "failing attempt", -23.0, 4.0),
     Mark("lease", "exclusive lease", -16.0, 3.0),
     Mark("promise", "lease grant", -16.0, 3.0),
     Mark("write", "disk write", 14.0, 6.0),
@@ -39,10 +40,11 @@ pub(super) const DETAILS: [Mark; 6] = [
     Mark("pause", "paused", -23.0, 46.0),
 ];
 
-pub(super) const WORK: [Mark; 4] = [
+pub(super) const WORK: [Mark; 5] = [
     Mark("work", "work runs", -5.0, 10.0),
     Mark("workless", "no work", -1.5, 3.0),
     Mark("unobserved", "unobserved", -5.0, 10.0),
+    Mark("failing", "failing attempt", -4.0, 8.0),
     Mark("failure", "work failed", -7.0, 14.0),
 ];
 
@@ -80,7 +82,34 @@ pub(super) fn lane(history: &History, node: &Name) -> Lane {
         let pause = pause.filter(|pause| pause.has(lease.to));
         *lease = Band::new(lease.from, pause.map_or(lease.to, |pause| pause.from));
     }
+
+    let runs = lane.remove("work").unwrap_or_default();
+    let (failing, running): (Vec<Band>, Vec<Band>) =
+        runs.into_iter().partition(|run| is_unproven(history, *run));
+    lane.extend([("work", running), ("failing", failing)]);
     lane
+}
+
+/// Returns the bands of the work's lane, in the order of [`WORK`].
+pub(super) fn work(history: &History) -> [Vec<Band>; 5] {
+    let of = |kinds: &[Work]| {
+        let stretches = history.work.iter().filter(|stretch| kinds.contains(&stretch.work));
+        stretches.map(|stretch| Band::new(stretch.from.0, stretch.until.0)).collect()
+    };
+    [
+        of(&[Work::Running]),
+        of(&[Work::Idle]),
+        of(&[Work::Unrecorded, Work::Unobserved]),
+        of(&[Work::Unproven]),
+        history.failures().map(|at| Band::new(at.0, at.0)).collect(),
+    ]
+}
+
+/// Whether the middle of `run` lies in an attempt among failures that showed no progress.
+fn is_unproven(history: &History, run: Band) -> bool {
+    let middle = run.from + run.len() / 2;
+    let at = history.work.partition_point(|stretch| stretch.until.0 < middle);
+    history.work.get(at).is_some_and(|stretch| stretch.work == Work::Unproven)
 }
 
 pub(super) fn joined(mut bands: Vec<Band>) -> Vec<Band> {

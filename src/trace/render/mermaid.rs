@@ -5,7 +5,7 @@ use std::fmt::Write;
 use super::election::Election;
 use super::{GroupChart, describe};
 use crate::trace::explain::{Round, Vote, spoken};
-use crate::trace::time::length;
+use crate::trace::time::{clock, length};
 use crate::trace::{Name, printable};
 
 pub(super) fn diagram(groups: &[GroupChart]) -> String {
@@ -29,6 +29,12 @@ impl Diagram<'_> {
         for name in &self.group.nodes {
             self.line(&format!("participant {} as {}", self.id(name), plain(name)));
         }
+
+        for downtime in self.group.worst().0 {
+            let what = describe::downtime(self.group, downtime);
+            self.note(&format!("At {}, {}: {what}", clock(downtime.time.from), downtime.label()));
+        }
+
         for election in elections {
             self.election(election);
         }

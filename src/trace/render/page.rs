@@ -6,15 +6,14 @@ use std::collections::{BTreeMap, HashMap};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::downtime::Downtime;
 use super::election::Election;
 use super::lane::{DETAILS, Mark, OUTAGES, ROLES, WORK, joined};
 use super::message::{Message, messages};
 use super::picture::picture;
 use super::svg::{MARKS, escape};
-use super::{Chart, GroupChart, describe};
-use crate::trace::explain::{
-    Event, Finding, History, Moment, Round, Vote, Wanted, Work, phases, review,
-};
+use super::{Chart, GroupChart, Part, describe};
+use crate::trace::explain::{Event, Finding, Moment, Review, Round, Vote, Wanted, phases, review};
 use crate::trace::time::{Band, date, nanos};
 use crate::trace::{Fact, printable};
 use tasks::TasksData;
@@ -76,8 +75,14 @@ struct GroupData {
     /// Node, term, from, to.
     leaders: Vec<(Option<usize>, u64, u64, u64)>,
     outages: [Vec<(u64, u64)>; 2],
-    /// When work ran, when none did, when that is unobserved, and when it failed.
-    work: [Vec<(u64, u64)>; 4],
+    /// In the order of [`WORK`].
+    work: [Vec<(u64, u64)>; 5],
+    has_work: bool,
+    /// From, to, text.
+    figures: Vec<(u64, u64, String)>,
+    downtimes: Vec<Value>,
+    /// Whether only the election of one term was asked for.
+    is_one_term: bool,
     elections: Vec<Value>,
     tasks: TasksData,
     messages: Vec<MessageData>,
@@ -175,7 +180,11 @@ impl GroupData {
             lanes: group.lanes.iter().map(|lane| lane.iter().map(bands).collect()).collect(),
             leaders: leaders.collect(),
             outages: group.outages.each_ref().map(|bands| since.bands(bands.iter())),
-            work: work(history).map(|bands| since.bands(bands.iter())),
+            work: group.work.each_ref().map(|bands| since.bands(bands.iter())),
+            has_work: group.has_work,
+            figures: figures(group, since),
+            downtimes: group.downtimes.iter().map(|one| listed_downtime(one, since)).collect(),
+            is_one_term: matches!(group.part, Part::Term(_)),
             elections,
             messages: arrows.into_iter().map(arrow).collect(),
             tasks: TasksData::of(group, since, &mut texts),
@@ -186,13 +195,9 @@ impl GroupData {
     }
 }
 
-fn work(history: &History) -> [Vec<Band>; 4] {
-    let of = |kinds: &[Work]| {
-        let stretches = history.work.iter().filter(|stretch| kinds.contains(&stretch.work));
-        stretches.map(|stretch| Band::new(stretch.from.0, stretch.until.0)).collect()
-    };
-    let failures = history.failures().map(|at| Band::new(at.0, at.0)).collect();
-    [of(&[Work::Running]), of(&[Work::Idle]), of(&[Work::Unrecorded, Work::Unobserved]), failures]
+fn figures(group: &GroupChart, since: Viewport) -> Vec<(u64, u64, String)> {
+    let figures = group.figures().into_iter();
+    figures.map(|(time, text)| (since.at(time.from), since.at(time.to), text)).collect()
 }
 
 fn without_folder(files: &[String]) -> Vec<String> {
@@ -262,6 +267,9 @@ fn listed(group: &GroupChart, election: &Election, since: Viewport) -> Value {
     let phases: Vec<_> = phases.iter().map(|(name, took)| (name, nanos(*took) / 1000)).collect();
     let began = election.won.as_ref().map(|era| era.since).or(incident.map(|one| one.from));
     let outage = election.outage.as_ref();
+    let downtime = election.downtime.and_then(|time| {
+        group.downtimes.binary_search_by_key(&time.from, |downtime| downtime.time.from).ok()
+    });
     json!({
         "term": election.term(),
         "at": began.unwrap_or(Moment(election.time.from)).clock(),
@@ -273,18 +281,52 @@ fn listed(group: &GroupChart, election: &Election, since: Viewport) -> Value {
         "open": election.is_open(),
         // It may begin before what is shown.
         "outage": outage.map(|(of, text)| (since.at(of.from), since.at(of.to), of.len() / 1000, text)),
+        "downtime": downtime,
         "phases": phases,
     })
 }
 
+fn listed_downtime(downtime: &Downtime, since: Viewport) -> Value {
+    let mut data = json!({
+        "figure": downtime.figure,
+        "lasted": nanos(downtime.lasted) / 1000,
+        "open": downtime.is_open,
+    });
+    if !downtime.has_own_row {
+        return data;
+    }
+
+    let is_routine = downtime.review.as_ref().is_none_or(Review::is_routine);
+    data["row"] = json!({
+        "term": null,
+        "at": Moment(downtime.time.from).clock(),
+        "from": since.at(downtime.time.from),
+        "to": since.at(downtime.time.to),
+        "headline": printable(&describe::downtime_headline(downtime)),
+        "summary": describe::downtime_summary(downtime),
+        "first": downtime.is_first && is_routine,
+        "phases": [],
+    });
+    if downtime.is_diagnosed {
+        data["row"]["review"] = downtime.review.as_ref().and_then(review_lines).into();
+    }
+    data
+}
+
 fn reviewed(group: &GroupChart, election: &Election) -> Option<Value> {
-    let review = review(&group.history, Wanted::At(election.incident.as_ref()?.from)).ok()?;
+    review_lines(&review(&group.history, Wanted::At(election.incident.as_ref()?.from)).ok()?)
+}
+
+fn review_lines(review: &Review) -> Option<Value> {
     let explanation = review.explanation.as_ref()?;
     let mut lines = vec![("Cause", explanation.cause.summary())];
     lines.extend(explanation.trigger.iter().map(|trigger| ("Trigger", trigger.summary())));
     let also = |also: &Finding| format!("at {}: {}", also.at.clock(), also.diagnosis.headline());
     lines.extend(review.also.iter().map(|finding| ("Also", also(finding))));
-    lines.extend([("Duration", review.duration()?), ("Do", review.advice())]);
+    lines.push(("Duration", review.duration()?));
+    for (at, step) in review.advice().lines().enumerate() {
+        lines.push((if at == 0 { "Do" } else { "" }, step.trim().to_owned()));
+    }
     lines.extend(explanation.notes.iter().map(|note| ("Note", note.clone())));
     Some(lines.iter().map(|(label, text)| json!([label, printable(text)])).collect())
 }

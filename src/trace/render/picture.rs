@@ -2,16 +2,17 @@
 //! the row of one node, and a *card* the detailed view of one election. Sizes are pixels.
 
 use super::election::Election;
-use super::lane::{DETAILS, Mark, OUTAGES, ROLES};
+use super::lane::{DETAILS, Mark, OUTAGES, ROLES, WORK};
 use super::message::messages;
 use super::svg::{Axis, LabelSpace, Svg, labels, width};
 use super::{GroupChart, describe};
-use crate::trace::time::Band;
+use crate::trace::time::clock;
 
 const WIDTH: f64 = 900.0;
 const LEFT: f64 = 84.0;
 const RIGHT: f64 = 16.0;
 const LANE: f64 = 56.0;
+const WORK_LANE: f64 = 18.0;
 const ROWS_MAX: usize = 12;
 const NAMED_MAX: usize = 30;
 /// The fraction of its arrow that is drawn for a lost message.
@@ -39,6 +40,7 @@ impl Picture {
         if !matches!(&elections[..], [one] if one.time.widened() == group.shown) {
             self.heading(&format!("{} · {}", group.name, group.shown));
             self.overview(group);
+            self.downtimes(group);
         }
         for election in elections {
             self.heading(&describe::title(election));
@@ -74,7 +76,7 @@ impl Picture {
                 self.svg.text("ink", from + 4.0, top + 11.0, to - from - 6.0, &text);
             }
         }
-        let bottom = self.lanes(group, &axis, top, top + 20.0, 18.0);
+        let bottom = self.lanes(group, &axis, top, top + 20.0 + WORK_LANE, 18.0);
         self.axis(&axis, bottom, None);
     }
 
@@ -87,7 +89,9 @@ impl Picture {
                 self.svg.rect(class, strip, top, bottom - top);
             }
         }
-        self.name_outages(group, axis, top - 3.0);
+        self.name_outages(group, axis, top - 5.0);
+        self.work(group, axis, first - WORK_LANE / 2.0);
+
         let is_low = height < LANE;
         for (node, (lane, name)) in group.lanes.iter().zip(labels(&group.nodes)).enumerate() {
             let middle = first + height * (node as f64 + 0.5);
@@ -105,17 +109,47 @@ impl Picture {
         bottom
     }
 
+    fn work(&mut self, group: &GroupChart, axis: &Axis, middle: f64) {
+        self.svg.text("ink end", LEFT - 8.0, middle + 4.0, LEFT - 12.0, "work");
+        for (Mark(class, _, y, height), bands) in WORK.iter().zip(&group.work) {
+            let bands = if *class == "failure" { bands } else { &axis.downsample(bands) };
+            for strip in axis.strips(bands) {
+                self.svg.rect(class, strip, middle + y, *height);
+            }
+        }
+    }
+
+    fn downtimes(&mut self, group: &GroupChart) {
+        const FIGURE: f64 = 104.0;
+        const TEXT: f64 = 360.0;
+        let (downtimes, rest) = group.worst();
+        for downtime in downtimes {
+            let y = self.y + 11.0;
+            let what = describe::downtime(group, downtime);
+            self.svg.text("soft", RIGHT, y, FIGURE - RIGHT, &clock(downtime.time.from));
+            self.svg.text("alarm", FIGURE, y, TEXT - FIGURE, &downtime.label());
+            self.svg.text("ink", TEXT, y, WIDTH - RIGHT - TEXT, &what);
+            self.y += 18.0;
+        }
+
+        if rest > 0 {
+            self.remark(&format!("And {rest} shorter times without work."));
+        }
+        self.y += 12.0;
+    }
+
     fn name_outages(&mut self, group: &GroupChart, axis: &Axis, y: f64) {
-        let outages = group.elections.iter().filter_map(|election| election.outage.as_ref());
-        let mut outages: Vec<&(Band, String)> =
-            outages.filter(|of| of.0.meets(axis.time)).collect();
-        outages.sort_by_key(|(time, _)| std::cmp::Reverse(time.len()));
+        let figures = group.figures();
+        let visible = figures.iter().filter(|(time, _)| time.meets(axis.time));
         let mut taken = LabelSpace::default();
-        for (time, text) in outages.into_iter().take(NAMED_MAX) {
+        for (time, text) in visible.take(NAMED_MAX) {
             let x = (axis.x(time.from) + axis.x(time.to) - width(text)) / 2.0;
-            let x = x.min(WIDTH - RIGHT - width(text));
+            let x = x.min(WIDTH - RIGHT - width(text)).max(RIGHT);
             if taken.claim(x, y, text) {
                 self.svg.text("alarm", x, y, WIDTH, text);
+                for strip in axis.strips(&[*time]) {
+                    self.svg.rect("extent", strip, y + 3.0, 1.5);
+                }
             }
         }
     }
@@ -133,8 +167,8 @@ impl Picture {
     fn card(&mut self, group: &GroupChart, election: &Election) {
         let axis = Axis { time: election.time.widened(), left: LEFT, width: WIDTH - LEFT - RIGHT };
         let top = self.y + 14.0;
-        let bottom = self.lanes(group, &axis, top, top, LANE);
-        let middle = |node: usize| top + LANE * (node as f64 + 0.5);
+        let bottom = self.lanes(group, &axis, top, top + WORK_LANE, LANE);
+        let middle = |node: usize| top + WORK_LANE + LANE * (node as f64 + 0.5);
         let mut notes = Vec::new();
         let shown = messages(group, election).into_iter().filter(|one| axis.time.has(one.sent));
         for message in shown.take(ARROWS_MAX) {
@@ -195,7 +229,9 @@ impl Picture {
 
     fn legend(&mut self) {
         let mut x = RIGHT;
-        for Mark(class, name, _, height) in [&ROLES[..], &OUTAGES, &DETAILS].concat() {
+        for Mark(class, name, _, height) in
+            [&ROLES[..], &OUTAGES, &DETAILS, &[WORK[1], WORK[4]]].concat()
+        {
             let height = height.min(18.0) * 0.75;
             if !self.svg.0.contains(&format!("class=\"{class}\"")) {
                 continue;

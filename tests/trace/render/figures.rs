@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::data_of;
 use crate::support::samples::{self, JOURNALS, SPANS};
 
-fn both(records: Vec<Record>) -> (Chart, History) {
+pub(super) fn both(records: Vec<Record>) -> (Chart, History) {
     let (mut timeline, mut histories) = (Timeline::new(Part::All), Histories::lean());
     for record in records {
         timeline.add(record.clone());
@@ -22,7 +22,7 @@ fn both(records: Vec<Record>) -> (Chart, History) {
     (timeline.finish().expect("a chart"), histories.finish().remove(0))
 }
 
-fn list(value: &Value) -> &[Value] {
+pub(super) fn list(value: &Value) -> &[Value] {
     value.as_array().expect("a list")
 }
 

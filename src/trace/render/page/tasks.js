@@ -2,7 +2,7 @@
 const TASK_MARKS = [['task', 'tasks in progress', 0, 18], ['waits', 'tasks stalled', 0, 18], ['works', 'agent working', 0, 18], ['asks', 'model or tool call', 0, 6]];
 const TASK_LANE = 30;
 let task = -1;
-const focus = () => group.tasks.list[task] ?? group.elections[election];
+const focus = () => group.tasks.list[task] ?? group.rows[chosen];
 const taskLanes = () => group.tasks.all ? 1 + group.tasks.agents.length : 0;
 const ofTask = each => each.failures ? 'failed, ' : each.resumed ? 'resumed, ' : each.outcome ? `${each.outcome}, ` : each.task ? 'no recorded end, ' : '';
 
@@ -86,7 +86,7 @@ function listTasks() {
   const {list, all} = group.tasks, from = clamp(task - LISTED / 2, 0, Math.max(list.length - LISTED, 0));
   $('lists').hidden = !all;
   $('tasks').hidden = task < 0;
-  $('elections').hidden = task >= 0;
+  $('elections').hidden = $('measure').hidden = task >= 0;
   for (const [id, name, isShown] of [['by-election', 'elections', task < 0], ['by-task', count(all, 'task'), task >= 0]]) {
     $(id).textContent = name;
     $(id).setAttribute('aria-pressed', isShown);
@@ -126,7 +126,7 @@ function tellTask() {
 function chooseTask(at, quietly) {
   task = clamp(at, 0, group.tasks.list.length - 1);
   const each = group.tasks.list[task];
-  if (!each) { choose(election); return; }
+  if (!each) { choose(chosen); return; }
   event = clamp(place(group.events, each.from, known => known[0]), 0, Math.max(group.events.length - 1, 0));
   fit();
   if (!quietly) address(`task=${encodeURIComponent(each.name)}`);
@@ -142,5 +142,5 @@ function taskAt(pointer) {
   const isThere = each => lane === group.nodes.length ? has(each.from, each.to) : each.acts.some(act => act[3] === lane && has(act[0], act[1]));
   return group.tasks.list.findIndex(isThere);
 }
-$('by-election').onclick = () => choose(election);
+$('by-election').onclick = () => choose(chosen);
 $('by-task').onclick = () => chooseTask(Math.max(task, 0));
