@@ -82,6 +82,10 @@ enum Topic {
         is_ready: bool,
     },
     Condition,
+    /// The condition `job_overdue`, which comes and goes with the backoff before each retry.
+    Overdue {
+        group: String,
+    },
     /// A member or an address that gave no status.
     Contact,
 }
@@ -134,7 +138,11 @@ fn facts(survey: &Survey) -> Facts {
             add(format!("{name} {node}"), topic, format!("{}, {ready}{works}", status.role));
             for condition in &status.conditions {
                 let subject = format!("{name} {node} {}", condition.kind);
-                add(subject, Topic::Condition, condition.message.clone());
+                let topic = match condition.kind.as_str() {
+                    "job_overdue" => Topic::Overdue { group: name.clone() },
+                    _ => Topic::Condition,
+                };
+                add(subject, topic, condition.message.clone());
             }
         }
         for node in group.absent() {

@@ -43,9 +43,16 @@ impl ChangeLog {
         }
 
         let facts = facts(survey);
-        let gone = self.printed.keys().filter(|subject| !facts.contains_key(*subject));
-        let gone: Vec<String> = gone.map(|subject| line(subject, "no longer reported")).collect();
-        self.printed.retain(|subject, _| facts.contains_key(subject));
+        let mut gone = Vec::new();
+        self.printed.retain(|subject, (fact, _)| {
+            let may_return =
+                matches!(&fact.topic, Topic::Overdue { group } if self.runs.contains_key(group));
+            let is_kept = may_return || facts.contains_key(subject);
+            if !is_kept {
+                gone.push(line(subject, "no longer reported"));
+            }
+            is_kept
+        });
 
         let mut changed = Vec::new();
         for (subject, fact) in facts {
@@ -83,7 +90,7 @@ impl ChangeLog {
             _ if fact.state == printed.state => false,
             _ if fact.topic != printed.topic => true,
             Topic::Leader => !self.runs.contains_key(subject),
-            Topic::Role { group, .. } => !self.runs.contains_key(group),
+            Topic::Role { group, .. } | Topic::Overdue { group } => !self.runs.contains_key(group),
             // The text of a condition can count attempts, and so change with every poll.
             Topic::Condition => {
                 now >= *printed_at + SUMMARY_INTERVAL

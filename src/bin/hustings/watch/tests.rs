@@ -2,7 +2,7 @@
 
 use hustings::NodeId;
 use hustings::message::CallError;
-use hustings::status::Status;
+use hustings::status::{ConditionStatus, Status};
 
 use super::work::Work;
 use super::*;
@@ -75,6 +75,18 @@ fn retries_are_counted_in_text_and_listed_in_json() {
 
     let json = changes_json(&facts(&attempt(6, "error")), &facts(&attempt(7, "error")));
     assert_eq!(json.len(), 3, "{json:?}");
+}
+
+#[test]
+fn a_job_that_is_overdue_in_each_backoff_is_printed_once_per_member() {
+    let retry = |term| attempt(term, "request 5 timed out");
+    let overdue = json!({"kind": "job_overdue", "for_ms": 0, "message": "overdue", "advice": ""});
+    let overdue: ConditionStatus = serde_json::from_value(overdue).expect("a condition");
+    let backoff = |term| changed(retry(term), |status| status.conditions.push(overdue.clone()));
+
+    let mut log = folding();
+    let polls = [backoff(6), retry(6), backoff(7), retry(7)];
+    assert_eq!(polls.map(|survey| log.lines(&survey, Duration::ZERO).len()), [3, 0, 0, 0]);
 }
 
 #[test]

@@ -82,7 +82,7 @@ fn members_their_leader_and_their_elections_are_shown() {
     view.advance(Duration::from_secs(1));
     updates.send(Update::Survey(survey_of("b", 4))).expect("somebody listens");
     view.advance(Duration::from_secs(30));
-    let lines = drawn(&view, 80, 24);
+    let lines = drawn(&view, 80, 26);
     assert_eq!(lines[1], " b leads term 4 for 1m 5s, work is running");
     assert_eq!(lines[2], " b elected leader of T4, 1m 5s ago");
     let row = |cells: &str| {
