@@ -120,14 +120,19 @@ impl Downtime {
 fn figure(gap: &Gap) -> String {
     let least = spoken(gap.at_least);
     let most = spoken(gap.at_most);
-    let so_far = if gap.after.is_none() { " so far" } else { "" };
+    let suffix = match gap.after {
+        None => " so far",
+        // Work ran between the failures.
+        Some(_) if gap.at_most < gap.until.since(gap.from) => " in total",
+        Some(_) => "",
+    };
 
     if gap.before.is_none() || gap.after == Some(Work::Unrecorded) {
-        format!("at least {least}{so_far}")
+        format!("at least {least}{suffix}")
     } else if least == most {
-        format!("{most}{so_far}")
+        format!("{most}{suffix}")
     } else {
-        format!("up to {most}{so_far}")
+        format!("up to {most}{suffix}")
     }
 }
 

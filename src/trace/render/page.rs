@@ -250,7 +250,11 @@ fn detailed(group: &GroupChart) -> Vec<(bool, bool)> {
     let mut order: Vec<(usize, &Election)> = group.elections.iter().enumerate().collect();
     let (mut detailed, mut listed) = (vec![(false, false); order.len()], 0);
     order.sort_by_key(|(at, election)| {
-        Reverse((at + 1 == detailed.len(), election.outage.as_ref().map(|(time, _)| time.len())))
+        // The many elections in a run of failures must not crowd out the other rows.
+        let is_nested =
+            downtime_index(group, election).is_some_and(|at| group.downtimes[at].has_own_row);
+        let leaderless = election.outage.as_ref().map(|(time, _)| time.len());
+        Reverse((at + 1 == detailed.len(), !is_nested, leaderless))
     });
     for (rank, (at, election)) in order.into_iter().enumerate() {
         let events = group.events(election.time.widened()).len();
@@ -267,9 +271,6 @@ fn listed(group: &GroupChart, election: &Election, since: Viewport) -> Value {
     let phases: Vec<_> = phases.iter().map(|(name, took)| (name, nanos(*took) / 1000)).collect();
     let began = election.won.as_ref().map(|era| era.since).or(incident.map(|one| one.from));
     let outage = election.outage.as_ref();
-    let downtime = election.downtime.and_then(|time| {
-        group.downtimes.binary_search_by_key(&time.from, |downtime| downtime.time.from).ok()
-    });
     json!({
         "term": election.term(),
         "at": began.unwrap_or(Moment(election.time.from)).clock(),
@@ -281,9 +282,14 @@ fn listed(group: &GroupChart, election: &Election, since: Viewport) -> Value {
         "open": election.is_open(),
         // It may begin before what is shown.
         "outage": outage.map(|(of, text)| (since.at(of.from), since.at(of.to), of.len() / 1000, text)),
-        "downtime": downtime,
+        "downtime": downtime_index(group, election),
         "phases": phases,
     })
+}
+
+fn downtime_index(group: &GroupChart, election: &Election) -> Option<usize> {
+    let from = election.downtime?.from;
+    group.downtimes.binary_search_by_key(&from, |downtime| downtime.time.from).ok()
 }
 
 fn listed_downtime(downtime: &Downtime, since: Viewport) -> Value {
@@ -308,22 +314,25 @@ fn listed_downtime(downtime: &Downtime, since: Viewport) -> Value {
         "phases": [],
     });
     if downtime.is_diagnosed {
-        data["row"]["review"] = downtime.review.as_ref().and_then(review_lines).into();
+        let review = downtime.review.as_ref();
+        let lines = review.and_then(|review| review_lines(review, review.gap.as_ref()?.length()));
+        data["row"]["review"] = lines.into();
     }
     data
 }
 
 fn reviewed(group: &GroupChart, election: &Election) -> Option<Value> {
-    review_lines(&review(&group.history, Wanted::At(election.incident.as_ref()?.from)).ok()?)
+    let review = review(&group.history, Wanted::At(election.incident.as_ref()?.from)).ok()?;
+    review_lines(&review, review.duration()?)
 }
 
-fn review_lines(review: &Review) -> Option<Value> {
+fn review_lines(review: &Review, duration: String) -> Option<Value> {
     let explanation = review.explanation.as_ref()?;
     let mut lines = vec![("Cause", explanation.cause.summary())];
     lines.extend(explanation.trigger.iter().map(|trigger| ("Trigger", trigger.summary())));
     let also = |also: &Finding| format!("at {}: {}", also.at.clock(), also.diagnosis.headline());
     lines.extend(review.also.iter().map(|finding| ("Also", also(finding))));
-    lines.push(("Duration", review.duration()?));
+    lines.push(("Duration", duration));
     for (at, step) in review.advice().lines().enumerate() {
         lines.push((if at == 0 { "Do" } else { "" }, step.trim().to_owned()));
     }
