@@ -613,6 +613,27 @@ pub enum Fact {
         /// The newest entry that they committed.
         committed: Option<LogId>,
     },
+    /// A journal omitted the repetitive records of the time that ends here. Unless the member
+    /// restarted, this process ran throughout, and missed no sign of life.
+    #[non_exhaustive]
+    Thinned {
+        /// The sequence number of this process's first omitted event; 0 if none is known. The
+        /// record has that of the last.
+        first: u64,
+        /// The time since the record before the omitted ones.
+        lasted: Duration,
+        /// The omitted failed runs, exits of a standby command, and attempts without success.
+        failures: u64,
+        /// The member's restarts in that time. The record is of its last process.
+        restarts: u64,
+        /// Whether nothing changed: only signs of life, routine commits and successful attempts
+        /// are omitted. Otherwise this is the middle of a loop.
+        is_steady: bool,
+        /// The first term that lacks events other than routine commits. The record has the last.
+        incomplete_from: Option<u64>,
+        /// The newest entry of the omitted routine commits, if no other events are omitted.
+        committed: Option<LogId>,
+    },
     /// A summary of repetitive events that a journal omitted.
     Repeated {
         /// The number of events.

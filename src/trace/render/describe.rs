@@ -213,6 +213,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::Condition { condition, .. } => format!("condition ended: {}", plain(condition)),
         Fact::JobAttempt(attempt) => attempt.to_string(),
         Fact::RoutineCommits { .. } => "replicates the job table".to_owned(),
+        Fact::Thinned { .. } => "repeats were thinned up to here".to_owned(),
         Fact::Repeated { events, .. } => format!("{events} repeated events omitted"),
         Fact::Dropped { events } => format!("{events} events dropped: the journal queue was full"),
         Fact::Other { name } => plain(name.trim_start_matches("raft.")).replace('.', " "),
