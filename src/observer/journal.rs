@@ -64,9 +64,10 @@
 //! are missing there. An unbounded queue would avoid that gap, but could exhaust the service's
 //! memory.
 //!
-//! **Its size is bounded.** At half of the limit the file is rotated: it gets the suffix `.1`,
-//! replacing the earlier such file. Together the two take at most [`BYTES_MAX`] by default, plus
-//! one write batch, which reaches a few megabytes only after a disk stall.
+//! **Its size is bounded.** At a quarter of the limit the file is rotated: it gets the suffix `.1`.
+//! The earlier such file is thinned, compressed and added to the file with the suffix `.archive.gz`:
+//! see [the formats](crate::guide::formats). Together they take at most [`BYTES_MAX`] by default,
+//! plus one write batch, which reaches a few megabytes only after a disk stall.
 //!
 //! A file that was renamed, deleted or emptied, as by logrotate, is opened anew at the next event,
 //! and the new one starts with a `run`. No signal is needed.
@@ -86,6 +87,8 @@ use crate::observer::{MemberReport, Notice, Observer, RoutineEvents};
 
 pub use crate::observer::repeats::Repeated;
 
+mod archive;
+mod files;
 mod in_data_dir;
 mod reader;
 mod report;
@@ -93,6 +96,7 @@ mod sink;
 mod snapshot;
 mod space;
 mod summary;
+mod thinning;
 mod version_1;
 mod writer;
 
@@ -108,7 +112,7 @@ pub const JOURNAL_VERSION: u64 = 2;
 /// The default number of events that may wait to be written to a journal, not counting the batch
 /// being written. The queue fills only while the disk stalls, and then takes a few megabytes.
 pub const QUEUE_MAX: usize = 16 * 1024;
-/// The default size limit of a journal and its rotated file together, in bytes.
+/// The default size limit of all files of a journal together, in bytes.
 pub const BYTES_MAX: u64 = 128 * 1024 * 1024;
 /// [`BYTES_MAX`] for the default journal of `hustings run`.
 pub(crate) const IN_DATA_DIR_BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -218,7 +222,7 @@ impl Journal {
         Journal::create_within(path, BYTES_MAX)
     }
 
-    /// Like [`Journal::create`], with a size limit for the file and its rotated file together.
+    /// Like [`Journal::create`], with a size limit for the file, its rotated file and its archive.
     /// `u64::MAX` means no limit, for files that another program rotates.
     ///
     /// # Errors
@@ -226,7 +230,7 @@ impl Journal {
     pub fn create_within(path: impl AsRef<Path>, bytes_max: u64) -> Result<Journal, JournalError> {
         let path = path.as_ref();
         let file = path.display().to_string();
-        match RotatingFile::open(path, bytes_max / 2) {
+        match RotatingFile::open(path, bytes_max) {
             Ok((opened, torn)) => Journal::start(file, opened, QUEUE_MAX, torn),
             Err(source) => Err(JournalError::Open { file, source }),
         }
@@ -234,7 +238,7 @@ impl Journal {
 
     /// Starts the default journal of `hustings run`. It touches no file before its first line.
     pub(crate) fn in_data_dir(space: Arc<Space>, bytes_max: u64) -> Result<Journal, JournalError> {
-        let file = space.current().display().to_string();
+        let file = space.files.current.display().to_string();
         Journal::start(file, in_data_dir::InDataDir::new(space, bytes_max), QUEUE_MAX, false)
     }
 

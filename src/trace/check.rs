@@ -26,6 +26,9 @@
 //! that exceed the clock tolerance of 10 ms. A lease that is too long by a round trip or a margin,
 //! and a grant that is broken before another node leads (E2, E3), are not detected.
 //!
+//! Where a journal has thinned the events of a loop, every rule is unprovable. Thinned signs of life
+//! and routine commits change no verdict.
+//!
 //! Older spans have no disk id, so a replaced disk may explain a difference between two processes.
 //! Where S2, S3, S4, S5 and D1 depend on that, they need journals.
 
@@ -38,6 +41,7 @@ mod log;
 mod outcome;
 mod process;
 mod ranges;
+mod thinned;
 mod votes;
 
 use std::collections::BTreeMap;
@@ -105,6 +109,7 @@ impl Checker {
         | Fact::JobAttempt(_)
         | Fact::Handover { .. }
         | Fact::HandoverReceived { .. }
+        | Fact::Thinned { first: 0, incomplete_from: None, .. }
         | Fact::CommandStarted
         | Fact::CommandExited { .. }
         | Fact::PeerLost { .. }

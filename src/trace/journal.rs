@@ -5,6 +5,7 @@ mod kind;
 mod scan;
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use super::fact::{Fact, Role};
 use super::name::Names;
@@ -98,7 +99,9 @@ impl LineParser<'_> {
 
             // Only a report has a term.
             let term = ["term", "in_term", "at_term"].into_iter().find_map(|key| line.number(key));
-            let Some(term) = term else { return Some(()) };
+            let Some(term) = term else {
+                return line.text("thinned").map_or(Some(()), |_| self.marker(line, wall, at));
+            };
             let state = report::state(line, &self.processes.current()?.who.node, self.names)?;
             let Some(fact) = report::of_line(line, &state, self.names) else {
                 // Later releases may add kinds of report that have `at_term`.
@@ -145,6 +148,32 @@ impl LineParser<'_> {
             let record = Record { term: Some(term), ..self.record(Some(wall), Some(at), fact) };
             self.processes.emit(record, self.each);
         }
+        Some(())
+    }
+
+    /// Reads a line that stands for a thinned range.
+    fn marker(&mut self, line: &Fields<'_>, wall: u64, at: u64) -> Option<()> {
+        let range = |key| match line.list(key) {
+            [first, last] => {
+                first.number().zip(last.number()).filter(|(first, last)| first <= last)
+            }
+            _ => None,
+        };
+        let (first_term, term) = range("terms")?;
+        let (first, sequence) = range("omitted").unzip();
+
+        let fact = Fact::Thinned {
+            first: first.unwrap_or(0),
+            lasted: Duration::from_nanos(line.number("lasted_ns")?.min(wall)),
+            failures: line.number("failures")?,
+            restarts: line.number("restarts")?,
+            is_steady: line.text("thinned")? == "steady",
+            incomplete_from: line.flag("lacks_events")?.then_some(first_term),
+            committed: line.number("committed").map(|index| LogId { term, index }),
+        };
+        let record =
+            Record { sequence, term: Some(term), ..self.record(Some(wall), Some(at), fact) };
+        self.processes.emit(record, self.each);
         Some(())
     }
 

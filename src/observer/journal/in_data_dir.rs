@@ -1,6 +1,6 @@
 //! Writes the default event journal of `hustings run`, on the disk that holds the Raft state.
 //!
-//! Its files never exceed their limit, leave a reserve free, and are never synced. None stays open
+//! Its files never exceed their limit, and leave a reserve free. None stays open
 //! between batches, so that [`Space`] can free it at any time. Lines that cannot be written wait in
 //! memory, because they are needed to diagnose the full disk.
 
@@ -9,6 +9,8 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use super::archive::{self, Archiver};
+use super::files::{Shares, len_of};
 use super::sink::{Sink, ends_torn};
 use super::snapshot::Snapshot;
 use super::space::Space;
@@ -32,16 +34,24 @@ pub(super) struct InDataDir {
     /// The number of lines discarded before `unwritten`.
     dropped: u64,
     is_failing: bool,
+    archiver: Archiver,
 }
 
 impl InDataDir {
     pub(super) fn new(space: Arc<Space>, bytes_max: u64) -> InDataDir {
-        InDataDir { space, bytes_max, unwritten: Vec::new(), dropped: 0, is_failing: false }
+        InDataDir {
+            space,
+            bytes_max,
+            unwritten: Vec::new(),
+            dropped: 0,
+            is_failing: false,
+            archiver: Archiver::default(),
+        }
     }
 
     fn write_unwritten(&mut self) -> io::Result<()> {
         let space = Arc::clone(&self.space);
-        let _writing = space.lock();
+        let files = &space.files;
         // Without the lock file, the directory is being deleted or its disk was unmounted.
         if !space.directory.join(LOCK).try_exists()? {
             return Err(io::Error::other("the data directory is gone"));
@@ -49,18 +59,25 @@ impl InDataDir {
         while !self.unwritten.is_empty() {
             let volume = Volume::of(&space.directory)?;
             let limit = self.bytes_max.min(volume.size / VOLUME_PARTS);
-            let file_max = (limit / 2).min(volume.file_size_max);
-            let (len, mut bytes) = (len_of(&space.current())?, self.gap_line());
+            let shares = Shares::of(limit).at_most(volume.file_size_max);
+            let (len, mut bytes) = (len_of(&files.current)?, self.gap_line());
             // One byte may be needed to end a torn line.
-            let room = file_max.saturating_sub(len + bytes.len() as u64 + 1);
+            let room = shares.plain.saturating_sub(len + bytes.len() as u64 + 1);
             let fitting = whole_lines(&self.unwritten, room);
             if fitting > 0 {
                 bytes.extend(&self.unwritten[..fitting]);
-                self.append(&bytes, limit, &volume)?;
+                // The files can be this large only if they were written under a higher limit, or
+                // by a release that had no archive.
+                if files.total_len()? + bytes.len() as u64 + 1 + shares.archive > limit {
+                    self.retire_rotated(shares)?;
+                }
+                self.append(&bytes)?;
                 self.unwritten.drain(..fitting);
                 self.dropped = 0;
             } else if len > 0 {
-                fs::rename(space.current(), space.rotated())?;
+                self.retire_rotated(shares)?;
+                let _writing = space.lock();
+                fs::rename(&files.current, &files.rotated)?;
             } else {
                 // This line is longer than a file may be.
                 self.discard(1);
@@ -70,19 +87,26 @@ impl InDataDir {
         Ok(())
     }
 
+    fn retire_rotated(&mut self, shares: Shares) -> io::Result<()> {
+        let space = &self.space;
+        self.archiver.retire(&space.files, shares.archive, || {
+            // This takes long, so it runs without the lock, which a vote on a full disk needs.
+            let rotated = space.open(Snapshot::of_rotated)?;
+            let bytes = archive::build(&space.files, rotated, shares.archive)?;
+
+            let _writing = space.lock();
+            Volume::of(&space.directory)?.check_room(bytes.len(), true)?;
+            archive::store(&space.files, &bytes)
+        })
+    }
+
     /// Writes all of the lines or none.
-    fn append(&self, lines: &[u8], limit: u64, volume: &Volume) -> io::Result<()> {
-        let (current, rotated) = (self.space.current(), self.space.rotated());
-        let (len, added) = (len_of(&current)?, lines.len() as u64 + 1);
-        // The rotated file can be this large only if it was written under a higher limit.
-        if len_of(&rotated)? + len + added > limit {
-            fs::remove_file(rotated)?;
-        }
-        if volume.free_bytes < RESERVED_BYTES + added
-            || (len == 0 && volume.free_inodes <= RESERVED_INODES)
-        {
-            return Err(io::Error::other("the disk is almost full"));
-        }
+    fn append(&self, lines: &[u8]) -> io::Result<()> {
+        let _writing = self.space.lock();
+        let current = &self.space.files.current;
+        let len = len_of(current)?;
+        Volume::of(&self.space.directory)?.check_room(lines.len() + 1, len == 0)?;
+
         let mut file = File::options().read(true).append(true).create(true).open(current)?;
         let line_end: &[u8] = if ends_torn(&mut file)? { b"\n" } else { b"" };
         file.write_all(line_end).and_then(|()| file.write_all(lines)).inspect_err(|_| {
@@ -111,7 +135,7 @@ impl InDataDir {
         if std::mem::replace(&mut self.is_failing, error.is_some()) == error.is_some() {
             return;
         }
-        let file = self.space.current().display().to_string();
+        let file = self.space.files.current.display().to_string();
         crate::logging::defer(move || match error {
             Some(error) => tracing::warn!(
                 target: "hustings::journal", %file, %error,
@@ -148,10 +172,7 @@ impl Sink for InDataDir {
     }
 
     fn snapshot(&mut self) -> io::Result<Snapshot> {
-        let mut downloads = self.space.lock();
-        let mut snapshot = Snapshot::of_files([&self.space.rotated(), &self.space.current()])?;
-        downloads.retain(|file| file.strong_count() > 0);
-        downloads.extend(snapshot.open_files());
+        let mut snapshot = self.space.open(Snapshot::of_journal)?;
         snapshot.unwritten = [&self.gap_line()[..], &self.unwritten].concat();
         Ok(snapshot)
     }
@@ -161,15 +182,6 @@ impl Sink for InDataDir {
 fn whole_lines(lines: &[u8], room: u64) -> usize {
     let room = usize::try_from(room).unwrap_or(usize::MAX).min(lines.len());
     lines[..room].iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1)
-}
-
-fn len_of(path: &Path) -> io::Result<u64> {
-    match path.metadata() {
-        Ok(found) if found.is_file() => Ok(found.len()),
-        Ok(_) => Err(io::Error::other(format!("{} is not a regular file", path.display()))),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(0),
-        Err(error) => Err(error),
-    }
 }
 
 /// The limits of a file system. `u64::MAX` stands for one that it does not have or report.
@@ -182,6 +194,15 @@ struct Volume {
 }
 
 impl Volume {
+    fn check_room(&self, added: usize, is_new_file: bool) -> io::Result<()> {
+        if self.free_bytes < RESERVED_BYTES + added as u64
+            || (is_new_file && self.free_inodes <= RESERVED_INODES)
+        {
+            return Err(io::Error::new(ErrorKind::StorageFull, "the disk is almost full"));
+        }
+        Ok(())
+    }
+
     #[cfg(unix)]
     fn of(directory: &Path) -> io::Result<Volume> {
         use rustix::process::{Resource, getrlimit};
@@ -238,14 +259,14 @@ mod tests {
     }
 
     fn on_disk(journal: &InDataDir) -> String {
-        let files = [journal.space.rotated(), journal.space.current()];
+        let files = [&journal.space.files.rotated, &journal.space.files.current];
         files.map(|file| fs::read_to_string(file).unwrap_or_default()).concat()
     }
 
     #[test]
     fn both_files_stay_within_the_limit_and_end_with_the_newest_lines() {
         let (_directory, mut journal) = journal(10_000);
-        fs::write(journal.space.current(), lines(0..500)).expect("a file of a higher limit");
+        fs::write(&journal.space.files.current, lines(0..500)).expect("a file of a higher limit");
         let mut next = 500;
         for count in [1, 1, 47, 3, 49, 50, 1000, 1, 20, 20, 20] {
             write(&mut journal, &lines(next..next + count));
@@ -268,8 +289,8 @@ mod tests {
         let (_directory, mut journal) = journal(10_000);
         let long = format!("{{\"v\":{}{}", "9".repeat(128 * 1024 - 5), lines(99..100));
         let rotated = format!("{}a log line\n{long}{}{{\"v\":2,", lines(0..1), lines(1..2));
-        fs::write(journal.space.rotated(), rotated).expect("a file");
-        fs::write(journal.space.current(), lines(2..5)).expect("a file");
+        fs::write(&journal.space.files.rotated, rotated).expect("a file");
+        fs::write(&journal.space.files.current, lines(2..5)).expect("a file");
         let snapshot = journal.snapshot();
         write(&mut journal, &lines(5..300));
         assert_eq!(text(snapshot), lines(0..5));
@@ -280,14 +301,14 @@ mod tests {
         let (_directory, mut journal) = journal(10_000);
         write(&mut journal, &lines(0..5));
         let snapshot = journal.snapshot().expect("a snapshot");
-        fs::write(journal.space.current(), lines(0..1)).expect("a file");
+        fs::write(&journal.space.files.current, lines(0..1)).expect("a file");
         snapshot.read(|_| Ok(())).expect_err("four lines are missing");
     }
 
     #[test]
     fn a_torn_line_is_terminated_before_the_next() {
         let (_directory, mut journal) = journal(10_000);
-        fs::write(journal.space.current(), "{\"v\":2,").expect("a file");
+        fs::write(&journal.space.files.current, "{\"v\":2,").expect("a file");
         write(&mut journal, &lines(0..1));
         assert_eq!(on_disk(&journal), format!("{{\"v\":2,\n{}", lines(0..1)));
     }

@@ -2,8 +2,10 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use super::archive::{self, Archiver};
+use super::files::{Files, Shares};
 use super::snapshot::{Snapshot, not_a_file};
 use crate::storage::file::resolves_to;
 
@@ -24,27 +26,36 @@ pub(super) trait Sink: Write + Send + 'static {
 
 /// A journal file that is rotated when full, and reopened when renamed or deleted.
 pub(super) struct RotatingFile {
-    path: PathBuf,
+    files: Files,
     file: File,
-    /// The length in bytes at which the file is rotated.
-    len_max: u64,
+    shares: Shares,
+    archiver: Archiver,
 }
 
 impl RotatingFile {
     /// Opens the file for appending. Also returns whether its last line is torn.
-    pub(super) fn open(path: &Path, len_max: u64) -> io::Result<(RotatingFile, bool)> {
+    pub(super) fn open(path: &Path, bytes_max: u64) -> io::Result<(RotatingFile, bool)> {
         // The process may change its working directory before the file is opened again.
-        let path = std::path::absolute(path)?;
-        let mut file = OpenOptions::new().read(true).append(true).create(true).open(&path)?;
-        let torn = ends_torn(&mut file)?;
-        Ok((RotatingFile { path, file, len_max }, torn))
+        let files = Files::new(std::path::absolute(path)?);
+        let (file, torn) = open_to_append(&files.current)?;
+        let shares = Shares::of(bytes_max);
+        Ok((RotatingFile { files, file, shares, archiver: Archiver::default() }, torn))
     }
 
-    fn rotated_path(&self) -> PathBuf {
-        let mut name = self.path.clone().into_os_string();
-        name.push(".1");
-        PathBuf::from(name)
+    fn rotate(&mut self) -> io::Result<()> {
+        let RotatingFile { files, shares, archiver, .. } = self;
+        archiver.retire(files, shares.archive, || {
+            let bytes = archive::build(files, Snapshot::of_rotated(files)?, shares.archive)?;
+            archive::store(files, &bytes)
+        })?;
+        std::fs::rename(&files.current, &files.rotated)
     }
+}
+
+fn open_to_append(path: &Path) -> io::Result<(File, bool)> {
+    let mut file = OpenOptions::new().read(true).append(true).create(true).open(path)?;
+    let torn = ends_torn(&mut file)?;
+    Ok((file, torn))
 }
 
 impl Write for RotatingFile {
@@ -58,7 +69,7 @@ impl Write for RotatingFile {
 
 impl Sink for RotatingFile {
     fn snapshot(&mut self) -> io::Result<Snapshot> {
-        Snapshot::of_files([&self.rotated_path(), &self.path])
+        Snapshot::of_journal(&self.files)
     }
 
     fn sync(&mut self) -> io::Result<()> {
@@ -66,18 +77,18 @@ impl Sink for RotatingFile {
     }
 
     fn reopen_if_needed(&mut self) -> io::Result<Option<bool>> {
-        if resolves_to(&self.path, &self.file)? {
+        if resolves_to(&self.files.current, &self.file)? {
             let len = self.file.metadata()?.len();
-            if len > 0 && len < self.len_max {
+            if len > 0 && len < self.shares.plain {
                 return Ok(None);
             }
             if len > 0 {
-                std::fs::rename(&self.path, self.rotated_path())?;
+                self.rotate()?;
             }
         }
-        let (reopened, torn) = RotatingFile::open(&self.path, self.len_max)?;
+        let (reopened, torn) = open_to_append(&self.files.current)?;
         // A later flush must cover the lines in the old file, too.
-        std::mem::replace(self, reopened).sync()?;
+        std::mem::replace(&mut self.file, reopened).sync_data()?;
         Ok(Some(torn))
     }
 }

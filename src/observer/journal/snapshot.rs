@@ -1,7 +1,7 @@
 //! Point-in-time copies of the journal (a node's events as JSON lines), which `GET /journal`
 //! serves. They are unrelated to Raft snapshots.
 //!
-//! Between two write batches, the journal's writer thread opens the rotated and the current file
+//! Between two write batches, the journal's writer thread opens all files of the journal
 //! and notes their lengths. A later rotation only renames or unlinks them, so the download loses
 //! and repeats no line.
 
@@ -12,11 +12,17 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, Weak, mpsc};
 
+use flate2::read::MultiGzDecoder;
+
 use super::Shared;
+use super::files::Files;
 use super::reader::LINE_MAX;
+use super::thinning::Thinner;
 
 /// The target size of a download chunk, in bytes. A chunk is extended to the end of its last line.
 const CHUNK_LEN: usize = 64 * 1024;
+/// Of longer plain files, a download thins all but the end: the client holds it in memory.
+const WHOLE_LEN_MAX: u64 = 16 * 1024 * 1024;
 /// The prefix of every journal line, which tells it from other output in the same file.
 const LINE_START: &[u8] = b"{\"v\":";
 
@@ -25,8 +31,9 @@ const LINE_START: &[u8] = b"{\"v\":";
 pub(crate) struct Source(pub(super) Arc<Shared>);
 
 /// The lines of a journal, oldest first.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Snapshot {
+    archive: Option<Part>,
     files: Vec<Part>,
     /// The newest lines, if the disk had no room for them.
     pub(super) unwritten: Vec<u8>,
@@ -63,24 +70,16 @@ impl Source {
 
 impl Snapshot {
     /// Opens those of the files that exist.
-    pub(super) fn of_files(paths: [&Path; 2]) -> io::Result<Snapshot> {
-        let mut files = Vec::new();
-        for path in paths {
-            // Opening a pipe would block.
-            let opened = path.metadata().and_then(|found| match found.is_file() {
-                true => File::open(path),
-                false => Err(not_a_file()),
-            });
-            match opened {
-                Ok(file) => {
-                    let left = file.metadata()?.len();
-                    files.push(Part { file: Arc::new(Mutex::new(Some(file))), left });
-                }
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(Snapshot { files, unwritten: Vec::new(), write_error: None })
+    pub(super) fn of_journal(files: &Files) -> io::Result<Snapshot> {
+        let mut snapshot = Snapshot::of_rotated(files)?;
+        snapshot.files.extend(Part::open(&files.current)?);
+        // An unreadable archive must not withhold the newest lines. Archiving warns of it.
+        snapshot.archive = Part::open(&files.archive).unwrap_or_default();
+        Ok(snapshot)
+    }
+
+    pub(super) fn of_rotated(files: &Files) -> io::Result<Snapshot> {
+        Ok(Snapshot { files: Vec::from_iter(Part::open(&files.rotated)?), ..Snapshot::default() })
     }
 
     pub(super) fn with_write_error(self, write_error: Option<String>) -> Snapshot {
@@ -88,13 +87,42 @@ impl Snapshot {
     }
 
     pub(super) fn open_files(&self) -> impl Iterator<Item = Weak<ClosableFile>> {
-        self.files.iter().map(|part| Arc::downgrade(&part.file))
+        self.archive.iter().chain(&self.files).map(|part| Arc::downgrade(&part.file))
     }
 
     /// Passes the lines to `send` in chunks. Skips a file's unfinished last line, and lines of
     /// other writers: a journal may share its file with the application's log. Fails if `send`
     /// does, or if a file cannot be read to its end.
-    pub(crate) fn read(self, mut send: impl FnMut(Vec<u8>) -> io::Result<()>) -> io::Result<()> {
+    pub(crate) fn read(
+        mut self,
+        mut send: impl FnMut(Vec<u8>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        if let Some(archive) = self.archive.take() {
+            let text = BufReader::with_capacity(CHUNK_LEN, MultiGzDecoder::new(archive));
+            match read_lines(text, &mut send) {
+                // The archive is damaged. The lines after it still help, and `check` sees the gap.
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::InvalidInput | ErrorKind::UnexpectedEof
+                    ) => {}
+                read => read?,
+            }
+        }
+        if self.files.iter().map(|part| part.left).sum::<u64>() <= WHOLE_LEN_MAX {
+            return self.read_whole(send);
+        }
+
+        let mut thinner = Thinner::default();
+        self.read_whole(|lines| read_lines(&thinner.push(&lines)[..], &mut send))?;
+        read_lines(&thinner.into_pending()[..], &mut send)
+    }
+
+    /// Like [`Snapshot::read`], without the archive and without thinning.
+    pub(super) fn read_whole(
+        self,
+        mut send: impl FnMut(Vec<u8>) -> io::Result<()>,
+    ) -> io::Result<()> {
         for part in self.files {
             read_lines(BufReader::with_capacity(CHUNK_LEN, part), &mut send)?;
         }
@@ -121,6 +149,24 @@ fn read_lines(
             chunk.truncate(start);
         } else if chunk.len() >= CHUNK_LEN {
             send(std::mem::replace(&mut chunk, empty()))?;
+        }
+    }
+}
+
+impl Part {
+    fn open(path: &Path) -> io::Result<Option<Part>> {
+        // Opening a pipe would block.
+        let opened = path.metadata().and_then(|found| match found.is_file() {
+            true => File::open(path),
+            false => Err(not_a_file()),
+        });
+        match opened {
+            Ok(file) => {
+                let left = file.metadata()?.len();
+                Ok(Some(Part { file: Arc::new(Mutex::new(Some(file))), left }))
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
         }
     }
 }

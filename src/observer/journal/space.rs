@@ -4,24 +4,25 @@
 //! write that fails on a full disk therefore deletes journal files, oldest first, and retries.
 
 use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use super::snapshot::ClosableFile;
+use super::files::{Files, is_disk_full};
+use super::snapshot::{ClosableFile, Snapshot};
 use crate::record::HardState;
 use crate::storage::{Storage, StorageError};
 use crate::types::GroupId;
 
 /// These files are deleted without notice, so no other program must have a reason to use the names.
 const CURRENT: &str = "hustings.journal";
-const ROTATED: &str = "hustings.journal.1";
 
 /// The journal's files in one data directory.
 #[derive(Debug)]
 pub(crate) struct Space {
     pub(super) directory: PathBuf,
-    /// The files that downloads have open. The journal holds this lock while it uses its files.
+    pub(super) files: Files,
+    /// The files that snapshots have open. The journal holds this lock while it takes space.
     downloads: Mutex<Vec<Weak<ClosableFile>>>,
 }
 
@@ -29,15 +30,17 @@ impl Space {
     pub(crate) fn new(directory: &Path) -> Arc<Space> {
         // The process may change its working directory.
         let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
-        Arc::new(Space { directory, downloads: Mutex::default() })
+        let files = Files::new(directory.join(CURRENT));
+        Arc::new(Space { directory, files, downloads: Mutex::default() })
     }
 
-    pub(super) fn current(&self) -> PathBuf {
-        self.directory.join(CURRENT)
-    }
-
-    pub(super) fn rotated(&self) -> PathBuf {
-        self.directory.join(ROTATED)
+    /// Opens a snapshot whose files a full disk can close.
+    pub(super) fn open(&self, open: fn(&Files) -> io::Result<Snapshot>) -> io::Result<Snapshot> {
+        let mut downloads = self.lock();
+        let snapshot = open(&self.files)?;
+        downloads.retain(|file| file.strong_count() > 0);
+        downloads.extend(snapshot.open_files());
+        Ok(snapshot)
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Vec<Weak<ClosableFile>>> {
@@ -63,7 +66,7 @@ impl Space {
         for file in downloads.drain(..).filter_map(|file| file.upgrade()) {
             file.lock().unwrap_or_else(PoisonError::into_inner).take();
         }
-        for path in [self.rotated(), self.current()] {
+        for path in self.files.all().map(Path::to_owned) {
             if is_full(&outcome) && delete(&path).is_ok() {
                 crate::logging::defer(move || {
                     tracing::warn!(
@@ -80,7 +83,7 @@ impl Space {
 
 fn is_full<T>(outcome: &Result<T, StorageError>) -> bool {
     matches!(outcome, Err(StorageError::Io { source, .. })
-        if matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
+        if is_disk_full(source))
 }
 
 /// Empties the file first, which frees its blocks even if a log shipper has it open.
@@ -165,11 +168,14 @@ impl<S: Storage> Storage for Reclaiming<S> {
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::io::ErrorKind;
 
     use super::super::in_data_dir::InDataDir;
     use super::super::sink::Sink;
     use super::*;
     use crate::types::DiskId;
+
+    const ROTATED: &str = "hustings.journal.1";
 
     /// A copy-on-write disk: every write fails until that file is gone.
     struct FullDisk {
@@ -227,9 +233,11 @@ mod tests {
             (|storage| storage.save_drained(true).map(drop), false),
         ];
         let cases = [
+            (ErrorKind::StorageFull, ".hustings.journal.archive.new", 3),
+            (ErrorKind::StorageFull, "hustings.journal.archive.gz", 2),
             (ErrorKind::StorageFull, ROTATED, 1),
             (ErrorKind::QuotaExceeded, CURRENT, 0),
-            (ErrorKind::ReadOnlyFilesystem, ROTATED, 2),
+            (ErrorKind::ReadOnlyFilesystem, ROTATED, 4),
         ];
         for ((write, starts_over), (error, needed, files_left)) in
             writes.into_iter().flat_map(|write| cases.map(|case| (write, case)))
@@ -240,15 +248,15 @@ mod tests {
             let disk = FullDisk { until_deleted, started_over: Arc::clone(&started_over), error };
             let mut storage = space.clone().wrap_storage(disk);
             storage.save(&states()).expect("there is room");
-            for file in [space.current(), space.rotated()] {
+            for file in space.files.all() {
                 fs::write(file, "{\"v\":2}\n").expect("a file");
             }
             let download = InDataDir::new(space.clone(), 4096).snapshot().expect("a snapshot");
 
-            let is_freed = files_left < 2;
+            let is_freed = files_left < 4;
             assert_eq!(write(&mut storage).is_ok(), is_freed, "{error:?}");
             assert_eq!(directory.path().read_dir().expect("a directory").count(), files_left);
-            assert_eq!(download.open_files().filter(is_open).count(), if is_freed { 0 } else { 2 });
+            assert_eq!(download.open_files().filter(is_open).count(), if is_freed { 0 } else { 3 });
             let written = started_over.lock().expect("unpoisoned");
             assert_eq!(*written == states(), is_freed && starts_over);
         }

@@ -59,6 +59,10 @@ impl Clocks {
                 if term.casts.iter().any(is_other_start) || !group.has_all_events(voter, *number) {
                     continue;
                 }
+                // The request that was answered may be missing, and a later one be taken for it.
+                if group.thinned.covers(&cast.candidate, *number) {
+                    continue;
+                }
                 let sent = candidacy.asked.iter().find(|(asked, _)| asked == voter);
                 // A late duplicate request may get a different response, which is never received.
                 let same =

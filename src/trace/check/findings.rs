@@ -118,6 +118,10 @@ impl Findings {
         self.tally(rule).missing.entry(what).or_default().insert(term);
     }
 
+    pub(super) fn lack_for_all_rules(&mut self, what: &str, term: u64) {
+        RULES.iter().for_each(|(rule, ..)| self.lack(rule, what.to_owned(), term));
+    }
+
     pub(super) fn lack_events(&mut self, rule: &'static str, of: &Name, term: u64) {
         self.lack(rule, format!("events of {of}"), term);
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::findings::Findings;
 use super::process::{Process, When};
+use super::thinned::Thinned;
 use super::{Alarm, Report};
 use crate::trace::time::nanos;
 use crate::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
@@ -24,6 +25,7 @@ pub(super) struct Group {
     pub(super) terms: BTreeMap<u64, Term>,
     /// Each node's ranges of terms with missing events. Filled in by `judge`.
     gaps: BTreeMap<Name, Vec<(u64, u64)>>,
+    pub(super) thinned: Thinned,
     findings: Findings,
     alarms: Vec<Alarm>,
 }
@@ -114,8 +116,9 @@ impl Candidacy {
         self.logs.iter().find(|(round, _)| *round == won).map(|(_, last)| *last)
     }
 
-    pub(super) fn held(&self) -> Option<&(When, Source)> {
-        let ended = self.ended.as_ref().filter(|_| !self.revoked);
+    /// In a thinned term, the event that revoked the lease may be missing.
+    pub(super) fn held(&self, is_thinned: bool) -> Option<&(When, Source)> {
+        let ended = self.ended.as_ref().filter(|_| !self.revoked && !is_thinned);
         self.held.iter().chain(ended).max_by_key(|(at, _)| at.time)
     }
 
@@ -134,6 +137,10 @@ impl Candidacy {
 impl Group {
     pub(super) fn add(&mut self, record: &Record) {
         let process = self.process_index(record);
+        if let Fact::Thinned { incomplete_from: Some(first), .. } = record.fact {
+            return self.thinned.add(&record.who.node, first, record.term.unwrap_or(first));
+        }
+
         self.processes[process].add(record, &mut self.findings);
         match &record.fact {
             Fact::VoteCast { .. } => self.add_cast(record, process),
@@ -160,7 +167,9 @@ impl Group {
             Fact::Appended { entry, .. }
             | Fact::Accepted { entry, .. }
             | Fact::Adopted { entry, .. } => self.add_entry(record, *entry),
-            Fact::Committed { entry } | Fact::RoutineCommits { committed: Some(entry), .. } => {
+            Fact::Committed { entry }
+            | Fact::RoutineCommits { committed: Some(entry), .. }
+            | Fact::Thinned { committed: Some(entry), .. } => {
                 self.add_commit(record, *entry);
             }
             Fact::Alarm { alarm, about } if self.alarms.len() < ALARMS_MAX => {
@@ -364,6 +373,7 @@ impl Group {
         self.judge_log(&mut findings);
         self.judge_starts(&mut findings);
         self.report_gaps(&mut findings);
+        self.thinned.report(&mut findings);
         let ends = [self.terms.keys().next(), self.terms.keys().next_back()];
         let [first, last] = ends.map(|term| term.copied().unwrap_or_default());
         let led =
@@ -385,7 +395,7 @@ impl Group {
         const RULES: [&str; 11] =
             ["S3", "S4", "S5", "S6", "S7", "S8", "L3", "L4", "E1", "E8", "F1"];
         for (node, gaps) in &self.gaps {
-            for (term, _) in gaps {
+            for (term, _) in gaps.iter().filter(|(term, _)| !self.thinned.covers(node, *term)) {
                 RULES.iter().for_each(|rule| findings.lack_events(rule, node, *term));
             }
         }
@@ -394,6 +404,7 @@ impl Group {
     pub(super) fn has_all_events(&self, node: &Name, term: u64) -> bool {
         let mut gaps = self.gaps.get(node).into_iter().flatten();
         !gaps.any(|(first, last)| (*first..=*last).contains(&term))
+            && !self.thinned.covers(node, term)
     }
 
     /// Checks D1 (unique incarnations), and counts the processes for which S4 and S5 held.

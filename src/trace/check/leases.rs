@@ -112,7 +112,8 @@ impl Group {
             );
             findings.violate("F1", says, [&later.exclusive.source, &former.exclusive.source]);
         }
-        let Some((held, source)) = former.candidacy.held() else { return };
+        let is_thinned = self.thinned.covers(&one.node, former.term);
+        let Some((held, source)) = former.candidacy.held(is_thinned) else { return };
         if clocks.is_later(moment(former, *held), began) {
             let (first, second) = (former.term, later.term);
             let says =

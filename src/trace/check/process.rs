@@ -119,7 +119,7 @@ impl Process {
     pub(super) fn add(&mut self, record: &Record, findings: &mut Findings) {
         // A summary stands for a range of events, none of which concerns a vote.
         let first = match record.fact {
-            Fact::RoutineCommits { first, .. } => Some(first),
+            Fact::RoutineCommits { first, .. } | Fact::Thinned { first, .. } => Some(first),
             _ => None,
         };
         if let Some(sequence) = record.sequence.filter(|_| self.is_journal) {

@@ -121,6 +121,12 @@ impl Group {
         let grown = last.term >= number || voter.adopted.contains(&last);
         if candidate >= last {
             findings.prove("S6");
+        } else if [&voter.who.node, &cast.candidate]
+            .iter()
+            .any(|it| self.thinned.covers(it, number))
+        {
+            // Either may have adopted an entry among the omitted events.
+            findings.lack_events("S6", &voter.who.node, number);
         } else if !grown {
             let says = format!(
                 "{} voted for {} in T{number}, whose last entry was {candidate}, although its own was {last}",

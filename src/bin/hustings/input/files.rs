@@ -65,6 +65,11 @@ pub(super) fn is_member_file(path: impl AsRef<Path>) -> bool {
         )
 }
 
+/// A member is writing this file, or died while it did. Its lines are in the journal's other files.
+fn is_unfinished_archive(path: &Path) -> bool {
+    path.to_string_lossy().ends_with(".archive.new")
+}
+
 fn is_state_file(name: &str) -> bool {
     name.starts_with("group") && name.ends_with(".state")
 }
@@ -136,6 +141,7 @@ impl Walker<'_> {
                 self.skip_file(&path.display().to_string(), what, false);
             }
         }
+        entries.retain(|entry| !is_unfinished_archive(entry));
         entries.sort_by_cached_key(|entry| oldest_first(entry));
         entries.iter().for_each(|entry| self.path(entry, false));
         Ok(())
@@ -181,6 +187,9 @@ impl Walker<'_> {
             let entry = entry?;
             let kind = entry.header().entry_type();
             let name = &format!("{}/{}", origin.name, String::from_utf8_lossy(&entry.path_bytes()));
+            if is_unfinished_archive(Path::new(name)) {
+                continue;
+            }
             if kind.is_file() || kind.is_gnu_sparse() {
                 let member = Origin { name, is_argument: false, ..origin };
                 self.unpack(member, &mut origin.expansion.output(entry));
@@ -253,6 +262,7 @@ fn oldest_first(path: &Path) -> (String, std::cmp::Reverse<u64>) {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let name = name.trim_end_matches(".gz").trim_end_matches(".zst");
     let rotated = name.rsplit_once('.').and_then(|(stem, age)| Some((stem, age.parse().ok()?)));
-    let (stem, age) = rotated.unwrap_or((name, 0));
+    let archive = name.strip_suffix(".archive").map(|stem| (stem, u64::MAX));
+    let (stem, age) = archive.or(rotated).unwrap_or((name, 0));
     (stem.to_owned(), std::cmp::Reverse(age))
 }

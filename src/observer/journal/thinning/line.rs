@@ -1,0 +1,292 @@
+//! Parses the fields of a journal line that thinning depends on. Other fields, such as durations
+//! and progress, may differ between lines that count as repeats.
+
+use serde::Deserialize;
+
+use super::super::JOURNAL_VERSION;
+use super::{SECOND, key};
+use crate::observer::report::ALIVE_INTERVAL;
+
+/// The steps of an election or a commit. Which of them occur in a round of a loop is up to chance,
+/// so they count as one kind.
+const STEPS: [&str; 21] = [
+    "became_exclusive",
+    "call_failed",
+    "committed",
+    "elected",
+    "election_ended",
+    "election_started",
+    "established",
+    "leader_changed",
+    "persist_ended",
+    "persist_started",
+    "quorum_reached",
+    "record_accepted",
+    "record_adopted",
+    "record_appended",
+    "reply_received",
+    "request_answered",
+    "request_received",
+    "request_sent",
+    "role_changed",
+    "round_ended",
+    "round_started",
+];
+
+pub(super) enum Parsed<'a> {
+    Line(Box<Line<'a>>),
+    /// A `run` line that holds no record.
+    Header,
+    /// A `dropped` line, a damaged one, or one of another release.
+    Unknown,
+}
+
+pub(super) struct Line<'a> {
+    pub(super) who: Who<'a>,
+    pub(super) wall: u64,
+    pub(super) at: u64,
+    pub(super) term: Option<u64>,
+    /// The first and last sequence number of the events that it stands for.
+    pub(super) sequences: Option<(u64, u64)>,
+    /// An error text.
+    pub(super) text: Option<String>,
+    pub(super) is_failure: bool,
+    pub(super) body: Body,
+}
+
+/// Each `u32` is a [`key`].
+pub(super) enum Body {
+    Sign(Sign),
+    Event { kind: u32, vote: Option<u32> },
+    Repeated,
+    Report { kind: u32 },
+    Jobs { committed: Option<u64>, attempt: Option<Attempt> },
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Sign {
+    /// The term, a key of role and leader, and whether it is exclusive and works.
+    pub(super) state: (Option<u64>, u32, Option<bool>, Option<bool>),
+    /// The conditions, the lost or slow peers, and why it is idle.
+    pub(super) health: u32,
+    pub(super) has_stalled: bool,
+    pub(super) interval: u64,
+}
+
+pub(super) struct Attempt {
+    pub(super) job: u32,
+    pub(super) kind: u32,
+    /// Whether it succeeded at once, and missed no due time.
+    pub(super) is_routine: bool,
+}
+
+/// The `run` object of a report, or the `who` object of an event.
+#[derive(Deserialize, Clone, Copy)]
+pub(super) struct Who<'a> {
+    #[serde(alias = "version")]
+    pub(super) protocol: u16,
+    pub(super) cluster: &'a str,
+    pub(super) cluster_hash: u64,
+    pub(super) group: &'a str,
+    pub(super) node: &'a str,
+    pub(super) disk: &'a str,
+    pub(super) incarnation: u64,
+    start: Option<&'a str>,
+    start_id: Option<u64>,
+    wall_unix_ns: Option<u64>,
+    at: Option<u64>,
+}
+
+#[derive(Deserialize)]
+struct Fields<'a> {
+    v: u64,
+    #[serde(borrow)]
+    run: Option<Who<'a>>,
+    event: Option<Event<'a>>,
+    repeated: Option<Repeated<'a>>,
+    wall_unix_ns: Option<u64>,
+    #[serde(alias = "in_term", alias = "at_term")]
+    term: Option<u64>,
+    #[serde(alias = "error")]
+    text: Option<String>,
+
+    alive: Option<&'a str>,
+    leader: Option<&'a str>,
+    exclusive: Option<bool>,
+    working: Option<bool>,
+    idle: Option<&'a str>,
+    interval_s: Option<u64>,
+    timeout_ms: Option<u64>,
+    stall_ms: Option<u64>,
+    peers: Option<&'a str>,
+    conditions: Option<&'a str>,
+
+    peer_lost: Option<&'a str>,
+    peer_regained: Option<&'a str>,
+    condition: Option<&'a str>,
+    work: Option<&'a str>,
+    work_dropped: Option<&'a str>,
+    command: Option<&'a str>,
+    handover: Option<&'a str>,
+    reason: Option<&'a str>,
+
+    jobs_term: Option<u64>,
+    omitted: Option<(u64, u64)>,
+    committed: Option<u64>,
+    job: Option<String>,
+    attempt: Option<u64>,
+    outcome: Option<&'a str>,
+    gave_up: Option<bool>,
+    missed: Option<u64>,
+}
+
+#[derive(Deserialize)]
+struct Event<'a> {
+    at: u64,
+    sequence: u64,
+    #[serde(borrow)]
+    who: Who<'a>,
+    term: u64,
+    voted_for: Option<&'a str>,
+    kind: EventKind<'a>,
+}
+
+#[derive(Deserialize)]
+struct EventKind<'a> {
+    event: &'a str,
+    #[serde(alias = "alarm", alias = "willingness")]
+    cause: Option<&'a str>,
+    error: Option<serde_json::Value>,
+}
+
+#[derive(Deserialize)]
+struct Repeated<'a> {
+    #[serde(borrow)]
+    who: Who<'a>,
+    until: u64,
+}
+
+impl<'a> Line<'a> {
+    pub(super) fn parse(text: &'a str) -> Parsed<'a> {
+        match serde_json::from_str::<Fields<'a>>(text) {
+            Ok(fields) if fields.v != JOURNAL_VERSION => Parsed::Unknown,
+            Ok(Fields { run: Some(Who { start: None, .. }), .. }) => Parsed::Header,
+            Ok(fields) => fields.into_line().map(Box::new).map_or(Parsed::Unknown, Parsed::Line),
+            Err(_) => Parsed::Unknown,
+        }
+    }
+
+    fn new(who: Who<'a>, wall: u64, at: u64, body: Body) -> Line<'a> {
+        Line { who, wall, at, term: None, sequences: None, text: None, is_failure: false, body }
+    }
+}
+
+impl<'a> Who<'a> {
+    /// Names a member in a group, across its restarts.
+    pub(super) fn stream(&self) -> [&'a str; 3] {
+        [self.cluster, self.group, self.node]
+    }
+
+    pub(super) fn start_id(&self) -> Option<u64> {
+        self.start_id.or_else(|| u64::from_str_radix(self.start?, 16).ok())
+    }
+}
+
+impl<'a> Fields<'a> {
+    fn into_line(self) -> Option<Line<'a>> {
+        if let Some(event) = self.event {
+            return Some(event.into_line(self.wall_unix_ns?));
+        }
+        if let Some(Repeated { who, until }) = self.repeated {
+            return Some(Line::new(who, self.wall_unix_ns?, until, Body::Repeated));
+        }
+
+        let body = if self.jobs_term.is_some() {
+            Body::Jobs { committed: self.committed, attempt: self.attempt() }
+        } else if self.alive.is_some() {
+            Body::Sign(self.sign()?)
+        } else {
+            Body::Report { kind: self.report_kind()? }
+        };
+        let is_failure = self.work == Some("failed")
+            || self.command == Some("exited")
+            || self.outcome.is_some_and(|outcome| !matches!(outcome, "succeeded" | "stopped"));
+
+        let who = self.run?;
+        Some(Line {
+            term: self.term.or(self.jobs_term),
+            sequences: self.omitted,
+            // The text of a condition only repeats an error, with changing counts.
+            text: self.text.filter(|_| is_failure),
+            is_failure,
+            ..Line::new(who, who.wall_unix_ns?, who.at?, body)
+        })
+    }
+
+    fn sign(&self) -> Option<Sign> {
+        // From this delay on, `why` names a stall or a slow link.
+        let slow_ms = self.timeout_ms? / 2;
+
+        let mut health = vec![self.conditions.unwrap_or_default(), self.idle.unwrap_or_default()];
+        for (peer, known) in self.peers?.split(' ').filter_map(|word| word.split_once('=')) {
+            for part in known.split(',').filter(|part| *part != "ok") {
+                match part.parse::<u64>() {
+                    Ok(micros) if micros / 1000 < slow_ms => {}
+                    Ok(_) => health.extend([peer, "slow"]),
+                    Err(_) => health.extend([peer, part]),
+                }
+            }
+        }
+
+        let role = key([self.alive?, self.leader.unwrap_or_default()]);
+        Some(Sign {
+            state: (self.term, role, self.exclusive, self.working),
+            health: key(health),
+            has_stalled: self.stall_ms? >= slow_ms,
+            interval: self.interval_s.unwrap_or(ALIVE_INTERVAL.as_secs()).saturating_mul(SECOND),
+        })
+    }
+
+    fn attempt(&self) -> Option<Attempt> {
+        let (job, outcome) = (self.job.as_deref()?, self.outcome?);
+        let gave_up = if self.gave_up.is_some() { "gave_up" } else { "" };
+        let missed = if self.missed.is_some() { "missed" } else { "" };
+        Some(Attempt {
+            job: key([job]),
+            kind: key([job, outcome, gave_up, missed]),
+            is_routine: outcome == "succeeded" && self.attempt == Some(1) && self.missed.is_none(),
+        })
+    }
+
+    fn report_kind(&self) -> Option<u32> {
+        let codes = [
+            self.peer_lost,
+            self.peer_regained,
+            self.condition,
+            self.work,
+            self.work_dropped,
+            self.command,
+            self.handover,
+            self.reason,
+        ];
+        codes.iter().any(Option::is_some).then(|| key(codes.map(Option::unwrap_or_default)))
+    }
+}
+
+impl<'a> Event<'a> {
+    fn into_line(self, wall: u64) -> Line<'a> {
+        let EventKind { event, cause, error } = self.kind;
+        let (kind, text) = match STEPS.contains(&event) {
+            true => (key(["step"]), None),
+            false => (key([event, cause.unwrap_or_default()]), error.map(|it| it.to_string())),
+        };
+
+        let body = Body::Event { kind, vote: self.voted_for.map(|vote| key([vote])) };
+        Line {
+            term: Some(self.term),
+            sequences: Some((self.sequence, self.sequence)),
+            text,
+            ..Line::new(self.who, wall, self.at, body)
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! The line that stands for a thinned range. It is a `run` without a term field, which earlier
+//! releases skip. Their `check` then reports the missing events.
+
+use serde::Serialize;
+
+use super::super::JOURNAL_VERSION;
+use super::line::Who;
+use super::stream::Item;
+
+/// `docs/formats.md` describes the fields.
+#[derive(Serialize)]
+pub(super) struct Marker<'a> {
+    v: u64,
+    run: Run<'a>,
+    thinned: &'static str,
+    lasted_ns: u64,
+    lines: usize,
+    failures: usize,
+    restarts: usize,
+    terms: (u64, u64),
+    lacks_events: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    omitted: Option<(u64, u64)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    committed: Option<u64>,
+}
+
+#[derive(Serialize)]
+struct Run<'a> {
+    library: &'static str,
+    protocol: u16,
+    cluster: &'a str,
+    cluster_hash: u64,
+    group: &'a str,
+    node: &'a str,
+    disk: &'a str,
+    incarnation: u64,
+    wall_unix_ns: u64,
+    at: u64,
+    start: String,
+}
+
+impl<'a> Marker<'a> {
+    /// Describes the lines between two that stay. `who` wrote `closing`. Returns `None` if they must
+    /// stay too.
+    pub(super) fn new(
+        opening: &Item,
+        omitted: &[Item],
+        closing: &Item,
+        who: &Who<'a>,
+    ) -> Option<Marker<'a>> {
+        let covered = || omitted.iter().chain([closing]);
+        let is_steady = covered().all(Item::is_steady);
+        if is_steady && !(opening.is_sign && closing.is_sign) {
+            return None;
+        }
+
+        let terms = || covered().chain([opening]).filter_map(|item| item.term);
+        let terms = (terms().min()?, terms().max()?);
+        let restarts = covered().filter(|item| item.is_restart).count();
+
+        // Only an unbroken series of routine commits can be summarized without loss to `check`.
+        let own = omitted.iter().filter(|item| item.start_id == closing.start_id);
+        let sequences: Vec<(u64, u64)> = own.filter_map(|item| item.sequences).collect();
+        let lacks_events = omitted.iter().any(|item| item.has_events)
+            || sequences.windows(2).any(|pair| pair[0].1.checked_add(1) != Some(pair[1].0))
+            || terms.0 != terms.1
+            || restarts > 0;
+        let first = sequences.iter().map(|(first, _)| *first).min();
+        let last = sequences.iter().map(|(_, last)| *last).max();
+
+        Some(Marker {
+            v: JOURNAL_VERSION,
+            run: Run::new(who, closing)?,
+            thinned: if is_steady { "steady" } else { "loop" },
+            lasted_ns: closing.wall.checked_sub(opening.wall)?,
+            lines: omitted.len(),
+            failures: omitted.iter().filter(|item| item.is_failure).count(),
+            restarts,
+            terms,
+            lacks_events,
+            omitted: first.zip(last),
+            committed: omitted
+                .iter()
+                .filter_map(|item| item.committed)
+                .max()
+                .filter(|_| !lacks_events),
+        })
+    }
+}
+
+impl<'a> Run<'a> {
+    fn new(who: &Who<'a>, item: &Item) -> Option<Run<'a>> {
+        Some(Run {
+            library: env!("CARGO_PKG_VERSION"),
+            protocol: who.protocol,
+            cluster: who.cluster,
+            cluster_hash: who.cluster_hash,
+            group: who.group,
+            node: who.node,
+            disk: who.disk,
+            incarnation: who.incarnation,
+            wall_unix_ns: item.wall,
+            at: u64::try_from(i128::from(item.wall) - item.offset).ok()?,
+            start: format!("{:016x}", item.start_id?),
+        })
+    }
+}

@@ -1,0 +1,199 @@
+//! Decides which lines of one member in one group must stay.
+
+use std::collections::BTreeMap;
+
+use super::line::{Body, Line, Sign};
+use super::streaks::{EDGE, StreakId, Streaks};
+use super::{CONTEXT, SECOND, key};
+
+/// The writer reads the clocks again after a step of twice this size. Less is drift.
+const CLOCK_STEP_MIN: u128 = 50_000_000;
+/// The fewest lines at the end of a loop that stay.
+const TAIL_LINES_MIN: usize = 200;
+
+#[derive(Default)]
+pub(super) struct Stream {
+    items: Vec<Item>,
+    /// The time and the line number at which each streak occurred last.
+    ends: BTreeMap<StreakId, (u64, usize)>,
+    /// The process's last sign of life, and its time.
+    sign: Option<(Sign, u64)>,
+    /// The term and the vote of the process's last event.
+    vote: Option<(Option<u64>, Option<u32>)>,
+    /// The disk and the incarnation of the last line.
+    disk: (u32, u64),
+    is_interrupted: bool,
+}
+
+/// The facts about one line that its marker needs.
+#[derive(Default)]
+pub(super) struct Item {
+    pub(super) number: usize,
+    /// The latest wall-clock time so far: a summary is written long after its events.
+    pub(super) wall: u64,
+    /// Wall clock minus monotonic clock.
+    pub(super) offset: i128,
+    pub(super) start_id: Option<u64>,
+    pub(super) term: Option<u64>,
+    pub(super) sequences: Option<(u64, u64)>,
+    pub(super) committed: Option<u64>,
+    /// Whether it stands for events other than routine commits.
+    pub(super) has_events: bool,
+    pub(super) is_sign: bool,
+    pub(super) is_failure: bool,
+    pub(super) is_restart: bool,
+    pub(super) is_kept: bool,
+    is_notable: bool,
+    streaks: Vec<StreakId>,
+}
+
+impl Item {
+    fn new(number: usize, line: &Line<'_>) -> Item {
+        let mut item = Item {
+            number,
+            wall: line.wall,
+            offset: i128::from(line.wall) - i128::from(line.at),
+            start_id: line.who.start_id(),
+            term: line.term,
+            sequences: line.sequences,
+            is_failure: line.is_failure,
+            ..Item::default()
+        };
+        match line.body {
+            Body::Sign(_) => item.is_sign = true,
+            Body::Event { .. } | Body::Repeated => item.has_events = true,
+            Body::Jobs { committed, .. } => item.committed = committed,
+            Body::Report { .. } => {}
+        }
+        item
+    }
+
+    pub(super) fn is_steady(&self) -> bool {
+        self.streaks.is_empty()
+    }
+}
+
+impl Stream {
+    pub(super) fn add(&mut self, number: usize, line: &Line<'_>, streaks: &mut Streaks) {
+        let mut item = Item::new(number, line);
+        let restart = self.follow(&mut item, line);
+        if self.misses_sign(item.wall) | self.breaks_vote(line) {
+            self.interrupt();
+        }
+        item.is_notable = std::mem::take(&mut self.is_interrupted);
+
+        for kind in restart.into_iter().chain(self.kind(line, streaks)) {
+            let (streak, is_news) =
+                streaks.add(scoped(kind, line), item.wall, line.text.as_deref());
+            item.is_notable |= is_news;
+            item.streaks.push(streak);
+            self.ends.insert(streak, (item.wall, number));
+        }
+        self.items.push(item);
+    }
+
+    /// Keeps the previous line and the next, so that no marker spans this place.
+    pub(super) fn interrupt(&mut self) {
+        self.is_interrupted = true;
+        if let Some(previous) = self.items.last_mut() {
+            previous.is_notable = true;
+        }
+    }
+
+    /// Returns the items of the first `lines` lines of the journal, with `is_kept` set.
+    pub(super) fn finish(mut self, lines: usize) -> Vec<Item> {
+        // A fast loop in a small file is not known minutes ahead, and must be thinned all the same.
+        let tail_lines = (lines / 2).max(TAIL_LINES_MIN);
+        for item in &mut self.items {
+            let mut ends = item.streaks.iter().filter_map(|streak| self.ends.get(streak));
+            item.is_notable |= ends.any(|(wall, number)| {
+                wall.saturating_sub(item.wall) < EDGE * SECOND && number - item.number < tail_lines
+            });
+        }
+
+        keep_context(self.items.iter_mut());
+        keep_context(self.items.iter_mut().rev());
+        self.items.retain(|item| item.number < lines);
+        self.items
+    }
+
+    /// Relates a line to the previous one. Returns the kind of restart between them, if any.
+    fn follow(&mut self, item: &mut Item, line: &Line<'_>) -> Option<u32> {
+        let disk = (key([line.who.disk]), line.who.incarnation);
+        let former_disk = std::mem::replace(&mut self.disk, disk);
+        let previous = self.items.last()?;
+
+        let has_stepped = previous.offset.abs_diff(item.offset) >= CLOCK_STEP_MIN;
+        if !has_stepped {
+            item.wall = item.wall.max(previous.wall);
+        }
+        if previous.start_id == item.start_id {
+            if has_stepped {
+                self.interrupt();
+            }
+            return None;
+        }
+
+        item.is_restart = true;
+        self.sign = None;
+        self.vote = None;
+
+        // A new process may have another monotonic clock, and a volatile one has no disk. Either is
+        // notable only if it is unusual.
+        let clock = if has_stepped { "other clock" } else { "" };
+        let is_same_disk = disk.0 == former_disk.0 && disk.1 > former_disk.1;
+        Some(key(["restart", clock, if is_same_disk { "" } else { "other disk" }]))
+    }
+
+    fn misses_sign(&self, wall: u64) -> bool {
+        self.sign.is_some_and(|(sign, at)| {
+            wall.saturating_sub(at) > sign.interval.saturating_add(sign.interval / 2)
+        })
+    }
+
+    /// Whether the term fell (S4), or the vote changed within it (S5).
+    fn breaks_vote(&mut self, line: &Line<'_>) -> bool {
+        let Body::Event { vote, .. } = line.body else { return false };
+        let Some((term, former)) = self.vote.replace((line.term, vote)) else { return false };
+        line.term < term || (line.term == term && former.is_some() && vote != former)
+    }
+
+    /// Returns `None` for a line that shows no change.
+    fn kind(&mut self, line: &Line<'_>, streaks: &mut Streaks) -> Option<u32> {
+        match &line.body {
+            Body::Event { kind, .. } | Body::Report { kind } => Some(*kind),
+            Body::Repeated => Some(key(["repeated"])),
+            Body::Sign(sign) => {
+                let previous = self.sign.replace((*sign, line.wall));
+                if sign.has_stalled {
+                    return Some(key(["stall"]));
+                }
+                let (previous, _) = previous?;
+                (previous.state != sign.state || previous.health != sign.health)
+                    .then_some(sign.health)
+            }
+            Body::Jobs { attempt, .. } => {
+                let attempt = attempt.as_ref()?;
+                let job = scoped(attempt.job, line);
+                let follows_success = streaks.add_attempt(job, line.term?, line.is_failure);
+                (!attempt.is_routine || !follows_success).then_some(attempt.kind)
+            }
+        }
+    }
+}
+
+/// A loop in one group must not hide the first failure in another.
+fn scoped(kind: u32, line: &Line<'_>) -> u32 {
+    kind.wrapping_add(key(line.who.stream()))
+}
+
+/// Keeps each notable line, and those that follow it closely in the iterator's direction.
+fn keep_context<'a>(items: impl Iterator<Item = &'a mut Item>) {
+    let mut notable_at = None;
+    for item in items {
+        if item.is_notable {
+            notable_at = Some(item.wall);
+        }
+        item.is_kept |= notable_at.is_some_and(|at| item.wall.abs_diff(at) <= CONTEXT);
+    }
+}
