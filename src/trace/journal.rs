@@ -96,12 +96,13 @@ impl LineParser<'_> {
             if let Some(term) = line.number("jobs_term") {
                 return self.summary(line, term, wall, at);
             }
+            if line.get("thinned").is_some() {
+                return self.marker(line, wall, at);
+            }
 
             // Only a report has a term.
             let term = ["term", "in_term", "at_term"].into_iter().find_map(|key| line.number(key));
-            let Some(term) = term else {
-                return line.text("thinned").map_or(Some(()), |_| self.marker(line, wall, at));
-            };
+            let Some(term) = term else { return Some(()) };
             let state = report::state(line, &self.processes.current()?.who.node, self.names)?;
             let Some(fact) = report::of_line(line, &state, self.names) else {
                 // Later releases may add kinds of report that have `at_term`.

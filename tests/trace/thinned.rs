@@ -31,14 +31,14 @@ impl Group {
     async fn start(kibibytes: [u64; 3]) -> Group {
         let directory = TempDir::new().expect("a directory");
         let mut journals = BTreeMap::new();
-        for (node, limit) in ["n1", "n2", "n3"].into_iter().zip(kibibytes) {
+        for (node, limit) in ["n0", "n1", "n2"].into_iter().zip(kibibytes) {
             let journal = Journal::create_within(directory.path().join(node), limit * 1024);
             journals.insert(node.to_owned(), journal.expect("it opens"));
         }
 
         let observers = journals.clone();
         let cluster = TestCluster::builder(3).configure(move |node, builder| {
-            builder.tolerate_pauses(10 * SECOND).observer(observers[node.as_str()].clone())
+            builder.tolerate_pauses(2 * SECOND).observer(observers[node.as_str()].clone())
         });
 
         let is_broken = Arc::new(AtomicBool::new(false));
@@ -138,7 +138,24 @@ fn assert_no_verdict(outcome: &Outcome) {
 
 #[tokio::test(start_paused = true)]
 async fn a_loop_keeps_its_start_and_its_count_and_check_names_what_it_lacks() {
-    assert_loop_is_thinned([600, 700, 800], 15).await;
+    assert_loop_is_thinned([600, 700, 800], 10).await;
+}
+
+#[test]
+fn the_stored_archives_of_a_restart_loop_open() {
+    let (mut reader, mut records) = (Reader::new(), Vec::new());
+    for node in ["a", "b", "c"] {
+        let file = format!("../../storage/formats/journal-v2-thinned/{node}.journal.archive.gz");
+        reader.read_file(samples::path(&file), &mut |read| records.push(read.expect("no flaw")));
+    }
+
+    let starts = records.iter().filter(|it| it.who.node == "c").map(|record| match record.fact {
+        Fact::Started { .. } => 1,
+        Fact::Thinned { restarts, .. } => restarts,
+        _ => 0,
+    });
+    assert_eq!(starts.sum::<u64>(), 85);
+    assert_no_verdict(&check(&records));
 }
 
 /// Returns a marker for the events from `first` to `last`.

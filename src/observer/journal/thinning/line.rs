@@ -1,6 +1,8 @@
 //! Parses the fields of a journal line that thinning depends on. Other fields, such as durations
 //! and progress, may differ between lines that count as repeats.
 
+use std::borrow::Cow;
+
 use serde::Deserialize;
 
 use super::super::JOURNAL_VERSION;
@@ -81,14 +83,17 @@ pub(super) struct Attempt {
 }
 
 /// The `run` object of a report, or the `who` object of an event.
-#[derive(Deserialize, Clone, Copy)]
+#[derive(Deserialize)]
 pub(super) struct Who<'a> {
     #[serde(alias = "version")]
     pub(super) protocol: u16,
-    pub(super) cluster: &'a str,
+    #[serde(borrow)]
+    pub(super) cluster: Cow<'a, str>,
     pub(super) cluster_hash: u64,
-    pub(super) group: &'a str,
-    pub(super) node: &'a str,
+    #[serde(borrow)]
+    pub(super) group: Cow<'a, str>,
+    #[serde(borrow)]
+    pub(super) node: Cow<'a, str>,
     pub(super) disk: &'a str,
     pub(super) incarnation: u64,
     start: Option<&'a str>,
@@ -97,6 +102,7 @@ pub(super) struct Who<'a> {
     at: Option<u64>,
 }
 
+/// Names and texts may have escapes, so only codes are borrowed.
 #[derive(Deserialize)]
 struct Fields<'a> {
     v: u64,
@@ -111,18 +117,18 @@ struct Fields<'a> {
     text: Option<String>,
 
     alive: Option<&'a str>,
-    leader: Option<&'a str>,
+    leader: Option<String>,
     exclusive: Option<bool>,
     working: Option<bool>,
     idle: Option<&'a str>,
     interval_s: Option<u64>,
     timeout_ms: Option<u64>,
     stall_ms: Option<u64>,
-    peers: Option<&'a str>,
+    peers: Option<String>,
     conditions: Option<&'a str>,
 
-    peer_lost: Option<&'a str>,
-    peer_regained: Option<&'a str>,
+    peer_lost: Option<String>,
+    peer_regained: Option<String>,
     condition: Option<&'a str>,
     work: Option<&'a str>,
     work_dropped: Option<&'a str>,
@@ -147,7 +153,7 @@ struct Event<'a> {
     #[serde(borrow)]
     who: Who<'a>,
     term: u64,
-    voted_for: Option<&'a str>,
+    voted_for: Option<String>,
     kind: EventKind<'a>,
 }
 
@@ -183,8 +189,8 @@ impl<'a> Line<'a> {
 
 impl<'a> Who<'a> {
     /// Names a member in a group, across its restarts.
-    pub(super) fn stream(&self) -> [&'a str; 3] {
-        [self.cluster, self.group, self.node]
+    pub(super) fn stream(&self) -> [Cow<'a, str>; 3] {
+        [self.cluster.clone(), self.group.clone(), self.node.clone()]
     }
 
     pub(super) fn start_id(&self) -> Option<u64> {
@@ -213,13 +219,14 @@ impl<'a> Fields<'a> {
             || self.outcome.is_some_and(|outcome| !matches!(outcome, "succeeded" | "stopped"));
 
         let who = self.run?;
+        let (wall, at) = (who.wall_unix_ns?, who.at?);
         Some(Line {
             term: self.term.or(self.jobs_term),
             sequences: self.omitted,
             // The text of a condition only repeats an error, with changing counts.
             text: self.text.filter(|_| is_failure),
             is_failure,
-            ..Line::new(who, who.wall_unix_ns?, who.at?, body)
+            ..Line::new(who, wall, at, body)
         })
     }
 
@@ -228,7 +235,9 @@ impl<'a> Fields<'a> {
         let slow_ms = self.timeout_ms? / 2;
 
         let mut health = vec![self.conditions.unwrap_or_default(), self.idle.unwrap_or_default()];
-        for (peer, known) in self.peers?.split(' ').filter_map(|word| word.split_once('=')) {
+        for (peer, known) in
+            self.peers.as_deref()?.split(' ').filter_map(|word| word.split_once('='))
+        {
             for part in known.split(',').filter(|part| *part != "ok") {
                 match part.parse::<u64>() {
                     Ok(micros) if micros / 1000 < slow_ms => {}
@@ -238,7 +247,7 @@ impl<'a> Fields<'a> {
             }
         }
 
-        let role = key([self.alive?, self.leader.unwrap_or_default()]);
+        let role = key([self.alive?, self.leader.as_deref().unwrap_or_default()]);
         Some(Sign {
             state: (self.term, role, self.exclusive, self.working),
             health: key(health),
@@ -250,7 +259,7 @@ impl<'a> Fields<'a> {
     fn attempt(&self) -> Option<Attempt> {
         let (job, outcome) = (self.job.as_deref()?, self.outcome?);
         let gave_up = if self.gave_up.is_some() { "gave_up" } else { "" };
-        let missed = if self.missed.is_some() { "missed" } else { "" };
+        let missed = if self.missed.is_some() && outcome == "succeeded" { "missed" } else { "" };
         Some(Attempt {
             job: key([job]),
             kind: key([job, outcome, gave_up, missed]),
@@ -260,8 +269,8 @@ impl<'a> Fields<'a> {
 
     fn report_kind(&self) -> Option<u32> {
         let codes = [
-            self.peer_lost,
-            self.peer_regained,
+            self.peer_lost.as_deref(),
+            self.peer_regained.as_deref(),
             self.condition,
             self.work,
             self.work_dropped,
@@ -281,7 +290,7 @@ impl<'a> Event<'a> {
             false => (key([event, cause.unwrap_or_default()]), error.map(|it| it.to_string())),
         };
 
-        let body = Body::Event { kind, vote: self.voted_for.map(|vote| key([vote])) };
+        let body = Body::Event { kind, vote: self.voted_for.map(|vote| key([vote.as_str()])) };
         Line {
             term: Some(self.term),
             sequences: Some((self.sequence, self.sequence)),

@@ -23,6 +23,10 @@ pub(super) struct Marker<'a> {
     omitted: Option<(u64, u64)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     committed: Option<u64>,
+    /// Omitted processes leave no gap in any sequence, so the `check` of earlier releases would
+    /// pass. With this field, they report an unknown line instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    term: Option<u64>,
 }
 
 #[derive(Serialize)]
@@ -47,7 +51,7 @@ impl<'a> Marker<'a> {
         opening: &Item,
         omitted: &[Item],
         closing: &Item,
-        who: &Who<'a>,
+        who: &'a Who<'_>,
     ) -> Option<Marker<'a>> {
         let covered = || omitted.iter().chain([closing]);
         let is_steady = covered().all(Item::is_steady);
@@ -79,6 +83,7 @@ impl<'a> Marker<'a> {
             restarts,
             terms,
             lacks_events,
+            term: (restarts > 0).then_some(terms.1),
             omitted: first.zip(last),
             committed: omitted
                 .iter()
@@ -90,14 +95,14 @@ impl<'a> Marker<'a> {
 }
 
 impl<'a> Run<'a> {
-    fn new(who: &Who<'a>, item: &Item) -> Option<Run<'a>> {
+    fn new(who: &'a Who<'_>, item: &Item) -> Option<Run<'a>> {
         Some(Run {
             library: env!("CARGO_PKG_VERSION"),
             protocol: who.protocol,
-            cluster: who.cluster,
+            cluster: &who.cluster,
             cluster_hash: who.cluster_hash,
-            group: who.group,
-            node: who.node,
+            group: &who.group,
+            node: &who.node,
             disk: who.disk,
             incarnation: who.incarnation,
             wall_unix_ns: item.wall,

@@ -184,7 +184,7 @@ impl Stream {
 
 /// A loop in one group must not hide the first failure in another.
 fn scoped(kind: u32, line: &Line<'_>) -> u32 {
-    kind.wrapping_add(key(line.who.stream()))
+    kind.wrapping_add(key(line.who.stream().iter().map(|name| &**name)))
 }
 
 /// Keeps each notable line, and those that follow it closely in the iterator's direction.

@@ -31,7 +31,7 @@ fn a_loop_keeps_its_first_and_last_minutes_and_counts_the_rest() {
         let mut member = Recording::new();
         member.idle(MINUTE);
         let first = member.capture(|member| member.repeat(2 * MINUTE, round));
-        member.repeat(8 * MINUTE, round);
+        member.repeat(9 * MINUTE, round);
         let last = member.capture(|member| member.repeat(2 * MINUTE, round));
         member.idle(MINUTE);
 
@@ -66,13 +66,13 @@ fn an_unusual_line_stays_and_no_marker_spans_it() {
     for (name, unusual) in cases {
         for round in backgrounds {
             let mut member = Recording::new();
-            member.repeat(8 * MINUTE, round);
+            member.repeat(9 * MINUTE, round);
             let around = member.capture(|member| {
                 member.repeat(5, round);
                 unusual(member);
                 member.repeat(5, |_| {});
             });
-            member.repeat(8 * MINUTE, round);
+            member.repeat(9 * MINUTE, round);
 
             let text = thinned(&member);
 
@@ -85,13 +85,13 @@ fn an_unusual_line_stays_and_no_marker_spans_it() {
 fn a_changed_vote_stays_in_the_middle_of_a_loop() {
     let round: Round = |member| member.event(r#""committed""#);
     let mut member = Recording::new();
-    member.repeat(8 * MINUTE, round);
+    member.repeat(9 * MINUTE, round);
     let both_votes = member.capture(|member| {
         member.repeat(5, round);
         member.vote = "b";
         member.repeat(5, round);
     });
-    member.repeat(8 * MINUTE, round);
+    member.repeat(9 * MINUTE, round);
 
     assert!(thinned(&member).contains(&both_votes));
 }
@@ -122,16 +122,16 @@ fn the_first_success_after_a_failure_stays() {
 fn a_loop_in_one_group_hides_no_failure_in_another() {
     let round: Round = |member| {
         member.fail("no database");
-        member.group = "other";
+        member.group = r#"with\"quote"#;
         member.sign(0);
         member.group = "main";
     };
     let mut member = Recording::new();
-    member.repeat(8 * MINUTE, round);
-    member.group = "other";
+    member.repeat(9 * MINUTE, round);
+    member.group = r#"with\"quote"#;
     let failure = member.capture(|member| member.fail("no database"));
     member.group = "main";
-    member.repeat(8 * MINUTE, round);
+    member.repeat(9 * MINUTE, round);
 
     let text = thinned(&member);
 
