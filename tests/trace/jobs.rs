@@ -138,7 +138,7 @@ async fn an_applications_value_is_not_summarized_and_why_reports_it() {
 
 #[tokio::test(start_paused = true)]
 async fn one_failing_job_is_an_incident_of_its_own() {
-    async fn fail(_: Leadership) -> Result<(), BoxError> {
+    async fn fail(_: Leadership, _: Run) -> Result<(), BoxError> {
         Err("no mail server".into())
     }
     let jobs = [Job::scheduled("report", "1s", succeed), Job::scheduled("mail", "5s", fail)];

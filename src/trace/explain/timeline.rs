@@ -23,4 +23,5 @@ pub(super) mod runs;
 pub(super) mod series;
 pub(super) mod spread;
 pub(super) mod state;
+pub(super) mod thinned;
 pub(super) mod work;

@@ -4,9 +4,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::election::Election;
-use crate::trace::explain::{
-    Era, Gap, History, Moment, Review, Status, Wanted, Work, review, spoken,
-};
+use crate::trace::explain::{Era, Gap, History, Moment, Review, Reviewer, Status, Work, spoken};
 use crate::trace::time::Band;
 
 /// An election accounts for a gap that extends at most this far beyond it and the former lease.
@@ -76,10 +74,16 @@ pub(super) fn downtimes(history: &History, elections: &mut [Election]) -> Vec<Do
 
 /// Diagnoses the most important downtimes, and drops the least. Returns how many it dropped.
 pub(super) fn diagnose(history: &History, downtimes: &mut Vec<Downtime>) -> usize {
+    let reviewer = Reviewer::new(history);
     downtimes.sort_by_key(Downtime::rank);
     for downtime in downtimes.iter_mut().filter(|one| one.has_own_row).take(REVIEWS_MAX) {
         downtime.is_diagnosed = true;
-        downtime.review = review_of(history, downtime.time);
+
+        // A review is that of the nearest incident, which need not be this gap.
+        let review = reviewer.at(Moment(downtime.time.from));
+        if review.gap.as_ref().is_some_and(|gap| gap.from.0 == downtime.time.from) {
+            downtime.review = Some(review);
+        }
     }
 
     let mut without_election = 0;
@@ -127,7 +131,7 @@ fn figure(gap: &Gap) -> String {
         Some(_) => "",
     };
 
-    if gap.before.is_none() || gap.after == Some(Work::Unrecorded) {
+    if gap.before.is_none() || gap.after == Some(Work::Unrecorded) || gap.follows_unknown_wait() {
         format!("at least {least}{suffix}")
     } else if least == most {
         format!("{most}{suffix}")
@@ -159,12 +163,4 @@ fn is_shutdown(history: &History, gap: &Gap) -> bool {
         && gap.failures.is_empty()
         && last_led.since(gap.from) <= ELECTION_MARGIN
         && history.health().status == Status::Stopped
-}
-
-/// A review is that of the nearest incident, which need not be this gap.
-fn review_of(history: &History, time: Band) -> Option<Review> {
-    [time.from, time.from + time.len() / 2]
-        .into_iter()
-        .filter_map(|at| review(history, Wanted::At(Moment(at))).ok())
-        .find(|review| review.gap.as_ref().is_some_and(|gap| gap.from.0 == time.from))
 }

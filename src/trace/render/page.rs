@@ -13,7 +13,7 @@ use super::message::{Message, messages};
 use super::picture::picture;
 use super::svg::{MARKS, escape};
 use super::{Chart, GroupChart, Part, describe};
-use crate::trace::explain::{Event, Finding, Moment, Review, Round, Vote, Wanted, phases, review};
+use crate::trace::explain::{Event, Finding, Moment, Review, Reviewer, Round, Vote, phases};
 use crate::trace::time::{Band, date, nanos};
 use crate::trace::{Fact, printable};
 use tasks::TasksData;
@@ -130,6 +130,7 @@ impl GroupData {
         let (history, since) = (&group.history, Viewport(group.shown));
         let (mut texts, mut files) = (Texts::default(), Texts::default());
         let (mut elections, mut arrows, mut whole) = (Vec::new(), Vec::new(), Vec::new());
+        let reviewer = Reviewer::new(&group.history);
         for (election, (is_whole, is_reviewed)) in group.elections.iter().zip(detailed(group)) {
             let mut data = listed(group, election, since);
             if is_whole {
@@ -139,7 +140,7 @@ impl GroupData {
                 whole.push(election.time.widened());
             }
             if is_reviewed {
-                data["review"] = reviewed(group, election).into();
+                data["review"] = reviewed(&reviewer, election).into();
             }
             elections.push(data);
         }
@@ -321,8 +322,8 @@ fn listed_downtime(downtime: &Downtime, since: Viewport) -> Value {
     data
 }
 
-fn reviewed(group: &GroupChart, election: &Election) -> Option<Value> {
-    let review = review(&group.history, Wanted::At(election.incident.as_ref()?.from)).ok()?;
+fn reviewed(reviewer: &Reviewer<'_>, election: &Election) -> Option<Value> {
+    let review = reviewer.at(election.incident.as_ref()?.from);
     review_lines(&review, review.duration()?)
 }
 
@@ -333,7 +334,7 @@ fn review_lines(review: &Review, duration: String) -> Option<Value> {
     let also = |also: &Finding| format!("at {}: {}", also.at.clock(), also.diagnosis.headline());
     lines.extend(review.also.iter().map(|finding| ("Also", also(finding))));
     lines.push(("Duration", duration));
-    for (at, step) in review.advice().lines().enumerate() {
+    for (at, step) in review.numbered_steps().lines().enumerate() {
         lines.push((if at == 0 { "Do" } else { "" }, step.trim().to_owned()));
     }
     lines.extend(explanation.notes.iter().map(|note| ("Note", note.clone())));

@@ -2,14 +2,17 @@
 //! work with the leader changes in it, or a fault that cost no work.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::ranking::{NEAR, Severity};
 use super::work_causes::PASSING;
+use crate::trace::Name;
 use crate::trace::explain::timeline::gaps::Gap;
 use crate::trace::explain::timeline::history::History;
-use crate::trace::explain::timeline::incident::Incident;
+use crate::trace::explain::timeline::incident::{Incident, IncidentKind};
 use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::explain::timeline::series::STREAK_WITHIN;
 
 /// A gap of this length is an outage, even if it was planned.
 pub(crate) const OUTAGE_MIN: Duration = Duration::from_secs(1);
@@ -44,7 +47,7 @@ pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
         found.clear();
     }
 
-    for incident in history.incidents() {
+    for incident in history.incidents().iter().filter(|it| !it.is_thinned(&history.members)) {
         let next =
             found.partition_point(|episode| episode.is_over && episode.until <= incident.from);
         let overlapping =
@@ -63,7 +66,9 @@ pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
 
 /// Returns the ongoing outage, or else the worst recent episode, or else the newest.
 pub(crate) fn worst<'e, 'h>(episodes: &'e [Episode<'h>], now: Moment) -> Option<&'e Episode<'h>> {
-    for (within, least) in [(JUST_NOW, Severity::Fault), (RECENT, Severity::MemberFault)] {
+    for (within, least) in
+        [(JUST_NOW, Severity::Fault), (RECENT, Severity::Fault), (JUST_NOW, Severity::MemberFault)]
+    {
         let recent =
             episodes.iter().filter(|it| it.severity >= least && now.since(it.until) <= within);
         if let Some(worst) = recent.max_by_key(|episode| episode.rank()) {
@@ -78,6 +83,36 @@ pub(crate) fn worst<'e, 'h>(episodes: &'e [Episode<'h>], now: Moment) -> Option<
             it.from.after(if it.is_outage() { NEAR } else { Duration::ZERO }),
         )
     })
+}
+
+/// Returns the faults other than `explained`. Of a member's repeated faults, only the first counts.
+pub(crate) fn other_faults<'e, 'h>(
+    episodes: &'e [Episode<'h>],
+    explained: Option<&Episode<'_>>,
+) -> Vec<&'e Episode<'h>> {
+    let mut series = Vec::<Vec<&Episode<'_>>>::new();
+    let mut newest = BTreeMap::<&Name, (usize, Moment)>::new();
+    for episode in episodes.iter().filter(|it| it.severity >= Severity::MemberFault) {
+        let last = episode.member().and_then(|member| newest.get(member));
+        let at = match last {
+            Some((at, ended)) if episode.from.since(*ended) <= STREAK_WITHIN => *at,
+            _ => {
+                series.push(Vec::new());
+                series.len() - 1
+            }
+        };
+        series[at].push(episode);
+        newest.extend(episode.member().map(|member| (member, (at, episode.until))));
+    }
+
+    // A report has a line for each fault of a member around its incident.
+    let is_shown = |it: &&Episode<'_>| {
+        explained.is_some_and(|explained| {
+            std::ptr::eq(*it, explained)
+                || !it.is_outage() && explained.distance(it.from, it.from) <= NEAR
+        })
+    };
+    series.iter().filter(|series| !series.iter().any(is_shown)).map(|series| series[0]).collect()
 }
 
 /// Returns the episode that begins at `at`, or else the one in progress, or else the nearest.
@@ -125,6 +160,14 @@ impl<'h> Episode<'h> {
     /// Whether the group was without work or without a leader.
     pub(crate) fn is_outage(&self) -> bool {
         self.gap.is_some() || self.incidents.iter().any(|incident| incident.is_change())
+    }
+
+    /// Returns the member, if this is a fault of one that cost no work.
+    fn member(&self) -> Option<&'h Name> {
+        match &self.incidents.first()?.kind {
+            IncidentKind::Apart(member) | IncidentKind::Member(member) => Some(member),
+            IncidentKind::Change { .. } => None,
+        }
     }
 
     /// Returns the most time for which the group was without work or without a leader.

@@ -241,7 +241,12 @@ impl<'h> IncidentContext<'h> {
         let starts: Vec<_> =
             near.filter(|pair| !pair[0].is_stopped).map(|pair| pair[1].first).collect();
         let within = starts.last()?.since(starts[0]);
-        let sign = Sign::Restarts { node: node.clone(), count: starts.len(), within };
+        let is_partial = self
+            .members
+            .thinned
+            .iter()
+            .any(|it| it.has_restarts && it.overlaps(starts[0], starts[0].after(within)));
+        let sign = Sign::Restarts { is_partial, node: node.clone(), count: starts.len(), within };
         (starts.len() >= REPEATED).then(|| self.finding(Cause::RestartLoop, &[node], sign))
     }
 

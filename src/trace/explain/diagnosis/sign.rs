@@ -44,7 +44,7 @@ pub(crate) enum Sign {
     ShutDown { node: Name, back: Option<Moment> },
     ExitUnrecorded { node: Name, back: Option<Moment>, last: Moment },
     Crashed { node: Name, back: Option<Moment> },
-    Restarts { node: Name, count: usize, within: Duration },
+    Restarts { node: Name, is_partial: bool, count: usize, within: Duration },
     WriteFailed { node: Name, error: Name },
     StorageFailed(Name),
     WritePending { node: Name, took: Duration },

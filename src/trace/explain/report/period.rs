@@ -6,9 +6,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::finding::Diagnosis;
-use crate::trace::explain::diagnosis::episode::Episode;
+use crate::trace::explain::diagnosis::episode::{Episode, other_faults};
 use crate::trace::explain::diagnosis::fault::Fault;
-use crate::trace::explain::diagnosis::ranking::{NEAR, Severity};
 use crate::trace::explain::diagnosis::verdict::Verdict;
 use crate::trace::explain::timeline::gaps::Gap;
 use crate::trace::explain::timeline::history::History;
@@ -49,16 +48,7 @@ impl Period {
         episodes: &[Episode<'_>],
         explained: Option<&Episode<'_>>,
     ) {
-        let mut others =
-            Vec::from_iter(episodes.iter().filter(|it| it.severity >= Severity::MemberFault));
-        if let Some(explained) = explained {
-            // The report has a line for each fault of a member around its incident.
-            others.retain(|it| {
-                !std::ptr::eq(*it, explained)
-                    && (it.is_outage() || it.distance(explained.from, explained.from) > NEAR)
-            });
-        }
-        others.dedup_by_key(|episode| episode.from);
+        let mut others = other_faults(episodes, explained);
         self.count = others.len();
 
         let newest = others.last().map(|episode| episode.from);

@@ -1,6 +1,8 @@
 //! Builds the output of `hustings why`: the state, one incident, and the faults around it. A *gap*
 //! is a time in which no leader-only work ran. *The evidence* is the records that were read.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -128,11 +130,22 @@ pub(crate) struct Reviewer<'h> {
     history: &'h History,
     episodes: Vec<Episode<'h>>,
     state: Health,
+    /// By the beginning and the end of the episode. One with many elections is asked for often.
+    verdicts: RefCell<BTreeMap<(Moment, Moment), (Verdict, Surroundings)>>,
 }
 
 impl<'h> Reviewer<'h> {
     pub(crate) fn new(history: &'h History) -> Reviewer<'h> {
-        Reviewer { history, episodes: episodes(history), state: history.health() }
+        Reviewer {
+            history,
+            episodes: episodes(history),
+            state: history.health(),
+            verdicts: RefCell::default(),
+        }
+    }
+
+    pub(crate) fn at(&self, at: Moment) -> Review {
+        self.review(nearest(&self.episodes, at), Some(at))
     }
 
     fn review(&self, episode: Option<&Episode<'_>>, moment: Option<Moment>) -> Review {
@@ -154,9 +167,14 @@ impl<'h> Reviewer<'h> {
         };
 
         if let Some(episode) = episode {
-            review.verdict = Verdict::of(history, episode);
-            review.around =
-                review.verdict.look_around(history, &self.episodes, episode, review.is_newest);
+            let mut verdicts = self.verdicts.borrow_mut();
+            let known = verdicts.entry((episode.from, episode.until)).or_insert_with(|| {
+                let mut verdict = Verdict::of(history, episode);
+                let around =
+                    verdict.look_around(history, &self.episodes, episode, review.is_newest);
+                (verdict, around)
+            });
+            (review.verdict, review.around) = known.clone();
             review.explain(history, episode, moment);
         }
         review.missing_evidence = review.find_missing_evidence(history);
@@ -187,6 +205,12 @@ impl Review {
                 explanation.until = episode.is_over.then_some(gap.until);
             }
             explanation.notes.extend(gap.note_on_progress());
+        }
+        if history.members.thinned.iter().any(|it| it.overlaps(episode.from, episode.until)) {
+            explanation.notes.push(
+                "the journals have thinned the middle of this loop, so counts are too low"
+                    .to_owned(),
+            );
         }
 
         self.outage = incident.and_then(|incident| history.outage(incident));
@@ -286,7 +310,11 @@ impl Review {
         as_sentences(&self.steps())
     }
 
-    pub(crate) fn steps(&self) -> Vec<String> {
+    pub(crate) fn numbered_steps(&self) -> String {
+        as_lines(&self.steps())
+    }
+
+    fn steps(&self) -> Vec<String> {
         let mut found = steps(&self.state, &self.verdict, &self.around);
         if found.is_empty() {
             found.extend(self.missing_evidence.clone());
@@ -332,7 +360,7 @@ impl Review {
         }];
         lines.push(self.period.heading());
 
-        let advice = as_lines(&self.steps());
+        let advice = self.numbered_steps();
         let Some(explanation) = &self.explanation else {
             lines
                 .push(format!("No election or member fault begins in the evidence.\nDo: {advice}"));

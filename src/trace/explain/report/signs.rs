@@ -99,8 +99,9 @@ impl Sign {
             Sign::Crashed { node, back } => {
                 format!("{node} exited without recording a shutdown{}", describe_restart(*back))
             }
-            Sign::Restarts { node, count, within } => format!(
-                "{node} restarted {count} times within {} without recording a shutdown",
+            Sign::Restarts { node, is_partial, count, within } => format!(
+                "{node} restarted {}{count} times within {} without recording a shutdown",
+                if *is_partial { "at least " } else { "" },
                 spoken(*within)
             ),
             Sign::WriteFailed { node, error } => format!("a disk write on {node} failed: {error}"),

@@ -152,7 +152,7 @@ impl Stats {
     }
 
     fn add_changes(&mut self, history: &History) {
-        for incident in history.incidents() {
+        for incident in history.incidents().iter().filter(|it| !it.is_thinned(&history.members)) {
             let (IncidentKind::Change { before: Some(before), .. }, Some(until)) =
                 (&incident.kind, incident.until)
             else {
@@ -173,7 +173,9 @@ impl Stats {
         let of =
             |kind| history.intervals().iter().filter(move |i| i.kind == kind).map(Interval::lasted);
         // If the records of all members are there, one that ran would have left a status report.
-        let interval = history.members.interval().filter(|_| history.silent().is_empty());
+        let interval = history.members.interval().filter(|_| {
+            history.silent().is_empty() && !history.members.hides_elections(self.from, self.until)
+        });
         let perhaps_led = |unobserved: Duration| interval.map_or(unobserved, |i| unobserved.min(i));
         let mut bounds = Uncertainty {
             unobserved: of(IntervalKind::Unobserved).sum(),
@@ -181,7 +183,7 @@ impl Stats {
             pauses: pauses::costly(history, self.from, self.until).collect(),
             ..Uncertainty::default()
         };
-        for incident in history.incidents() {
+        for incident in history.incidents().iter().filter(|it| !it.is_thinned(&history.members)) {
             let Some(outage) = history.outage(incident) else { continue };
             match incident.kind {
                 IncidentKind::Change { before: None, after: Some(_) } => continue,

@@ -11,6 +11,7 @@ use super::members::Members;
 use super::moment::Moment;
 use super::process::Process;
 use super::runs::{End, Run, Runs};
+use super::thinned::ThinnedLoop;
 use crate::trace::{Ballot, Fact, Name, Role, SignOfLife};
 
 /// One leadership: a term that had a leader.
@@ -227,6 +228,11 @@ impl<'h> EraBuilders<'h> {
     fn apply(&mut self, event: &'h Event) {
         let (me, at, fact) = (event.node(), event.at, &event.record.fact);
         let process = self.members.process_of(event).map_or(at, |process| process.first);
+        if ThinnedLoop::of(event).is_some_and(|it| it.hides_state()) {
+            self.present.remove(me);
+            return;
+        }
+
         let leader = match fact {
             Fact::LeaderLost { leader, term, contact_age, cause } if leader != me => {
                 self.present.remove(me);

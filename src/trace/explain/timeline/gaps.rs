@@ -7,7 +7,7 @@ use super::codes::is_death;
 use super::eras::Era;
 use super::job_failures::FailingJob;
 use super::leaderships::Leaderships;
-use super::members::Members;
+use super::members::{CLOCK_ERROR, Members};
 use super::moment::Moment;
 use super::process::SILENCE_MAX;
 use super::runs::{End, Run};
@@ -122,7 +122,8 @@ fn add_failures(gaps: &mut [Gap], known: Leaderships<'_>, jobs: &[FailingJob]) {
 
 impl Loss {
     fn of(era: &Era, members: &Members) -> Option<Loss> {
-        if era.until.is_none() || !era.runs.is_open() {
+        let is_thinned = members.hides_elections(era.since, era.led_until().after(CLOCK_ERROR));
+        if era.until.is_none() || !era.runs.is_open() || is_thinned {
             return None;
         }
         let (process, next) = members.process_at(&era.leader, era.since);

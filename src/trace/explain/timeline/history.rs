@@ -185,7 +185,9 @@ impl History {
     /// Whether a member's records are missing, or begin too late to hold all failures of `gap`.
     pub(crate) fn may_lack_failures(&self, gap: &Gap) -> bool {
         let is_cut = |it: &Process| !it.has_start && gap.from <= it.first.after(PAIR_WITHIN);
-        !self.silent().is_empty() || self.processes().any(is_cut)
+        !self.silent().is_empty()
+            || self.processes().any(is_cut)
+            || self.members.hides_failures(gap.from, gap.until)
     }
 
     pub(crate) fn gaps_during(&self, from: Moment, until: Moment) -> &[Gap] {

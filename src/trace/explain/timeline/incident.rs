@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::codes::{Problem, Trigger};
 use super::leaderships::Leaderships;
-use super::members::CLOCK_ERROR;
+use super::members::{CLOCK_ERROR, Members};
 use super::moment::Moment;
 use crate::trace::{Fact, Name, Role};
 
@@ -43,6 +43,13 @@ impl Incident {
 
     pub(crate) fn end(&self) -> Moment {
         self.until.unwrap_or(Moment(u64::MAX))
+    }
+
+    /// Whether it is a leader change of which a journal has omitted records. It may stand for many.
+    pub(crate) fn is_thinned(&self, members: &Members) -> bool {
+        let margin = members.interval().unwrap_or_default();
+        self.is_change()
+            && members.hides_elections(self.from.before(margin), self.end().after(margin))
     }
 }
 

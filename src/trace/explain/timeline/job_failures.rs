@@ -48,6 +48,13 @@ pub(crate) fn failing_jobs(known: Leaderships<'_>) -> Vec<FailingJob> {
             }
             Fact::Alive(sign) if sign.role == Role::Leader && !open.is_empty() => {
                 for (job, mut failing) in std::mem::take(&mut open) {
+                    if known.members.hides_failures(event.at.before(sign.interval), event.at)
+                        && known
+                            .members
+                            .hides_failures(failing.until, failing.until.after(STREAK_WITHIN))
+                    {
+                        failing.until = event.at;
+                    }
                     if failing.goes_on(event.at, sign) {
                         open.insert(job, failing);
                     } else {

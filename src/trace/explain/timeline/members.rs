@@ -10,6 +10,7 @@ use super::codes::{Problem, Reason};
 use super::event::Event;
 use super::moment::Moment;
 use super::process::{Process, SILENCE_MAX};
+use super::thinned::ThinnedLoop;
 use crate::trace::{Fact, LogId, Name, Role, SignOfLife};
 
 /// The smallest election timeout, where the evidence shows none.
@@ -61,6 +62,7 @@ pub(crate) struct Members {
     standby: BTreeMap<Name, Vec<(Moment, Option<Standby>)>>,
     /// Whether no application asked for leadership on each member.
     idle: BTreeMap<Name, Vec<(Moment, bool)>>,
+    pub(crate) thinned: Vec<ThinnedLoop>,
 }
 
 impl Members {
@@ -69,6 +71,7 @@ impl Members {
         for event in events {
             members.add_to_process(event);
             members.apply(event);
+            members.thinned.extend(ThinnedLoop::of(event));
         }
         members.named.extend(members.processes.keys().cloned());
         events.iter().for_each(|event| members.apply_contact(event));
@@ -148,6 +151,9 @@ impl Members {
         let known = processes[recent..].iter().rposition(is_same).map(|at| recent + at);
         let place = known.unwrap_or_else(|| {
             let has_lost_disk = processes.last().is_some_and(|l| l.incarnation >= who.incarnation);
+            if let Some(former) = processes.last_mut() {
+                former.is_incomplete |= ThinnedLoop::of(event).is_some_and(|it| it.has_restarts);
+            }
             processes.push(Process { has_lost_disk, ..Process::new(event) });
             processes.len() - 1
         });
@@ -307,6 +313,16 @@ impl Members {
         let idle = self.idle.get(node).map(|changes| times_within(changes, from, until));
         let standby = self.standby.get(node).map(|changes| times_within(changes, from, until));
         idle.into_iter().flatten().chain(standby.into_iter().flatten()).collect()
+    }
+
+    /// Whether a journal has omitted elections in this time range.
+    pub(crate) fn hides_elections(&self, from: Moment, until: Moment) -> bool {
+        self.thinned.iter().any(|it| it.has_elections && it.overlaps(from, until))
+    }
+
+    /// Whether a journal has omitted failures in this time range.
+    pub(crate) fn hides_failures(&self, from: Moment, until: Moment) -> bool {
+        self.thinned.iter().any(|it| it.failures > 0 && it.overlaps(from, until))
     }
 
     pub(crate) fn has_expired(&self, node: &Name, from: Moment, until: Moment) -> bool {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::codes::Problem;
 use super::event::Event;
 use super::moment::Moment;
+use super::thinned::ThinnedLoop;
 use crate::trace::{Fact, Name, Role};
 
 /// The longest gap in the records of a running, leaderless member that writes no signs of life. It
@@ -102,6 +103,11 @@ impl Process {
             Fact::VoteCounted { voter: peer, .. }
             | Fact::PeerRegained { peer }
             | Fact::LeaderKnown { leader: peer } => drop(self.reached.insert(peer.clone())),
+            Fact::Thinned { lasted, .. }
+                if !ThinnedLoop::of(event).is_some_and(|it| it.hides_state()) =>
+            {
+                since = at.before(*lasted);
+            }
             Fact::Paused { lag: ago } | Fact::LeaderLost { contact_age: ago, .. } => {
                 since = at.before(*ago);
             }

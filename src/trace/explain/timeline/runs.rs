@@ -10,6 +10,8 @@ use crate::trace::{Fact, JobAttempt, Name, Progress, Role, SignOfLife};
 
 /// Records of one end of a run lie within this time of each other.
 const SAME_END: Duration = Duration::from_secs(1);
+/// A journal thins what recurs within this time.
+const LOOP_PERIOD_MAX: Duration = Duration::from_secs(20 * 60);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Run {
@@ -136,6 +138,9 @@ impl Runs {
                 self.stall(at.before(*silent_for));
                 self.apply_silence(*silent_for, progress);
             }
+            Fact::Thinned { lasted, is_steady: false, .. } => {
+                return self.apply_thinned(at.before(*lasted), at);
+            }
             Fact::JobAttempt(attempt) => return self.apply_attempt(at, attempt),
             Fact::WorkStalled { silent_for, .. } if self.is_masked => {
                 self.open(at.before(*silent_for), true);
@@ -163,6 +168,16 @@ impl Runs {
         let Some(run) = self.all.last_mut() else { return };
         if let Some((first, last)) = progress.first_ago.zip(progress.last_ago) {
             run.add_progress(at.before(first), at.before(last));
+        }
+    }
+
+    /// A thinned loop has omitted runs if it follows the end of one.
+    fn apply_thinned(&mut self, from: Moment, until: Moment) {
+        let ended = self.all.iter().rfind(|run| run.end != End::Open);
+        if ended.is_some_and(|run| from.since(run.until) <= LOOP_PERIOD_MAX) {
+            self.close(from, End::Stopped);
+            self.unrecorded.push((from, until));
+            self.known = Some(until);
         }
     }
 

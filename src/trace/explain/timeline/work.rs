@@ -8,7 +8,9 @@ use super::intervals::{Interval, IntervalKind};
 use super::job_failures::FailingJob;
 use super::leaderships::Leaderships;
 use super::moment::Moment;
-use super::series::{Proof, unproven};
+use super::runs::Run;
+use super::series::{PAIR_WITHIN, Proof, STREAK_WITHIN, unproven};
+use super::thinned::ThinnedLoop;
 
 /// The state of the work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,7 +60,8 @@ pub(crate) fn timeline(
             && proof == Proof::Jobs
             && !era.runs.is_open()
         {
-            add(Work::Unproven, lapsed.before(known.members.timeout(lapsed)), lapsed);
+            let ended = lapsed.max(era.work_ended.unwrap_or(lapsed));
+            add(Work::Unproven, lapsed.before(known.members.timeout(lapsed)), ended);
         }
     }
     for run in runs.iter().filter(|run| run.is_work()) {
@@ -74,6 +77,40 @@ pub(crate) fn timeline(
         add(Work::Unobserved, blind.from, blind.until);
     }
 
+    for thinned in &known.members.thinned {
+        if thinned.has_elections {
+            add(Work::Unrecorded, thinned.from, thinned.until);
+        }
+
+        // The failures of a standby command or of one job among others cost no work.
+        let earlier = &runs[..runs.partition_point(|run| run.from < thinned.until)];
+        let failed = earlier.iter().rfind(|run| run.has_failed());
+        if thinned.failures > 0 && failed.is_some_and(|run| follows_failure(known, run, thinned)) {
+            // The records around the marker belong to terms of which a part is omitted.
+            add(Work::Unproven, thinned.from.before(PAIR_WITHIN), thinned.until.after(PAIR_WITHIN));
+        }
+    }
+
+    flatten(first, edges)
+}
+
+/// Whether no steady work is recorded between a failed run and a thinned loop.
+fn follows_failure(known: Leaderships<'_>, failed: &Run, thinned: &ThinnedLoop) -> bool {
+    let runs = known
+        .eras
+        .iter()
+        .rev()
+        .skip_while(|era| era.since > thinned.until)
+        .take_while(|era| era.led_until() >= failed.until)
+        .flat_map(|era| &era.runs.all);
+    let mut later = runs.filter(|run| (failed.until..thinned.until).contains(&run.from));
+    later.all(|run| {
+        run.from > thinned.from || run.until < thinned.until && run.lasted() <= STREAK_WITHIN
+    })
+}
+
+/// Each edge has its time, a variant of `Work`, and 1 where that begins or -1 where it ends.
+fn flatten(first: Moment, mut edges: Vec<(Moment, usize, i32)>) -> Vec<Stretch> {
     edges.sort_unstable();
     let mut stretches = Vec::<Stretch>::new();
     let mut open = [0; 4];
