@@ -20,7 +20,7 @@ const OUTAGES: [(&str, &[&str], f64, &str); 12] = [
     ("jobs_without_quorum", &["no_quorum a b", "planned a b"], 10.7, "quorum"),
     ("jobs_time_out", &["work_stalled a b"], 8.4, "progress"),
     ("hang_then_restart", &["work_stalled b c"], 10.3, "progress"),
-    ("all_links_cut", &["cut a"], 10.3, "leader"),
+    ("all_links_cut", &["cut a b c"], 10.3, "leader"),
 ];
 
 fn seconds(value: &Value) -> f64 {
