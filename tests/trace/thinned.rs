@@ -31,7 +31,7 @@ impl Group {
     async fn start(kibibytes: [u64; 3]) -> Group {
         let directory = TempDir::new().expect("a directory");
         let mut journals = BTreeMap::new();
-        for (node, limit) in ["n0", "n1", "n2"].into_iter().zip(kibibytes) {
+        for (node, limit) in ["node-0", "node-1", "node-2"].into_iter().zip(kibibytes) {
             let journal = Journal::create_within(directory.path().join(node), limit * 1024);
             journals.insert(node.to_owned(), journal.expect("it opens"));
         }
@@ -124,10 +124,7 @@ async fn assert_loop_is_thinned(kibibytes: [u64; 3], minutes: u32) {
 
     let outcome = check(&records);
     assert_no_verdict(&outcome);
-    assert!(
-        outcome.to_string().contains("events of a loop that n1's journal thinned"),
-        "{outcome}"
-    );
+    assert!(outcome.to_string().contains("a loop that node-1's journal thinned"), "{outcome}");
 }
 
 fn assert_no_verdict(outcome: &Outcome) {

@@ -24,7 +24,7 @@ mod tests;
 
 /// An archive holds this much text, or its size limit if that is more. The text, and not its
 /// compressed size, sets the time and memory that a reader needs.
-const TEXT_LEN_MAX: u64 = 32 * 1024 * 1024;
+const TEXT_LEN_MAX: u64 = 24 * 1024 * 1024;
 /// Readers refuse a longer gzip comment.
 const HEADER_LEN_MAX: u64 = 65_000;
 /// A header without streaks is shorter.
