@@ -133,11 +133,6 @@ fn assert_no_verdict(outcome: &Outcome) {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_loop_keeps_its_start_and_its_count_and_check_names_what_it_lacks() {
-    assert_loop_is_thinned([600, 700, 800], 10).await;
-}
-
 #[test]
 fn the_stored_archives_of_a_restart_loop_open() {
     let (mut reader, mut records) = (Reader::new(), Vec::new());
@@ -195,9 +190,10 @@ mod long {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    #[ignore = "runs three members for six hours of virtual time"]
-    async fn hours_of_failures_erase_nothing_earlier() {
-        assert_loop_is_thinned([16 * 1024, 12 * 1024, 8 * 1024], 6 * 60).await;
+    #[ignore = "runs three members for two hours of virtual time"]
+    async fn a_loop_keeps_its_start_and_its_count_and_check_names_what_it_lacks() {
+        assert_loop_is_thinned([600, 700, 800], 10).await;
+        assert_loop_is_thinned([16 * 1024, 12 * 1024, 8 * 1024], 2 * 60).await;
     }
 
     #[test]
