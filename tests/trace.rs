@@ -19,5 +19,7 @@ mod trace {
     mod readers;
     mod render;
     mod saved;
+    #[cfg(feature = "testing")]
+    mod thinned;
     mod work;
 }

@@ -38,7 +38,8 @@ impl ElectorBuilder {
         self
     }
 
-    /// Limits the total size of the journal and its rotated file (`.1`), in bytes. Default 128 MiB;
+    /// Limits the total size of the journal, its rotated file and its archive, in bytes.
+    /// Default 128 MiB;
     /// `u64::MAX` leaves rotation to another program.
     pub fn journal_bytes_max(mut self, bytes_max: u64) -> Self {
         self.journal_bytes_max = bytes_max;

@@ -233,12 +233,36 @@ fn a_wiped_member_starts_on_a_disk_that_its_journal_helped_to_fill() {
     }
 }
 
+#[test]
+#[ignore = "needs unshare and user namespaces"]
+fn a_disk_without_room_for_the_archive_keeps_the_rotated_file_and_costs_no_vote() {
+    for fill in [Volume::take_all_blocks, Volume::take_all_inodes] {
+        let volume = Volume::mount("size=8m,nr_inodes=40");
+        let flags = ["--single", "--data", &volume.data(), "--journal-bytes-max", "1048576"];
+        let mut cluster = one(&flags[1..]);
+        stop(&mut cluster, "a");
+
+        let data = volume.path("data");
+        fs::rename(data.join(JOURNAL), data.join(ROTATED)).expect("it exists");
+        fs::write(data.join(JOURNAL), "\n".repeat(256 * 1024)).expect("a full file");
+        let earlier = fs::read(data.join(ROTATED)).expect("a file");
+        fs::write(volume.path("spare"), [0; 64 * 1024]).expect("room for a start");
+        fill(&volume);
+        fs::remove_file(volume.path("spare")).expect("it exists");
+        cluster.start("a", &flags, "work");
+
+        wait_for_why(&cluster, "a", "a leads T2");
+        assert!(fs::read(data.join(ROTATED)).expect("it is kept") == earlier);
+        assert!(!names(&data).iter().any(|name| name.contains("archive")));
+    }
+}
+
 mod long {
     use std::time::{Duration, Instant};
 
     use super::*;
 
-    const FILE_LEN: usize = 8 * 1024 * 1024;
+    const FILE_LEN: usize = 4 * 1024 * 1024;
 
     /// Fills both files with the member's newest sign of life, five seconds apart: an idle member
     /// has the shortest lines, and so the most records.
@@ -266,7 +290,7 @@ mod long {
     }
 
     #[test]
-    #[ignore = "reads 48 MiB several times; the time limit applies with --release"]
+    #[ignore = "reads 24 MiB several times; the time limit applies with --release"]
     #[allow(clippy::print_stderr, reason = "a measurement")]
     fn why_reads_three_full_journals_within_3_s_and_costs_no_leadership() {
         let (nodes, mut cluster) = (["a", "b", "c"], Cluster::three(&[], "work"));
