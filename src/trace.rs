@@ -77,7 +77,8 @@ pub struct Record {
     /// The node's wall-clock time, in nanoseconds since 1970. `None` in a part of an older journal
     /// that lacks its `run` line.
     pub wall: Option<u64>,
-    /// The node's monotonic time in nanoseconds, comparable within one process. Journals only.
+    /// The node's monotonic time in nanoseconds, comparable within one process. Older spans and
+    /// `raft.job` have none.
     pub local: Option<u64>,
     /// The event's number in its process. Events that are not recorded also take a number.
     pub sequence: Option<u64>,

@@ -7,6 +7,7 @@ mod trace {
     #[cfg(feature = "sim")]
     mod causes;
     mod check;
+    mod clock_faults;
     mod clocks;
     mod explain;
     mod impasse;

@@ -140,7 +140,7 @@ impl Processes {
         {
             (*first, *last) = (wall.min(*first), wall.max(*last));
             if !process.waiting.is_empty()
-                && (record.local.is_some() || process.who.start.is_some())
+                && (record.source.span.is_none() || process.who.start.is_some())
             {
                 self.release(at, Some(&record.who), each);
             }
@@ -190,7 +190,8 @@ impl Processes {
     fn guess_cluster(&mut self, at: usize, record: &Record) -> Arc<Who> {
         let Who { cluster, group, node, .. } = &*record.who;
         let known = self.clusters.get(&(cluster.clone(), group.clone())).map_or(0, Vec::len);
-        let earlier = if known > 1 && record.local.is_some() { &self.processes[..at] } else { &[] };
+        let earlier =
+            if known > 1 && record.source.span.is_none() { &self.processes[..at] } else { &[] };
         let is_same = |who: &Who| (&who.node, &who.group, &who.cluster) == (node, group, cluster);
         let mut before = earlier.iter().rev().filter(|process| is_same(&process.who));
         let bootstrap = before.find_map(|process| process.bootstraps.last());

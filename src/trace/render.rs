@@ -186,6 +186,12 @@ impl Timeline {
     }
 }
 
+impl AsMut<Histories> for Timeline {
+    fn as_mut(&mut self) -> &mut Histories {
+        &mut self.histories
+    }
+}
+
 impl GroupChart {
     fn of(history: History, mut tasks: Tasks, part: Part) -> Result<GroupChart, Nothing> {
         let (first, last) = history.span();

@@ -45,9 +45,12 @@ impl SpanReader {
         let Some((who, hash)) = who(names, &span) else { return };
         processes.select(who, hash, self.resource.clone(), each);
         let source = place.source(Some((span.trace, span.id)));
+        let monotonic = span.attributes.seconds("raft.clock.monotonic").map(super::time::nanos);
         let mut emit = |wall: u64, sequence: Option<u64>, term: Option<u64>, fact: Fact| {
             let record = processes.record(Some(wall), fact, source.clone());
-            processes.emit(Record { sequence, term, ..record }, each);
+            let local =
+                monotonic.and_then(|start| start.checked_add(wall)?.checked_sub(span.start));
+            processes.emit(Record { local, sequence, term, ..record }, each);
         };
         if let Some(report) = report::of_span(&span, names) {
             let at = if span.name == "raft.job" { span.end } else { span.start };

@@ -218,6 +218,22 @@ fn since_and_until_select_a_time_in_files() {
     assert_eq!(events(&["--since", "1h", "--until", "2026-12-20T14:14+02:00"]), after);
 }
 
+/// In these spans the clock of b is 2 s ahead.
+#[test]
+fn until_applies_to_corrected_times() {
+    let text = plain("otlp.jsonl.gz");
+    let events = |flags: &[&str]| -> Vec<serde_json::Value> {
+        let (_, out, _) = on(&[&["merge", "--json"], flags].concat(), &[("a", text.as_bytes())]);
+        out.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
+    };
+    let at = |event: &serde_json::Value| event["at_unix_ns"].as_u64().expect("a time");
+    let all = events(&[]);
+    let first_of_b = all.iter().find(|event| event["node"] == "b").expect("an event");
+
+    let until = Moment(at(first_of_b) + 1_000_000_000).to_string();
+    assert!(events(&["--until", &until]).iter().any(|event| event["node"] == "b"));
+}
+
 #[test]
 fn flags_that_select_nothing_are_errors() {
     let file = samples::path("agents.jsonl.gz").display().to_string();

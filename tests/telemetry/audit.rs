@@ -100,7 +100,9 @@ impl Audit {
             self.link(&name, &link.attributes);
         }
         for common in SPAN_ATTRIBUTES {
-            if (entry.name, *common) == ("raft.job", "raft.event.sequence") {
+            if entry.name == "raft.job"
+                && ["raft.event.sequence", "raft.clock.monotonic"].contains(common)
+            {
                 continue;
             }
             self.expect(attribute(span, common).is_some(), || format!("{name} lacks {common}"));

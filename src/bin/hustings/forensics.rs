@@ -94,7 +94,7 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
 fn read_lean_histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String> {
     let mut histories = Histories::lean();
     // Skip heartbeat gaps, so that all sources report alike: the Jaeger search here omits them.
-    input.records(around, &mut |record| match record.fact {
+    input.histories(around, &mut histories, |histories, record| match record.fact {
         hustings::trace::Fact::HeartbeatGap { .. } => {}
         _ => histories.add(record),
     })?;
@@ -103,7 +103,7 @@ fn read_lean_histories(input: &Input, around: Option<u128>) -> Result<Vec<Histor
 
 fn read_full_histories(input: &Input) -> Result<Vec<History>, String> {
     let mut histories = Histories::default();
-    input.records(None, &mut |record| histories.add(record))?;
+    input.histories(None, &mut histories, Histories::add)?;
     finish_histories(histories)
 }
 

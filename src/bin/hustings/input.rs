@@ -2,6 +2,7 @@
 //! member's event log, a `Record` one event from a journal or a span, and an `Act` an agent's span.
 
 mod agents;
+mod corrected;
 mod files;
 mod format;
 mod live;
@@ -17,7 +18,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use hustings::trace::agents::Act;
-use hustings::trace::explain::{Moment, WorkerStates};
+use hustings::trace::explain::{Histories, Moment, WorkerStates};
 use hustings::trace::{Each, Flaw, Reader, Record};
 use serde_json::Value;
 
@@ -66,13 +67,17 @@ pub(crate) struct Input {
     /// The journals of running members, downloaded on first use.
     #[arg(skip)]
     pub(crate) fetched: JournalCache,
-    /// `since` and `until`, resolved once.
+    /// `since` and `until`, resolved.
     #[arg(skip)]
     pub(crate) times: WindowCache,
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct WindowCache(OnceCell<Result<Window, String>>);
+pub(crate) struct WindowCache {
+    window: RefCell<Option<Result<Window, String>>>,
+    /// The corrected time of the download from running members, once their journals are read.
+    corrected_now: OnceCell<Moment>,
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct JournalCache(OnceCell<Result<RefCell<LiveJournals>, String>>);
@@ -128,16 +133,30 @@ impl Input {
         scan.finish(flaws, not_found)
     }
 
-    /// Passes each record to `take`, and returns the agent spans of the same period.
+    /// Adds the records to `histories` with `add`. The window applies to corrected times.
     /// Fails like [`records`](Input::records).
-    pub(crate) fn records_and_acts(
+    pub(crate) fn histories(
         &self,
-        take: &mut dyn FnMut(Record),
+        trace: Option<u128>,
+        histories: &mut Histories,
+        add: fn(&mut Histories, Record),
+    ) -> Result<(), String> {
+        let mut scan = Scan::new(self, Reader::new())?;
+        let flaws = self.collect(&mut scan, trace, histories, add)?;
+        let not_found = (scan.selected == 0).then(|| scan.no_events_error());
+        scan.finish(flaws, not_found)
+    }
+
+    /// Like [`histories`](Input::histories), and returns the agent spans of the same period.
+    /// Fails like [`records`](Input::records).
+    pub(crate) fn records_and_acts<T: AsMut<Histories>>(
+        &self,
+        target: &mut T,
+        add: fn(&mut T, Record),
     ) -> Result<Vec<Act>, String> {
         let mut scan = Scan::new(self, Reader::new().with_acts())?;
         scan.subjects.push(TraceKind::HeartbeatGaps);
-        let mut flaws = Flaws::default();
-        scan.records(None, &mut |read| read.map_or_else(|flaw| flaws.add(flaw), &mut *take))?;
+        let mut flaws = self.collect(&mut scan, None, target, add)?;
         let not_found = (scan.selected == 0).then(|| scan.no_events_error());
         let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.add(flaw), drop);
         self.stores.read_acts(self.range()?, &mut scan.reader, &mut note)?;
@@ -148,16 +167,15 @@ impl Input {
         scan.finish(flaws, not_found).map(|()| acts)
     }
 
-    /// Passes each record to `take`, and returns the states that workers have published. The input
+    /// Adds the records to `histories`, and returns the states that workers published. The input
     /// may have only one of the two. Fails like [`records`](Input::records).
     pub(crate) fn records_and_workers(
         &self,
-        take: &mut dyn FnMut(Record),
+        histories: &mut Histories,
     ) -> Result<WorkerStates, String> {
         let mut scan = Scan::new(self, Reader::new().with_notes())?;
         scan.subjects.push(TraceKind::WorkerStates);
-        let mut flaws = Flaws::default();
-        scan.records(None, &mut |read| read.map_or_else(|flaw| flaws.add(flaw), &mut *take))?;
+        let flaws = self.collect(&mut scan, None, histories, Histories::add)?;
         let workers = scan.reader.take_acts_and_notes().1.workers;
         let is_filtered = scan.selection.empty_reason().is_some();
         let is_empty = scan.selected == 0 && (workers.end().is_none() || is_filtered);
@@ -173,6 +191,7 @@ impl Input {
     pub(crate) fn observed_until(&self) -> Moment {
         let until = self.until();
         let fetched = self.live().ok().and_then(|live| live.borrow().complete_until());
+        let fetched = self.times.corrected_now.get().copied().or(fetched);
         until.into_iter().chain(fetched).min().unwrap_or_else(now)
     }
 
@@ -263,7 +282,7 @@ impl Input {
     }
 
     fn window(&self) -> Result<Window, String> {
-        self.times.0.get_or_init(|| self.resolve_window()).clone()
+        self.times.window.borrow_mut().get_or_insert_with(|| self.resolve_window()).clone()
     }
 
     fn resolve_window(&self) -> Result<Window, String> {
@@ -271,7 +290,7 @@ impl Input {
             Moment::parse(text, base).map_err(|reason| format!("{flag} {reason}"))
         };
         // A bare time of day refers to the day of the newest record, as with --at.
-        let members_now = self.live()?.borrow().now();
+        let members_now = self.times.corrected_now.get().copied().or(self.live()?.borrow().now());
         let (now, newest) = (members_now.unwrap_or_else(now), OnceCell::new());
         let base = |text: &str| {
             let is_time_of_day =

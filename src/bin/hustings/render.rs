@@ -43,7 +43,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         (None, None) => Part::All,
     };
     let mut timeline = Timeline::new(part);
-    match input.records_and_acts(&mut |record| timeline.add(record)) {
+    match input.records_and_acts(&mut timeline, Timeline::add) {
         Ok(acts) => timeline.add_acts(acts),
         Err(reason) => return reject_input(out, &reason),
     }

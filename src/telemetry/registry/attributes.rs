@@ -90,6 +90,10 @@ pub const ATTRIBUTES: &[Attribute] = &[
         "{event}",
         "orders the events of one incarnation, independently of the wall clock",
     ),
+    seconds(
+        "raft.clock.monotonic",
+        "the node's monotonic clock at the span's start, which reveals steps of the wall clock",
+    ),
     // The peer.
     text("raft.peer.id", "the peer's node name"),
     int("raft.peer.incarnation", "", "the peer's incarnation"),

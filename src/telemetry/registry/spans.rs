@@ -4,7 +4,8 @@ mod reports;
 
 use super::{Kind, Span};
 
-/// The attributes of every span of this crate. Only `raft.job` has no `raft.event.sequence`.
+/// The attributes of every span of this crate. Only `raft.job` has no `raft.event.sequence` and
+/// no `raft.clock.monotonic`.
 pub const SPAN_ATTRIBUTES: &[&str] = &[
     "raft.cluster.id",
     "raft.cluster.hash",
@@ -14,6 +15,7 @@ pub const SPAN_ATTRIBUTES: &[&str] = &[
     "raft.node.disk",
     "raft.node.start",
     "raft.event.sequence",
+    "raft.clock.monotonic",
     "raft.term",
 ];
 

@@ -540,7 +540,8 @@ fn mirror_links(plan: &mut Plan) {
     plan.attributes.extend(plan.links.iter().map(|(relation, to)| mirror(relation, *to)));
 }
 
-fn builder(plan: Plan, anchor: Anchor) -> SpanBuilder {
+fn builder(mut plan: Plan, anchor: Anchor) -> SpanBuilder {
+    plan.attributes.push(keys::seconds("raft.clock.monotonic", plan.at.since(Time::ZERO)));
     let link = |(relation, to)| {
         Link::new(span_context(to, true), vec![keys::code(keys::LINK_TYPE, relation)], 0)
     };

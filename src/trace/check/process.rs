@@ -78,7 +78,7 @@ impl When {
     pub(super) fn of(record: &Record) -> When {
         When {
             sequence: record.sequence,
-            time: record.local.or(record.wall),
+            time: record.local.filter(|_| record.source.span.is_none()).or(record.wall),
             trace: record.source.span.map_or(0, |(trace, _)| trace),
         }
     }

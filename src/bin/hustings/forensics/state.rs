@@ -83,7 +83,7 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
 
 fn read(arguments: &State) -> Result<Evidence, String> {
     let mut histories = Histories::default();
-    let workers = arguments.asked.input.records_and_workers(&mut |record| histories.add(record))?;
+    let workers = arguments.asked.input.records_and_workers(&mut histories)?;
     let histories =
         if workers.end().is_some() { histories.finish() } else { finish_histories(histories)? };
     let newest = histories.iter().map(|history| history.span().1).chain(workers.end()).max();

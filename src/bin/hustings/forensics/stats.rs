@@ -16,7 +16,7 @@ const SLO_FILE_BYTES_MAX: u64 = 1_000_000;
 pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     let read = read_objectives(arguments.slo.as_deref()).and_then(|objectives| {
         let mut histories = Histories::lean();
-        let acts = arguments.asked.input.records_and_acts(&mut |record| histories.add(record))?;
+        let acts = arguments.asked.input.records_and_acts(&mut histories, Histories::add)?;
         Ok((objectives, finish_histories(histories)?, requests(&acts)))
     });
     let (objectives, histories, requests) = read.map_err(io::Error::other)?;

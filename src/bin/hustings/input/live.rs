@@ -23,8 +23,8 @@ pub(super) struct LiveJournals {
     /// Each journal's name in messages, and its content.
     pub(super) journals: Vec<(String, Vec<u8>)>,
     pub(super) missing: Vec<MissingJournal>,
-    /// The wall clocks of the members that gave a journal, in ascending order.
-    clocks: Vec<Moment>,
+    /// The wall clocks of the members that gave a journal, ascending, with cluster and node.
+    pub(super) clocks: Vec<(Moment, String, String)>,
 }
 
 /// A member that gave no journal, or only an outdated one.
@@ -88,12 +88,12 @@ impl LiveJournals {
 
     /// The median of the members' wall clocks, from which this machine's clock may differ.
     pub(super) fn now(&self) -> Option<Moment> {
-        self.clocks.get(self.clocks.len() / 2).copied()
+        self.clocks.get(self.clocks.len() / 2).map(|(clock, ..)| *clock)
     }
 
     /// The time up to which every fetched journal is complete, whichever clock is right.
     pub(super) fn complete_until(&self) -> Option<Moment> {
-        self.clocks.first().copied()
+        self.clocks.first().map(|(clock, ..)| *clock)
     }
 
     /// Returns the members that answered, and notes the others as missing.
@@ -154,13 +154,13 @@ impl LiveJournals {
                 let reason = format!("{node} of cluster {cluster} answers at that address");
                 ("unreachable", reason, "pass an address that leads only to this member")
             }
-            Ok(Download { time, lines, write_error, .. }) => {
+            Ok(Download { cluster, node, time, lines, write_error, .. }) => {
                 let address = member.address.as_deref().unwrap_or_default();
                 let name = format!("{}/journal", address.trim_end_matches('/'));
                 let is_empty = lines.is_empty();
                 if !is_empty {
                     let since_1970 = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-                    self.clocks.push(Moment::default().after(since_1970));
+                    self.clocks.push((Moment::default().after(since_1970), cluster, node));
                     self.journals.push((name, lines));
                 }
                 match write_error {

@@ -80,11 +80,13 @@ impl<'r> Scan<'r> {
         };
         *visited = files::read(&input.paths(), reader, &mut |read| take(selection, read));
         visited.extend(fetched);
+        let is_cut_later = selection.defers_window && trace.is_none() && input.files.is_empty();
         let searched = subjects.iter().try_for_each(|subject| {
             input.stores.read(*subject, input.range()?, trace, &mut |store, range, answer| {
                 // A backend returns whole traces, also beyond the range that it was asked for.
                 reader.read(store, answer, &mut |read| match read {
-                    Ok(Record { wall: Some(wall), .. }) if !range.contains(wall) => {}
+                    Ok(Record { wall: Some(wall), .. })
+                        if !is_cut_later && !range.contains(wall) => {}
                     read => take(selection, read),
                 });
             })

@@ -23,6 +23,10 @@ impl Window {
 #[derive(Default)]
 pub(super) struct Selection<'s> {
     pub(super) window: Window,
+    /// Records outside the window pass too: their receiver applies it after correcting the clocks.
+    pub(super) defers_window: bool,
+    /// Whether any uncorrected time was in the window.
+    pub(super) has_accepted_time: bool,
     cluster: Option<&'s str>,
     group: Option<&'s str>,
     /// The cluster and group names that the filters rejected.
@@ -45,7 +49,7 @@ impl<'s> Selection<'s> {
             return false;
         }
         match record.wall {
-            Some(wall) => self.accepts_time(wall, wall),
+            Some(wall) => self.accepts_time(wall, wall) || self.defers_window,
             None if self.window == Window::default() => true,
             None => {
                 self.untimed += 1;
@@ -114,6 +118,7 @@ impl<'s> Selection<'s> {
 
     fn accepts_time(&mut self, from: u64, to: u64) -> bool {
         let is_accepted = self.window.overlaps(from, to);
+        self.has_accepted_time |= is_accepted;
         if !is_accepted {
             let (first, last) = self.excluded_times.unwrap_or((from, to));
             self.excluded_times = Some((first.min(from), last.max(to)));

@@ -23,7 +23,7 @@ const RANGE_MAX: Duration = Duration::from_secs(168 * 3600 - 2);
 const CUTOFF: Duration = Duration::from_secs(30);
 
 /// The attributes read from `raft.alive` spans. A test compares them with the span definitions.
-pub(super) const SELECTED: [&str; 18] = [
+pub(super) const SELECTED: [&str; 19] = [
     "raft.cluster.id",
     "raft.cluster.hash",
     "raft.group.id",
@@ -31,6 +31,7 @@ pub(super) const SELECTED: [&str; 18] = [
     "raft.node.incarnation",
     "raft.node.disk",
     "raft.node.start",
+    "raft.clock.monotonic",
     "raft.term",
     "raft.role",
     "raft.leader.id",

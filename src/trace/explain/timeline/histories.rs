@@ -1,13 +1,20 @@
 //! Collects the records of each group, within a bound on memory.
 
+mod window;
+
 use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
 use super::codes::JobOutcome;
 use super::event::Event;
 use super::history::History;
 use super::moment::Moment;
-use super::order::arrange;
-use crate::trace::{Clocks, Evidence, Fact, Flaw, Name, Reader, Record, Role, Source};
+use super::order::{arrange, correct_times, corrected};
+use crate::trace::clocks::Stamp;
+use crate::trace::{
+    Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source, Who,
+};
+use window::{Margin, Window};
 
 /// The most records kept per group. A thousand elections of five members have fewer.
 const RECORDS_MAX: usize = 500_000;
@@ -35,6 +42,8 @@ pub struct Histories {
     /// The span whose records are being added. `spans` has the trace and span ids seen so far.
     span: Option<Source>,
     skips: Option<fn(&Fact) -> bool>,
+    window: Window,
+    margin: Margin,
 }
 
 #[derive(Debug, Default)]
@@ -42,7 +51,7 @@ struct GroupRecords {
     events: Vec<Event>,
     clocks: Clocks,
     left_out: u64,
-    traces: BTreeMap<u128, (Name, u64)>,
+    traces: BTreeMap<u128, (Arc<Who>, Stamp)>,
 }
 
 impl Histories {
@@ -61,25 +70,67 @@ impl Histories {
         Histories { skips: Some(skips), ..Histories::default() }
     }
 
+    /// Keeps only the records whose corrected time is from `since` to `until`. All records still
+    /// serve to correct the clocks. Call it before [`add`](Histories::add) to bound the memory; a
+    /// later call may move the window by the error of a clock.
+    pub fn set_window(&mut self, since: Option<Moment>, until: Option<Moment>) {
+        self.window = Window { since, until };
+    }
+
+    /// Estimates the offsets of each group's clocks at the corrected time `at`, from the records so
+    /// far. Each comes with the name of the group's cluster.
+    pub fn offsets(&self, at: Moment) -> impl Iterator<Item = (&Name, Offsets)> {
+        self.groups.iter().map(move |((cluster, _), group)| (cluster, group.clocks.at(at.0)))
+    }
+
+    /// Returns whether no event so far is in the window.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        let events = self.groups.values().flat_map(|group| &group.events);
+        let mut records = events.map(|event| &event.record).chain(&self.margin.records);
+        !records.any(|record| self.is_in_window(record))
+    }
+
+    fn is_in_window(&self, record: &Record) -> bool {
+        let group = self.groups.get(&(record.who.cluster.clone(), record.who.group.clone()));
+        let at = group.and_then(|group| corrected(record, &group.clocks));
+        at.is_some_and(|at| self.window.distance(at.0) == 0)
+    }
+
     /// Adds a record.
     pub fn add(&mut self, record: Record) {
+        self.group(&record.who).clocks.add(&record);
+        if record.wall.is_none_or(|wall| self.window.distance(wall) == 0) {
+            self.keep(record);
+        } else if !self.is_skipped(&record.fact) {
+            self.margin.add(record, self.window);
+        }
+    }
+
+    fn group(&mut self, who: &Who) -> &mut GroupRecords {
+        self.groups.entry((who.cluster.clone(), who.group.clone())).or_default()
+    }
+
+    fn is_skipped(&self, fact: &Fact) -> bool {
+        is_replication(fact) || self.skips.is_some_and(|skips| skips(fact))
+    }
+
+    fn keep(&mut self, record: Record) {
         if self.is_repeated(&record.source) {
             return;
         }
-        let who = &record.who;
-        let group = self.groups.entry((who.cluster.clone(), who.group.clone())).or_default();
-        group.clocks.add(&record);
-        if let (Some((trace, _)), Some(wall)) = (record.source.span, record.wall)
+
+        let is_skipped = self.is_skipped(&record.fact);
+        let group = self.group(&record.who);
+        if let (Some((trace, _)), Some(stamp)) = (record.source.span, Stamp::of(&record))
             && group.traces.len() < SPANS_MAX
         {
-            group.traces.entry(trace).or_insert_with(|| (who.node.clone(), wall));
+            group.traces.entry(trace).or_insert_with(|| (Arc::clone(&record.who), stamp));
         }
 
         match record.wall {
             None => group.left_out += 1,
-            Some(_)
-                if is_replication(&record.fact)
-                    || self.skips.is_some_and(|skips| skips(&record.fact)) => {}
+            Some(_) if is_skipped => {}
             Some(wall) => group.events.push(Event { at: Moment(wall), record }),
         }
         if group.events.len() >= RECORDS_MAX {
@@ -106,16 +157,44 @@ impl Histories {
 
     /// Returns one history for each group that has events.
     #[must_use]
-    pub fn finish(self) -> Vec<History> {
-        let groups = self.groups.into_iter().filter(|(_, records)| !records.events.is_empty());
-        groups.map(|((cluster, group), records)| records.finish(cluster, group)).collect()
+    pub fn finish(mut self) -> Vec<History> {
+        // A span may have records on both sides of the window's edge. Those are no repetitions.
+        self.spans.clear();
+        self.span = None;
+        let reach = self.groups.values().map(|group| group.clocks.correction_max()).max();
+        for record in std::mem::take(&mut self.margin.records) {
+            let is_near = record.wall.map(|wall| self.window.distance(wall)) <= reach;
+            if is_near && self.is_in_window(&record) {
+                self.keep(record);
+            }
+        }
+
+        let mut histories = Vec::new();
+        for ((cluster, group), mut records) in self.groups {
+            records.left_out += self.margin.lost(self.window, &records.clocks);
+            histories.extend(records.finish(cluster, group, self.window));
+        }
+        histories
+    }
+}
+
+impl AsMut<Histories> for Histories {
+    fn as_mut(&mut self) -> &mut Histories {
+        self
     }
 }
 
 impl GroupRecords {
-    fn finish(mut self, cluster: Name, group: Name) -> History {
-        arrange(&mut self.events, &self.clocks);
-        History::of(cluster, group, self.events, self.left_out, self.clocks, self.traces)
+    fn finish(self, cluster: Name, group: Name, window: Window) -> Option<History> {
+        let GroupRecords { mut events, clocks, left_out, traces } = self;
+        correct_times(&mut events, &clocks);
+        events.retain(|event| window.distance(event.at.0) == 0);
+        if events.is_empty() {
+            return None;
+        }
+
+        arrange(&mut events);
+        Some(History::of(cluster, group, events, left_out, clocks, traces))
     }
 
     /// Thins out old signs of life under a leader and old successes of jobs, and drops the older

@@ -2,6 +2,7 @@
 //! a journal or span. A *sign of life* is a periodic status report.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::codes::Reason;
@@ -17,7 +18,8 @@ use super::moment::Moment;
 use super::process::Process;
 use super::series::PAIR_WITHIN;
 use super::work::{self, Stretch};
-use crate::trace::{Clocks, Name, Offsets};
+use crate::trace::clocks::Stamp;
+use crate::trace::{Clocks, Name, Offsets, Who};
 
 /// The merged records of one group, with its leaderships and incidents.
 #[derive(Debug)]
@@ -31,7 +33,7 @@ pub struct History {
     /// The number of records dropped: those without a time, and the oldest if there were too many.
     pub left_out: u64,
     clocks: Clocks,
-    traces: BTreeMap<u128, (Name, u64)>,
+    traces: BTreeMap<u128, (Arc<Who>, Stamp)>,
     pub(crate) members: Members,
     eras: Vec<Era>,
     intervals: Vec<Interval>,
@@ -52,7 +54,7 @@ impl History {
         events: Vec<Event>,
         left_out: u64,
         clocks: Clocks,
-        traces: BTreeMap<u128, (Name, u64)>,
+        traces: BTreeMap<u128, (Arc<Who>, Stamp)>,
     ) -> History {
         let members = Members::of(&events);
         let eras = eras::reconstruct(&events, &members);
@@ -130,8 +132,8 @@ impl History {
     /// Returns the time of the first record read from the trace `id`; `None` if that id is unknown.
     #[must_use]
     pub fn trace(&self, id: u128) -> Option<Moment> {
-        let (node, wall) = self.traces.get(&id)?;
-        Some(Moment(self.clocks.at(*wall).correct(node, *wall)))
+        let (who, stamp) = self.traces.get(&id)?;
+        Some(Moment(self.clocks.correct(who, *stamp)))
     }
 
     /// Returns the voters that have no records of their own.

@@ -5,14 +5,26 @@ use std::time::Duration;
 
 use super::event::Event;
 use super::moment::Moment;
-use crate::trace::{Clocks, Fact, Name, Offsets};
+use crate::trace::clocks::Stamp;
+use crate::trace::{Clocks, Fact, Name, Record};
 
-const CLOCKS_EVERY: Duration = Duration::from_secs(600);
+/// Returns the corrected time of a record, if it has a time.
+pub(super) fn corrected(record: &Record, clocks: &Clocks) -> Option<Moment> {
+    Some(Moment(clocks.correct(&record.who, Stamp::of(record)?)))
+}
 
-/// Corrects the times of `events`, sorts them, and removes duplicates.
-pub(crate) fn arrange(events: &mut Vec<Event>, clocks: &Clocks) {
+pub(super) fn correct_times(events: &mut [Event], clocks: &Clocks) {
+    if clocks.correction_max() > 0 {
+        for event in events {
+            event.at = corrected(&event.record, clocks).unwrap_or(event.at);
+        }
+    }
+}
+
+/// Sorts events whose times are corrected, and removes duplicates.
+pub(super) fn arrange(events: &mut Vec<Event>) {
     remove_duplicate_spans(events);
-    correct_times(events, clocks);
+    events.sort_unstable_by_key(|event| event.at);
     order_by_sequence(events);
 
     events.sort_unstable_by(|a, b| {
@@ -44,7 +56,7 @@ fn remove_duplicate_spans(events: &mut Vec<Event>) {
     const NEAR: Duration = Duration::from_secs(1);
     let mut journals: BTreeMap<(Name, u64), (Moment, Moment)> = BTreeMap::new();
     let key = |event: &Event| (event.node().clone(), event.record.who.incarnation);
-    for event in events.iter().filter(|event| event.record.local.is_some()) {
+    for event in events.iter().filter(|event| event.record.source.span.is_none()) {
         let (first, last) = journals.entry(key(event)).or_insert((event.at, event.at));
         (*first, *last) = (event.at.min(*first), event.at.max(*last));
     }
@@ -52,7 +64,7 @@ fn remove_duplicate_spans(events: &mut Vec<Event>) {
         let is_in_journal = |(first, last): &(Moment, Moment)| {
             first.before(NEAR) <= event.at && event.at <= last.after(NEAR)
         };
-        event.record.local.is_some()
+        event.record.source.span.is_none()
             || !journals.get(&key(event)).is_some_and(is_in_journal)
             || matches!(
                 event.record.fact,
@@ -61,18 +73,7 @@ fn remove_duplicate_spans(events: &mut Vec<Event>) {
     });
 }
 
-fn correct_times(events: &mut [Event], clocks: &Clocks) {
-    events.sort_unstable_by_key(|event| event.at);
-    let mut offsets: Option<(Moment, Offsets)> = None;
-    for event in events {
-        let wall = event.at;
-        let known = offsets.take().filter(|(at, _)| wall.since(*at) < CLOCKS_EVERY);
-        let (_, offsets) = offsets.insert(known.unwrap_or_else(|| (wall, clocks.at(wall.0))));
-        event.at = Moment(offsets.correct(&event.record.who.node, wall.0));
-    }
-}
-
-/// Makes times follow each process's sequence numbers, even if its clock was set back.
+/// Makes times follow each process's sequence numbers, even after a step that nothing measured.
 fn order_by_sequence(events: &mut [Event]) {
     // Older spans do not tell two processes with one incarnation apart, except by their starts.
     let mut processes: BTreeMap<_, (Moment, Vec<(u64, usize)>)> = BTreeMap::new();

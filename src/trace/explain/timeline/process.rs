@@ -118,7 +118,7 @@ impl Process {
             Some((_, until)) if since.since(*until) <= silence_max => *until = at,
             _ => self.observed.push((since, at)),
         }
-        self.is_journal |= record.local.is_some();
+        self.is_journal |= record.source.span.is_none();
         (self.last, self.start) = (at, self.start.or(record.who.start));
     }
 }

@@ -1,0 +1,108 @@
+//! Applies `--since`, `--until` and the present time of running members to corrected clocks.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use hustings::trace::explain::{Histories, Moment};
+use hustings::trace::{Each, Flaw, Record};
+
+use super::Input;
+use super::scan::{Flaws, Scan};
+use super::selection::Window;
+use crate::store::Range;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+impl Input {
+    /// Adds the records of `scan` to `target`, and leaves it to apply the window.
+    pub(super) fn collect<T: AsMut<Histories>>(
+        &self,
+        scan: &mut Scan<'_>,
+        trace: Option<u128>,
+        target: &mut T,
+        add: fn(&mut T, Record),
+    ) -> Result<Flaws, String> {
+        let window = self.window_of_acts(trace)?;
+        target.as_mut().set_window(window.since, window.until);
+        scan.selection.defers_window = true;
+
+        let mut flaws = Flaws::default();
+        let mut take = |target: &mut T, read: Result<Record, Flaw>| match read {
+            Ok(record) => add(target, record),
+            Err(flaw) => flaws.add(flaw),
+        };
+        scan.records(trace, &mut |read| take(target, read))?;
+        if self.stores.is_any_given() && trace.is_none() {
+            for range in shifted_ranges(target.as_mut(), self.range()?) {
+                self.search(scan, range, &mut |read| take(target, read))?;
+            }
+        }
+
+        // Relative times were resolved by the members' uncorrected clocks.
+        let histories = target.as_mut();
+        if let Some(now) = self.corrected_now(histories)? {
+            self.times.corrected_now.get_or_init(|| now);
+            self.times.window.take();
+            scan.selection.window = self.window()?;
+            histories.set_window(scan.selection.window.since, scan.selection.window.until);
+        }
+        if window != Window::default() && !scan.selection.has_accepted_time && histories.is_empty()
+        {
+            scan.selected = 0;
+        }
+        Ok(flaws)
+    }
+
+    fn search(&self, scan: &mut Scan<'_>, range: Range, each: Each<'_>) -> Result<(), String> {
+        let Scan { reader, selection, subjects, .. } = scan;
+        subjects.iter().try_for_each(|subject| {
+            self.stores.read(*subject, range, None, &mut |store, _, answer| {
+                reader.read(store, answer, &mut |read| match read {
+                    Ok(record) if !selection.accepts(&record) => {}
+                    read => each(read),
+                });
+            })
+        })
+    }
+
+    /// Returns the corrected time at which the running members sent their journals.
+    fn corrected_now(&self, histories: &Histories) -> Result<Option<Moment>, String> {
+        let live = self.live()?.borrow();
+        if live.clocks.is_empty() {
+            return Ok(None);
+        }
+
+        let newest: Vec<_> = histories.offsets(Moment(u64::MAX)).collect();
+        let mut times = Vec::new();
+        for (clock, cluster, node) in &live.clocks {
+            let mut groups = newest.iter().filter(|(name, _)| ***name == **cluster);
+            let known = groups.find(|(_, offsets)| offsets.of(node).is_some());
+            times.push(known.map_or(*clock, |(_, offsets)| Moment(offsets.correct(node, clock.0))));
+        }
+
+        // A clock may have been set after its member's last record. Of two, the earlier one cannot
+        // make the members seem silent.
+        times.sort_unstable();
+        Ok(Some(times[(times.len() - 1) / 2]))
+    }
+}
+
+/// Returns the times outside `range` under which a backend has filed spans that belong in it.
+fn shifted_ranges(histories: &Histories, range: Range) -> Vec<Range> {
+    let mut shifts = BTreeSet::new();
+    for (_, offsets) in histories.offsets(range.from).chain(histories.offsets(range.until)) {
+        shifts.extend(offsets.largest().map(|(_, offset)| offset.ahead / 1_000_000_000));
+    }
+    shifts.remove(&0);
+
+    let Range { from, until } = range;
+    let shifted = |seconds: i64| {
+        let size = Duration::from_secs(seconds.unsigned_abs());
+        if seconds > 0 {
+            Range { from: from.after(size).max(until), until: until.after(size + SECOND) }
+        } else {
+            Range { from: from.before(size + SECOND), until: until.before(size).min(from) }
+        }
+    };
+    shifts.into_iter().map(shifted).collect()
+}

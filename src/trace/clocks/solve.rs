@@ -1,0 +1,208 @@
+//! Carries offsets from process to process along the comparisons. A *meeting* is one process's
+//! comparisons with its peers at one time. An *island* is a set of processes that meetings connect.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use super::comparison::{Comparison, Quality, Side};
+use super::process::Processes;
+use super::reference::Reference;
+use super::track::{Fix, Track};
+use super::{AGREEMENT, Nanos, SECOND, drift, exchanges, hints};
+
+struct Meeting {
+    quality: Quality,
+    /// The comparing process comes first.
+    clocks: Vec<Clock>,
+}
+
+/// A wall clock, relative to the first of its meeting.
+#[derive(Clone, Copy)]
+struct Clock {
+    side: Side,
+    ahead: Nanos,
+    error: Nanos,
+    likely: Nanos,
+}
+
+struct Solver {
+    tracks: Vec<Track>,
+    /// The most precise ones first, and then by term.
+    meetings: Vec<Meeting>,
+    /// The meetings of each process.
+    attended: Vec<Vec<usize>>,
+}
+
+/// Returns the corrections of each process.
+pub(super) fn tracks(processes: &Processes) -> Vec<Track> {
+    let tracks: Vec<_> = processes.all.iter().map(|it| Track::new(it.readings.steps())).collect();
+    let predecessors = processes.predecessors();
+    let mut comparisons = exchanges::compare(processes, &tracks);
+    comparisons.extend(hints::compare(processes, &tracks, &predecessors));
+    let mut reference = Reference::new(processes, &tracks, predecessors);
+    let mut solver = Solver::new(tracks, meetings(comparisons));
+
+    // The first pass over an island assumes that the clock of its first process is right.
+    let mut order: Vec<usize> = (0..processes.all.len()).collect();
+    order.sort_by_key(|index| (processes.all[*index].terms, &processes.all[*index].who));
+    let mut islands = Vec::new();
+    let mut island_of = vec![0; order.len()];
+    for process in order {
+        if solver.tracks[process].fixes.is_empty() {
+            let island = solver.spread(process, 0);
+            island.iter().for_each(|member| island_of[*member] = islands.len());
+            islands.push(island);
+        }
+    }
+
+    // The island with the most clocks knows best which are right. Its neighbours in time follow it.
+    let mut order: Vec<usize> = (0..islands.len()).collect();
+    order.sort_by_cached_key(|index| reference.nodes(&islands[*index]).len());
+    let mut neighbours = VecDeque::new();
+    while let Some(index) = neighbours.pop_front().or_else(|| order.pop()) {
+        let island = std::mem::take(&mut islands[index]);
+        let Some(&first) = island.first() else { continue };
+        let shift = reference.settle(&island, &mut solver.tracks);
+        if shift != 0 {
+            let ahead = solver.tracks[first].ahead(solver.start(first).point) + shift;
+            island.iter().for_each(|process| solver.tracks[*process].fixes.clear());
+            solver.spread(first, ahead);
+        }
+        let adjacent = island.iter().flat_map(|process| reference.neighbours(*process));
+        neighbours.extend(adjacent.map(|process| island_of[process]));
+    }
+    solver.tracks
+}
+
+fn meetings(mut comparisons: Vec<Comparison>) -> Vec<Meeting> {
+    let key = |it: &Comparison| {
+        (it.quality, it.error() > AGREEMENT, it.term, it.own.process, it.own.point.segment)
+    };
+    comparisons.sort_by_key(|it| (key(it), it.own.point.steady));
+    let is_together = |one: &Comparison, next: &Comparison| {
+        key(one) == key(next) && next.own.point.steady - one.own.point.steady < SECOND
+    };
+
+    let mut meetings = Vec::new();
+    for together in comparisons.chunk_by_mut(is_together) {
+        together.sort_by_key(Comparison::error);
+        let mut clocks = vec![Clock { side: together[0].own, ahead: 0, error: 0, likely: 0 }];
+        for it in &*together {
+            if clocks.iter().all(|clock| clock.side.process != it.peer.process) {
+                clocks.push(Clock {
+                    side: it.peer,
+                    ahead: it.ahead(),
+                    error: it.error(),
+                    likely: it.likely(),
+                });
+            }
+        }
+        meetings.push(Meeting { quality: together[0].quality, clocks });
+    }
+    meetings
+}
+
+impl Solver {
+    fn new(mut tracks: Vec<Track>, meetings: Vec<Meeting>) -> Solver {
+        let mut attended = vec![Vec::new(); tracks.len()];
+        for (index, meeting) in meetings.iter().enumerate() {
+            for clock in &meeting.clocks {
+                attended[clock.side.process].push(index);
+                tracks[clock.side.process].is_known = true;
+            }
+        }
+        Solver { tracks, meetings, attended }
+    }
+
+    /// Returns the moment of a process's first meeting, or else of its first record.
+    fn start(&self, process: usize) -> Side {
+        let clocks = self.attended[process].iter().flat_map(|it| &self.meetings[*it].clocks);
+        let met = clocks.map(|clock| clock.side).find(|side| side.process == process);
+        met.unwrap_or(Side { process, point: self.tracks[process].steps.first() })
+    }
+
+    /// Fixes the island of the process `first`, given that one's offset, and returns the island.
+    fn spread(&mut self, first: usize, ahead: Nanos) -> Vec<usize> {
+        let point = self.start(first).point;
+        self.tracks[first].insert(Fix { point, ahead, error: 0 });
+
+        let mut island = vec![first];
+        let mut open: BTreeSet<usize> = self.attended[first].iter().copied().collect();
+        while let Some(index) = open.pop_first() {
+            let meeting = &self.meetings[index];
+            for process in meeting.clocks.iter().map(|clock| clock.side.process) {
+                if self.tracks[process].fixes.is_empty() {
+                    island.push(process);
+                    open.extend(self.attended[process].iter().filter(|other| **other != index));
+                }
+            }
+            meeting.fix(&mut self.tracks);
+        }
+        island
+    }
+}
+
+impl Meeting {
+    /// Gives each clock the offset that follows from the best known one.
+    fn fix(&self, tracks: &mut [Track]) {
+        let Some((anchor, anchor_ahead)) = self.anchor(tracks) else { return };
+        for clock in &self.clocks {
+            let Side { process, point } = clock.side;
+            let known = tracks[process].nearest(point).copied();
+            let has_better = known.is_some_and(|fix| match self.quality {
+                Quality::Exact => false,
+                Quality::Rough => fix.point.segment == point.segment,
+                Quality::OneWay => true,
+            });
+            if has_better {
+                continue;
+            }
+
+            // Take the simplest offset that fits, so that errors of measurement do not add up.
+            let measured = anchor_ahead + clock.ahead - anchor.ahead;
+            let error = if process == anchor.side.process { 0 } else { clock.error + anchor.error };
+            let predicted = known.map(|fix| fix.predict(point));
+
+            let simple = [Some(0), predicted, Some(anchor_ahead), Some(point.stepped)];
+            let fitting = simple.into_iter().flatten().find(|it| (it - measured).abs() <= error);
+            let ahead = fitting.unwrap_or(anchor_ahead + clock.likely - anchor.likely);
+
+            let mut error = if ahead == 0 { error } else { error + (ahead - measured).abs() };
+            if let Some(fix) = known.filter(|_| predicted == Some(ahead)) {
+                let carried = fix.error + drift(point.steady - fix.point.steady);
+                let is_carried = process == anchor.side.process && ahead != 0;
+                error = if is_carried { fix.error } else { error.min(carried) };
+            }
+            tracks[process].insert(Fix { point, ahead, error });
+        }
+    }
+
+    /// Returns the clock whose offset is best known, and that offset.
+    fn anchor(&self, tracks: &[Track]) -> Option<(Clock, Nanos)> {
+        let known = self.clocks.iter().filter_map(|clock| {
+            Some((*clock, tracks[clock.side.process].nearest(clock.side.point)?))
+        });
+        let known: Vec<(Clock, &Fix)> = known.collect();
+
+        // A clock may have jumped unnoticed, so prefer one whose prediction others share.
+        let base = |clock: &Clock, fix: &Fix| fix.predict(clock.side.point) - clock.likely;
+        let (best, fix) = known.iter().min_by_key(|(clock, fix)| {
+            let others = known.iter().map(|(other, fix)| base(other, fix));
+            let dissent = others.filter(|it| (it - base(clock, fix)).abs() > SECOND).count();
+            let has_stepped = fix.point.segment != clock.side.point.segment;
+            (dissent, has_stepped, fix.predict(clock.side.point).abs(), clock.error)
+        })?;
+        let base = base(best, fix);
+
+        // Corrected time must not drift away with one clock. It returns to the median clock
+        // whenever drift can account for the distance.
+        let mut order = self.clocks.clone();
+        order.sort_by_key(|clock| clock.likely);
+        let middle = &order[(order.len() - 1) / 2..=order.len() / 2];
+        let median = middle.iter().min_by_key(|clock| (base + clock.likely).abs())?;
+        let slack = AGREEMENT + fix.error + drift(best.side.point.steady - fix.point.steady);
+        if self.quality == Quality::Exact && (base + median.likely).abs() <= slack {
+            return Some((*median, 0));
+        }
+        Some((*best, fix.predict(best.side.point)))
+    }
+}
