@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hustings::trace::explain::{Moment, Status, Wanted, review, stats};
+use hustings::trace::explain::{Histories, Moment, Review, Status, Wanted, review, stats};
 use serde_json::Value;
 
 use super::incidents::{findings, history, records, whole};
@@ -138,4 +138,38 @@ fn a_time_outside_the_evidence_is_unknown() {
         assert!(brief.contains(&format!("at {edge} UTC")) && !brief.contains("HEALTHY"), "{brief}");
         assert!(!review.is_nothing_to_do(), "{brief}");
     }
+}
+
+/// The work ran for two minutes, failed on each leader for 844 s, and ran for two more.
+fn thinned_loop(since: Option<&str>, until: Option<&str>) -> Review {
+    let all = records("thinned_loop.journal");
+    let day = Moment(all[0].wall.expect("a time"));
+    let parse = |time| Moment::parse(time, day).expect("a time");
+
+    let mut histories = Histories::lean();
+    histories.set_window(since.map(parse), until.map(parse));
+    all.into_iter().for_each(|record| histories.add(record));
+    review(&histories.finish()[0], Wanted::Newest).expect("a review")
+}
+
+#[test]
+fn a_thinned_loop_is_one_incident_of_its_whole_length() {
+    let review = thinned_loop(None, None);
+    let json = review.to_json();
+
+    assert_eq!(findings(&review)[0], "work_failed a b c", "{review}");
+    assert_eq!(seconds(&json["gap"]["max_s"]) as u64, 844, "{review}");
+    assert_eq!(json["incidents"], serde_json::json!([]), "{review}");
+    assert!(review.brief().contains("at least 58 times"), "{review}");
+}
+
+#[test]
+fn a_window_within_a_thinned_range_keeps_what_the_marker_shows() {
+    let steady = thinned_loop(Some("23:41:00"), Some("23:41:30"));
+    assert!(steady.is_nothing_to_do(), "{steady}");
+    assert!(steady.brief().contains("The evidence covers 30.00 s"), "{steady}");
+
+    let failing = thinned_loop(Some("23:47:00"), Some("23:49:00"));
+    assert_eq!(failing.state.status, Status::Unknown, "{failing}");
+    assert!(failing.advice().starts_with("read a longer period"), "{failing}");
 }

@@ -1,10 +1,11 @@
 //! The filters `--since`, `--until`, `--cluster` and `--group`, and the error if nothing matches.
 
 use std::collections::{BTreeSet, HashSet};
+use std::time::Duration;
 
 use hustings::trace::agents::Act;
 use hustings::trace::explain::Moment;
-use hustings::trace::{Name, Record, printable};
+use hustings::trace::{Fact, Name, Record, printable};
 
 /// The selected time range. `None` is unbounded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -48,8 +49,16 @@ impl<'s> Selection<'s> {
         if !self.accepts_group(&record.who.cluster, &record.who.group) {
             return false;
         }
+
+        // A marker stands for all of its range. Without it, `check` would miss that events are omitted.
+        let lasted = match record.fact {
+            Fact::Thinned { lasted, .. } => lasted,
+            _ => Duration::ZERO,
+        };
         match record.wall {
-            Some(wall) => self.accepts_time(wall, wall) || self.defers_window,
+            Some(wall) => {
+                self.accepts_time(Moment(wall).before(lasted).0, wall) || self.defers_window
+            }
             None if self.window == Window::default() => true,
             None => {
                 self.untimed += 1;

@@ -12,6 +12,7 @@ pub(crate) const NEAR: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Severity {
+    /// A first election, or one that only completes the election before it.
     Start,
     Planned,
     /// A fault of a follower that is over.
@@ -35,7 +36,7 @@ impl Incident {
             IncidentKind::Change { before: Some(at), .. } if is_planned(&history.eras()[*at]) => {
                 Severity::Planned
             }
-            IncidentKind::Change { .. } if self.is_runoff(history) => Severity::Planned,
+            IncidentKind::Change { .. } if self.is_runoff(history) => Severity::Start,
             IncidentKind::Change { .. } | IncidentKind::Apart(_) => Severity::Fault,
             IncidentKind::Member(node) => match history.members.process_at(node, self.from) {
                 _ if self.until.is_none() && !history.is_stopped() => Severity::Fault,

@@ -51,10 +51,11 @@ impl WorkStatus {
                 (WorkState::Failing, Some((gap.from, true)))
             }
             (_, Some(run)) => (WorkState::Running, Some((run.from, run.has_start))),
-            (Some(gap), None)
-                if gap.after.is_none() && !(gap.at_least.is_zero() && gap.failures.is_empty()) =>
-            {
+            (Some(gap), None) if gap.after.is_none() && is_shown(history, gap) => {
                 (WorkState::Absent, Some((gap.from, gap.before == Some(Work::Running))))
+            }
+            (_, None) if history.is_stopped() && history.silent().is_empty() => {
+                (WorkState::Absent, Some((end, false)))
             }
             _ => (WorkState::Unknown, None),
         };
@@ -88,4 +89,9 @@ impl WorkStatus {
     pub(crate) fn needs_action(&self) -> bool {
         matches!(self.state, WorkState::Failing | WorkState::Absent) || self.is_slow_to_stop()
     }
+}
+
+/// Whether the records show that the work is absent, and do not merely lack it.
+fn is_shown(history: &History, gap: &Gap) -> bool {
+    !gap.at_least.is_zero() || !gap.failures.is_empty() || history.is_stopped()
 }

@@ -54,6 +54,8 @@ pub struct Review {
     is_newest: bool,
     /// The requested time, if the evidence does not reach it.
     outside: Option<Moment>,
+    /// Whether the evidence lacks the beginning or the end of a thinned loop that this is about.
+    cuts_loop: bool,
     /// The advice to add evidence, if the records cannot show that all was well.
     missing_evidence: Option<String>,
 }
@@ -115,6 +117,12 @@ fn moment_of(history: &History, wanted: Wanted) -> Result<Option<Moment>, String
     }))
 }
 
+fn cuts_loop(history: &History, episode: Option<&Episode<'_>>) -> bool {
+    let (first, last) = history.span();
+    let mut cut = history.members.thinned.iter().filter(|it| it.from <= first || it.until >= last);
+    cut.any(|it| episode.is_none_or(|episode| episode.distance(it.from, it.until) <= NEAR))
+}
+
 fn is_outside(history: &History, at: Moment) -> bool {
     // `08:18` means the whole minute.
     let is_minute = at.0.is_multiple_of(60_000_000_000);
@@ -163,6 +171,7 @@ impl<'h> Reviewer<'h> {
             period: Period::of(history),
             is_newest: moment.is_none(),
             outside: None,
+            cuts_loop: cuts_loop(history, episode),
             missing_evidence: None,
         };
 
@@ -316,6 +325,10 @@ impl Review {
 
     fn steps(&self) -> Vec<String> {
         let mut found = steps(&self.state, &self.verdict, &self.around);
+        if self.cuts_loop {
+            found.truncate(2);
+            found.insert(0, "read a longer period: this one begins or ends in a loop that the journals have thinned.".to_owned());
+        }
         if found.is_empty() {
             found.extend(self.missing_evidence.clone());
         }

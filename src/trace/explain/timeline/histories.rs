@@ -10,6 +10,7 @@ use super::event::Event;
 use super::history::History;
 use super::moment::Moment;
 use super::order::{arrange, correct_times, corrected};
+use super::thinned::cut_ranges;
 use crate::trace::clocks::Stamp;
 use crate::trace::{
     Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source, Who,
@@ -44,6 +45,8 @@ pub struct Histories {
     skips: Option<fn(&Fact) -> bool>,
     window: Window,
     margin: Margin,
+    /// Whether the previous record was the marker of a thinned range, which this one closes.
+    follows_marker: bool,
 }
 
 #[derive(Debug, Default)]
@@ -100,7 +103,14 @@ impl Histories {
     /// Adds a record.
     pub fn add(&mut self, record: Record) {
         self.group(&record.who).clocks.add(&record);
-        if record.wall.is_none_or(|wall| self.window.distance(wall) == 0) {
+
+        // A thinned range may reach into the window from far outside.
+        let is_marker = matches!(record.fact, Fact::Thinned { .. });
+        let closes_range = std::mem::replace(&mut self.follows_marker, is_marker);
+        if is_marker
+            || closes_range
+            || record.wall.is_none_or(|wall| self.window.distance(wall) == 0)
+        {
             self.keep(record);
         } else if !self.is_skipped(&record.fact) {
             self.margin.add(record, self.window);
@@ -188,6 +198,7 @@ impl GroupRecords {
     fn finish(self, cluster: Name, group: Name, window: Window) -> Option<History> {
         let GroupRecords { mut events, clocks, left_out, traces } = self;
         correct_times(&mut events, &clocks);
+        cut_ranges(&mut events, window.since, window.until);
         events.retain(|event| window.distance(event.at.0) == 0);
         if events.is_empty() {
             return None;
