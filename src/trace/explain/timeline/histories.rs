@@ -45,8 +45,6 @@ pub struct Histories {
     skips: Option<fn(&Fact) -> bool>,
     window: Window,
     margin: Margin,
-    /// Whether the previous record was the marker of a thinned range, which this one closes.
-    follows_marker: bool,
 }
 
 #[derive(Debug, Default)]
@@ -55,6 +53,8 @@ struct GroupRecords {
     clocks: Clocks,
     left_out: u64,
     traces: BTreeMap<u128, (Arc<Who>, Stamp)>,
+    /// Whether the previous record was the marker of a thinned range, which the next one closes.
+    follows_marker: bool,
 }
 
 impl Histories {
@@ -102,11 +102,12 @@ impl Histories {
 
     /// Adds a record.
     pub fn add(&mut self, record: Record) {
-        self.group(&record.who).clocks.add(&record);
+        let group = self.group(&record.who);
+        group.clocks.add(&record);
 
         // A thinned range may reach into the window from far outside.
         let is_marker = matches!(record.fact, Fact::Thinned { .. });
-        let closes_range = std::mem::replace(&mut self.follows_marker, is_marker);
+        let closes_range = std::mem::replace(&mut group.follows_marker, is_marker);
         if is_marker
             || closes_range
             || record.wall.is_none_or(|wall| self.window.distance(wall) == 0)
@@ -196,7 +197,7 @@ impl AsMut<Histories> for Histories {
 
 impl GroupRecords {
     fn finish(self, cluster: Name, group: Name, window: Window) -> Option<History> {
-        let GroupRecords { mut events, clocks, left_out, traces } = self;
+        let GroupRecords { mut events, clocks, left_out, traces, .. } = self;
         correct_times(&mut events, &clocks);
         cut_ranges(&mut events, window.since, window.until);
         events.retain(|event| window.distance(event.at.0) == 0);
