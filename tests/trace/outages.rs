@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::incidents::{findings, history, records, whole};
 
 /// The sample, its cause and trigger, the seconds without work, and what blocked longest.
-const OUTAGES: [(&str, &[&str], f64, &str); 12] = [
+const OUTAGES: [(&str, &[&str], f64, &str); 14] = [
     ("db_timeouts_5s", &["work_failed m1 m2 m3"], 36.5, "progress"),
     ("apps_killed_and_back", &["no_worker", "work_failed m1"], 27.0, "worker"),
     ("restart_during_db_outage", &["work_failed m1 m2 m3"], 44.0, "work"),
@@ -20,6 +20,8 @@ const OUTAGES: [(&str, &[&str], f64, &str); 12] = [
     ("jobs_without_quorum", &["no_quorum a b", "planned a b"], 10.7, "quorum"),
     ("jobs_time_out", &["work_stalled a b"], 8.4, "progress"),
     ("hang_then_restart", &["work_stalled b c"], 10.3, "progress"),
+    ("frozen_then_drained", &["drained a b c"], 6.4, "worker"),
+    ("timeout_then_no_quorum", &["no_quorum b c", "crash b c"], 17.4, "quorum"),
     ("all_links_cut", &["cut a b c"], 10.3, "leader"),
 ];
 
@@ -57,6 +59,7 @@ fn nothing_is_named_that_did_not_happen() {
         ("lost_lease_as_request", "on request"),
         ("jobs_time_out", "WORK FAILED on a"),
         ("all_links_cut", "ONE-WAY"),
+        ("shutdown_on_slow_disk", "CRASH"),
         ("inbound_firewall", "FLAPPING"),
         ("certificates_expire", "tolerate_pauses"),
     ] {

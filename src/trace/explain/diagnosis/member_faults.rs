@@ -201,6 +201,14 @@ impl<'h> IncidentContext<'h> {
             let sign = Sign::ShutDown { node: node.clone(), back };
             return Some(Fault::new(Cause::Planned, &[node], at, sign));
         }
+        if self.has_handed_over_to_stop(process) {
+            let sign = Sign::ShutdownUnfinished { node: node.clone(), back };
+            return Some(
+                Fault::new(Cause::Planned, &[node], at, sign)
+                    .with_remedy(Remedy::ReadMemberLog(node.clone())),
+            );
+        }
+
         // The record of a stop may be among those that are missing.
         let may_have_stopped =
             if self.is_lost_leader(node) { self.has_resigned() } else { process.is_incomplete };
@@ -213,6 +221,15 @@ impl<'h> IncidentContext<'h> {
         let sign = Sign::Crashed { node: node.clone(), back };
         let crash = Fault::new(Cause::Crash, &[node], at, sign);
         Some(self.restart_loop(node).unwrap_or_else(|| crash.and(refused)))
+    }
+
+    fn has_handed_over_to_stop(&self, process: &Process) -> bool {
+        let eras = self.history.eras_until(process.last).iter().rev();
+        let last_led = eras
+            .take_while(|era| era.since >= process.first)
+            .find(|era| era.leader == process.node);
+        last_led
+            .is_some_and(|era| era.handover == Some(Reason::Shutdown) && era.ended_voluntarily())
     }
 
     /// Whether the followers saw a resignation or transfer, which rules out a crash.

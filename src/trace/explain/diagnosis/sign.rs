@@ -42,6 +42,7 @@ pub(crate) enum Sign {
     RestartedOn { node: Name, at: Moment, disk: Disk },
     StartedOn { node: Name, at: Moment, disk: Disk },
     ShutDown { node: Name, back: Option<Moment> },
+    ShutdownUnfinished { node: Name, back: Option<Moment> },
     ExitUnrecorded { node: Name, back: Option<Moment>, last: Moment },
     Crashed { node: Name, back: Option<Moment> },
     Restarts { node: Name, is_partial: bool, count: usize, within: Duration },

@@ -67,11 +67,12 @@ impl Period {
     }
 
     pub(crate) fn heading(&self) -> String {
-        format!(
-            "The evidence covers {}, from {} UTC.",
-            spoken(self.until.since(self.from)),
-            self.from
-        )
+        let lasted = self.until.since(self.from);
+        let length = match lasted.as_secs() / 3600 {
+            hours @ 48.. => format!("{} days {} h", hours / 24, hours % 24),
+            _ => spoken(lasted),
+        };
+        format!("The evidence covers {length}, from {} UTC.", self.from)
     }
 
     /// Lists the longest of the other incidents, and the newest.

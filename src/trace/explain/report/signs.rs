@@ -91,6 +91,10 @@ impl Sign {
             Sign::ShutDown { node, back } => {
                 format!("{node} shut down cleanly{}", describe_restart(*back))
             }
+            Sign::ShutdownUnfinished { node, back } => format!(
+                "{node} began to shut down, but did not record the end of that{}",
+                describe_restart(*back)
+            ),
             Sign::ExitUnrecorded { node, back, last } => format!(
                 "{node} exited{}, but its records end earlier, at {}",
                 describe_restart(*back),

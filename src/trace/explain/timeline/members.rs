@@ -186,7 +186,10 @@ impl Members {
             }
             Fact::Paused { lag } => {
                 let stall = Stall { from: at.before(*lag), until: at, lag: *lag, is_exact: true };
-                self.stalls.entry(me.clone()).or_default().push(stall);
+                let stalls = self.stalls.entry(me.clone()).or_default();
+                // The sign of life that reports this stall may have come first.
+                stalls.pop_if(|last| !last.is_exact && at.since(last.until) <= CLOCK_ERROR);
+                stalls.push(stall);
             }
             // Each member records each change, and one that returns records old ones late.
             Fact::MembersChanged { voters, entry, .. }

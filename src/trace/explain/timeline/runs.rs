@@ -10,6 +10,8 @@ use crate::trace::{Fact, JobAttempt, Name, Progress, Role, SignOfLife};
 
 /// Records of one end of a run lie within this time of each other.
 const SAME_END: Duration = Duration::from_secs(1);
+/// A shorter pause between reports of progress says nothing.
+const QUIET_MIN: Duration = Duration::from_secs(1);
 /// A journal thins what recurs within this time.
 const LOOP_PERIOD_MAX: Duration = Duration::from_secs(20 * 60);
 
@@ -28,6 +30,8 @@ pub(crate) struct Run {
     pub(crate) progress: Option<(Moment, Moment)>,
     /// The time that its stall took to be noticed, or its job to fail.
     pub(crate) waited: Option<Duration>,
+    /// Its last progress or renewal, if that was no longer recent at the last sign of life.
+    pub(crate) quiet_since: Option<Moment>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,6 +82,7 @@ impl Run {
             end,
             progress: None,
             waited: None,
+            quiet_since: None,
             job: None,
         }
     }
@@ -168,6 +173,16 @@ impl Runs {
         let Some(run) = self.all.last_mut() else { return };
         if let Some((first, last)) = progress.first_ago.zip(progress.last_ago) {
             run.add_progress(at.before(first), at.before(last));
+        }
+
+        if let Fact::Alive(sign) = fact
+            && run.end == End::Open
+        {
+            let unrenewed = progress.renewed_ago.filter(|ago| *ago > sign.election_timeout / 2);
+            // A scheduler is quiet between its due times.
+            let unreported =
+                progress.last_ago.filter(|ago| *ago > QUIET_MIN && self.last_attempt.is_none());
+            run.quiet_since = unrenewed.max(unreported).map(|ago| at.before(ago));
         }
     }
 

@@ -7,8 +7,9 @@ use super::eras::Era;
 use super::intervals::{Interval, IntervalKind};
 use super::job_failures::FailingJob;
 use super::leaderships::Leaderships;
+use super::members::Members;
 use super::moment::Moment;
-use super::runs::Run;
+use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, Proof, STREAK_WITHIN, unproven};
 use super::thinned::ThinnedLoop;
 
@@ -55,13 +56,8 @@ pub(crate) fn timeline(
         era.runs.unrecorded.iter().for_each(|(from, until)| add(Work::Unrecorded, *from, *until));
         add(Work::Unobserved, era.led_until(), era.may_work_until);
 
-        // A job cannot start without a commit, so it stops when the quorum goes, before the lease does.
-        if let Some(lapsed) = era.lapsed
-            && proof == Proof::Jobs
-            && !era.runs.is_open()
-        {
-            let ended = lapsed.max(era.work_ended.unwrap_or(lapsed));
-            add(Work::Unproven, lapsed.before(known.members.timeout(lapsed)), ended);
+        if let Some((from, until)) = unproven_end(era, known.members, proof) {
+            add(Work::Unproven, from, until);
         }
     }
     for run in runs.iter().filter(|run| run.is_work()) {
@@ -92,6 +88,24 @@ pub(crate) fn timeline(
     }
 
     flatten(first, edges)
+}
+
+/// Returns the time before a forced end in which the work may already have been stuck.
+fn unproven_end(era: &Era, members: &Members, proof: Proof) -> Option<(Moment, Moment)> {
+    let run = era.runs.all.last()?;
+    let is_lost = run.end == End::Open && era.until.is_some();
+    if era.lapsed.is_none() && era.dropped.is_none() && !is_lost {
+        return None;
+    }
+
+    // What took the quorum may have stopped the work too. A job cannot even start without one.
+    let without_quorum = match era.lapsed {
+        Some(lapsed) if proof != Proof::None && !is_lost => {
+            Some(lapsed.before(members.timeout(lapsed)))
+        }
+        _ => None,
+    };
+    Some((without_quorum.into_iter().chain(run.quiet_since).min()?, run.until))
 }
 
 /// Whether no steady work is recorded between a failed run and a thinned loop.
