@@ -176,3 +176,22 @@ fn a_window_within_a_thinned_range_keeps_what_the_marker_shows() {
     assert_eq!(failing.state.status, Status::Unknown, "{failing}");
     assert!(failing.advice().starts_with("read a longer period"), "{failing}");
 }
+
+/// The service has the continuous job `relay`, and `report`, which is due every five seconds.
+#[test]
+fn the_outage_of_one_job_is_told_apart_from_the_work_of_another() {
+    for (sample, job, cause, truth) in [
+        ("report_hangs.journal", "report", "work_stalled", 45.0),
+        ("report_fails.journal", "report", "work_failed", 45.0),
+        ("relay_fails.journal", "relay", "work_failed", 30.5),
+    ] {
+        let (history, review) = whole(sample);
+        let json = review.to_json();
+        assert_eq!(json["gap"]["job"], job, "{review}");
+        assert_eq!(json["cause"]["cause"], cause, "{review}");
+        assert!((seconds(&json["gap"]["max_s"]) - truth).abs() < 1.0, "{review}");
+
+        let stats = stats(&history);
+        assert!(stats.share(stats.work_unobserved()) < 0.02, "{sample}");
+    }
+}

@@ -80,6 +80,10 @@ pub(super) fn downtime_headline(downtime: &Downtime) -> String {
 
 /// `12 failures, 11 leader changes`.
 pub(super) fn downtime_summary(downtime: &Downtime) -> String {
+    if let Some(job) = &downtime.job {
+        return format!("only job {job}, {}", counted(downtime.failures, "failure"));
+    }
+
     let changes = counted(downtime.leader_changes, "leader change");
     match downtime.failures {
         0 => changes,

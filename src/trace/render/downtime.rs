@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::election::Election;
+use crate::trace::Name;
 use crate::trace::explain::{Era, Gap, History, Moment, Review, Reviewer, Status, Work, spoken};
 use crate::trace::time::Band;
 
@@ -22,6 +23,8 @@ pub(super) struct Downtime {
     pub(super) lasted: Duration,
     /// The length with its bound, such as `up to 2.64 s`.
     pub(super) figure: String,
+    /// Set if only this job failed.
+    pub(super) job: Option<Name>,
     pub(super) failures: usize,
     pub(super) leader_changes: usize,
     /// Whether no work is recorded before it, as at a first start.
@@ -69,6 +72,9 @@ pub(super) fn downtimes(history: &History, elections: &mut [Election]) -> Vec<Do
         }
         downtimes.push(downtime);
     }
+
+    downtimes.extend(history.job_gaps.iter().map(|gap| Downtime::of(gap, &[])));
+    downtimes.sort_by_key(|downtime| downtime.time.from);
     downtimes
 }
 
@@ -101,6 +107,7 @@ impl Downtime {
             time: Band::new(gap.from.0, gap.until.0),
             lasted: gap.at_most,
             figure: figure(gap),
+            job: gap.job.clone(),
             failures: gap.failures.len(),
             leader_changes: changes.len(),
             is_first: gap.before.is_none(),
@@ -117,7 +124,10 @@ impl Downtime {
     }
 
     pub(super) fn label(&self) -> String {
-        format!("no work for {}", self.figure)
+        match &self.job {
+            Some(job) => format!("no success of job {job} for {}", self.figure),
+            None => format!("no work for {}", self.figure),
+        }
     }
 }
 

@@ -23,7 +23,7 @@ const RANGE_MAX: Duration = Duration::from_secs(168 * 3600 - 2);
 const CUTOFF: Duration = Duration::from_secs(30);
 
 /// The attributes read from `raft.alive` spans. A test compares them with the span definitions.
-pub(super) const SELECTED: [&str; 19] = [
+pub(super) const SELECTED: [&str; 22] = [
     "raft.cluster.id",
     "raft.cluster.hash",
     "raft.group.id",
@@ -43,6 +43,9 @@ pub(super) const SELECTED: [&str; 19] = [
     "raft.timeout.min",
     "raft.driver.lag",
     "raft.conditions",
+    "raft.work.first_progress.age",
+    "raft.work.last_progress.age",
+    "raft.work.renewal.age",
 ];
 
 const AGENTS: &str = "(span.gen_ai.operation.name != nil || span.agent.task.id != nil \

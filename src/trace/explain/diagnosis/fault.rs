@@ -57,6 +57,10 @@ pub(crate) enum Remedy {
     ReadUnfitLog(Name),
     ReadApplicationLog(Vec<Name>),
     FindProgram,
+    FindFreeze,
+    FindJobWait,
+    FindKiller,
+    FindSharedFault,
     StopCopies(Name),
     RestoreNoBackup(Name),
     CheckHost(Name),
@@ -121,6 +125,13 @@ impl Fault {
         use Cause::{Drained, NoWorker, WorkFinished};
         matches!(self.cause, Drained | NoWorker | WorkFinished)
             || matches!(self.signs[0], Sign::Failed(_))
+    }
+
+    pub(crate) fn failed_jobs(&self) -> Vec<&Name> {
+        match &self.signs[0] {
+            Sign::Failed(failures) => failures.jobs.iter().collect(),
+            _ => Vec::new(),
+        }
     }
 
     /// Adds another fault with the same cause.

@@ -7,6 +7,7 @@ use crate::trace::explain::timeline::codes::{JobOutcome, Problem};
 use crate::trace::explain::timeline::event::Event;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::explain::timeline::work::Work;
 use crate::trace::{Fact, JobAttempt, Name, Role, SignOfLife};
 
 /// A condition follows its cause only after a commit, so a sign of life may lag by this much.
@@ -54,6 +55,21 @@ impl JobProblems {
                 }
                 _ => {}
             }
+        }
+
+        // A continuous job records no success.
+        let gaps = history
+            .job_gaps
+            .iter()
+            .chain(&history.gaps)
+            .filter(|gap| gap.after == Some(Work::Running));
+        for failure in problems
+            .failures
+            .values_mut()
+            .filter(|it| it.attempt.due.is_none() && !it.attempt.gave_up)
+        {
+            let own = gaps.clone().find(|gap| (gap.from..=gap.until).contains(&failure.at));
+            failure.cleared = failure.cleared.or(own.map(|gap| gap.until));
         }
         problems
     }

@@ -182,7 +182,8 @@ impl<'h> IncidentContext<'h> {
             && (process.is_stopped || is_refusing || was_replaced);
         // Followers may have heard a leader after its own last record.
         let led = self.before.filter(|era| era.leader == *node && era.end.is_none());
-        let at = process.last.max(led.map_or(self.from, Era::led_until));
+        let noticed = process.refused_at.map_or(self.from, |refused| refused.min(self.from));
+        let at = process.last.max(led.map_or(noticed, Era::led_until));
         if let Some(new) = next.filter(|next| has_ended && next.has_lost_disk) {
             let sign = Sign::RestartedOn { node: node.clone(), at: new.first, disk: Disk::of(new) };
             return Some(lost_disk(node, new, at, sign));

@@ -10,10 +10,11 @@ use super::diagnose::Findings;
 use super::fault::{Fault, Remedy};
 use super::quorum::shortages;
 use super::sign::Sign;
-use super::work_causes::{BACKOFF_MAX, PASSING, failures_of, idleness, last_run};
+use super::work_causes::{PASSING, failures_of, idleness, last_run};
 use crate::trace::explain::timeline::gaps::Gap;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::incident::Incident;
+use crate::trace::explain::timeline::job_failures::BACKOFF_MAX;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::runs::{End, Run};
 use crate::trace::explain::timeline::work::Work;
@@ -197,7 +198,8 @@ impl<'h> Stretches<'h> {
         else {
             return Some((Blocker::Leader, None));
         };
-        if change.is_some() && era.exclusive.is_none_or(|exclusive| from < exclusive) {
+        if change.is_some() && era.is_told && era.exclusive.is_none_or(|exclusive| from < exclusive)
+        {
             return Some((Blocker::Lease, change.map(|change| change.cause)));
         }
 
@@ -240,11 +242,15 @@ impl<'h> Stretches<'h> {
         Some((Blocker::Work, if has_finished { None } else { fault }))
     }
 
-    /// Returns the fault of the first failure from `at` on, or else of the last.
+    /// Returns the fault of the failure that is nearest to `at`.
     fn failure_near(&self, at: Moment) -> Option<usize> {
-        let failures = &self.gap.failures;
-        let next = failures.get(failures.partition_point(|(_, run)| run.until < at));
-        self.summary_of(&next.or(failures.last())?.1)
+        let (before, after) = self
+            .gap
+            .failures
+            .split_at(self.gap.failures.partition_point(|(_, run)| run.until < at));
+        let neighbours = after.first().into_iter().chain(before.last());
+        let (_, run) = neighbours.min_by_key(|(_, run)| run.until.0.abs_diff(at.0))?;
+        self.summary_of(run)
     }
 
     fn summary_of(&self, run: &Run) -> Option<usize> {

@@ -52,16 +52,19 @@ impl Verdict {
         if until_now {
             near.extend(history.absent.iter().filter_map(|(_, since)| nearest(episodes, *since)));
         }
-        near.sort_by_key(|it| it.from);
+        // Of repeated faults, the one nearest to the beginning stays, such as the last deploy.
+        near.sort_by_key(|it| (it.distance(episode.from, episode.from), it.from));
         near.dedup_by(|one, other| std::ptr::eq(*one, *other));
         near.retain(|it| !std::ptr::eq(*it, episode));
 
+        let own = self.others.clone();
         for other in &near {
             let Verdict { causes, others, .. } = Verdict::of(history, other);
             self.others.extend(causes.into_iter().chain(others));
         }
         self.join_cuts(&history.members);
         self.remove_repeats();
+        self.others.sort_by_key(|fault| (!own.contains(fault), fault.at));
         self.settle_remedies(history, episode);
 
         let incidents = [episode].into_iter().chain(near).flat_map(|it| &it.incidents);

@@ -9,9 +9,11 @@ use super::cause::Cause;
 use super::fault::{Check, Fault, Remedy, owned};
 use super::sign::{Failures, Sign};
 use crate::trace::Name;
+use crate::trace::explain::timeline::codes::is_death;
 use crate::trace::explain::timeline::eras::Era;
 use crate::trace::explain::timeline::gaps::Gap;
 use crate::trace::explain::timeline::history::History;
+use crate::trace::explain::timeline::job_failures::BACKOFF_MAX;
 use crate::trace::explain::timeline::members::Standby;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::runs::{End, Run};
@@ -19,8 +21,6 @@ use crate::trace::explain::timeline::work::Work;
 
 /// A drained or witness leader that hands over within this time is not the cause of a gap.
 pub(crate) const PASSING: Duration = Duration::from_secs(2);
-/// The longest delay that is expected before failed work restarts.
-pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(5);
 const QUOTED_MAX: usize = 3;
 const PROGRAM_NOT_FOUND: &str = "exit status 127";
 
@@ -118,6 +118,7 @@ pub(crate) fn failed(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Fau
     }
     let has_stalled = failures.iter().any(|(_, run)| run.end == End::Stalled);
     let is_not_found = errors.iter().any(|error| &**error == PROGRAM_NOT_FOUND);
+    let is_killed = errors.iter().all(|error| is_death(error));
     let cause = match (errors.is_empty(), has_stalled) {
         (false, _) => Cause::WorkFailed,
         (true, true) => Cause::WorkStalled,
@@ -140,6 +141,12 @@ pub(crate) fn failed(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Fau
             .one_of(&[Cause::WorkFailed, Cause::WorkFinished], Check::Impossible)
             .with_remedy(Remedy::ReadWorkLog),
         _ if is_not_found => fault.with_remedy(Remedy::FindProgram),
+        Cause::WorkStalled if failures.iter().any(|(_, run)| run.is_frozen) => {
+            fault.with_remedy(Remedy::FindFreeze)
+        }
+        Cause::WorkStalled if last.job.is_some() => fault.with_remedy(Remedy::FindJobWait),
+        Cause::WorkFailed if is_killed => fault.with_remedy(Remedy::FindKiller),
+        Cause::WorkFailed if nodes.len() > 1 => fault.with_remedy(Remedy::FindSharedFault),
         _ => fault,
     })
 }

@@ -1,6 +1,7 @@
 //! The text and JSON of the problems of jobs.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde_json::{Value, json};
@@ -9,7 +10,7 @@ use crate::trace::explain::diagnosis::jobs::{Failure, JobProblems};
 use crate::trace::explain::timeline::codes::{JobOutcome, Problem};
 use crate::trace::explain::timeline::moment::iso;
 use crate::trace::name::plain;
-use crate::trace::{JobAttempt, printable};
+use crate::trace::{JobAttempt, Name, printable};
 
 /// The conditions of jobs, each with its remedy.
 const REMEDIES: [(Problem, &str); 5] = [
@@ -32,9 +33,21 @@ const REMEDIES: [(Problem, &str); 5] = [
 const LINES_MAX: usize = 8;
 
 impl JobProblems {
-    /// Returns the remedy for each problem that holds.
-    pub(crate) fn advice(&self) -> impl Iterator<Item = &'static str> {
-        REMEDIES.into_iter().filter(|(code, _)| self.holds(code)).map(|(_, remedy)| remedy)
+    /// Returns the remedy for each problem that holds. Another step covers the failures of `explained`.
+    pub(crate) fn advice(&self, explained: &BTreeSet<&Name>) -> Vec<&'static str> {
+        let is_due = |problem: &Problem| {
+            self.holds(problem) && (*problem != Problem::JobFailing || explained.is_empty())
+        };
+        let mut advice =
+            Vec::from_iter(REMEDIES.into_iter().filter(|it| is_due(&it.0)).map(|it| it.1));
+
+        let mut failures = explained.iter().filter_map(|job| self.failures.get(*job));
+        if !self.holds(&Problem::JobGaveUp) && failures.any(|failure| failure.runs_given_up > 0) {
+            advice.push(
+                "make up for the runs that gave up, if you need them: they do not start again.",
+            );
+        }
+        advice
     }
 
     pub(crate) fn to_json(&self) -> Value {

@@ -92,6 +92,7 @@ impl Cause {
 
 impl Fault {
     /// `general`: the usual advice for its cause.
+    // tidy: a table, one arm each
     pub(crate) fn advice(&self, general: String) -> String {
         let members = list(&self.members);
         match &self.remedy {
@@ -115,7 +116,15 @@ Remedy::AddEvidence => "add journals or spans of that time, or check the time: i
             Remedy::ReadApplicationLog(nodes) => application_advice(nodes),
             Remedy::FindProgram => format!("check that the command exists on {members}: status 127 usually means that a program \
                  was not found or could not be started. If this began with a deploy, roll it back."),
-            Remedy::StopCopies(node) => format!(
+            Remedy::FindFreeze => format!("find out why the application on {members} stopped renewing its lease: it was frozen, \
+                 or its event loop was blocked."),
+Remedy::FindJobWait => format!("find out what the job on {members} waited for. Give it a `timeout` above its longest \
+                 step, and below its period."),
+Remedy::FindKiller => format!("find out what ended the work's process on {members}: check its log and the kernel \
+                 log (out of memory). If the failures began with a deploy, roll it back."),
+Remedy::FindSharedFault => format!("read the work's own log on {members}, and check what they share, such as a database. \
+                 If the failures began with a deploy, roll it back."),
+Remedy::StopCopies(node) => format!(
                 "stop every process of {node}, and start one at the address that the other members \
                  have for it. Never start a copy of a data directory."
             ),

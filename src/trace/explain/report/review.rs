@@ -124,13 +124,14 @@ fn cuts_loop(history: &History, episode: Option<&Episode<'_>>) -> bool {
 }
 
 fn is_outside(history: &History, at: Moment) -> bool {
-    // `08:18` means the whole minute.
-    let is_minute = at.0.is_multiple_of(60_000_000_000);
-    let precision = Duration::from_secs(if is_minute { 60 } else { 1 });
-
     let (first, last) = history.span();
     let silence_max = history.members.interval().map_or(SILENCE_MAX, |interval| 2 * interval);
-    at.after(precision) <= first || at > last.after(silence_max)
+    at.after(precision(at)) <= first || at > last.after(silence_max)
+}
+
+/// `08:18` means the whole minute.
+fn precision(at: Moment) -> Duration {
+    Duration::from_secs(if at.0.is_multiple_of(60_000_000_000) { 60 } else { 1 })
 }
 
 /// Reviews many incidents of one history, without the list of the others.
@@ -236,7 +237,7 @@ impl Review {
             explanation.notes.insert(0, format!("the leader's records of {at} UTC are missing, and any incident with them; {nearest}"));
             self.missing_evidence =
                 Some("add the journal of the member that led at that time.".to_owned());
-        } else if distance > NEAR {
+        } else if distance > precision(at) {
             explanation.notes.insert(0, format!("there is no incident at {at} UTC; {nearest}"));
         }
     }

@@ -306,7 +306,10 @@ fn describe_idle(leader: &Name, standby: Option<Standby>) -> String {
 fn describe_failures(failures: &Failures) -> String {
     let Failures { nodes, jobs, errors, has_stalled, count, is_partial, first, last } = failures;
     let what = match (errors.is_empty(), has_stalled) {
-        (true, true) if !jobs.is_empty() => "timed out".to_owned(),
+        (true, true) if last.job.is_some() && !last.has_end && *count == 1 => {
+            "overran its next due time".to_owned()
+        }
+        (true, true) if first.job.is_some() && last.job.is_some() => "timed out".to_owned(),
         (true, true) => "stopped showing progress".to_owned(),
         (true, false) => "ended by itself".to_owned(),
         (false, _) => format!("failed ({})", printable(&errors.join("; "))),

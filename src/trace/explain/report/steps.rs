@@ -33,7 +33,8 @@ pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) ->
     if steps.is_empty() || !is_vague {
         steps.extend(state.advice());
     }
-    steps.extend(state.jobs.advice().map(str::to_owned));
+    let failed = faults.iter().flat_map(|fault| fault.failed_jobs());
+    steps.extend(state.jobs.advice(&failed.collect()).into_iter().map(str::to_owned));
 
     steps.extend(around.pause.map(|pause| pause_advice(pause) + "."));
     steps.extend(of_faults.next());

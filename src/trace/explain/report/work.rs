@@ -102,7 +102,8 @@ impl Gap {
     pub(crate) fn length(&self) -> String {
         if let Some(job) = &self.job {
             let so_far = if self.after.is_none() { ", to the end of the evidence" } else { "" };
-            return format!("no success of job {job} for {}{so_far}", spoken(self.at_most));
+            let bound = if self.after == Some(Work::Unrecorded) { "at least" } else { "up to" };
+            return format!("no success of job {job} for {bound} {}{so_far}", spoken(self.at_most));
         }
 
         let (least, most) = (spoken(self.at_least), spoken(self.at_most));

@@ -1,5 +1,7 @@
 //! The telemetry codes that the rules depend on. No other module compares a code with text.
 
+use std::time::Duration;
+
 use crate::trace::{Name, SignOfLife};
 
 /// Declares enums of codes. `Other` keeps a code that no rule needs, or that a later release adds.
@@ -199,6 +201,17 @@ impl CommandStatus {
 /// Whether a failure is the death of a process, rather than an error that it may have waited for.
 pub(crate) fn is_death(failure: &str) -> bool {
     failure.starts_with("signal ") || failure.starts_with("the holder's process ended")
+}
+
+/// Returns the jobs that the text of `job_overdue` names as blocked by their own previous run.
+pub(crate) fn blocked_jobs(text: &str) -> impl Iterator<Item = Name> {
+    let entries = text.split(['(', ';']).filter(|entry| entry.contains("waits for the run before"));
+    entries.filter_map(|entry| Some(entry.trim().strip_prefix("job ")?.split_once(',')?.0.into()))
+}
+
+/// Returns the silence that the error of a timed-out attempt names.
+pub(crate) fn silence_in(error: &str) -> Option<Duration> {
+    crate::trace::time::duration(error.strip_prefix("it showed no progress for ")?)
 }
 
 #[cfg(test)]

@@ -283,6 +283,13 @@ impl<'h> EraBuilders<'h> {
             self.present.insert(me, (term, process));
             self.led.extend((leader == me).then_some((me, term)));
         }
+        self.apply_to_era(event, process);
+        self.apply_vote_or_status(event);
+    }
+
+    /// Extends the era that the member leads or follows. `process` is the start of its process.
+    fn apply_to_era(&mut self, event: &'h Event, process: Moment) {
+        let (me, at, fact) = (event.node(), event.at, &event.record.fact);
         let is_fresh = self.is_fresh(me, at)
             || self.led.get(me).is_some_and(|term| self.is_elected_since_stall(*term, at));
         let present = self.present.get(me).filter(|(_, since)| *since == process);
@@ -302,7 +309,6 @@ impl<'h> EraBuilders<'h> {
         if let Some(builder) = own.filter(|builder| builder.era.leader == *me) {
             builder.apply_own(at, fact);
         }
-        self.apply_vote_or_status(event);
     }
 
     fn apply_vote_or_status(&mut self, event: &Event) {

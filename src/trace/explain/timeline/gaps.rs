@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::codes::is_death;
 use super::eras::Era;
-use super::job_failures::FailingJob;
+use super::job_failures::{FailingJob, Sequel};
 use super::leaderships::Leaderships;
 use super::members::{CLOCK_ERROR, Members};
 use super::moment::Moment;
@@ -157,7 +157,16 @@ impl Gap {
 
     pub(crate) fn of_job(failing: FailingJob) -> Gap {
         Gap {
-            after: failing.is_over.then_some(Work::Running),
+            after: match failing.sequel {
+                Sequel::StillFailing => None,
+                Sequel::Recovered => Some(Work::Running),
+                Sequel::Unrecorded => Some(Work::Unrecorded),
+            },
+            at_least: if failing.sequel == Sequel::Unrecorded {
+                failing.until.since(failing.from)
+            } else {
+                Duration::ZERO
+            },
             failures: failing.failures,
             job: Some(failing.job),
             ..Gap::new(failing.from, failing.until)
@@ -166,7 +175,13 @@ impl Gap {
 
     /// Whether the work failed in both gaps, or two leaders in a row were lost in the same way.
     fn repeats_in(&self, next: &Gap, within: Duration) -> bool {
-        let fails_again = !self.failures.is_empty() && !next.failures.is_empty();
+        let fails_again = match (self.failures.last(), next.failures.first()) {
+            // After steady work, another error is another incident.
+            (Some((_, one)), Some((_, other))) => {
+                next.from.since(self.until) <= PAIR_WITHIN || one.end.is_like(&other.end)
+            }
+            _ => false,
+        };
         let is_lost_again = match (self.losses.last(), next.losses.first()) {
             (Some((_, loss)), Some((_, next_loss))) => loss == next_loss,
             _ => false,

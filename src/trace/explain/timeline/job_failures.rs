@@ -1,8 +1,9 @@
 //! Finds the times in which a job kept failing. The work that schedules it runs on meanwhile.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use super::codes::{JobOutcome, Problem};
+use super::codes::{JobOutcome, Problem, blocked_jobs, silence_in};
 use super::event::Event;
 use super::leaderships::Leaderships;
 use super::moment::Moment;
@@ -10,13 +11,18 @@ use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
 use crate::trace::{Fact, JobAttempt, Name, Role, SignOfLife};
 
+/// The longest delay that is expected before failed work restarts.
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// A socket's holder dates its progress up to one renewal early.
+const PROGRESS_LEAD: Duration = Duration::from_millis(1500);
+
 /// The time from a job's first failed attempt until its next success.
 #[derive(Debug)]
 pub(crate) struct FailingJob {
     pub(crate) job: Name,
     pub(crate) from: Moment,
     pub(crate) until: Moment,
-    pub(crate) is_over: bool,
+    pub(crate) sequel: Sequel,
     /// The failed attempts, each with the position of its era.
     pub(crate) failures: Vec<(usize, Run)>,
     /// Whether another job worked meanwhile.
@@ -25,67 +31,158 @@ pub(crate) struct FailingJob {
     is_continuous: bool,
 }
 
-pub(crate) fn failing_jobs(known: Leaderships<'_>) -> Vec<FailingJob> {
-    let mut found = Vec::new();
-    let mut open = BTreeMap::<&Name, FailingJob>::new();
-    let mut successes = Vec::new();
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sequel {
+    StillFailing,
+    Recovered,
+    /// A leader followed whose records are missing.
+    Unrecorded,
+}
 
-    for event in known.events {
+struct Finder<'h> {
+    known: Leaderships<'h>,
+    found: Vec<FailingJob>,
+    open: BTreeMap<Name, FailingJob>,
+    successes: Vec<(Moment, &'h Name)>,
+    /// The times of reported progress that no failed attempt accounts for.
+    progress: Vec<Moment>,
+}
+
+pub(crate) fn failing_jobs(known: Leaderships<'_>) -> Vec<FailingJob> {
+    let mut finder = Finder {
+        known,
+        found: Vec::new(),
+        open: BTreeMap::new(),
+        successes: Vec::new(),
+        progress: Vec::new(),
+    };
+    known.events.iter().for_each(|event| finder.apply(event));
+
+    let end = known.span().1;
+    let Finder { mut found, open, successes, progress, .. } = finder;
+    found.extend(open.into_values().map(|failing| FailingJob { until: end, ..failing }));
+    found.sort_by_key(|failing| failing.from);
+    mark_lone_failures(&mut found, &successes, &progress);
+    found
+}
+
+impl<'h> Finder<'h> {
+    fn apply(&mut self, event: &'h Event) {
         match &event.record.fact {
-            Fact::JobAttempt(attempt)
-                if JobOutcome::of(&attempt.outcome) == JobOutcome::Succeeded =>
+            Fact::JobAttempt(attempt) => self.apply_attempt(event, attempt),
+            Fact::Condition { condition, holds: true, text, .. }
+                if Problem::of(condition) == Problem::JobOverdue =>
             {
-                successes.push((event.at, &attempt.job));
-                // The attempt that succeeds may have waited for the repair.
-                found.extend(open.remove(&attempt.job).map(|failing| failing.end(event.at)));
+                blocked_jobs(text).for_each(|job| self.apply_hang(event, job));
             }
-            Fact::JobAttempt(attempt) => {
-                let Some((era, run)) = failed_run(known, event, attempt) else { continue };
-                let failing =
-                    open.entry(&attempt.job).or_insert_with(|| FailingJob::new(attempt, run.from));
-                failing.until = event.at;
-                failing.failures.push((era, run));
-            }
-            Fact::Alive(sign) if sign.role == Role::Leader && !open.is_empty() => {
-                for (job, mut failing) in std::mem::take(&mut open) {
-                    if known.members.hides_failures(event.at.before(sign.interval), event.at)
-                        && known
-                            .members
-                            .hides_failures(failing.until, failing.until.after(STREAK_WITHIN))
-                    {
-                        failing.until = event.at;
-                    }
-                    if failing.goes_on(event.at, sign) {
-                        open.insert(job, failing);
-                    } else {
-                        failing.is_over = true;
-                        found.push(failing);
-                    }
-                }
-            }
+            Fact::Alive(sign) if !self.open.is_empty() => self.apply_sign(event.at, sign),
             _ => {}
         }
     }
 
-    found.extend(open.into_values().map(|failing| FailingJob { until: known.span().1, ..failing }));
-    found.sort_by_key(|failing| failing.from);
-    mark_lone_failures(&mut found, &successes);
-    found
-}
+    fn apply_attempt(&mut self, event: &'h Event, attempt: &'h JobAttempt) {
+        let began = event.at.before(attempt.ran.unwrap_or_default());
+        if JobOutcome::of(&attempt.outcome) == JobOutcome::Succeeded {
+            self.successes.push((event.at, &attempt.job));
+            let Some(mut failing) = self.open.remove(&attempt.job) else { return };
+            // The run that hung has ended, and shows when it began.
+            if let [(_, hang)] = &*failing.failures
+                && !hang.has_end
+                && began < hang.until
+            {
+                failing.from = began;
+            }
+            return self.found.push(FailingJob {
+                until: event.at,
+                sequel: Sequel::Recovered,
+                ..failing
+            });
+        }
 
-fn failed_run(known: Leaderships<'_>, event: &Event, attempt: &JobAttempt) -> Option<(usize, Run)> {
-    let end = End::of_failed(attempt)?;
-    let begun = known.eras.partition_point(|era| era.since <= event.at);
-    let era = known.eras[..begun].iter().rposition(|era| era.leader == *event.node())?;
+        let Some(end) = End::of_failed(attempt) else { return };
 
-    // A continuous job may have worked for days before it failed.
-    let ran = if attempt.due.is_some() { attempt.ran } else { None };
-    let run = Run::new(event.at.before(ran.unwrap_or_default()), event.at, end);
-    Some((era, Run { has_start: ran.is_some(), job: Some(attempt.job.clone()), ..run }))
+        // An attempt may report progress before it fails. The older progress of a long one was real work.
+        if attempt.ran.is_some_and(|ran| ran > PROGRESS_LEAD) {
+            let accounted = began.max(event.at.before(PAIR_WITHIN)).before(PROGRESS_LEAD);
+            self.progress.truncate(self.progress.partition_point(|at| *at < accounted));
+        }
+
+        // A continuous job may have worked for days before it failed.
+        let is_continuous = attempt.due.is_none();
+        let silence = attempt.error.as_deref().and_then(silence_in).unwrap_or_default();
+        let from = if is_continuous { event.at.before(silence) } else { began };
+        let run = Run {
+            has_start: !is_continuous && attempt.ran.is_some(),
+            waited: attempt.ran,
+            ..Run::new(from, event.at, end)
+        };
+        self.add_failure(event, attempt.job.clone(), run, is_continuous);
+    }
+
+    /// A job without a timeout never fails. Its hang shows only in the next run, which is overdue.
+    fn apply_hang(&mut self, event: &Event, job: Name) {
+        if self.open.contains_key(&job) {
+            return;
+        }
+        let success = self.successes.iter().rfind(|(_, name)| **name == job);
+        let run = Run::new(success.map_or(event.at, |(at, _)| *at), event.at, End::Stalled);
+        self.add_failure(event, job, Run { has_start: false, has_end: false, ..run }, false);
+    }
+
+    fn add_failure(&mut self, event: &Event, job: Name, run: Run, is_continuous: bool) {
+        let eras = self.known.eras;
+        let begun = eras.partition_point(|era| era.since <= event.at);
+        let Some(era) = eras[..begun].iter().rposition(|era| era.leader == *event.node()) else {
+            return;
+        };
+
+        let failing = self.open.entry(job.clone()).or_insert_with(|| FailingJob {
+            job: job.clone(),
+            from: run.from,
+            until: run.until,
+            sequel: Sequel::StillFailing,
+            failures: Vec::new(),
+            is_alone: false,
+            is_continuous,
+        });
+        failing.until = event.at;
+        // The timeout of a run that was known to hang is no second failure.
+        failing.failures.pop_if(|(_, hang)| !hang.has_end);
+        failing.failures.push((era, Run { job: Some(job), ..run }));
+    }
+
+    fn apply_sign(&mut self, at: Moment, sign: &SignOfLife) {
+        let members = self.known.members;
+        let is_unrecorded =
+            sign.leader.as_ref().is_some_and(|leader| members.processes(leader).is_empty());
+        if sign.role != Role::Leader && !is_unrecorded {
+            return;
+        }
+        self.progress.extend(sign.progress.last_ago.map(|ago| at.before(ago)));
+
+        for (job, mut failing) in std::mem::take(&mut self.open) {
+            if members.hides_failures(at.before(sign.interval), at)
+                && members.hides_failures(failing.until, failing.until.after(STREAK_WITHIN))
+            {
+                failing.until = at;
+            }
+
+            if is_unrecorded
+                && at.since(failing.until) > PAIR_WITHIN
+                && !sign.reports(&Problem::JobGaveUp)
+            {
+                self.found.push(FailingJob { sequel: Sequel::Unrecorded, ..failing });
+            } else if failing.goes_on(at, sign) {
+                self.open.insert(job, failing);
+            } else {
+                self.found.push(failing.recover(at));
+            }
+        }
+    }
 }
 
 /// Sets `is_alone`. Jobs that share a fault begin to fail, and recover, one after the other.
-fn mark_lone_failures(all: &mut [FailingJob], successes: &[(Moment, &Name)]) {
+fn mark_lone_failures(all: &mut [FailingJob], successes: &[(Moment, &Name)], progress: &[Moment]) {
     let mut by_job = BTreeMap::<Name, Vec<(Moment, Moment)>>::new();
     for failing in &*all {
         by_job.entry(failing.job.clone()).or_default().push((failing.from, failing.until));
@@ -99,35 +196,46 @@ fn mark_lone_failures(all: &mut [FailingJob], successes: &[(Moment, &Name)]) {
         };
         let later = &successes[successes.partition_point(|(at, _)| *at <= failing.from)..];
         let mut meanwhile = later.iter().take_while(|(at, _)| *at < failing.until);
-        failing.is_alone = meanwhile.any(|(_, job)| !fails_too(job));
+        failing.is_alone =
+            meanwhile.any(|(_, job)| !fails_too(job)) || failing.saw_progress(progress);
     }
 }
 
 impl FailingJob {
-    fn new(attempt: &JobAttempt, from: Moment) -> FailingJob {
-        FailingJob {
-            job: attempt.job.clone(),
-            from,
-            until: from,
-            is_over: false,
-            failures: Vec::new(),
-            is_alone: false,
-            is_continuous: attempt.due.is_none(),
-        }
-    }
-
-    fn end(self, until: Moment) -> FailingJob {
-        FailingJob { until, is_over: true, ..self }
-    }
-
     /// Applies a leader's sign of life. A job that is no longer declared never succeeds again.
     fn goes_on(&mut self, at: Moment, sign: &SignOfLife) -> bool {
         if self.is_continuous {
             return sign.reports(&Problem::JobFailing) || at.since(self.until) <= PAIR_WITHIN;
         }
-        if sign.reports(&Problem::JobGaveUp) {
+        if sign.reports(&Problem::JobGaveUp) || sign.reports(&Problem::JobOverdue) {
             self.until = at;
         }
         at.since(self.until) <= STREAK_WITHIN
+    }
+
+    /// Ends the failures without a recorded success, by `at`. The next attempt came after a backoff,
+    /// and both it and the first may have waited as long as those in between.
+    fn recover(self, at: Moment) -> FailingJob {
+        let between = self.failures.iter().skip(1).filter_map(|(_, run)| run.waited);
+        let wait = between.max().unwrap_or_default();
+        let first = self.failures[0].1.until;
+        let backoff = self.until.since(first).clamp(BACKOFF_MAX / 5, BACKOFF_MAX);
+        FailingJob {
+            from: self.from.min(first.before(wait)),
+            until: self.until.after(backoff + wait).min(at),
+            sequel: Sequel::Recovered,
+            ..self
+        }
+    }
+
+    /// Whether other work reported progress while this job was surely down.
+    fn saw_progress(&self, progress: &[Moment]) -> bool {
+        let (Some((_, first)), Some((_, last))) = (self.failures.first(), self.failures.last())
+        else {
+            return false;
+        };
+        let until = if last.has_end { last.from } else { self.until.before(PROGRESS_LEAD) };
+        let next = progress.get(progress.partition_point(|at| *at <= first.until));
+        next.is_some_and(|at| *at < until)
     }
 }

@@ -30,6 +30,8 @@ pub(crate) struct Run {
     pub(crate) progress: Option<(Moment, Moment)>,
     /// The time that its stall took to be noticed, or its job to fail.
     pub(crate) waited: Option<Duration>,
+    /// Whether its holder stopped renewing too, when it stalled.
+    pub(crate) is_frozen: bool,
     /// Its last progress or renewal, if that was no longer recent at the last sign of life.
     pub(crate) quiet_since: Option<Moment>,
 }
@@ -82,6 +84,7 @@ impl Run {
             end,
             progress: None,
             waited: None,
+            is_frozen: false,
             quiet_since: None,
             job: None,
         }
@@ -108,6 +111,16 @@ impl Run {
 }
 
 impl End {
+    /// Compares errors by their first words, because the rest often holds an id or a time.
+    pub(crate) fn is_like(&self, other: &End) -> bool {
+        match (self, other) {
+            (End::Failed(one), End::Failed(other)) => {
+                one.split(' ').next() == other.split(' ').next()
+            }
+            _ => self == other,
+        }
+    }
+
     pub(crate) fn of_failed(attempt: &JobAttempt) -> Option<End> {
         match JobOutcome::of(&attempt.outcome) {
             JobOutcome::Failed => Some(End::Failed(attempt.error.clone().unwrap_or_default())),
@@ -199,6 +212,8 @@ impl Runs {
     fn apply_silence(&mut self, silent_for: Duration, progress: &Progress) {
         let Some(run) = self.all.last_mut() else { return };
         run.waited.get_or_insert(silent_for);
+        run.is_frozen =
+            progress.renewed_ago.is_some_and(|ago| ago >= silent_for / 2 && ago > 2 * QUIET_MIN);
 
         // Before release 0.1.2, a stall is the only record of progress.
         if *progress == Progress::default() && run.lasted() > CLOCK_ERROR {
