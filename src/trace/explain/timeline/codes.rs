@@ -211,7 +211,14 @@ pub(crate) fn blocked_jobs(text: &str) -> impl Iterator<Item = Name> {
 
 /// Returns the silence that the error of a timed-out attempt names.
 pub(crate) fn silence_in(error: &str) -> Option<Duration> {
-    crate::trace::time::duration(error.strip_prefix("it showed no progress for ")?)
+    /// A scheduler waits this long for an attempt that it has cancelled.
+    const CANCEL_LIMIT: Duration = Duration::from_secs(10);
+
+    let timeout = error.strip_prefix("it showed no progress for ")?;
+    match timeout.strip_suffix(", and cannot be stopped") {
+        Some(timeout) => Some(crate::trace::time::duration(timeout)?.saturating_add(CANCEL_LIMIT)),
+        None => crate::trace::time::duration(timeout),
+    }
 }
 
 #[cfg(test)]
@@ -226,6 +233,17 @@ mod tests {
         ] {
             let parsed = Reason::of(&code.into());
             assert_eq!((parsed.code(), &parsed), (code, &expected));
+        }
+    }
+
+    #[test]
+    fn a_timeout_shows_how_long_the_job_had_been_silent() {
+        for (error, seconds) in [
+            ("it showed no progress for 4s", Some(4)),
+            ("it showed no progress for 4s, and cannot be stopped", Some(14)),
+            ("it ran longer than 3s", None),
+        ] {
+            assert_eq!(silence_in(error), seconds.map(Duration::from_secs), "{error}");
         }
     }
 
