@@ -3,6 +3,8 @@
 mod support;
 
 mod trace {
+    #[cfg(feature = "testing")]
+    mod agent_states;
     mod agents;
     #[cfg(feature = "sim")]
     mod causes;

@@ -342,6 +342,14 @@ impl Leadership {
         }
     }
 
+    /// Records a stored attempt that has no outcome, so that `hustings why` can name its task.
+    #[cfg(feature = "agent")]
+    pub(crate) fn report_lost_step(&self, task: &str, step: &str, attempt: u32, gave_up: bool) {
+        let [task, step] = [task, step]
+            .map(|name| crate::types::truncated(name, crate::observer::STATUS_LEN_MAX).to_owned());
+        self.session.send(Command::Report(ReportKind::StepLost { task, step, attempt, gave_up }));
+    }
+
     /// Reports news of work in another process. For `hustings run`; not part of the API.
     #[doc(hidden)]
     pub fn report_work(&self, event: WorkEvent) {

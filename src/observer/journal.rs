@@ -95,6 +95,7 @@ mod report;
 mod sink;
 mod snapshot;
 mod space;
+mod status;
 mod summary;
 mod thinning;
 mod version_1;
@@ -210,6 +211,7 @@ impl JournalError {
 pub struct Journal {
     handle: Arc<Handle>,
     routine: Option<RoutineEvents>,
+    statuses: status::Statuses,
 }
 
 impl Journal {
@@ -280,6 +282,7 @@ impl Journal {
             Ok(thread) => Ok(Journal {
                 handle: Arc::new(Handle { shared, thread: Some(thread) }),
                 routine: None,
+                statuses: status::Statuses::default(),
             }),
             Err(source) => Err(JournalError::Open { file: shared.file.clone(), source }),
         }
@@ -332,6 +335,10 @@ impl Observer for Journal {
             Notice::Report(report) => self.push(|| Entry::Report(report.clone())),
             Notice::Routine(events) => self.routine = Some(events.clone()),
             _ => {}
+        }
+
+        if let Some(status) = self.statuses.apply(notice) {
+            self.push(|| Entry::Status(status));
         }
     }
 }
@@ -387,6 +394,7 @@ enum Entry {
     Event(Event),
     Routine(Event),
     Report(Box<MemberReport>),
+    Status(status::Status),
 }
 
 #[derive(Debug, Default)]

@@ -132,6 +132,18 @@ pub enum ReportKind {
         /// The exit status, which may be 0, or the signal or error.
         exit: WorkFailure,
     },
+    /// The leader has found a stored attempt of a task's step that has no outcome.
+    #[non_exhaustive]
+    StepLost {
+        /// The task's id.
+        task: String,
+        /// The step's name.
+        step: String,
+        /// The attempt's number, from 1.
+        attempt: u32,
+        /// Whether the step has used up its attempts.
+        gave_up: bool,
+    },
 }
 
 /// The outcome of one attempt of a job. It is reported before it is committed.

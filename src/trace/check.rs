@@ -110,6 +110,7 @@ impl Checker {
         | Fact::Handover { .. }
         | Fact::HandoverReceived { .. }
         | Fact::Thinned { first: 0, incomplete_from: None, .. }
+        | Fact::StepLost { .. }
         | Fact::CommandStarted
         | Fact::CommandExited { .. }
         | Fact::PeerLost { .. }
@@ -117,6 +118,10 @@ impl Checker {
         {
             return;
         }
+        if matches!(record.fact, Fact::CollectiveState { .. }) && record.source.span.is_none() {
+            return;
+        }
+
         let Who { cluster, group, .. } = &*record.who;
         if let Some(mut only) = self.groups.first_entry()
             && only.key().0 == *cluster

@@ -516,7 +516,7 @@ pub enum Fact {
         /// The application's explanation.
         why: Option<Name>,
     },
-    /// This node's view of all members. Spans only.
+    /// This node's view of all members. Journals have only its own status.
     CollectiveState {
         /// The application's status text.
         status: Option<Name>,
@@ -649,6 +649,18 @@ pub enum Fact {
     CommandExited {
         /// Its exit status, signal or error.
         exit: Box<str>,
+    },
+    /// A leader found a stored attempt of a task's step that has no outcome.
+    #[non_exhaustive]
+    StepLost {
+        /// The task's id.
+        task: Name,
+        /// The step's name.
+        step: Name,
+        /// The attempt's number, from 1.
+        attempt: u64,
+        /// Whether the step has used up its attempts.
+        gave_up: bool,
     },
     /// Events were dropped because the journal's queue was full.
     Dropped {

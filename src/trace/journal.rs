@@ -100,6 +100,14 @@ impl LineParser<'_> {
                 return self.marker(line, wall, at);
             }
 
+            if let Some(status) = line.text("status") {
+                let status = (!status.is_empty()).then(|| status.into());
+                let fact = Fact::CollectiveState { status, members: Box::default() };
+                let record = self.record(Some(wall), Some(at), fact);
+                self.processes.emit(record, self.each);
+                return Some(());
+            }
+
             // Only a report has a term.
             let term = ["term", "in_term", "at_term"].into_iter().find_map(|key| line.number(key));
             let Some(term) = term else { return Some(()) };

@@ -42,6 +42,13 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
         return Some(Fact::CommandStarted);
     } else if line.text("command") == Some("exited") {
         return Some(Fact::CommandExited { exit: line.text("text")?.into() });
+    } else if let Some(step) = name("step_lost") {
+        return Some(Fact::StepLost {
+            task: name("task")?,
+            step,
+            attempt: line.number("attempt")?,
+            gave_up: line.flag("gave_up")?,
+        });
     } else if let Some(reason) = name("handover") {
         return Some(Fact::Handover { reason });
     } else if let Some(from) = name("handover_from") {
@@ -147,6 +154,12 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
         "raft.command.exited" => {
             Fact::CommandExited { exit: attributes.text("raft.work.error")?.into() }
         }
+        "raft.step.lost" => Fact::StepLost {
+            task: name("raft.step.task")?,
+            step: name("raft.step.name")?,
+            attempt: attributes.number("raft.step.attempt")?,
+            gave_up: attributes.flag("raft.step.gave_up")?,
+        },
         "raft.handover" => Fact::Handover { reason: name("raft.handover.reason")? },
         "raft.handover.received" => Fact::HandoverReceived {
             from: name("raft.peer.id")?,

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::JOURNAL_VERSION;
 use super::reader::Run;
+use super::status::Status;
 use super::summary::Summary;
 use crate::clock::Anchor;
 use crate::event::Role;
@@ -41,6 +42,14 @@ pub(super) struct SummaryLine<'a> {
     run: RunWithStartId,
     #[serde(flatten)]
     summary: &'a Summary,
+}
+
+/// Has no term, so earlier releases take it for a plain header.
+#[derive(Serialize)]
+pub(super) struct StatusLine<'a> {
+    v: u64,
+    run: RunWithStartId,
+    status: &'a str,
 }
 
 /// The term's field name. Newer kinds of report use `in_term`, because the reader in the released
@@ -134,6 +143,13 @@ enum Body<'a> {
         exit: FailureFields,
         role: &'static str,
     },
+    StepLost {
+        step_lost: &'a str,
+        task: &'a str,
+        attempt: u32,
+        gave_up: bool,
+        role: &'static str,
+    },
     Handover {
         handover: &'static str,
         role: &'static str,
@@ -171,6 +187,28 @@ impl RunWithStartId {
     fn new(who: &Identity, at: Time, anchor: Anchor) -> RunWithStartId {
         let run = Run::new(who, Anchor { wall: anchor.wall(at), at });
         RunWithStartId { run, start: format!("{:016x}", who.start_id.0) }
+    }
+}
+
+impl TermField {
+    fn of(kind: &ReportKind, term: Term) -> TermField {
+        match kind {
+            ReportKind::WorkOutcome { .. }
+            | ReportKind::WorkStalled { .. }
+            | ReportKind::Handover { .. }
+            | ReportKind::HandoverReceived { .. } => TermField::InTerm(term),
+            ReportKind::CommandStarted
+            | ReportKind::CommandExited { .. }
+            | ReportKind::StepLost { .. } => TermField::AtTerm(term),
+            _ => TermField::Term(term),
+        }
+    }
+}
+
+impl StatusLine<'_> {
+    pub(super) fn of(status: &Status, anchor: Anchor) -> StatusLine<'_> {
+        let run = RunWithStartId::new(&status.who, status.at, anchor);
+        StatusLine { v: JOURNAL_VERSION, run, status: &status.text }
     }
 }
 
@@ -226,28 +264,22 @@ impl ReportLine<'_> {
                 let exit = FailureFields::of(exit);
                 Body::CommandExited { command: "exited", ran_ms: millis(*ran), exit, role }
             }
+            ReportKind::StepLost { task, step, attempt, gave_up } => {
+                Body::StepLost { step_lost: step, task, attempt: *attempt, gave_up: *gave_up, role }
+            }
             ReportKind::Handover { reason } => Body::Handover { handover: reason.code(), role },
             ReportKind::HandoverReceived { from, reason, has_stalled } => {
                 let (reason, stalled) = (reason.code(), *has_stalled);
                 Body::HandoverReceived { handover_from: from, reason, stalled, role }
             }
         };
-        let term = match report.kind {
-            ReportKind::WorkOutcome { .. }
-            | ReportKind::WorkStalled { .. }
-            | ReportKind::Handover { .. }
-            | ReportKind::HandoverReceived { .. } => TermField::InTerm(*term),
-            ReportKind::CommandStarted | ReportKind::CommandExited { .. } => {
-                TermField::AtTerm(*term)
-            }
-            _ => TermField::Term(*term),
-        };
+
         Some(ReportLine {
             v: JOURNAL_VERSION,
             run: RunWithStartId::new(who, *at, anchor),
             body,
             ago_ms: report.kind.progress().to_millis(),
-            term,
+            term: TermField::of(&report.kind, *term),
             leader: leader.as_ref().filter(|_| report.role != Role::Leader),
             vote: (voted_for != leader).then_some(voted_for),
         })

@@ -10,8 +10,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde::Serialize;
 
 use super::reader::Run;
-use super::report::{ReportLine, SummaryLine};
+use super::report::{ReportLine, StatusLine, SummaryLine};
 use super::sink::Sink;
+use super::status::Status;
 use super::summary::{AttemptFields, Summary};
 use super::{Entry, JOURNAL_VERSION, Shared};
 use crate::clock::Anchor;
@@ -184,6 +185,7 @@ impl<S: Sink> Writer<S> {
                 Entry::Routine(event) => self.summarize(&event),
                 // Reports bypass the repeat filter, so that they do not end a count.
                 Entry::Report(report) => self.push_report(&report),
+                Entry::Status(status) => self.push_status(&status),
             }
         }
         if flush || dropped > 0 {
@@ -254,6 +256,13 @@ impl<S: Sink> Writer<S> {
         self.buffered += 1;
         self.prepare_sink();
         let line = ReportLine::of(report, self.anchor());
+        self.push_line(&line);
+    }
+
+    fn push_status(&mut self, status: &Status) {
+        self.buffered += 1;
+        self.prepare_sink();
+        let line = StatusLine::of(status, self.anchor());
         self.push_line(&line);
     }
 

@@ -465,6 +465,11 @@ pub const ATTRIBUTES: &[Attribute] = &[
         "how the attempt ended",
     ),
     flag("raft.job.gave_up", "whether the run gave up after this attempt"),
+    // Lost steps of tasks.
+    text("raft.step.task", "the id of the task"),
+    text("raft.step.name", "the name of the step"),
+    int("raft.step.attempt", "", "the number of the lost attempt, from 1"),
+    flag("raft.step.gave_up", "whether the step has used up its attempts"),
     // Links.
     one_of(
         "raft.link.type",

@@ -480,6 +480,7 @@ pub const SPANS: &[Span] = {
         reports::WORK_RESUMED,
         reports::COMMAND_STARTED,
         reports::COMMAND_EXITED,
+        reports::STEP_LOST,
         reports::HANDOVER,
         reports::HANDOVER_RECEIVED,
         reports::JOB,

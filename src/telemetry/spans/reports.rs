@@ -39,6 +39,7 @@ pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
     trace.tree.end(key, report.at);
 }
 
+// tidy: a table, one arm each
 fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
     match kind {
         ReportKind::Alive(sign) => (span::ALIVE, alive_attributes(sign)),
@@ -91,6 +92,15 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
             attributes.push(keys::seconds("raft.work.duration", *ran));
             ("raft.command.exited", attributes)
         }
+        ReportKind::StepLost { task, step, attempt, gave_up } => (
+            "raft.step.lost",
+            vec![
+                KeyValue::new("raft.step.task", task.clone()),
+                KeyValue::new("raft.step.name", step.clone()),
+                keys::count("raft.step.attempt", (*attempt).into()),
+                keys::flag("raft.step.gave_up", *gave_up),
+            ],
+        ),
         ReportKind::Handover { reason } => {
             (span::HANDOVER, vec![keys::code("raft.handover.reason", reason.code())])
         }

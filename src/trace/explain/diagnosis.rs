@@ -12,6 +12,7 @@ pub(super) mod health;
 pub(super) mod impasse;
 pub(super) mod jobs;
 pub(super) mod links;
+pub(super) mod lost_steps;
 pub(super) mod member_faults;
 pub(super) mod pauses;
 pub(super) mod quorum;

@@ -184,6 +184,12 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::WillingnessChanged { willingness, why } => {
             format!("willingness to lead: {}{}", plain(willingness), after_colon(why.as_ref()))
         }
+        Fact::StepLost { task, step, attempt, .. } => {
+            format!("finds attempt {attempt} of step {step} of task {task} without an outcome")
+        }
+        Fact::CollectiveState { status, members } if members.is_empty() => {
+            format!("reports status {:?}", status.as_deref().unwrap_or_default())
+        }
         Fact::CollectiveState { status: None, members } => format!("sees {}", list(members)),
         Fact::CollectiveState { status: Some(status), members } => {
             format!("reports status {status:?}; sees {}", list(members))

@@ -13,6 +13,9 @@ use super::{State, finish_histories, group_key, group_name};
 use crate::Verdict;
 use crate::table::table;
 
+const NO_AGENT_STATES: &str = "no agent states here. Journals lack those of workers, of release 0.1.1 \
+                               and of thinned hours; spans have them.";
+
 /// The cells of each row, by its name.
 type Rows = BTreeMap<String, Vec<String>>;
 
@@ -76,9 +79,16 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
             table(&agents, out)?;
         }
         impasses.iter().try_for_each(|impasse| writeln!(out, "  {impasse}"))?;
+        if history.is_some_and(|history| may_lack_agents(history, &now)) {
+            writeln!(out, "Note: {NO_AGENT_STATES}")?;
+        }
         input.note_missing(group, out)?;
     }
     Ok(Verdict::Success)
+}
+
+fn may_lack_agents(history: &History, now: &Snapshot) -> bool {
+    now.agent_rows().is_empty() && history.events.iter().all(|it| it.record.source.span.is_none())
 }
 
 fn read(arguments: &State) -> Result<Evidence, String> {

@@ -58,11 +58,21 @@ pub(super) struct Line<'a> {
 
 /// Each `u32` is a [`key`].
 pub(super) enum Body {
+    /// The application's status. A busy agent changes it every second, so that counts as steady.
+    Status,
     Sign(Sign),
-    Event { kind: u32, vote: Option<u32> },
+    Event {
+        kind: u32,
+        vote: Option<u32>,
+    },
     Repeated,
-    Report { kind: u32 },
-    Jobs { committed: Option<u64>, attempt: Option<Attempt> },
+    Report {
+        kind: u32,
+    },
+    Jobs {
+        committed: Option<u64>,
+        attempt: Option<Attempt>,
+    },
 }
 
 #[derive(Clone, Copy)]
@@ -135,6 +145,8 @@ struct Fields<'a> {
     command: Option<&'a str>,
     handover: Option<&'a str>,
     reason: Option<&'a str>,
+    step_lost: Option<String>,
+    status: Option<serde::de::IgnoredAny>,
 
     jobs_term: Option<u64>,
     omitted: Option<(u64, u64)>,
@@ -209,6 +221,8 @@ impl<'a> Fields<'a> {
 
         let body = if self.jobs_term.is_some() {
             Body::Jobs { committed: self.committed, attempt: self.attempt() }
+        } else if self.status.is_some() {
+            Body::Status
         } else if self.alive.is_some() {
             Body::Sign(self.sign()?)
         } else {
@@ -277,6 +291,7 @@ impl<'a> Fields<'a> {
             self.command,
             self.handover,
             self.reason,
+            self.step_lost.as_deref(),
         ];
         codes.iter().any(Option::is_some).then(|| key(codes.map(Option::unwrap_or_default)))
     }

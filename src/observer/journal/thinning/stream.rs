@@ -63,7 +63,7 @@ impl Item {
             Body::Sign(_) => item.is_sign = true,
             Body::Event { .. } | Body::Repeated => item.has_events = true,
             Body::Jobs { committed, .. } => item.committed = committed,
-            Body::Report { .. } => {}
+            Body::Report { .. } | Body::Status => {}
         }
         item
     }
@@ -162,6 +162,7 @@ impl Stream {
     fn kind(&mut self, line: &Line<'_>, streaks: &mut Streaks) -> Option<u32> {
         match &line.body {
             Body::Event { kind, .. } | Body::Report { kind } => Some(*kind),
+            Body::Status => None,
             Body::Repeated => Some(key(["repeated"])),
             Body::Sign(sign) => {
                 let previous = self.sign.replace((*sign, line.wall));

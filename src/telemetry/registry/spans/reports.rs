@@ -246,3 +246,20 @@ pub(super) const JOB: Span = span(
     ],
     &["authorized_by", "previous_attempt"],
 );
+
+pub(super) const STEP_LOST: Span = span(
+    "raft.step.lost",
+    Internal,
+    "",
+    "the leader found a stored attempt of a task's step that has no outcome",
+    &[
+        "raft.election.id",
+        "raft.role",
+        "raft.leader.id",
+        "raft.step.task",
+        "raft.step.name",
+        "raft.step.attempt",
+        "raft.step.gave_up",
+    ],
+    &[],
+);

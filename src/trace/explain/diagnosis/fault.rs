@@ -1,6 +1,7 @@
 //! A diagnosed fault: its cause, its members, its evidence and its remedy.
 
 use super::cause::Cause;
+use super::lost_steps::LostStep;
 use super::sign::Sign;
 use crate::trace::Name;
 use crate::trace::explain::timeline::gaps::Loss;
@@ -57,6 +58,7 @@ pub(crate) enum Remedy {
     ReadUnfitLog(Name),
     ReadApplicationLog(Vec<Name>),
     FindProgram,
+    InspectTask(LostStep),
     FindFreeze,
     FindJobWait,
     FindKiller,

@@ -68,7 +68,11 @@ pub(crate) fn detect(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Ve
 pub(crate) fn state_histories(history: &History, at: Moment) -> BTreeMap<Name, StateHistory> {
     let mut all: BTreeMap<Name, (u64, StateHistory)> = BTreeMap::new();
     for event in history.during(Moment(0), at) {
-        let Fact::CollectiveState { status, .. } = &event.record.fact else { continue };
+        let status = match &event.record.fact {
+            Fact::CollectiveState { status, .. } => status,
+            Fact::Thinned { .. } => &None,
+            _ => continue,
+        };
         let incarnation = event.record.who.incarnation;
         let (start, histories) = all.entry(event.node().clone()).or_default();
         if *start != incarnation {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::applications::DownApplications;
+use super::lost_steps::LostStep;
 use crate::trace::Name;
 use crate::trace::explain::timeline::codes::{Problem, Reason};
 use crate::trace::explain::timeline::gaps::Loss;
@@ -70,6 +71,7 @@ pub(crate) enum Sign {
     ApplicationsDown { leader: Name, down: DownApplications },
     Failed(Failures),
     LeadersLost { count: usize, loss: Loss, within: Duration },
+    StepLost(LostStep),
     RestartDelayed { node: Name },
     OutsideEvidence { at: Moment, first: Moment, last: Moment },
 }

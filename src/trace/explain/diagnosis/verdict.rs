@@ -9,6 +9,7 @@ use super::context::IncidentContext;
 use super::diagnose::Findings;
 use super::episode::{Episode, OUTAGE_MIN};
 use super::fault::{Check, Fault, Remedy};
+use super::lost_steps::{LostStep, lost_steps};
 use super::ranking::Severity;
 use super::sign::Sign;
 use super::stretches::{Blocked, Stretches};
@@ -82,6 +83,7 @@ impl Verdict {
         }
         verdict.causes.insert(0, faults[cause].clone());
         verdict.join_lost_leaders(gap);
+        verdict.name_lost_steps(lost_steps(history, gap));
 
         let change = changes.iter().find(|change| change.cause == cause).or(changes.first());
         Verdict {
@@ -124,6 +126,22 @@ impl Verdict {
         self.others
             .retain(|fault| !causes.contains(&fault.cause) || !fault.is_about_part_of(&joined));
         self.causes.push(joined);
+    }
+
+    fn name_lost_steps(&mut self, steps: Vec<LostStep>) {
+        use Cause::{Crash, RestartLoop, WorkFailed};
+        let exit =
+            self.causes.iter().position(|it| matches!(it.cause, Crash | RestartLoop | WorkFailed));
+        let fault = &mut self.causes[exit.unwrap_or(0)];
+
+        // Any step may be running at one crash. One that alone runs at each is a suspect.
+        if let [step] = &*steps
+            && step.count > 1
+            && (exit.is_some() || fault.cause == Cause::Unknown)
+        {
+            fault.remedy = Remedy::InspectTask(step.clone());
+        }
+        fault.signs.extend(steps.into_iter().map(Sign::StepLost));
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Fault> {

@@ -6,6 +6,7 @@ use super::words::list;
 use crate::trace::Name;
 use crate::trace::explain::diagnosis::cause::Cause;
 use crate::trace::explain::diagnosis::fault::{Fault, Remedy};
+use crate::trace::explain::diagnosis::lost_steps::LostStep;
 use crate::trace::explain::diagnosis::pauses::TOLERANCE_RECOMMENDED;
 use crate::trace::explain::timeline::gaps::Loss;
 
@@ -116,7 +117,9 @@ Remedy::AddEvidence => "add journals or spans of that time, or check the time: i
             Remedy::ReadApplicationLog(nodes) => application_advice(nodes),
             Remedy::FindProgram => format!("check that the command exists on {members}: status 127 usually means that a program \
                  was not found or could not be started. If this began with a deploy, roll it back."),
-            Remedy::FindFreeze => format!("find out why the application on {members} stopped renewing its lease: it was frozen, \
+            Remedy::InspectTask(LostStep { task, step, .. }) => format!("find out whether step {step} of task {task} kills its process: check its input, and \
+                 its memory use against the limit."),
+Remedy::FindFreeze => format!("find out why the application on {members} stopped renewing its lease: it was frozen, \
                  or its event loop was blocked."),
 Remedy::FindJobWait => format!("find out what the job on {members} waited for. Give it a `timeout` above its longest \
                  step, and below its period."),

@@ -3,6 +3,7 @@
 use super::words::list;
 use crate::trace::explain::diagnosis::cause::Cause;
 use crate::trace::explain::diagnosis::fault::{Check, Doubt};
+use crate::trace::explain::diagnosis::lost_steps::LostStep;
 use crate::trace::explain::diagnosis::sign::{Disk, Failures, OwnRecords, Sign, Silence};
 use crate::trace::explain::timeline::codes::{Problem, Reason};
 use crate::trace::explain::timeline::gaps::Loss;
@@ -169,6 +170,11 @@ impl Sign {
                     "{count} leaders in a row {how} within {}, each while it ran the work",
                     spoken(*within)
                 )
+            }
+            Sign::StepLost(LostStep { task, step, count, gave_up }) => {
+                let times = if *count > 1 { format!(" {count} times") } else { String::new() };
+                let end = if *gave_up { ", and has given up" } else { "" };
+                format!("step {step} of task {task} was cut off{times}{end}")
             }
             Sign::RestartDelayed { node } => format!(
                 "the work on {node} has ended without an error several times, and each restart waits for a backoff"

@@ -77,8 +77,12 @@ impl MemberState {
         // Without periodic status reports, silence shows nothing.
         let is_overdue = process.interval.is_some() && process.is_overdue(at.min(history.span().1));
         let has_left = at > process.last && (next.is_some() || is_absent || is_overdue);
-        let is_unobserved =
-            has_left || at > process.last && (process.is_overdue(at) || at > history.span().1);
+        // A role holds until the next sign of life is due, also beyond the members' last record.
+        let is_outdated = match process.interval {
+            Some(_) => process.is_overdue(at),
+            None => at > history.span().1,
+        };
+        let is_unobserved = has_left || at > process.last && is_outdated;
         let mut eras = history.eras().iter();
         let era = eras.rfind(|era| Some(era.term) == self.term && era.leader == self.node);
         let leads = era.is_some_and(|era| at <= era.led_until());
@@ -95,7 +99,8 @@ impl MemberState {
             (self.role, self.leader, self.is_working) = (None, None, false);
         }
         let is_absent = is_stopped || self.is_gone || has_left && !leads;
-        if self.agent.take_if(|_| is_absent).is_some() {
+        let is_omitted = || is_thinned(history, &self.node, at);
+        if self.agent.take_if(|_| is_absent || is_omitted()).is_some() {
             self.status = None;
         }
     }
@@ -138,8 +143,10 @@ impl MemberState {
                 self.agent = AgentState::parse(status);
                 self.status = Some(status.clone());
             }
-            // The agent has withdrawn its state.
-            Fact::CollectiveState { status: None, .. } if self.agent.is_some() => {
+            // The agent has withdrawn its state, or may have changed it in omitted lines.
+            Fact::CollectiveState { status: None, .. } | Fact::Thinned { .. }
+                if self.agent.is_some() =>
+            {
                 (self.agent, self.status) = (None, None);
             }
             Fact::WillingnessChanged { willingness, why } => {
@@ -193,4 +200,17 @@ impl MemberState {
             "last_told": iso(self.last),
         })
     }
+}
+
+/// Whether the journal of `node` has omitted the lines around `at`.
+fn is_thinned(history: &History, node: &Name, at: Moment) -> bool {
+    let mut later = history
+        .during(at, history.span().1)
+        .iter()
+        .filter(|event| event.at > at && event.node() == node)
+        .peekable();
+    let next = later.peek().map(|event| event.at);
+    later
+        .take_while(|event| Some(event.at) == next)
+        .any(|event| matches!(event.record.fact, Fact::Thinned { .. }))
 }

@@ -1,0 +1,53 @@
+//! Decides when a member's application status, such as an agent's state, goes into the journal.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::message::Identity;
+use crate::observer::{Notice, ReportKind};
+use crate::types::{GroupId, Time};
+
+/// A status that lasts, as in a deadlock, must outlive the line that first had it.
+const REPEAT_EVERY: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone)]
+pub(super) struct Status {
+    pub(super) who: Arc<Identity>,
+    pub(super) at: Time,
+    /// Empty if it was withdrawn.
+    pub(super) text: Arc<str>,
+}
+
+/// The status that was last written for each group of a member.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Statuses(BTreeMap<GroupId, Status>);
+
+impl Statuses {
+    /// Returns the status to write, if it has changed or is due again.
+    pub(super) fn apply(&mut self, notice: &Notice) -> Option<Status> {
+        match notice {
+            Notice::Collective(state) => {
+                let text = state.member(&state.who.node)?.status.clone().unwrap_or_default();
+                if *text == *self.0.get(&state.who.group).map_or("", |last| &last.text) {
+                    return None;
+                }
+
+                let status = Status { who: state.who.clone(), at: state.at, text };
+                self.0.insert(state.who.group.clone(), status.clone());
+                Some(status)
+            }
+            Notice::Report(report) if matches!(report.kind, ReportKind::Alive(_)) => {
+                let last = self.0.get_mut(&report.who.group)?;
+                if last.text.is_empty() || report.at.since(last.at) < REPEAT_EVERY {
+                    return None;
+                }
+
+                last.who = report.who.clone();
+                last.at = report.at;
+                Some(last.clone())
+            }
+            _ => None,
+        }
+    }
+}
