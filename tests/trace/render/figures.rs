@@ -53,6 +53,7 @@ fn every_figure_matches_the_other_commands() {
             (terms.len(), terms.len()),
             "{files:?}"
         );
+        let mut downtimes = std::collections::BTreeSet::new();
         for ((era, election), band) in terms.iter().zip(won).zip(list(&page["leaders"])) {
             let lane = list(&page["nodes"]).iter().position(|node| *node == *era.leader);
             assert_eq!(*band, json!([lane, era.term, since(era.since), since(era.led_until())]));
@@ -68,7 +69,13 @@ fn every_figure_matches_the_other_commands() {
             let lasted = why.lasted().expect("it is over");
             assert_eq!(election["outage"][2], micros(lasted), "{files:?}");
             let label = election["outage"][3].as_str().expect("a label");
-            assert!(label.ends_with(&spoken(lasted)) && chart.svg().contains(label), "{label}");
+            assert!(label.ends_with(&spoken(lasted)), "{label}");
+
+            // The picture has only the first election of each time without work.
+            let downtime = election["downtime"].as_u64();
+            if downtime.is_none_or(|downtime| downtimes.insert(downtime)) {
+                assert!(chart.svg().contains(label), "{label}");
+            }
             let duration = line(election, "Duration");
             assert!(duration.contains(&format!("No leader for {label}")), "{label}: {duration}");
             let phases = why.phases.iter().map(|(name, took)| json!([name, micros(*took)]));

@@ -201,6 +201,7 @@ fn gap_severity(history: &History, gap: &Gap, of_incidents: Option<Severity>) ->
     let is_idle = led.is_some_and(|era| {
         let since = era.exclusive.unwrap_or(era.led_until()).max(gap.from);
         gap.until.min(era.led_until()).since(since) >= PASSING
+            || era.runs.reports_idleness(since, gap.until)
             || is_open && history.members.standby(&era.leader, gap.until).is_some()
     });
 

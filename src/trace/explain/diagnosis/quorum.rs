@@ -92,6 +92,10 @@ fn is_lived_through(context: &IncidentContext<'_>, shortage: &Shortage<'_>) -> b
         return false;
     }
 
+    if is_first_start(context) && context.incident.until.is_some() && lasted < START_SPREAD {
+        return false;
+    }
+
     // If all went down, the reason for that is the cause. Members never return at the same moment.
     let is_lasting = context.incident.until.is_none() || lasted > START_SPREAD;
     context.voters().iter().filter(|node| !down.contains(node)).any(|node| {
@@ -178,8 +182,10 @@ fn down_before_records(context: &IncidentContext<'_>, node: &Name) -> Option<Mom
     if !is_first_start(context) && !context.was_reached(node) {
         return None;
     }
-    let refused =
-        context.failures_to_reach(node).filter(|miss| miss.cause == Problem::Refused).last()?;
+    let refused = context
+        .failures_to_reach(node)
+        .filter(|miss| miss.cause == Problem::Refused && miss.at <= context.until)
+        .last()?;
     let is_still_absent = context.incident.until.is_none()
         || context.history.absent.iter().any(|(absent, _)| absent == node);
     Some(match first {

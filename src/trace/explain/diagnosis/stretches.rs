@@ -227,6 +227,12 @@ impl<'h> Stretches<'h> {
             if era.lapsed.is_some_and(|lapsed| lapsed.since(from) <= timeout) && next.is_some() {
                 return Some((Blocker::Quorum, next));
             }
+            if run.is_some_and(|run| run.end == End::Open)
+                && next.is_some()
+                && self.gap.failures.first().is_none_or(|(_, first)| until <= first.from)
+            {
+                return Some((Blocker::Progress, next));
+            }
             let last = change.map(|change| change.cause);
             return Some((Blocker::Progress, self.failure_near(until).or(next).or(last)));
         }
@@ -279,7 +285,9 @@ impl<'h> Stretches<'h> {
         let is_over = self.gap.after.is_some() || until < self.gap.until;
 
         let is_standby = self.history.members.standby(&era.leader, from).is_some();
-        let is_passing = stretch.lasted() < PASSING && (is_over || !is_standby);
+        let is_passing = stretch.lasted() < PASSING
+            && (is_over || !is_standby)
+            && !era.runs.reports_idleness(from, until);
         let is_loading = self.gap.before.is_none()
             && self.gap.after.is_some()
             && self

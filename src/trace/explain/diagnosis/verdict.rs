@@ -71,10 +71,15 @@ impl Verdict {
         };
 
         // A first stretch without a leader may have had a trigger of its own.
-        let first = all.iter().find_map(|stretch| stretch.fault);
+        let first = all
+            .iter()
+            .filter_map(|stretch| stretch.fault)
+            .find(|at| faults[*at].cause != Cause::ColdStart);
         let opening = changes.first().filter(|change| Some(change.cause) == first);
         let trigger = opening.and_then(|change| change.trigger).or(first);
-        let trigger = trigger.filter(|at| is_trigger(&faults[*at], &faults[cause]));
+        let trigger = trigger.filter(|at| {
+            faults[cause].cause != Cause::ColdStart && is_trigger(&faults[*at], &faults[cause])
+        });
 
         let mut verdict = Verdict::default();
         for (at, fault) in faults.iter().enumerate().filter(|(at, _)| *at != cause) {
@@ -151,19 +156,21 @@ impl Verdict {
 
 /// Returns the fault of the last stretch if the gap is open, or else of the cause that blocked longest.
 fn main_fault(stretches: &[Blocked], faults: &[Fault], is_open: bool) -> Option<usize> {
-    // The evidence can end in a handover, or in the shutdown of a group that did not work.
-    let last = stretches.last().and_then(|stretch| stretch.fault);
-
-    if is_open && last.is_some_and(|at| !faults[at].is_routine()) {
-        return last;
-    }
-
     let mut by_fault = BTreeMap::<usize, Duration>::new();
     let mut by_cause = BTreeMap::<Cause, Duration>::new();
     for stretch in stretches {
         let Some(at) = stretch.fault else { continue };
         *by_fault.entry(at).or_default() += stretch.lasted();
         *by_cause.entry(faults[at].cause).or_default() += stretch.lasted();
+    }
+
+    // The evidence can end in a handover, or in the shutdown of a group that did not work.
+    let last = stretches.last().and_then(|stretch| stretch.fault);
+    if is_open
+        && last
+            .is_some_and(|at| !faults[at].is_routine() && by_cause[&faults[at].cause] >= OUTAGE_MIN)
+    {
+        return last;
     }
 
     // A start, or the moment that a handover takes, does not outweigh a fault.
@@ -180,8 +187,7 @@ fn is_trigger(first: &Fault, cause: &Fault) -> bool {
     if cause.cause == Cause::Drained && first.is_handover_only() {
         return false;
     }
-    first.cause != Cause::ColdStart
-        && (first.cause != cause.cause || !first.is_about_part_of(cause) && !first.is_routine())
+    first.cause != cause.cause || !first.is_about_part_of(cause) && !first.is_routine()
 }
 
 #[cfg(test)]
@@ -198,6 +204,7 @@ mod tests {
             (vec![(WorkFailed, 30_000), (NoQuorum, 4000)], false, WorkFailed),
             (vec![(WorkFailed, 30_000), (NoQuorum, 4000)], true, NoQuorum),
             (vec![(Crash, 2500), (NoWorker, 4000), (Crash, 2500)], false, Crash),
+            (vec![(WorkFailed, 30_000), (NoQuorum, 20)], true, WorkFailed),
             (vec![(WorkFailed, 30_000), (Planned, 20)], true, WorkFailed),
             (vec![(WorkFailed, 10), (Planned, 200)], false, WorkFailed),
             (vec![(WorkFailed, 10), (Planned, 60_000)], false, Planned),

@@ -55,12 +55,19 @@ impl Period {
         others.sort_by_key(|it| Reverse((it.cost(), it.until.since(it.from))));
         for (at, episode) in others.into_iter().enumerate() {
             if at < DIAGNOSED_MAX || Some(episode.from) == newest {
+                // A follower that loses its leader in a shutdown of all members had no fault.
+                let cause = Verdict::of(history, episode).causes.swap_remove(0);
+                if cause.is_routine() && !episode.is_outage() {
+                    self.count -= 1;
+                    continue;
+                }
+
                 self.incidents.push(Listed {
                     from: episode.from,
                     until: episode.is_over.then_some(episode.until),
                     gap: episode.gap.cloned(),
                     cost: episode.cost(),
-                    cause: Verdict::of(history, episode).causes.swap_remove(0),
+                    cause,
                 });
             }
         }

@@ -40,7 +40,7 @@ pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) ->
     steps.extend(of_faults.next());
 
     // A measured pause has given the advice for a lost lease, with a value.
-    let could_tolerate = around.pause.is_none() && verdict.all().any(is_passing_silence);
+    let could_tolerate = around.pause.is_none() && !verdict.causes.iter().any(is_lasting);
     let dropped = around.dropped.iter().filter(|work| could_tolerate || !work.has_lost_lease());
     steps.extend(dropped.map(|work| work.advice().to_owned()));
     steps.extend(of_faults);
@@ -58,10 +58,13 @@ pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) ->
     steps
 }
 
-/// Whether a longer lease could have outlasted the fault.
-fn is_passing_silence(fault: &Fault) -> bool {
-    use Cause::{Cut, FlappingLink, OneWayCut, Paused, StarvedCpu};
-    matches!(fault.cause, Paused | StarvedCpu | Cut | OneWayCut | FlappingLink)
+/// Whether no longer lease could have outlasted the fault.
+fn is_lasting(fault: &Fault) -> bool {
+    use Cause::{CertificateExpired, Crash, FailedDisk, LostDisk, Misconfigured, NoQuorum};
+    matches!(
+        fault.cause,
+        CertificateExpired | Misconfigured | NoQuorum | Crash | FailedDisk | LostDisk
+    )
 }
 
 /// Joins steps into one paragraph.

@@ -29,6 +29,8 @@ pub(crate) struct FailingJob {
     pub(crate) is_alone: bool,
     /// A continuous job records no success.
     is_continuous: bool,
+    /// Whether the leader has reported that a run gave up.
+    has_given_up: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -143,6 +145,7 @@ impl<'h> Finder<'h> {
             sequel: Sequel::StillFailing,
             failures: Vec::new(),
             is_alone: false,
+            has_given_up: false,
             is_continuous,
         });
         failing.until = event.at;
@@ -207,7 +210,15 @@ impl FailingJob {
         if self.is_continuous {
             return sign.reports(&Problem::JobFailing) || at.since(self.until) <= PAIR_WITHIN;
         }
-        if sign.reports(&Problem::JobGaveUp) || sign.reports(&Problem::JobOverdue) {
+
+        // A success ends that condition, even if its own span was not sampled.
+        let had_given_up =
+            std::mem::replace(&mut self.has_given_up, sign.reports(&Problem::JobGaveUp));
+        if had_given_up && !self.has_given_up {
+            return false;
+        }
+
+        if self.has_given_up || sign.reports(&Problem::JobOverdue) {
             self.until = at;
         }
         at.since(self.until) <= STREAK_WITHIN

@@ -247,6 +247,10 @@ impl Runs {
         }
     }
 
+    pub(crate) fn reports_idleness(&self, from: Moment, until: Moment) -> bool {
+        self.idle.iter().any(|(at, _)| (from..=until).contains(at))
+    }
+
     pub(crate) fn has_jobs(&self) -> bool {
         self.last_attempt.is_some()
     }
