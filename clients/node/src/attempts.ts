@@ -6,7 +6,7 @@ import type { Job } from "./job.js";
 import { leadershipOf } from "./leadership.js";
 import type { Attempt, Lease } from "./lease.js";
 import type { Ending } from "./protocol.js";
-import { inAttemptSpan } from "./tracing.js";
+import { traced } from "./tracing.js";
 import { warningIfOverdue, warnOfReturn } from "./warnings.js";
 
 /** Resolves when no more orders will come, and every attempt has ended. */
@@ -46,7 +46,7 @@ async function run(jobs: Job[], attempt: Attempt): Promise<Ending> {
   const lead = leadershipOf(attempt);
   try {
     await lead.confirm();
-    await warningIfOverdue(attempt, () => inAttemptSpan(attempt, () => job.work(lead)));
+    await warningIfOverdue(attempt, () => traced(attempt, () => job.work(lead)));
   } catch (error) {
     if (!isCausedByAbort(error, attempt.signal)) {
       console.error(`hustings: ${attempt.description} failed:`, error);

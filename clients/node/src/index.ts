@@ -14,5 +14,6 @@
 export { HustingsError } from "./errors.js";
 export { Job, type JobOptions } from "./job.js";
 export type { Leadership } from "./leadership.js";
+export { linkSpans } from "./tracing.js";
 export { isLeader, leader, type Leader } from "./who-leads.js";
 export { whileLeader, type WhileLeaderOptions } from "./work.js";

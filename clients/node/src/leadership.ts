@@ -70,7 +70,7 @@ export function leadershipOf(lease: Lease): Leadership {
       lease.testClock?.alive(lease);
     },
     confirm: () => confirm(lease),
-    span: (name, body) => inLinkedSpan(name, lease.grant, body),
+    span: (name, body) => inLinkedSpan(name, lease, body),
   });
   leases.set(lead, lease);
   return lead;
@@ -87,6 +87,7 @@ async function sleep(lease: Lease, ms: unknown): Promise<boolean> {
   if (typeof ms !== "number" || Number.isNaN(ms)) {
     throw new TypeError(`sleep takes a number of milliseconds, and got ${inspect(ms)}`);
   }
+  lease.onActivity?.();
   warnOfLongSleep(lease, ms);
   if (lease.testClock !== undefined) {
     await lease.testClock.sleep(lease, ms);

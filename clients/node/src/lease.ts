@@ -26,6 +26,9 @@ export interface Start {
   workTimeout: number | undefined;
 }
 
+/** Why work was cancelled, as its spans report it. */
+export type DropCause = "lease_lost" | "drain_limit" | "cancelled";
+
 export interface Orders {
   start: Start[];
   cancel: number[];
@@ -56,6 +59,11 @@ export class Lease {
   /** No more orders will come. */
   isDone = false;
   onOrders: (() => void) | undefined;
+  /** Called at each renewal and each sleep. */
+  onActivity: (() => void) | undefined;
+  /** Called before the work can notice the loss. */
+  beforeLoss: ((cause: DropCause) => void) | undefined;
+  #drainedAt = Infinity;
   readonly #lost = new AbortController();
   readonly #waiters = new Set<() => void>();
 
@@ -77,10 +85,11 @@ export class Lease {
   }
 
   takeOrders({ start, cancel, done }: Orders): void {
+    this.onActivity?.();
     for (const order of start) this.attempts.set(order.id, new Attempt(this, order));
     for (const attempt of cancel.flatMap((id) => this.attempts.get(id) ?? [])) {
       console.warn(`hustings: ${attempt.description} has timed out, and is cancelled`);
-      attempt.lose("it has timed out");
+      attempt.lose("it has timed out", "cancelled");
     }
     this.isDone ||= done;
     if (start.length > 0 || done) this.onOrders?.();
@@ -93,6 +102,9 @@ export class Lease {
   }
 
   stop(): void {
+    // The member names no cause of a loss, and began to count a little earlier.
+    this.#drainedAt = Math.min(this.#drainedAt, now() + 0.9 * this.grant.drainLimit);
+
     this.isStopping = true;
     // A scheduled run that returned early would pass for a success, so it is not asked to.
     for (const attempt of this.attempts.values()) {
@@ -101,11 +113,13 @@ export class Lease {
     this.notify();
   }
 
-  lose(cause: string): void {
+  lose(cause: string, dropCause?: DropCause): void {
+    dropCause ??= now() >= this.#drainedAt ? "drain_limit" : "lease_lost";
+    if (!this.signal.aborted) this.beforeLoss?.(dropCause);
     this.stop();
     const message = `${this.description} has ended: ${cause}`;
     this.#lost.abort(new HustingsError("LEADERSHIP_LOST", message));
-    for (const attempt of this.attempts.values()) attempt.lose(cause);
+    for (const attempt of this.attempts.values()) attempt.lose(cause, dropCause);
     this.takeOrders({ start: [], cancel: [], done: true });
   }
 

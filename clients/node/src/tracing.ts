@@ -1,47 +1,105 @@
-// Spans with the link and the attributes that the Rust library's spans have.
+// Sets up the tracing of the work. It does nothing without the package `@opentelemetry/api`.
 
 import type * as OpenTelemetry from "@opentelemetry/api";
 
-import { type Attempt, type Grant, rfc3339 } from "./lease.js";
+import { Attempt, type Lease, rfc3339 } from "./lease.js";
+import { currentWork, ElectionProcessor, markDropped, spanContextOf, Work, WORK_KEY } from "./span-processor.js";
 
-const TRACEPARENT = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/;
+type Api = typeof OpenTelemetry;
 
-let loaded: typeof OpenTelemetry | null | undefined;
+/** A tracer provider. Since version 2, the SDK has no public way to add a processor to one. */
+interface Provider {
+  getDelegate?: () => Provider;
+  getDelegateTracer?: (name: string) => unknown;
+  _activeSpanProcessor?: Dispatcher;
+  activeSpanProcessor?: Dispatcher;
+}
 
-/** Calls `body` under the member's span of the attempt, or a local one if it exports none. */
-export function inAttemptSpan({ start, grant }: Attempt, body: () => unknown): unknown {
-  if (loaded === undefined) loaded = load();
-  const api = loaded;
-  if (api === null) return body();
+interface Dispatcher {
+  _spanProcessors?: unknown[];
+  forceFlush: () => Promise<void>;
+}
 
-  const remote = spanContextOf(start.traceparent);
-  if (api.isSpanContextValid(remote)) {
-    return api.context.with(api.trace.setSpanContext(api.context.active(), remote), body);
+let loaded: Api | null | undefined;
+let hasLinkedProvider = false;
+const works = new WeakMap<Lease, Work>();
+const warned = new Set<string>();
+
+/**
+ * Adds the election to the spans that an OpenTelemetry tracer provider starts in the work.
+ *
+ * The client does this for the global provider by itself. Call it for any other provider, and in
+ * the command of a plain `hustings run`, where the whole process is the work. A second call has no
+ * effect. If the provider cannot be linked, a warning is logged.
+ *
+ * @param provider A tracer provider of the SDK. The default is the global provider.
+ */
+export function linkSpans(provider?: object): void {
+  const api = openTelemetry();
+  if (api === null) return;
+
+  const chosen = provider ?? globalProvider(api);
+  if (chosen === undefined) {
+    warnOnce("linkSpans found no global tracer provider. Call it after you have registered one");
+    return;
   }
 
-  const attributes = {
-    "raft.job.name": start.job,
-    "raft.job.attempt": start.attempt,
-    ...(start.due === undefined ? {} : { "raft.job.due": rfc3339(start.due) }),
+  const processor = install(api, chosen);
+  if (processor !== undefined) processor.command = commandWork();
+}
+
+/** Calls the work, and links the spans that start in it until it has ended. */
+export async function traced<T>(lease: Lease, body: () => T | PromiseLike<T>): Promise<T> {
+  const api = openTelemetry();
+  if (api === null) return body();
+
+  const work = workOf(lease);
+  lease.beforeLoss = (cause) => {
+    for (const span of work.openSpans) markDropped(api, span, cause);
   };
-  // Under the span that was active when the client started, all runs would be one trace.
-  const root = api.trace.deleteSpan(api.context.active());
-  return api.context.with(root, () => inLinkedSpan("raft.job", grant, body, attributes));
+  linkGlobalProvider(api, lease);
+
+  // Under the span that was active when the client started, all work would be one trace.
+  const root = api.trace.deleteSpan(api.context.active()).setValue(WORK_KEY, work);
+  const call = lease instanceof Attempt ? () => inAttemptSpan(api, lease, body) : body;
+  try {
+    return await currentWork.run(work, () => api.context.with(root, call));
+  } finally {
+    work.hasEnded = true;
+    lease.beforeLoss = undefined;
+  }
+}
+
+/** Calls `body` under the member's span of the attempt, or a local one if it exports none. */
+function inAttemptSpan<T>(api: Api, attempt: Attempt, body: () => T | PromiseLike<T>): T | PromiseLike<T> {
+  const { start } = attempt;
+  const root = api.context.active();
+  // A continuous job can last for months, which is too long for one trace.
+  const call = start.due === undefined ? () => api.context.with(root, body) : body;
+
+  const remote = spanContextOf(start.traceparent);
+  if (remote !== undefined) return api.context.with(api.trace.setSpanContext(root, remote), call);
+
+  const due = start.due === undefined ? {} : { "raft.job.due": rfc3339(start.due) };
+  return inLinkedSpan("raft.job", attempt, call, { "raft.job.attempt": start.attempt, ...due });
 }
 
 export async function inLinkedSpan<T>(
   name: string,
-  grant: Grant,
+  lease: Lease,
   body: () => T | PromiseLike<T>,
-  extra: OpenTelemetry.Attributes = {},
+  extra: Record<string, string | number | undefined> = {},
 ): Promise<T> {
-  if (loaded === undefined) loaded = load();
-  const api = loaded;
+  const api = openTelemetry();
   if (api === null) return body();
-  const tracer = api.trace.getTracer("hustings");
-  return tracer.startActiveSpan(name, optionsOf(api, grant, extra), async (span) => {
+
+  // The caller may be a listener that has not inherited the work.
+  const work = workOf(lease);
+  const context = api.context.active().setValue(WORK_KEY, work);
+  const options = { attributes: { ...work.rootAttributes, ...extra }, links: [...work.links] };
+  return api.trace.getTracer("hustings").startActiveSpan(name, options, context, async (span) => {
     try {
-      return await body();
+      return await currentWork.run(work, body);
     } catch (error) {
       if (error instanceof Error) span.recordException(error);
       const message = error instanceof Error ? `${error.name}: ${error.message}` : undefined;
@@ -53,34 +111,115 @@ export async function inLinkedSpan<T>(
   });
 }
 
-function load(): typeof OpenTelemetry | null {
+function workOf(lease: Lease): Work {
+  const job = lease instanceof Attempt ? lease.start.job : undefined;
+  const work = works.get(lease) ?? new Work(lease.grant, job);
+  works.set(lease, work);
+  return work;
+}
+
+/** Reads the leadership that a plain `hustings run` passes to its command. */
+function commandWork(): Work | undefined {
+  const { env } = process;
+  const { HUSTINGS_CLUSTER: cluster, HUSTINGS_NODE: node, RAFT_FENCE_GROUP: group = "main" } = env;
+  const fence = parseInt(env.HUSTINGS_FENCE ?? "", 10);
+  if (cluster === undefined || node === undefined || !Number.isSafeInteger(fence)) return undefined;
+
+  const job = env.HUSTINGS_DUE === undefined ? undefined : "command";
+  // Otherwise TRACEPARENT names a scheduled attempt or an empty trace, and not the election.
+  const isExported = [env.OTEL_EXPORTER_OTLP_ENDPOINT, env.OTEL_EXPORTER_OTLP_TRACES_ENDPOINT].some(Boolean);
+  const traceparent = isExported && job === undefined ? env.TRACEPARENT : undefined;
+  return new Work({ cluster, group, node, fence, traceparent }, job);
+}
+
+function linkGlobalProvider(api: Api, lease: Lease): void {
+  const provider = globalProvider(api);
+  if (provider !== undefined) {
+    install(api, provider);
+    return;
+  }
+
+  if (!hasLinkedProvider && isSdkLoaded()) {
+    warnOnce(
+      "the OpenTelemetry SDK is loaded, but no global tracer provider is registered. If you record " +
+        "spans, register it before the work starts, or call linkSpans(provider)",
+    );
+  }
+
+  // OpenTelemetry announces no new provider, so this polls for one.
+  lease.onActivity = () => {
+    const late = globalProvider(api);
+    if (late === undefined || processorOf(late) !== undefined || install(api, late) === undefined) return;
+    warnOnce(
+      "the global tracer provider was registered after the work had started, and is linked only " +
+        "from now on. Register it earlier, or call linkSpans() right after you register it",
+    );
+  };
+  if (lease instanceof Attempt) lease.parent.onActivity = lease.onActivity;
+}
+
+function globalProvider(api: Api): Provider | undefined {
+  const provider = api.trace.getTracerProvider() as Provider;
+  const isEmptyProxy = provider.getDelegateTracer && provider.getDelegateTracer("hustings") === undefined;
+  return isEmptyProxy ? undefined : provider;
+}
+
+/** Returns the provider's processor, which it adds on the first call. */
+function install(api: Api, provider: Provider): ElectionProcessor | undefined {
+  const dispatcher = dispatcherOf(provider);
+  if (!Array.isArray(dispatcher?._spanProcessors)) {
+    warnOnce(
+      "the tracer provider takes no span processor. Pass the SDK's provider to linkSpans, or wrap " +
+        "your calls in lead.span(name, body)",
+    );
+    return undefined;
+  }
+
+  let processor = processorOf(provider);
+  if (processor === undefined) {
+    processor = new ElectionProcessor(api, async () => dispatcher.forceFlush());
+    // The array may be the application's own.
+    dispatcher._spanProcessors = [processor, ...dispatcher._spanProcessors];
+    hasLinkedProvider = true;
+  }
+  return processor;
+}
+
+function processorOf(provider: Provider): ElectionProcessor | undefined {
+  return dispatcherOf(provider)?._spanProcessors?.find((processor) => processor instanceof ElectionProcessor);
+}
+
+function dispatcherOf(provider: Provider): Dispatcher | undefined {
+  const delegate = provider.getDelegate?.() ?? provider;
+  return delegate._activeSpanProcessor ?? delegate.activeSpanProcessor;
+}
+
+function isSdkLoaded(): boolean {
+  // A bundle may have neither `require` nor its cache.
+  const modules = typeof require === "function" ? Object.keys({ ...require.cache }) : [];
+  return modules.some((path) => path.includes("/@opentelemetry/sdk-trace"));
+}
+
+function openTelemetry(): Api | null {
+  if (loaded === undefined) loaded = load();
+  if (loaded === null && Symbol.for("opentelemetry.js.api.1") in globalThis) {
+    warnOnce("this package cannot load @opentelemetry/api. Install it beside hustings");
+  }
+  return loaded;
+}
+
+function load(): Api | null {
   try {
     // eslint-disable-next-line @typescript-eslint/no-require-imports -- the package is optional
-    return require("@opentelemetry/api") as typeof OpenTelemetry;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "MODULE_NOT_FOUND") return null;
-    throw error;
+    return require("@opentelemetry/api") as Api;
+  } catch {
+    // A bundler's stand-in for `require` throws errors of its own, and they must not fail the work.
+    return null;
   }
 }
 
-function optionsOf(
-  api: typeof OpenTelemetry,
-  grant: Grant,
-  extra: OpenTelemetry.Attributes,
-): OpenTelemetry.SpanOptions {
-  const { cluster, group, node, fence } = grant;
-  const election = { "raft.election.id": `${cluster}/${group}/${fence}` };
-  const attributes = { "raft.node.id": node, "raft.fence": fence, ...election, ...extra };
-  const relation = { "raft.link.type": "authorized_by", "raft.term": fence, ...election };
-  const context = spanContextOf(grant.traceparent);
-  if (!api.isSpanContextValid(context)) return { attributes };
-  return {
-    attributes: { ...attributes, "raft.link.authorized_by": context.traceId },
-    links: [{ context, attributes: relation }],
-  };
-}
-
-function spanContextOf(traceparent = ""): OpenTelemetry.SpanContext {
-  const [, traceId = "", spanId = "", flags = ""] = TRACEPARENT.exec(traceparent) ?? [];
-  return { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true };
+function warnOnce(reason: string): void {
+  if (warned.has(reason)) return;
+  warned.add(reason);
+  console.warn(`hustings: spans may lack their election: ${reason}`);
 }

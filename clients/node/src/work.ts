@@ -11,6 +11,7 @@ import { type Job, jobsOf } from "./job.js";
 import { type Leadership, leadershipOf } from "./leadership.js";
 import { heldLeases, Lease, TIMER_MAX } from "./lease.js";
 import { checkOptions, chosenMode, type Mode, PERMISSION_REMEDY, REMEDY, socketPath } from "./member.js";
+import { traced } from "./tracing.js";
 import { countTimers, isNoResult, REMINDER_INTERVAL_MS, warningIfOverdue, warnOfReturn } from "./warnings.js";
 import { LocalLink, MODE_WARNINGS } from "./without-member.js";
 
@@ -164,7 +165,7 @@ async function hold<T>(
   let failure: string | undefined;
   try {
     await lead.confirm();
-    if (!lease.isStopping) finished = { value: await warningIfOverdue(lease, () => work(lead)) };
+    if (!lease.isStopping) finished = { value: await warningIfOverdue(lease, () => traced(lease, () => work(lead))) };
     if (lease.isStopping) finished = undefined;
   } catch (error) {
     if (!isCausedByAbort(error, lease.signal)) {

@@ -18,6 +18,9 @@ import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@
 import { HustingsError, isLeader, Job, leader, whileLeader } from "hustings";
 import { FakeMember } from "hustings/testing";
 
+const exported = new InMemorySpanExporter();
+new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exported)] }).register();
+
 const require = createRequire(import.meta.url);
 const GRANT = { state: "leading", lease_ms: 60_000, stop: false, fence: 7, cluster: "c", group: "g", node: "a", drain_limit_ms: 60_000 };
 
@@ -187,22 +190,20 @@ test("the highest safe fence is exact, and the next is given back", async (t) =>
 });
 
 test("a span is active during its body, and records an error", async (t) => {
-  const spans = new InMemorySpanExporter();
-  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(spans)] }).register();
+  exported.reset();
   const { member, result } = await start(t, async (lead) => {
     await assert.rejects(lead.span("bad", () => Promise.reject(new Error("no"))), /no/);
     return lead.span("good", async () => (await delay(1), trace.getActiveSpan().name));
   });
   await member.grant();
   assert.equal(await result, "good");
-  const [bad, good] = spans.getFinishedSpans();
+  const [bad, good] = exported.getFinishedSpans();
   assert.deepEqual([bad.status.code, bad.events[0].name], [SpanStatusCode.ERROR, "exception"]);
   assert.deepEqual([good.status.code, good.links], [SpanStatusCode.UNSET, []]);
 });
 
 test("a job runs under the member's span, or else under a local one", async (t) => {
   captureLog(t);
-  new NodeTracerProvider().register();
   const order = { id: 1, job: "a", due_ms: 60_000, attempt: 2 };
   const traceparent = `00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
 

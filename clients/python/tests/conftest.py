@@ -2,6 +2,7 @@ import contextlib
 import os
 import signal
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
@@ -14,6 +15,27 @@ def _own_environment(monkeypatch):
     for name in list(os.environ):
         if name.startswith(("HUSTINGS_", "OTEL_")):
             monkeypatch.delenv(name)
+
+
+@pytest.fixture(autouse=True)
+def _no_tracing(monkeypatch):
+    """Another test may have loaded the SDK, and the client would then warn of a missing provider."""
+    if trace := sys.modules.get("opentelemetry.trace"):
+        monkeypatch.setattr(trace, "get_tracer_provider", trace.NoOpTracerProvider)
+
+
+@pytest.fixture
+def recorded(monkeypatch):
+    from opentelemetry import trace
+    from opentelemetry.sdk.trace import TracerProvider
+    from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+    from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+
+    exporter, provider = InMemorySpanExporter(), TracerProvider()
+    provider.add_span_processor(SimpleSpanProcessor(exporter))
+    # The global provider can be set only once in a process.
+    monkeypatch.setattr(trace, "get_tracer_provider", lambda: provider)
+    return exporter.get_finished_spans
 
 
 @pytest.fixture

@@ -6,6 +6,7 @@ import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
+from opentelemetry import trace
 from support import wait_for
 from test_testing import in_thread
 
@@ -37,20 +38,6 @@ def collector():
         server.shutdown()
 
 
-@pytest.fixture
-def recorded(monkeypatch):
-    from opentelemetry import trace
-    from opentelemetry.sdk.trace import TracerProvider
-    from opentelemetry.sdk.trace.export import SimpleSpanProcessor
-    from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
-
-    exporter, provider = InMemorySpanExporter(), TracerProvider()
-    provider.add_span_processor(SimpleSpanProcessor(exporter))
-    # The global provider can be set only once in a process.
-    monkeypatch.setattr(trace, "get_tracer_provider", lambda: provider)
-    return exporter.get_finished_spans
-
-
 def job(lead):
     with lead.span("job"), lead.span("step"):
         return lead
@@ -80,6 +67,20 @@ def test_a_span_links_to_the_election(collector, start_member, recorded):
         "raft.term": lead.fence,
         "raft.election.id": f"planner/search/{lead.fence}",
     }
+
+
+def test_only_a_librarys_root_span_gets_the_link(collector, start_member, recorded):
+    def work(lead):
+        tracer = trace.get_tracer("library")
+        with tracer.start_as_current_span("agent"), tracer.start_as_current_span("chat"):
+            pass
+        return job(lead)
+
+    start_member(env=collector[0])
+    hustings.blocking.while_leader(work)
+    chat, agent, _, explicit = [json.loads(span.to_json()) for span in recorded()]
+    assert (agent["links"], agent["attributes"]) == (explicit["links"], explicit["attributes"])
+    assert (len(agent["links"]), len(chat["links"])) == (1, 0)
 
 
 def test_without_an_exported_election_a_span_has_no_link(member, recorded):

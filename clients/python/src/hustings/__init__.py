@@ -15,6 +15,7 @@ from . import blocking, fence
 from ._errors import HustingsError, LeadershipLost, NoSocketError, RefusedError
 from ._job import Job
 from ._leadership import Leadership
+from ._spans import link_spans
 from ._who_leads import Leader, is_leader, leader
 from ._work import leading, while_leader
 
@@ -31,5 +32,6 @@ __all__ = [
     "is_leader",
     "leader",
     "leading",
+    "link_spans",
     "while_leader",
 ]

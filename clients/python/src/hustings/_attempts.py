@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import functools
 import inspect
 import os
@@ -18,6 +17,7 @@ from ._holder import Holder
 from ._job import NEEDS_ASYNC, Job
 from ._leadership import Attempt, Leadership, Lease
 from ._protocol import Ending
+from ._spans import traced
 
 # Runs a job's code. Its exception is returned, since a task that raises SystemExit ends the loop.
 Call = Callable[[Job, Attempt], Awaitable[Optional[BaseException]]]
@@ -64,14 +64,6 @@ def _is_left_undone(job: Job, result: object) -> bool:
     return any(
         isinstance(it, (Awaitable, AsyncGenerator, Generator)) or callable(it) for it in parts
     )
-
-
-def traced(attempt: Attempt) -> contextlib.AbstractContextManager[object]:
-    try:
-        from ._tracing import attempt_scope
-    except ImportError:
-        return contextlib.nullcontext()
-    return attempt_scope(attempt)
 
 
 class JobRunner(Holder):
@@ -125,8 +117,7 @@ class JobRunner(Holder):
         ending = _judge(attempt, error)
 
         # Whatever the job has left running must find its leadership invalid before a retry starts.
-        attempt.on_lost = lambda: None
-        attempt.lose()
+        attempt.end()
         del self.lease.attempts[attempt.id]
         _running.pop(attempt, None)
 

@@ -337,6 +337,7 @@ class Connection(asyncio.Protocol):
         if had_ended:
             self._arm()
 
+        lease.on_activity()
         lease.take_orders(answer)
         if had_ended:
             lease.notify()

@@ -65,7 +65,6 @@ class Holder:
         holders.discard(self)
 
         # Other threads must see the end of the lease before a successor can start.
-        self.lease.on_lost = lambda: None
-        self.lease.lose()
+        self.lease.end()
         self._link.release(error, finished)
         self._link.close()

@@ -45,7 +45,14 @@ class Lease:
         self.is_lost = False
         self.is_stopping = False
         self.has_progress = False
+        # Cancelled work can outlast its lease.
+        self.has_work_ended = False
+        # It gets the cause, before any thread of the work can notice the loss.
+        self.before_loss: Callable[[str], object] = lambda cause: None
         self.on_lost: Callable[[], object] = lambda: None
+        # Called at each renewal and each sleep.
+        self.on_activity: Callable[[], object] = lambda: None
+        self._drained_at = math.inf
         self._watchers: set[Callable[[], object]] = set()
 
         # The attempts that the member has ordered, until they have ended.
@@ -69,7 +76,7 @@ class Lease:
         for cancelled in answer.get("cancel", ()):
             if attempt := self.attempts.get(cancelled):
                 log.warning("%s has timed out, and is cancelled", attempt)
-                attempt.lose()
+                attempt.lose("cancelled")
         self.is_done |= answer.get("done", False)
         self.on_orders()
 
@@ -81,6 +88,10 @@ class Lease:
         return True
 
     def stop(self) -> None:
+        # The member names no cause of a loss, and began to count a little earlier.
+        drain_limit = self.grant.get("drain_limit_ms", math.inf) / 1000
+        self._drained_at = min(self._drained_at, now() + 0.9 * drain_limit)
+
         self.is_stopping = True
         # A scheduled run that returned early would pass for a success, so it is not asked to.
         for attempt in self.attempts.values():
@@ -88,11 +99,19 @@ class Lease:
                 attempt.is_stopping = True
         self.notify()
 
-    def lose(self) -> None:
+    def end(self) -> None:
+        """Invalidates the lease after its work has ended."""
+        self.has_work_ended = True
+        self.on_lost = lambda: None
+        self.lose()
+
+    def lose(self, cause: str | None = None) -> None:
         if not self.is_lost:
+            cause = cause or ("drain_limit" if now() >= self._drained_at else "lease_lost")
+            self.before_loss(cause)
             self.is_lost = True
             for attempt in self.attempts.values():
-                attempt.lose()
+                attempt.lose(cause)
             self.stop()
             self.on_lost()
 
@@ -117,6 +136,8 @@ class Lease:
             yield WAIT_MAX
 
     def sleep(self, seconds: float) -> Generator[float, None, None]:
+        self.on_activity()
+
         limit = math.inf if self.work_timeout_ms is None else self.work_timeout_ms / 1000
         if limit < seconds < math.inf and self.job not in _warned_of_sleep:
             _warned_of_sleep.add(self.job)
@@ -226,7 +247,7 @@ class BaseLeadership:
         except ImportError:
             scope: contextlib.AbstractContextManager[object] = contextlib.nullcontext()
         else:
-            scope = linked_span(name, self._lease.grant)
+            scope = linked_span(name, self._lease)
         with scope:
             yield
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import contextvars
 import os
 import threading
@@ -15,6 +16,7 @@ from ._errors import STAY_IN_WORK, LeadershipLost, describe, log
 from ._execution import Execution
 from ._holder import Holder
 from ._leadership import Leadership, Lease
+from ._spans import traced
 from ._task_state import pending_contexts
 
 T = TypeVar("T")
@@ -55,7 +57,9 @@ class SingleLoop(Holder, Generic[T]):
         threads_before = set(threading.enumerate())
         _started_under.set(self.lease)
         try:
-            result = await work(lead)
+            # Blocking work is traced in its own thread.
+            with traced(self.lease) if self._endpoint.is_async else contextlib.nullcontext():
+                result = await work(lead)
         except SystemExit as error:
             if self._endpoint.is_background and os.getpid() == pid:
                 raise WorkFailed from error

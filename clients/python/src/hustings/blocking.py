@@ -26,10 +26,11 @@ from concurrent.futures import Future
 from queue import Empty, SimpleQueue
 from typing import Any, Generic, TypeVar
 
-from . import _attempts, _connection, _django, _exit, _leadership, _who_leads, _work
+from . import _connection, _django, _exit, _leadership, _who_leads, _work
 from ._errors import HustingsError
 from ._job import NEEDS_BLOCKING, Job, jobs_of
 from ._single_loop import WorkFailed
+from ._spans import traced
 
 __all__ = ["Background", "Leadership", "leader", "start", "while_leader"]
 
@@ -170,7 +171,7 @@ class _Runner(Generic[T]):
             assert callable(self._work), "jobs run in their own threads"
             lead, ended = turn
             _django.close_dead_connections()
-            outcome = _outcome_of(functools.partial(self._work, lead))
+            outcome = _outcome_of(functools.partial(_call_work, self._work, lead))
 
             error = outcome.exception()
             if error is not None and not isinstance(error, Exception):
@@ -231,7 +232,7 @@ class _Runner(Generic[T]):
 
     async def _work_in_thread(self, lead: _leadership.Leadership) -> T:
         assert callable(self._work)
-        call = functools.partial(self._work, Leadership(lead._lease))
+        call = functools.partial(_call_work, self._work, Leadership(lead._lease))
         return _result_of(await self._in_new_thread("hustings.work", call))
 
     async def _call_in_thread(self, job: Job, attempt: _leadership.Attempt) -> BaseException | None:
@@ -302,8 +303,13 @@ def _is_exit_status_0(error: BaseException | None) -> bool:
     return isinstance(error, SystemExit) and error.code in (None, 0)
 
 
+def _call_work(work: Callable[[Leadership], T], lead: Leadership) -> T:
+    with traced(lead._lease):
+        return work(lead)
+
+
 def _call_job(job: Job, attempt: _leadership.Attempt) -> None:
-    with _attempts.traced(attempt):
+    with traced(attempt):
         result = job._work(Leadership(attempt))
         if inspect.iscoroutine(result):
             result.close()

@@ -1,0 +1,33 @@
+"""The entry points of tracing. They do nothing without the package `opentelemetry-api`."""
+
+from __future__ import annotations
+
+import contextlib
+
+from ._leadership import Lease
+
+
+def link_spans(provider: object = None) -> None:
+    """Adds the election to the spans that an OpenTelemetry tracer provider starts in the work.
+
+    The client does this for the global provider by itself. Call it for any other provider, and in
+    the command of a plain `hustings run`, where the whole process is the work. A second call has
+    no effect. If the provider cannot be linked, a warning is logged.
+
+    Args:
+        provider: A `TracerProvider` of the SDK. The default is the global provider.
+    """
+    try:
+        from ._tracing import link_provider
+    except ImportError:
+        return
+    link_provider(provider)
+
+
+def traced(lease: Lease) -> contextlib.AbstractContextManager[object]:
+    """Returns the scope in which to call the work, in the task or thread that runs it."""
+    try:
+        from ._tracing import work_scope
+    except ImportError:
+        return contextlib.nullcontext()
+    return work_scope(lease)
