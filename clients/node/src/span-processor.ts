@@ -68,7 +68,7 @@ export function markDropped(api: typeof OpenTelemetry, span: OpenTelemetry.Span,
 export class ElectionProcessor {
   /** Under a plain `hustings run`, the whole process is the work. */
   command: Work | undefined;
-  #flushTimer: NodeJS.Timeout | undefined;
+  #isFlushDue = false;
   #flushed = Promise.resolve();
   #isShutDown = false;
 
@@ -112,15 +112,16 @@ export class ElectionProcessor {
     if (work === undefined) return;
     work.openSpans.delete(span);
 
-    if (Object.keys(span.attributes).some((key) => USAGE_KEY.test(key))) {
-      this.#flushTimer ??= setTimeout(() => void this.#flushInTurn(), FLUSH_DELAY_MS).unref();
+    if (!this.#isFlushDue && Object.keys(span.attributes).some((key) => USAGE_KEY.test(key))) {
+      this.#isFlushDue = true;
+      setTimeout(() => void this.#flushInTurn(), FLUSH_DELAY_MS).unref();
     }
   }
 
   /** One flush runs at a time: an exporter drops spans when too many of its requests are open. */
   async #flushInTurn(): Promise<void> {
     await this.#flushed;
-    this.#flushTimer = undefined;
+    this.#isFlushDue = false;
     // The SDK reports a failed export by itself.
     if (!this.#isShutDown) this.#flushed = this.flush().catch(() => undefined);
   }

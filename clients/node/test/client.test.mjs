@@ -15,7 +15,7 @@ import { setTimeout as delay } from "node:timers/promises";
 
 import { SpanStatusCode, trace } from "@opentelemetry/api";
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
-import { HustingsError, isLeader, Job, leader, whileLeader } from "hustings";
+import { HustingsError, isLeader, Job, leader, linkSpans, whileLeader } from "hustings";
 import { FakeMember } from "hustings/testing";
 
 const exported = new InMemorySpanExporter();
@@ -65,7 +65,7 @@ async function grantOnce(t, grant) {
 }
 
 test("import and require give the same few names", () => {
-  assert.deepEqual({ ...require("hustings") }, { HustingsError, isLeader, Job, leader, whileLeader });
+  assert.deepEqual({ ...require("hustings") }, { HustingsError, isLeader, Job, leader, linkSpans, whileLeader });
   assert.deepEqual({ ...require("hustings/testing") }, { FakeMember });
 });
 

@@ -166,6 +166,7 @@ def test_the_release_waits_for_a_hung_thread(form, nesting, to_thread, caplog):
 
 def test_a_stall_across_the_end_of_the_lease_earns_no_grace_from_a_silent_member(folder):
     grant = {"state": "leading", "lease_ms": 500, "stop": False, "fence": 1, "drain_limit_ms": 100}
+    grant.update(cluster="c", group="g", node="a")
     turns = []
 
     async def work(lead):
@@ -193,6 +194,7 @@ def test_work_that_ends_after_its_caller_has_left_is_released_on_its_connection(
 ):
     monkeypatch.setattr(_holder, "CANCELLED_WAIT_MAX", 0)
     grant = {"state": "leading", "lease_ms": 60_000, "stop": False, "fence": 1, "drain_limit_ms": 1}
+    grant.update(cluster="c", group="g", node="a")
     start_and_end = threading.Barrier(2, timeout=PATIENCE)
 
     def work(lead):

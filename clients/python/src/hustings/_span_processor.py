@@ -89,7 +89,7 @@ class Work:
 class ElectionProcessor:
     """A `SpanProcessor` of the SDK. It has no base class, because the SDK is optional.
 
-    The SDK's setters validate each value again, which would add half to the cost of a span. So
+    The SDK's setters validate each value again, which is too slow to do for every span. So
     this writes to the span's own containers, and uses the setters where it finds none.
     """
 
@@ -112,6 +112,7 @@ class ElectionProcessor:
         is_root = parent is None or parent.is_remote
         try:
             stored = span._attributes._dict
+            span._attributes._hustings_election = work.attributes
             # `lead.span` has linked its span already.
             if "raft.link.authorized_by" in stored:
                 return
@@ -122,15 +123,17 @@ class ElectionProcessor:
             _link_with_setters(span, work, is_root)
 
     def _on_ending(self, span: Any) -> None:
-        """Restores the election: at the attribute limit, some SDKs evict the oldest attributes."""
         try:
             if span._attributes.dropped:
-                span._attributes._dict.update(span._hustings_work.attributes)
+                _restore_election(span._attributes)
         except AttributeError:
             pass
 
     def on_end(self, span: Any) -> None:
         try:
+            # Older SDKs do not call `_on_ending`. Their batch still holds the span.
+            if span._attributes.dropped:
+                _restore_election(span._attributes)
             attributes = span._attributes._dict
         except AttributeError:
             attributes = span.attributes or {}
@@ -156,6 +159,14 @@ def _propagated_work(parent_context: Context | None) -> Work | None:
     if isinstance(work, Work) and not work.lease.has_work_ended:
         return work
     return None
+
+
+def _restore_election(attributes: Any) -> None:
+    """At the attribute limit, which a long conversation reaches, some SDKs evict the oldest."""
+    # An exporter may be reading the original.
+    restored = attributes._dict.copy()
+    restored.update(getattr(attributes, "_hustings_election", {}))
+    attributes._dict = restored
 
 
 def _link_with_setters(span: Any, work: Work, is_root: bool) -> None:
@@ -199,5 +210,5 @@ class _Flusher:
 
             try:
                 self._provider.force_flush()
-            except Exception:
+            except Exception:  # noqa: BLE001 - later spans still need this thread
                 log.debug("cannot flush the spans with token usage", exc_info=True)

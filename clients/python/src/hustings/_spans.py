@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import importlib
 
 from ._leadership import Lease
 
@@ -22,6 +23,12 @@ def link_spans(provider: object = None) -> None:
     except ImportError:
         return
     link_provider(provider)
+
+
+def preload() -> None:
+    """Imports OpenTelemetry, which is too slow to come between a confirmed lease and its work."""
+    with contextlib.suppress(ImportError):
+        importlib.import_module("._tracing", __package__)
 
 
 def traced(lease: Lease) -> contextlib.AbstractContextManager[object]:

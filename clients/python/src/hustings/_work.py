@@ -15,6 +15,7 @@ from ._errors import log
 from ._job import Job, jobs_of
 from ._leadership import Leadership, Lease
 from ._single_loop import SingleLoop
+from ._spans import preload
 
 T = TypeVar("T")
 
@@ -50,6 +51,7 @@ async def while_leader(
         RefusedError: The member refuses this client for good, finds a job invalid, or is too old
             to run jobs.
     """
+    preload()
     endpoint = Endpoint(socket, jobs_of(work, is_async=True))
     return await contend(work, endpoint, await endpoint.connect(_connection.CONNECT_TIMEOUT))
 
@@ -65,6 +67,7 @@ async def leading(
     Entering the block raises if there is no member, or a job is invalid. Leaving it lets the job in
     hand finish.
     """
+    preload()
     endpoint = Endpoint(socket, jobs_of(work, is_async=True), is_background=True)
     link = await endpoint.connect(_connection.CONNECT_TIMEOUT)
     task = asyncio.create_task(contend(work, endpoint, link), name="hustings.leading")

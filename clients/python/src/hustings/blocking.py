@@ -30,7 +30,7 @@ from . import _connection, _django, _exit, _leadership, _who_leads, _work
 from ._errors import HustingsError
 from ._job import NEEDS_BLOCKING, Job, jobs_of
 from ._single_loop import WorkFailed
-from ._spans import traced
+from ._spans import preload, traced
 
 __all__ = ["Background", "Leadership", "leader", "start", "while_leader"]
 
@@ -149,6 +149,7 @@ class _Runner(Generic[T]):
     ) -> None:
         jobs = jobs_of(work, is_async=False)
         _refuse_green_threads()
+        preload()
         endpoint = _connection.Endpoint(socket, jobs, is_async=False, is_background=is_background)
         self.work_threads: set[threading.Thread] = set()
         self._work, self._pid, self._is_stopping = work, os.getpid(), False
