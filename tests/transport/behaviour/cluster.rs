@@ -168,7 +168,10 @@ impl Cluster {
 
     pub(super) async fn probe(&self, at: usize, path: &str) -> u16 {
         install_crypto();
-        let client = reqwest::Client::builder().no_proxy().build().unwrap();
+
+        // Loading the system's certificates would block the members, which share this thread.
+        let build = || reqwest::Client::builder().no_proxy().build().unwrap();
+        let client = tokio::task::spawn_blocking(build).await.unwrap();
         let response = client.get(format!("http://{}{path}", self.hosts[at].admin)).send().await;
         response.expect("it answers").status().as_u16()
     }
