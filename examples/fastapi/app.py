@@ -25,7 +25,6 @@ from typing import Any
 
 from fastapi import FastAPI
 from opentelemetry import trace
-from opentelemetry.context import Context
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
 from opentelemetry.sdk.resources import Resource
 from opentelemetry.sdk.trace import TracerProvider
@@ -60,8 +59,7 @@ async def answer_questions(lead: hustings.Leadership) -> None:
     await asyncio.to_thread(enter_fence, lead)
     while await lead.sleep(0.05):
         for job in await asyncio.to_thread(query, NEXT_JOB):
-            # Each answer is a new trace, since this attempt can last for months.
-            with tracer.start_as_current_span("job", Context()), lead.span("job.answer"):
+            with tracer.start_as_current_span("job"), lead.span("job.answer"):
                 result = await agent.run(job["question"])
                 await asyncio.to_thread(commit, lead, job["id"], result.output)
         lead.alive()
