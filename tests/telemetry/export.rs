@@ -12,6 +12,7 @@ mod metrics;
 mod outage;
 mod receiver;
 mod reserved;
+mod usage;
 mod variables;
 
 use std::collections::BTreeSet;

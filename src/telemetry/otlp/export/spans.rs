@@ -25,6 +25,16 @@ const QUEUE_FULL: &str = "the export queue is full";
 /// The longest backoff while a flush or the shutdown waits.
 const FLUSH_BACKOFF_MAX: Duration = Duration::from_millis(250);
 const FLUSH_LIMIT: Duration = Duration::from_secs(3);
+/// Prefixes of the attributes that mark an agent's operation, or hold its tokens or cost.
+const USAGE_PREFIXES: [&str; 7] = [
+    "gen_ai.",
+    "llm.",
+    "ai.usage.",
+    "openinference.",
+    "traceloop.",
+    "agent.cost.",
+    "operation.cost",
+];
 
 /// The queued spans of all providers for one collector.
 #[derive(Debug)]
@@ -276,10 +286,7 @@ impl SpanProcessor for SpanSender {
         if let Some(chars) = settings.value_length_max {
             truncate(&mut span, chars);
         }
-        // Export these sooner: they show what a leader or a worker was doing if it is killed.
-        let is_urgent =
-            ["raft.", "task.", "agent.state"].iter().any(|it| span.name.starts_with(it));
-        let (now, delay) = (Instant::now(), settings.delay(is_urgent));
+        let (now, delay) = (Instant::now(), settings.delay(is_urgent(&span)));
         let mut state = self.outbox.state();
         if state.closed {
             return;
@@ -309,6 +316,13 @@ impl SpanProcessor for SpanSender {
     fn shutdown_with_timeout(&self, _: Duration) -> OTelSdkResult {
         Ok(())
     }
+}
+
+/// Whether a span is exported sooner, because it shows what a killed process did or paid for.
+fn is_urgent(span: &SpanData) -> bool {
+    let mut keys = span.attributes.iter().map(|pair| pair.key.as_str());
+    ["raft.", "task.", "agent.state"].iter().any(|prefix| span.name.starts_with(prefix))
+        || keys.any(|key| USAGE_PREFIXES.iter().any(|prefix| key.starts_with(prefix)))
 }
 
 /// Applies the limit on the length of attribute values, which the SDK lacks.
