@@ -81,6 +81,8 @@ pub use bridge::{LinkOutcome, TRACING_OPENTELEMETRY_VERSION};
 #[cfg(feature = "agent")]
 pub(crate) use bridge::{Relation, authorize, end, join, outgoing, relate, remote};
 pub(crate) use bridge::{caller, caller_baggage, link, mark_dropped};
+#[cfg(all(feature = "jobs", feature = "agent"))]
+pub(crate) use job_span::attribute_to_job;
 #[cfg(feature = "jobs")]
 pub(crate) use job_span::{JobAttempt, JobSpan};
 #[cfg(all(feature = "otel-sdk", feature = "trace"))]

@@ -229,6 +229,8 @@ pub(crate) fn join(
     let sender =
         SpanContext::new(sender.trace_id(), sender.span_id(), sender.trace_flags(), true, state);
     let context = Context::new().with_remote_span_context(sender).with_baggage(baggage);
+    #[cfg(feature = "jobs")]
+    let context = super::job_span::with_current_job(context);
     span.set_parent(context).is_ok()
 }
 

@@ -28,6 +28,37 @@ pub(crate) struct JobAttempt<'a> {
 #[derive(Debug, Clone)]
 pub(crate) struct JobSpan(Context);
 
+/// A context value that names the job and its leader. A kill loses the open `raft.job` span, so
+/// the agent spans below it repeat these attributes.
+#[cfg(feature = "agent")]
+#[derive(Clone)]
+struct JobAttributes([KeyValue; 3]);
+
+/// Names the caller's job and its leader on `span`. Outside a job it does nothing.
+#[cfg(feature = "agent")]
+pub(crate) fn attribute_to_job(span: &tracing::Span) {
+    use tracing_opentelemetry::OpenTelemetrySpanExt;
+
+    let Some(JobAttributes(attributes)) = current_job() else { return };
+    for attribute in attributes {
+        span.set_attribute(attribute.key, attribute.value);
+    }
+}
+
+/// Carries the caller's job into the context of another trace, such as a task's.
+#[cfg(feature = "agent")]
+pub(super) fn with_current_job(context: Context) -> Context {
+    match current_job() {
+        Some(job) => context.with_value(job),
+        None => context,
+    }
+}
+
+#[cfg(feature = "agent")]
+fn current_job() -> Option<JobAttributes> {
+    Context::map_current(|context| context.get().cloned())
+}
+
 impl JobAttempt<'_> {
     /// Starts the root of a new trace. Returns `None` without a provider.
     pub(crate) fn start(&self, gauges: &DriverGauges) -> Option<JobSpan> {
@@ -58,6 +89,12 @@ impl JobAttempt<'_> {
         let builder =
             SpanBuilder::from_name("raft.job").with_attributes(attributes).with_links(links);
         let context = Context::new().with_span(tracer.build_with_context(builder, &Context::new()));
+        #[cfg(feature = "agent")]
+        let context = context.with_value(JobAttributes([
+            keys::election_id(&self.who.cluster, &self.who.group, self.term),
+            keys::node("raft.node.id", &self.who.node),
+            keys::text("raft.job.name", self.job),
+        ]));
         Some(JobSpan(context)).filter(|span| span.ids().is_valid())
     }
 }

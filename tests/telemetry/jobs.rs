@@ -70,6 +70,46 @@ pub(crate) async fn an_attempt_is_a_linked_span_above_the_spans_of_its_job() {
 }
 
 #[tokio::test(start_paused = true)]
+#[cfg(feature = "agent")]
+async fn agent_spans_name_their_job_and_leader_while_the_attempt_is_open() {
+    use hustings::agent::{Agent, Task};
+
+    // `tracing` caches a span as disabled if a test without a subscriber creates it first.
+    if crate::support::process::passed_in_child() {
+        return;
+    }
+    let exported = Exported::default();
+    let provider = exported.provider();
+    let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("application"));
+    let _subscriber = tracing::subscriber::set_default(tracing_subscriber::registry().with(layer));
+    let chat = |model: &'static str| drop(Agent::new("writer").chat("mock", model));
+    let report = move |lead: Leadership, _| async move {
+        chat("direct");
+        tracing::info_span!("between").in_scope(|| chat("nested"));
+        let step = |_| {
+            chat("step");
+            pending()
+        };
+        Task::announce("trip").run(&lead, "write", step).await
+    };
+    let builder = members().configure(move |_, it| it.telemetry(virtual_spans(provider.clone())));
+    let _cluster = start(builder, [Job::scheduled("report", "5s", report)]).await;
+    sleep(7 * SECOND).await;
+    chat("unrelated");
+
+    assert!(exported.named("raft.job").is_empty());
+    for name in ["chat direct", "chat nested", "chat step"] {
+        let span = exported.one(name);
+        assert_eq!(text(&span, "raft.job.name"), "report", "{name}");
+        for key in ["raft.election.id", "raft.node.id"] {
+            assert_eq!(text(&span, key), text(&exported.one("task.award"), key), "{name}");
+        }
+    }
+    let unrelated = exported.one("chat unrelated");
+    assert!(!unrelated.attributes.iter().any(|pair| pair.key.as_str().starts_with("raft.")));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_run_that_loses_its_leader_is_interrupted_unknown_and_then_overdue() {
     let exported = Exported::default();
     let provider = exported.provider();
