@@ -1,6 +1,7 @@
 //! A durable task on SQLite. The leader runs three steps of 3 s each. If it is killed, the next leader
 //! repeats only the step in hand. After SIGTERM that step finishes, and nothing is repeated. A task
-//! whose name starts with `bad` fails three times, and then ends as failed.
+//! whose name starts with `bad` fails three times, and then ends as failed. One that starts
+//! with `fatal` aborts three leaders, which you have to restart, and then ends as failed too.
 //!
 //! Start three replicas in one directory, each in its own terminal. Further arguments are new tasks:
 //!
@@ -18,7 +19,7 @@
 
 use std::time::Duration;
 
-use hustings::agent::Attempt::{Done, Failed, GaveUp};
+use hustings::agent::Attempt::{Done, GaveUp};
 use hustings::agent::{Retry, Step, StepError, Task};
 use hustings::elector::Fence;
 use hustings::{BoxError, Elector, Leadership, telemetry};
@@ -42,6 +43,7 @@ fn submit(db: &Connection, id: &str) -> Result<usize, BoxError> {
 
 async fn work(lead: &Leadership, db: &Connection) -> Result<(), BoxError> {
     write(db, lead, SAVE, (Null, Null))?; // changes no task, but enters the fence before any read
+    let save = async |task: Task| write(db, lead, SAVE, (to_string(&task)?, task.id()));
     while lead.sleep(Duration::from_millis(100)).await.is_ok() {
         let open: Vec<_> = db.prepare(OPEN)?.query_map((), |row| row.try_into())?.collect();
         'tasks: for row in open {
@@ -52,14 +54,13 @@ async fn work(lead: &Leadership, db: &Connection) -> Result<(), BoxError> {
                 let step = async |step: Step| {
                     write(db, lead, ANSWER, (step.key(), task.id(), ask_model(&step).await?))
                 };
-                match task.attempt(lead, name, Retry::times(2), step).await? {
+                match task.attempt_stored(lead, name, Retry::times(2), save, step).await? {
                     Done(()) => continue,
-                    Failed { .. } => write(db, lead, SAVE, (to_string(&task)?, task.id()))?,
                     GaveUp { .. } => {
                         write(db, lead, SAVE, (Null, task.id()))?;
                         lead.link(&task.report("failed"));
                     }
-                    _ => {} // its backoff is not over
+                    _ => {} // it is retried after its backoff
                 }
                 continue 'tasks;
             }
@@ -83,6 +84,9 @@ async fn ask_model(step: &Step) -> Result<String, BoxError> {
     println!("{} begins, with fence {}", step.key(), step.fence());
     if step.key().starts_with("bad") {
         return Err("the model refuses this request".into());
+    }
+    if step.key().starts_with("fatal") {
+        std::process::abort();
     }
     tokio::time::sleep(Duration::from_secs(3)).await;
     Ok(format!("answered under fence {}", step.fence()))

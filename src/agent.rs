@@ -27,7 +27,7 @@
 //! |---|---|
 //! | an agent's operations | [`Agent`], and [`AgentSpan`] for their results |
 //! | a message between agents | [`inject`] and [`Sender`] |
-//! | work that outlives its leader | [`Task`]: [`attempt`](Task::attempt) for each step, [`take_over`](Task::take_over) after a failover |
+//! | work that outlives its leader | [`Task`]: [`attempt_stored`](Task::attempt_stored) for each step, [`take_over`](Task::take_over) after a failover |
 //! | the number of open tasks | [`Backlog`] |
 //! | an agent's state | [`AgentState`]; [`Agent::publish`] for a worker that is no member |
 //! | a service that obeys the newest leader only | [`FenceLayer`], [`FenceGate`](crate::elector::FenceGate), [`Fence::ENTER_SQL`](crate::elector::Fence::ENTER_SQL) |
@@ -58,6 +58,7 @@ mod retry;
 mod setup;
 mod state;
 mod step;
+mod stored_attempt;
 mod takeover;
 mod task;
 

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use super::step::interruption;
 use super::{Step, TARGET, Task};
-use crate::clock;
 use crate::elector::{BoxError, Leadership, catch_panic};
 use crate::observer::WorkFailure;
 use crate::types::Millis;
 
-/// The retry policy of a step, for [`Task::attempt`].
+/// The retry policy of a step, for [`Task::attempt_stored`] and [`Task::attempt`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retry {
     retries: u32,
@@ -18,15 +17,15 @@ pub struct Retry {
     longest: Duration,
 }
 
-/// The result of [`Task::attempt`].
+/// The result of [`Task::attempt_stored`] and [`Task::attempt`].
 #[derive(Debug)]
 #[non_exhaustive]
-#[must_use = "store the task after a failure, or its retries never end"]
+#[must_use = "the step may have failed or given up"]
 pub enum Attempt<T> {
     /// The step succeeded.
     Done(T),
-    /// The step failed with its own error, and has retries left. **Store the task again:** it now
-    /// holds the count.
+    /// The step failed with its own error, and has retries left. After [`Task::attempt`], **store
+    /// the task again:** it now holds the count.
     #[non_exhaustive]
     Failed {
         /// The step's error.
@@ -63,6 +62,11 @@ impl Retry {
         Retry { first, longest, ..self }
     }
 
+    /// The number of lost attempts that are retried. The first may have had any cause.
+    pub(super) fn losses_max(self) -> u32 {
+        self.retries.max(1)
+    }
+
     fn wait_after(self, failures: u32) -> Duration {
         let factor = 2_u32.saturating_pow(failures.saturating_sub(1));
         self.first.saturating_mul(factor).min(self.longest)
@@ -75,8 +79,8 @@ impl Task {
     ///
     /// If the step fails or panics, that is logged and returned as `Ok`, so the leader can go on.
     /// The failure count survives a failover if you store the task after [`Attempt::Failed`]. An
-    /// attempt that is interrupted by the end of the leadership is not counted. [The
-    /// guide](crate::guide::agents) has a whole loop.
+    /// attempt that is interrupted by the end of the leadership is not counted, so a step that
+    /// kills its process runs on every leader. [`attempt_stored`](Task::attempt_stored) ends that.
     ///
     /// # Errors
     /// Fails only if the leadership is over; return the error from your leader-only code. It is, or
@@ -113,32 +117,64 @@ impl Task {
     where
         F: Future<Output = Result<T, BoxError>>,
     {
-        let before = self.failures.lock().get(step).copied();
-        if let Some((count, at)) = before {
-            if count > retry.retries {
-                let error = format!("the step has failed {count} times").into();
-                return Ok(Attempt::GaveUp { error });
-            }
-            // A failure in the future comes from a clock that was ahead, and must not block the task.
-            let waited = clock::wall().duration_since(at).unwrap_or(Duration::MAX);
-            let wait = retry.wait_after(count).saturating_sub(waited);
-            if !wait.is_zero() {
-                return Ok(Attempt::NotDue { wait });
-            }
+        if let Some(refusal) = self.refuse_attempt(step, retry) {
+            return Ok(refusal);
         }
+        self.run_counted(lead, step, worker, retry, call).await
+    }
+
+    /// Returns `GaveUp` or `NotDue` if the step must not run now.
+    pub(super) fn refuse_attempt<T>(&self, step: &str, retry: Retry) -> Option<Attempt<T>> {
+        let history = self.failures.of(step);
+        if history.failed_count() > retry.retries {
+            let error = format!("the step has failed {} times", history.failed_count());
+            return Some(Attempt::GaveUp { error: error.into() });
+        }
+        if history.lost_count() > retry.losses_max() {
+            let error = format!(
+                "{} leaders were lost during the step: check whether it crashes its process or \
+                 exhausts its memory",
+                history.lost_count()
+            );
+            return Some(Attempt::GaveUp { error: error.into() });
+        }
+
+        // A single loss is an ordinary failover, which a backoff would only make longer.
+        let repeated_losses = history.lost.filter(|lost| lost.count > 1);
+        let tallies = history.failed.into_iter().chain(repeated_losses);
+        let wait = tallies.map(|tally| tally.rest_of(retry.wait_after(tally.count))).max()?;
+        (!wait.is_zero()).then_some(Attempt::NotDue { wait })
+    }
+
+    /// Runs the step, and counts and logs its failure.
+    pub(super) async fn run_counted<T, F>(
+        &self,
+        lead: &Leadership,
+        step: &str,
+        worker: &str,
+        retry: Retry,
+        call: impl FnOnce(Step) -> F,
+    ) -> Result<Attempt<T>, BoxError>
+    where
+        F: Future<Output = Result<T, BoxError>>,
+    {
         let error = match catch_panic(self.run_on(lead, step, worker, call)).await {
-            Ok(Ok(value)) => return Ok(Attempt::Done(value)),
+            Ok(Ok(value)) => {
+                self.failures.clear_losses(step);
+                return Ok(Attempt::Done(value));
+            }
             Ok(Err(error)) if interruption(lead, &*error).is_some() => return Err(error),
             Ok(Err(error)) => error,
             Err(_) => "the step panicked".into(),
         };
-        let count = before.map_or(0, |(count, _)| count).saturating_add(1);
-        self.failures.lock().insert(step.to_owned(), (count, clock::wall()));
+
+        let history = self.failures.add_failure(step);
+        let count = history.failed_count();
         let wait = (count <= retry.retries).then(|| retry.wait_after(count));
         let next = wait.map_or("giving up".into(), |wait| format!("retrying in {}", Millis(wait)));
         tracing::warn!(
             name: "agent.task.step_failed", target: TARGET, parent: None,
-            task = ?self.id(), ?step, attempt = count,
+            task = ?self.id(), ?step, attempt = history.attempts(), trace_id = self.trace_id(),
             error = ?WorkFailure::of_error(&error).to_string(),
             "a step failed; {next}"
         );

@@ -78,7 +78,8 @@ impl Task {
     /// `fence_refused`, `stopped`, `dropped` or `panic`. The error's text is not recorded.
     ///
     /// If your leader-only code returns the step's error, the next leader runs the step again, with
-    /// no limit on retries. For a step that can fail, use [`attempt`](Task::attempt).
+    /// no limit on retries. For a step that can fail, use
+    /// [`attempt_stored`](Task::attempt_stored).
     ///
     /// ```no_run
     /// # use hustings::{BoxError, Leadership, agent::Task, elector::Fence};

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use opentelemetry::trace::{Span as _, SpanBuilder, TraceContextExt, Tracer, TracerProvider};
-use opentelemetry::{KeyValue, global};
+use opentelemetry::{KeyValue, TraceId, global};
 use serde::{Deserialize, Serialize};
 use tracing::Span;
+use tracing::field::{DisplayValue, display};
 
 use super::failures::Failures;
 use super::instruments::instruments;
@@ -196,6 +197,12 @@ impl Task {
     pub fn waited(&self, what: &str, since: SystemTime) {
         self.progress.account_from(since);
         self.record_wait(what, since, SystemTime::now());
+    }
+
+    /// The trace id as a log field, if the task is traced.
+    pub(super) fn trace_id(&self) -> Option<DisplayValue<TraceId>> {
+        let context = self.announced.context();
+        context.is_valid().then(|| display(TraceId::from(context.trace_id)))
     }
 
     pub(super) fn announcement(&self) -> Option<SystemTime> {

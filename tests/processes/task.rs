@@ -1,5 +1,6 @@
 //! The example `task` as three processes, with its leader killed or stopped in the middle of a step.
 
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -42,24 +43,32 @@ impl Run {
     }
 }
 
+/// Runs a replica in a child. The first replica submits the tasks.
+fn serve(tasks: &[&str]) {
+    let given = std::env::var(REPLICA).unwrap();
+    let words: Vec<&str> = given.split(' ').collect();
+    let tasks = if words[0] == "0" { tasks } else { &[] };
+    let tasks = tasks.iter().map(|id| (*id).to_owned());
+    let serving = example::serve(words[0].parse().unwrap(), &words[1..], tasks);
+    tokio::runtime::Runtime::new().unwrap().block_on(serving).unwrap();
+}
+
+fn start(replica: usize, addresses: &str, folder: &Path, collector: &Collector) -> Child {
+    let mut child = process::child();
+    child.env(REPLICA, format!("{replica} {addresses}")).current_dir(folder);
+    child.env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.endpoint());
+    child.env("OTEL_METRICS_EXPORTER", "none").stdout(Stdio::null()).spawn().unwrap()
+}
+
 /// Signals the leader 1.5 s into the second step. `None` in a child.
 fn run(signal: &str) -> Option<Run> {
     if process::is_child() {
-        let given = std::env::var(REPLICA).unwrap();
-        let words: Vec<&str> = given.split(' ').collect();
-        let task = (words[0] == "0").then(|| "trip".to_owned());
-        let serving = example::serve(words[0].parse().unwrap(), &words[1..], task);
-        tokio::runtime::Runtime::new().unwrap().block_on(serving).unwrap();
+        serve(&["trip"]);
         return None;
     }
     let (collector, folder) = (Collector::start(), tempfile::tempdir().unwrap());
     let addresses = [(); 3].map(|()| ports::free()).join(" ");
-    let start = |replica| {
-        let mut child = process::child();
-        child.env(REPLICA, format!("{replica} {addresses}")).current_dir(folder.path());
-        child.env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.endpoint());
-        child.env("OTEL_METRICS_EXPORTER", "none").stdout(Stdio::null()).spawn().unwrap()
-    };
+    let start = |replica| start(replica, &addresses, folder.path(), &collector);
     let replicas = Replicas((0..3).map(start).collect());
     let find =
         |key, value| collector.spans().into_iter().find(|span| span.text(key) == Some(value));
@@ -110,6 +119,37 @@ fn after_sigterm_the_running_step_commits_and_is_not_repeated() {
     assert_eq!(run.begun(), ["research", "write", "review"]);
     assert!(run.answers[0] == run.answers[1] && run.answers[1] != run.answers[2]);
     assert!(run.named("task.wait")[0].start > run.signalled, "the drain is no outage");
+}
+
+#[test]
+#[ignore = "takes 20 s"]
+fn a_step_that_aborts_its_process_gives_up_and_the_queue_goes_on() {
+    if process::is_child() {
+        return serve(&["fatal", "trip"]);
+    }
+    let collector = Collector::start();
+    let folder = tempfile::tempdir().unwrap();
+    let addresses = [(); 3].map(|()| ports::free()).join(" ");
+    let start = |replica| start(replica, &addresses, folder.path(), &collector);
+    let mut replicas = Replicas((0..3).map(start).collect());
+
+    let mut aborts = 0;
+    let report = wait_for("a task fails", || {
+        for (replica, child) in replicas.0.iter_mut().enumerate() {
+            if child.try_wait().unwrap().is_some() {
+                aborts += 1;
+                *child = start(replica);
+            }
+        }
+        assert!(aborts <= 3, "the step runs beyond its limit");
+        collector.spans().into_iter().find(|span| span.text("agent.task.outcome") == Some("failed"))
+    });
+    assert_eq!((report.text("agent.task.id"), aborts), (Some("fatal"), 3));
+
+    // An abort can lose the other task's last spans, so ask the database.
+    let db = rusqlite::Connection::open(folder.path().join("data/tasks.db")).unwrap();
+    let answers = || db.query_row("SELECT count(*) FROM answers", (), |row| row.get::<_, i64>(0));
+    wait_for("the other task is done", || answers().unwrap() == 3);
 }
 
 #[test]

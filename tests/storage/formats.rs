@@ -134,7 +134,9 @@ async fn a_stored_task_keeps_its_fields_and_its_failed_attempts() {
     let elector = builder.start().await.expect("it starts");
     let lead = elector.campaign().await.expect("it leads");
 
-    for (format, has_failed_twice) in [("task-v1", false), ("task-v1-attempts", true)] {
+    for (format, has_run_twice) in
+        [("task-v1", false), ("task-v1-attempts", true), ("task-v1-started", true)]
+    {
         let text = std::fs::read_to_string(fixture(format).join("task.json")).expect("a fixture");
         let task: Task = serde_json::from_str(&text).expect("it loads");
 
@@ -144,9 +146,11 @@ async fn a_stored_task_keeps_its_fields_and_its_failed_attempts() {
             assert_eq!(&saved[field], value, "{format}");
         }
 
-        let attempt = task.attempt(&lead, "book", Retry::times(1), async |_| Ok(())).await;
+        let save = async |_| Ok(());
+        let attempt =
+            task.attempt_stored(&lead, "book", Retry::times(1), save, async |_| Ok(())).await;
         let gave_up = matches!(attempt.expect("it still leads"), Attempt::GaveUp { .. });
-        assert_eq!(gave_up, has_failed_twice, "{format}");
+        assert_eq!(gave_up, has_run_twice, "{format}");
     }
 }
 

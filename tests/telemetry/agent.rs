@@ -10,4 +10,5 @@ mod setup;
 mod spans;
 mod state;
 mod steps;
+mod stored_attempts;
 mod successor;

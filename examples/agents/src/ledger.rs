@@ -83,7 +83,7 @@ impl Ledger {
             .await
     }
 
-    /// Stores a task again, with the failures of its steps.
+    /// Stores a task again, with the attempts of its steps.
     pub async fn save(&self, fence: Fence, task: &Task) -> Result<(), BoxError> {
         let row = (serde_json::to_string(task)?, task.id().to_owned());
         let statement = "UPDATE tasks SET task = ?1 WHERE id = ?2";

@@ -178,13 +178,14 @@ impl Case {
                 worker
             }
         };
+        let save = |task| async move { me.ledger.save(lead.fence(), &task).await };
         let answer = loop {
             let ask = |given| self.ask(given, &step, &worker);
-            match task.attempt_on(lead, &step, &worker, RETRY, ask).await? {
+            match task.attempt_stored_on(lead, &step, &worker, RETRY, save, ask).await? {
                 Attempt::Done(answer) => break answer,
                 Attempt::GaveUp { error, .. } => return Err(GaveUp(error).into()),
                 Attempt::NotDue { wait, .. } => lead.sleep(wait).await?,
-                _ => me.ledger.save(lead.fence(), task).await?,
+                _ => {}
             }
         };
         me.ledger.answered(lead.fence(), id, step, answer.clone()).await?;

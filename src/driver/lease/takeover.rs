@@ -27,6 +27,9 @@ pub(crate) struct Takeover {
     /// Hashes of the agent tasks (feature `agent`) that this leader took over from a former one.
     #[cfg_attr(not(feature = "agent"), allow(dead_code, reason = "only tasks read it"))]
     tasks: Mutex<HashSet<u64>>,
+    /// Read-locked by each stored attempt of a task's step, and write-locked by one that runs alone.
+    #[cfg(feature = "agent")]
+    pub(crate) running_steps: std::panic::AssertUnwindSafe<tokio::sync::RwLock<()>>,
 }
 
 impl Takeover {
