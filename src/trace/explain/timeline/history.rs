@@ -85,6 +85,11 @@ impl History {
         }
     }
 
+    /// Returns a history without members, for the traces of agents that have no elections.
+    pub(crate) fn empty() -> History {
+        History::of("".into(), "".into(), Vec::new(), 0, Clocks::default(), BTreeMap::new())
+    }
+
     fn leaderships(&self) -> Leaderships<'_> {
         Leaderships { events: &self.events, members: &self.members, eras: &self.eras }
     }

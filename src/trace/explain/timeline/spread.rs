@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 #[derive(Debug, Clone)]
 pub struct Spread<T = Duration>(pub(crate) Vec<T>, pub(crate) Option<Box<Uncertainty>>);
 
-/// The uncertainty that unobserved time adds to the outage statistics.
+/// The uncertainty that unobserved time or lost spans add to statistics.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Uncertainty {
     /// The lower bound of each outage (time without a leader), including an ongoing one.
@@ -31,6 +31,8 @@ pub(crate) struct Uncertainty {
     pub(crate) is_start_only: bool,
     /// The upper bound of each stall that cost a leader its lease.
     pub(crate) pauses: Vec<Duration>,
+    /// The tokens or the cost of each task, and whether that is a lower bound.
+    pub(crate) usage: Vec<(f64, bool)>,
 }
 
 impl<T> Default for Spread<T> {
