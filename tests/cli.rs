@@ -12,6 +12,7 @@ mod cli {
     mod jaeger;
     mod job_status;
     mod live;
+    mod losses;
     mod members;
     mod output;
     mod recording;

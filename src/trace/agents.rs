@@ -12,6 +12,7 @@
 //! assert!(Costs::of(&acts).rows.is_empty());
 //! ```
 
+mod ancestry;
 mod cascades;
 mod collector;
 mod conventions;
@@ -19,12 +20,16 @@ mod costs;
 mod details;
 mod graph;
 mod grouping;
+mod losses;
+mod lost_steps;
+mod marks;
 mod notes;
 mod repeated;
 mod request;
 mod shares;
 mod stats;
 
+use std::cell::OnceCell;
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -35,11 +40,13 @@ pub(super) use collector::Collector;
 pub use costs::{Cost, Costs, Row};
 pub use details::RequestDetails;
 pub use graph::{Edge, Graph, Node};
+pub use losses::Loss;
 pub use notes::Notes;
 pub use repeated::RepeatedStep;
 pub use request::{Request, requests};
 pub use shares::Shares;
 pub use stats::TaskStats;
+pub(super) use stats::is_same_currency;
 
 /// The longest parent chain that is followed. A corrupt trace may contain a cycle.
 const DEPTH_MAX: usize = 256;
@@ -73,9 +80,11 @@ pub struct Act {
     pub cost: Option<(f64, Name)>,
     /// The error type, if it failed.
     pub error: Option<Name>,
-    /// The id of the election that authorized it: `planner/main/7`.
+    /// The id of the election that authorized it, from its span, an ancestor or a link:
+    /// `planner/main/7`.
     pub election: Option<Name>,
-    /// Links to the spans in other traces that caused it.
+    /// Links to the spans in other traces that caused it. Entries with the trace id 0 are no span
+    /// links: they hold the results of [`Act::job`] and [`Act::shows_loss`].
     pub links: Box<[Link]>,
 }
 
@@ -118,6 +127,11 @@ impl Act {
     #[must_use]
     pub fn lacks_usage(&self) -> bool {
         self.kind == Kind::Model && self.error.is_none() && self.tokens[0] == 0
+    }
+
+    /// Whether it is work or a call, as opposed to an event of a task or a wait.
+    fn is_work(&self) -> bool {
+        matches!(self.kind, Kind::Worked | Kind::Asked | Kind::Model | Kind::Tool)
     }
 
     /// Whether the task as a whole waited, as opposed to one agent.
@@ -164,15 +178,19 @@ impl Act {
     }
 }
 
-pub(super) struct Ancestors<'a>(HashMap<(u128, u64), &'a Act>);
+pub(super) struct Ancestors<'a> {
+    acts: &'a [Act],
+    /// Built on first use, because most acts have the answer themselves.
+    by_key: OnceCell<HashMap<(u128, u64), usize>>,
+}
 
 impl<'a> Ancestors<'a> {
     pub(super) fn of(acts: &'a [Act]) -> Ancestors<'a> {
-        Ancestors(acts.iter().map(|act| ((act.trace, act.id), act)).collect())
+        Ancestors { acts, by_key: OnceCell::new() }
     }
 
     pub(super) fn find<T>(&self, act: &'a Act, select: impl Fn(&'a Act) -> Option<T>) -> Option<T> {
-        self.chain(act).find_map(select)
+        select(act).or_else(|| self.chain(act).skip(1).find_map(select))
     }
 
     fn chain(&self, act: &'a Act) -> impl Iterator<Item = &'a Act> {
@@ -180,7 +198,8 @@ impl<'a> Ancestors<'a> {
     }
 
     fn parent(&self, act: &Act) -> Option<&'a Act> {
-        self.0.get(&(act.trace, act.parent)).copied()
+        let index = || self.acts.iter().map(Act::key).zip(0..).collect();
+        self.by_key.get_or_init(index).get(&(act.trace, act.parent)).map(|at| &self.acts[*at])
     }
 }
 

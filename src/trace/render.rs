@@ -163,13 +163,17 @@ impl Timeline {
             histories.truncate(GROUPS_MAX);
             remarks.push(format!("only {GROUPS_MAX} groups are drawn"));
         }
+        if histories.is_empty() && !acts.is_empty() {
+            histories.push(History::empty());
+        }
         let mut nothing = if has_untimed { Nothing::Untimed } else { Nothing::Empty };
         let (mut requests, is_only_group) =
             (tasks::corrected(acts, &histories), histories.len() == 1);
         let mut groups = Vec::new();
         for history in histories {
             let name = format!("{}/{}", &*history.cluster, &*history.group);
-            match GroupChart::of(history, Tasks::take(&mut requests, &name, is_only_group), part) {
+            let name = (!history.cluster.is_empty()).then_some(&*name);
+            match GroupChart::of(history, Tasks::take(&mut requests, name, is_only_group), part) {
                 Ok(group) => groups.push(group),
                 Err(reason) => nothing = reason,
             }
@@ -196,7 +200,11 @@ impl GroupChart {
     fn of(history: History, mut tasks: Tasks, part: Part) -> Result<GroupChart, Nothing> {
         let (first, last) = history.span();
         // A leader's tasks may run long after the last record of any member.
-        let time = tasks.time().into_iter().fold(Band::new(first.0, last.0), Band::with);
+        let recorded = Band::new(first.0, last.0);
+        let time = match tasks.time() {
+            Some(time) if history.events.is_empty() => time,
+            time => time.into_iter().fold(recorded, Band::with),
+        };
         let mut elections = election::elections(&history, campaigns(&history.events));
         let mut downtimes = downtime::downtimes(&history, &mut elections);
         let mut nodes = BTreeSet::from_iter([history.nodes(), history.silent()].concat());
@@ -228,7 +236,10 @@ impl GroupChart {
             intervals.map(|interval| Band::new(interval.from.0, interval.until.0)).collect()
         });
         let lanes = nodes.iter().map(|node| lane::lane(&history, node)).collect();
-        let name = format!("{}/{}", history.cluster, history.group);
+        let name = match history.cluster.is_empty() {
+            true => "agents".to_owned(),
+            false => format!("{}/{}", history.cluster, history.group),
+        };
         Ok(GroupChart {
             name,
             has_work: downtime::has_work(&history),

@@ -6,7 +6,8 @@ use std::io::{self, Write};
 
 use clap::{Args, Subcommand, ValueEnum};
 use hustings::trace::agents::{
-    self, Act, Cascades, Cost, Costs, Graph, Kind, RequestDetails, Row, Shares, requests,
+    self, Act, Cascades, Cost, Costs, Graph, Kind, Loss, Notes, RequestDetails, Row, Shares,
+    requests,
 };
 use hustings::trace::{Name, printable};
 use serde_json::json;
@@ -17,11 +18,14 @@ use super::{Verdict, reject_input};
 
 mod json;
 
+const LOSS_NOTE: &str =
+    "Calls may be missing: some work was killed or cancelled, or has not ended yet.";
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Follow one request through a group of agents: steps, waits and leader changes.
     Request(RequestArgs),
-    /// Sum tokens, cost and time by agent, model or leader.
+    /// Sum tokens, cost and time by agent, model, leader or job.
     Costs(CostsArgs),
     /// Show the call graph of leaders, workers, models and tools.
     Graph(GraphArgs),
@@ -57,6 +61,8 @@ enum GroupBy {
     Model,
     /// The term of the leader.
     Leader,
+    /// The scheduled or continuous job.
+    Job,
 }
 
 #[derive(Debug, Args)]
@@ -95,7 +101,7 @@ fn request(mut arguments: RequestArgs, out: &mut dyn Write) -> io::Result<Verdic
     let trace = arguments.input.take_trace_id();
     let task = if trace.is_none() { arguments.input.take_name() } else { None };
     let (acts, notes) = arguments.input.acts_and_notes(trace).map_err(io::Error::other)?;
-    let found = requests(&acts);
+    let found = requests_until_end(&acts, &notes);
     let Some(at) = select(&found, &acts, trace, task.as_deref()) else {
         let Some(task) = task else { return reject_input(out, &not_found("requests", &acts)) };
         let (task, requests) = (printable(&task), pluralize(found.len() as u64, "request"));
@@ -109,6 +115,14 @@ fn request(mut arguments: RequestArgs, out: &mut dyn Write) -> io::Result<Verdic
         writeln!(out, "Trace: {}", arguments.input.trace_link(found[at].trace))?;
     }
     Ok(Verdict::Success)
+}
+
+fn requests_until_end(acts: &[Act], notes: &Notes) -> Vec<agents::Request> {
+    let mut found = requests(acts);
+    for request in &mut found {
+        request.wait_until(notes.until);
+    }
+    found
 }
 
 /// Returns the position of the newest matching request, preferring those that saw a leader change.
@@ -149,6 +163,8 @@ struct CallTotals {
     cost: Cost,
     /// The number of model calls whose token usage is unknown.
     without_usage: u64,
+    /// Whether lost work may have made more calls.
+    has_loss: bool,
 }
 
 impl CallTotals {
@@ -156,18 +172,22 @@ impl CallTotals {
         let mut sum = CallTotals::default();
         Costs::of(acts).rows.iter().for_each(|row| sum.cost.merge(&row.cost));
         sum.without_usage = acts.iter().filter(|act| act.lacks_usage()).count() as u64;
+        sum.has_loss = acts.iter().any(Act::shows_loss);
         sum
     }
 
     fn cells(&self, name: &str) -> Vec<String> {
-        let CallTotals { cost, without_usage } = self;
+        let CallTotals { cost, without_usage, has_loss } = self;
+        let bound = if *has_loss { "at least " } else { "" };
         let tokens = |at: usize| match (cost.tokens, without_usage) {
-            ([0, 0], 0) => "-".to_owned(),
+            ([0, 0], 0) if cost.calls > cost.failed || !has_loss => "-".to_owned(),
+            (tokens, _) if *has_loss => format!("{bound}{}", tokens[at]),
             (tokens, 0) => tokens[at].to_string(),
             (tokens, _) if tokens[at] == 0 => "unknown".to_owned(),
             (tokens, _) => format!("{} + unknown", tokens[at]),
         };
-        let money = cost.money.iter().map(|(currency, amount)| format!("{amount:.6} {currency}"));
+        let money =
+            cost.money.iter().map(|(currency, amount)| format!("{bound}{amount:.6} {currency}"));
         vec![
             name.to_owned(),
             cost.calls.to_string(),
@@ -180,37 +200,74 @@ impl CallTotals {
     }
 }
 
-/// Returns the totals for each agent, model or leader, and the grand total.
-fn totals_by(acts: &[Act], by: GroupBy) -> (BTreeMap<Option<Name>, CallTotals>, CallTotals) {
-    let key = |row: &Row| match by {
-        GroupBy::Agent => row.agent.clone(),
-        GroupBy::Model => Some(row.of.clone()),
-        GroupBy::Leader => row.election.clone(),
+type Totals = BTreeMap<Option<Name>, CallTotals>;
+
+/// Returns the totals for each agent, model, leader or job, and the grand total.
+fn totals_by(acts: &[Act], losses: &[Loss], by: GroupBy) -> (Totals, CallTotals) {
+    let mut sums = match by {
+        GroupBy::Agent => totals_of_rows(acts, |row| row.agent.clone()),
+        GroupBy::Model => totals_of_rows(acts, |row| Some(row.of.clone())),
+        GroupBy::Leader => totals_of_rows(acts, |row| row.election.clone()),
+        GroupBy::Job => totals_of_jobs(acts),
     };
-    let (mut sums, mut all) = (BTreeMap::<_, CallTotals>::new(), CallTotals::default());
-    for row in &Costs::of(acts).rows {
-        sums.entry(key(row)).or_default().cost.merge(&row.cost);
-        all.cost.merge(&row.cost);
+    let mut all = CallTotals::default();
+    for sum in sums.values() {
+        all.cost.merge(&sum.cost);
+        all.without_usage += sum.without_usage;
     }
-    if acts.iter().any(Act::lacks_usage) {
-        for row in &Costs::of_matching(acts, Act::lacks_usage).rows {
-            sums.entry(key(row)).or_default().without_usage += row.cost.calls;
-            all.without_usage += row.cost.calls;
-        }
+
+    // The rows that lost work belongs to. `None` is any: it may have called every agent and model.
+    let shown = acts.iter().filter(|act| act.shows_loss()).map(|act| (&act.election, act.job()));
+    let reported = losses.iter().map(|loss| (&loss.election, loss.job.as_deref()));
+    let affected = shown.chain(reported).map(|(election, job)| match by {
+        GroupBy::Leader => election.as_deref(),
+        GroupBy::Job => job,
+        GroupBy::Agent | GroupBy::Model => None,
+    });
+    let affected: BTreeSet<Option<&str>> = affected.collect();
+
+    all.has_loss = !affected.is_empty();
+    for name in affected.iter().flatten() {
+        sums.entry(Some((*name).into())).or_default().has_loss = true;
+    }
+    for sum in sums.values_mut() {
+        sum.has_loss |= affected.contains(&None);
     }
     (sums, all)
 }
 
+fn totals_of_rows(acts: &[Act], key: fn(&Row) -> Option<Name>) -> Totals {
+    let mut sums = Totals::new();
+    for row in &Costs::of(acts).rows {
+        sums.entry(key(row)).or_default().cost.merge(&row.cost);
+    }
+    if acts.iter().any(Act::lacks_usage) {
+        for row in &Costs::of_matching(acts, Act::lacks_usage).rows {
+            sums.entry(key(row)).or_default().without_usage += row.cost.calls;
+        }
+    }
+    sums
+}
+
+fn totals_of_jobs(acts: &[Act]) -> Totals {
+    let mut jobs: BTreeMap<Option<&str>, Vec<Act>> = BTreeMap::new();
+    for act in acts {
+        jobs.entry(act.job()).or_default().push(act.clone());
+    }
+    let sums = jobs.iter().map(|(job, acts)| (job.map(Name::from), CallTotals::of(acts)));
+    sums.filter(|(_, sum)| sum.cost.calls > 0).collect()
+}
+
 fn costs(arguments: &CostsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
-    let acts = arguments.input.acts().map_err(io::Error::other)?;
-    let (sums, all) = totals_by(&acts, arguments.by);
-    if sums.is_empty() {
+    let (acts, notes) = arguments.input.acts().map_err(io::Error::other)?;
+    let (sums, all) = totals_by(&acts, &notes.losses, arguments.by);
+    if all.cost.calls == 0 {
         return reject_input(out, &not_found("model or tool calls", &acts));
     }
     let is_unpriced =
         |act: &&Act| act.kind == Kind::Model && act.error.is_none() && act.cost.is_none();
     let unpriced = acts.iter().filter(is_unpriced).count() as u64;
-    let requests = requests(&acts);
+    let requests = requests_until_end(&acts, &notes);
     let (mut lasted, mut worked, mut waited) = (0.0, 0.0, 0.0);
     let mut shares = Shares::default();
     for request in &requests {
@@ -239,9 +296,13 @@ fn costs(arguments: &CostsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     }
     let heads = ["", "calls", "failed", "input tokens", "output tokens", "time", "cost"];
     let mut rows = vec![heads.map(str::to_owned).to_vec()];
-    rows.extend(sums.iter().map(|(name, sum)| sum.cells(name.as_deref().unwrap_or("(unknown)"))));
+    let unnamed = if arguments.by == GroupBy::Job { "(no job)" } else { "(unknown)" };
+    rows.extend(sums.iter().map(|(name, sum)| sum.cells(name.as_deref().unwrap_or(unnamed))));
     rows.push(all.cells("all"));
     table(&rows, out)?;
+    if all.has_loss {
+        writeln!(out, "{LOSS_NOTE}")?;
+    }
     if all.without_usage > 0 {
         writeln!(out, "No usage is recorded for {}.", pluralize(all.without_usage, "model call"))?;
     }
@@ -253,13 +314,20 @@ fn costs(arguments: &CostsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
 }
 
 fn graph(arguments: &GraphArgs, out: &mut dyn Write) -> io::Result<Verdict> {
-    let acts = arguments.input.acts().map_err(io::Error::other)?;
-    let graph = Graph::of(&acts);
+    let (acts, notes) = arguments.input.acts().map_err(io::Error::other)?;
+    let mut graph = Graph::of(&acts);
+    let has_loss = !notes.losses.is_empty() || acts.iter().any(Act::shows_loss);
+    if has_loss {
+        graph.mark_lower_bound();
+    }
+
     match arguments.format {
         _ if graph.nodes.is_empty() => {
             return reject_input(out, &not_found("agents, models or tools", &acts));
         }
-        _ if arguments.json => writeln!(out, "{}", json::graph(&graph, &Cascades::of(&acts)))?,
+        _ if arguments.json => {
+            writeln!(out, "{}", json::graph(&graph, &Cascades::of(&acts), has_loss))?
+        }
         GraphFormat::Mermaid => write!(out, "{}", graph.mermaid())?,
         GraphFormat::Dot => write!(out, "{}", graph.dot())?,
         GraphFormat::Svg => write!(out, "{}", graph.svg())?,
@@ -275,6 +343,9 @@ fn graph(arguments: &GraphArgs, out: &mut dyn Write) -> io::Result<Verdict> {
                 } else if node.led > 0 {
                     writeln!(out, "{}", node.label(name))?;
                 }
+            }
+            if has_loss {
+                writeln!(out, "{LOSS_NOTE}")?;
             }
             graph.findings().iter().try_for_each(|finding| writeln!(out, "{finding}"))?;
             write!(out, "{}", Cascades::of(&acts))?;

@@ -17,7 +17,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
-use hustings::trace::agents::Act;
+use hustings::trace::agents::{Act, Notes};
 use hustings::trace::explain::{Histories, Moment, WorkerStates};
 use hustings::trace::{Each, Flaw, Reader, Record};
 use serde_json::Value;
@@ -147,24 +147,32 @@ impl Input {
         scan.finish(flaws, not_found)
     }
 
-    /// Like [`histories`](Input::histories), and returns the agent spans of the same period.
-    /// Fails like [`records`](Input::records).
+    /// Like [`histories`](Input::histories), and returns the agent spans of the same period. The
+    /// input may have only one of the two. Fails like [`records`](Input::records).
     pub(crate) fn records_and_acts<T: AsMut<Histories>>(
         &self,
         target: &mut T,
         add: fn(&mut T, Record),
-    ) -> Result<Vec<Act>, String> {
+    ) -> Result<(Vec<Act>, Notes), String> {
         let mut scan = Scan::new(self, Reader::new().with_acts())?;
         scan.subjects.push(TraceKind::HeartbeatGaps);
         let mut flaws = self.collect(&mut scan, None, target, add)?;
-        let not_found = (scan.selected == 0).then(|| scan.no_events_error());
         let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.add(flaw), drop);
         self.stores.read_acts(self.range()?, &mut scan.reader, &mut note)?;
-        let mut acts = scan.reader.take_acts();
+        let (mut acts, mut notes) = scan.reader.take_acts_and_notes();
+
         // Do not filter by group: a request that no leader accepted names none, and the commands
         // assign it.
-        Selection::new(self.window_of_acts(None)?, None, None).retain(&mut acts);
-        scan.finish(flaws, not_found).map(|()| acts)
+        let mut period = Selection::new(self.window_of_acts(None)?, None, None);
+        period.retain(&mut acts);
+        period.retain_notes(&mut notes);
+        if scan.selected == 0 {
+            // Without elections, there is no group to assign them to.
+            scan.selection.retain(&mut acts);
+        }
+
+        let not_found = (scan.selected == 0 && acts.is_empty()).then(|| scan.no_events_error());
+        scan.finish(flaws, not_found).map(|()| (acts, notes))
     }
 
     /// Adds the records to `histories`, and returns the states that workers published. The input

@@ -43,21 +43,31 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         (None, None) => Part::All,
     };
     let mut timeline = Timeline::new(part);
-    match input.records_and_acts(&mut timeline, Timeline::add) {
-        Ok(acts) => timeline.add_acts(acts),
+    let acts = match input.records_and_acts(&mut timeline, Timeline::add) {
+        Ok((acts, _)) => acts,
         Err(reason) => return reject_input(out, &reason),
-    }
+    };
+
+    // Only the HTML page shows tasks.
+    let hint = match acts.is_empty() {
+        false if output.extension().is_some_and(|it| it != "html") => {
+            "; to draw agents, write an .html file or use `hustings graph`"
+        }
+        _ => {
+            timeline.add_acts(acts);
+            ""
+        }
+    };
     let chart = match timeline.finish() {
         Ok(chart) => chart,
-        Err(nothing) => return reject_input(out, &format!("nothing to draw: {nothing}")),
+        Err(nothing) => return reject_input(out, &format!("nothing to draw: {nothing}{hint}")),
     };
     let drawn = draw(&chart);
     if let Err(error) = fs::write(output, &drawn) {
         return reject_input(out, &format!("{shown} cannot be written: {error}"));
     }
     let (elections, size) = (chart.elections(), drawn.len().div_ceil(1000));
-    // Only the HTML page shows tasks.
-    let tasks = if drawn.starts_with("<!doctype") { chart.tasks() } else { 0 };
+    let tasks = chart.tasks();
     if *json {
         let summary = serde_json::json!({
             "output": shown.to_string(),

@@ -1,23 +1,32 @@
 //! Collects acts (agent operations, read from spans), links them, and keeps one per real call.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::iter::successors;
 use std::mem::{replace, take};
 
-use super::{Act, DEPTH_MAX, Kind, Notes, conventions};
+use super::ancestry::Ancestry;
+use super::losses::Losses;
+use super::{Act, DEPTH_MAX, Kind, Notes, conventions, lost_steps, marks};
+use crate::trace::explain::Moment;
 use crate::trace::name::Names;
 use crate::trace::span::Span;
 use crate::trace::value::Fields;
 
-/// About half a gigabyte of acts. Four times as many other spans take 128 MB.
+/// About half a gigabyte of acts. The ancestry of five times as many spans takes 320 MB.
 const ACTS_MAX: usize = 1 << 20;
+/// The most simultaneous calls with equal usage that are searched for a duplicate.
+const CONCURRENT_MAX: usize = 256;
 
 #[derive(Debug, Default)]
 pub(in crate::trace) struct Collector {
     acts: Vec<Act>,
-    /// Trace, id and parent of the other spans, which may lie between two acts.
-    others: Vec<(u128, u64, u64)>,
+    ancestry: Ancestry,
+    /// The cancelled spans of leaders' work that are no agent's operations.
+    cancelled: Vec<Act>,
+    losses: Losses,
+    /// The end of the newest span.
+    until: u64,
     /// Whether the limit was reported for other spans, for acts, and for notes.
     has_warned: [bool; 3],
     pub(in crate::trace) notes: Option<Notes>,
@@ -31,9 +40,15 @@ impl Collector {
         fields: &Fields<'_>,
         names: &mut Names,
     ) -> Option<String> {
+        self.until = self.until.max(span.end);
         if span.name.starts_with("raft.") {
-            return None;
+            self.losses.add(span, names);
+            // Of the members' spans, work descends from or links to only these.
+            if !matches!(span.name, "raft.job" | "raft.election" | "raft.election.won") {
+                return None;
+            }
         }
+
         let mut warning = None;
         match &mut self.notes {
             Some(notes) if notes.len() < ACTS_MAX => notes.add(span, names),
@@ -42,45 +57,60 @@ impl Collector {
             }
             _ => {}
         }
-        match conventions::act(span, fields, names) {
-            Some(act) if self.acts.len() < ACTS_MAX => self.acts.push(act),
-            None if span.parent == 0 => {}
-            None if self.others.len() < 4 * ACTS_MAX => {
-                self.others.push((span.trace, span.id, span.parent));
-            }
-            act if replace(&mut self.has_warned[usize::from(act.is_some())], true) => {}
-            Some(_) => return Some(format!("over {ACTS_MAX} agent spans: the rest is skipped")),
-            None => {
-                return Some(
-                    "too many spans: callers may be missing, and calls counted twice".into(),
-                );
-            }
+
+        let act = conventions::act(span, fields, names);
+        let is_full = match act {
+            Some(_) => self.acts.len() >= ACTS_MAX,
+            None => self.ancestry.len() - self.acts.len() >= 4 * ACTS_MAX,
+        };
+        if is_full {
+            return match act {
+                _ if replace(&mut self.has_warned[usize::from(act.is_some())], true) => warning,
+                Some(_) => Some(format!("over {ACTS_MAX} agent spans: the rest is skipped")),
+                None => {
+                    Some("too many spans: callers may be missing, and calls counted twice".into())
+                }
+            };
+        }
+
+        self.ancestry.add(span, fields, names);
+        if let Some(act) = act {
+            self.acts.push(act);
+        } else if let Some(work) = conventions::cancelled(span, fields, names) {
+            let job = span.attributes.text("raft.job.name").map(|job| names.get(job));
+            self.losses.add_cancelled(&work, job);
+            self.cancelled.push(work);
         }
         warning
     }
 
     pub(in crate::trace) fn take(&mut self) -> (Vec<Act>, Notes) {
-        let Collector { mut acts, mut others, notes, .. } = take(self);
+        let Collector { mut acts, mut ancestry, cancelled, losses, until, notes, .. } = take(self);
         self.notes = notes.is_some().then(Notes::default);
         let mut places = HashMap::with_capacity(acts.len());
         acts.retain(|act| {
             let next = places.len();
             *places.entry((act.trace, act.id)).or_insert(next) == next
         });
-        others.sort_unstable();
+        ancestry.sort();
+        add_cancelled(cancelled, &ancestry, &mut acts, &mut places);
+
         let nearest = |trace: u128, span: u64| {
-            let above = successors(Some(span).filter(|id| *id != 0), |id| {
-                let at = others.binary_search_by_key(&(trace, *id), |span| (span.0, span.1));
-                at.ok().map(|at| others[at].2)
-            });
-            above.take(DEPTH_MAX).find_map(|id| places.get(&(trace, id)).copied())
+            let place = |id| places.get(&(trace, id)).copied();
+            match span {
+                0 => None,
+                _ => place(span).or_else(|| ancestry.ids(trace, span).find_map(place)),
+            }
         };
         let mut tree = Tree(acts.iter().map(|act| nearest(act.trace, act.parent)).collect());
+        ancestry.attribute(&mut acts, &tree.0);
         tree.nest_duplicates(&acts);
         let repeats = tree.repeats(&acts);
         tree.count_usage_once(&mut acts, &repeats);
         let is_merged = tree.merge(&mut acts, &repeats);
         tree.connect(&mut acts, &is_merged);
+        name_leaders(&mut acts, &tree);
+
         let mut notes = notes.unwrap_or_default();
         notes.events.sort_unstable();
         notes.events.dedup();
@@ -93,7 +123,52 @@ impl Collector {
         }
         let mut is_merged = is_merged.into_iter();
         acts.retain(|_| is_merged.next() == Some(false));
+
+        lost_steps::mark(&mut acts);
+        notes.losses = losses.finish(&acts);
+        notes.until = Moment(until);
         (acts, notes)
+    }
+}
+
+/// Adds the outermost cancelled span around agents' work as an act. A cancelled span within an act
+/// marks that act instead. `places` has the position of each act.
+fn add_cancelled(
+    cancelled: Vec<Act>,
+    ancestry: &Ancestry,
+    acts: &mut Vec<Act>,
+    places: &mut HashMap<(u128, u64), usize>,
+) {
+    if cancelled.is_empty() {
+        return;
+    }
+
+    // In any other trace, the span would become a request of its own.
+    let mut traces: HashSet<u128> = acts.iter().map(|act| act.trace).collect();
+    for act in acts.iter().filter(|act| act.task.is_some()) {
+        traces.remove(&act.trace);
+    }
+
+    let mut outermost_first = cancelled;
+    outermost_first.sort_by_cached_key(|work| ancestry.ids(work.trace, work.id).count());
+    for work in outermost_first {
+        let mut ids = ancestry.ids(work.trace, work.id);
+        if let Some(at) = ids.find_map(|id| places.get(&(work.trace, id))) {
+            acts[*at].mark(marks::LOST.into());
+        } else if traces.contains(&work.trace) {
+            places.insert(work.key(), acts.len());
+            acts.push(work);
+        }
+    }
+}
+
+/// Makes the leader the caller of the calls that no agent made.
+fn name_leaders(acts: &mut [Act], tree: &Tree) {
+    for at in 0..acts.len() {
+        // The missing span above an orphan may be that of an agent.
+        if acts[at].by.is_none() && !acts[tree.above(at).last().unwrap_or(at)].is_orphan() {
+            acts[at].by = acts[at].leader().map(Into::into);
+        }
     }
 }
 
@@ -109,21 +184,70 @@ impl Tree {
         self.0.iter().enumerate().filter_map(|(inner, outer)| Some((inner, (*outer)?)))
     }
 
-    /// Nests sibling spans of one model call: same model and result, contained in time, different
-    /// name. They arise when an instrumentation does not make its span current.
+    /// Nests the separate spans of one model call: same model and result, contained in time,
+    /// different name. They arise when an instrumentation does not make its span current.
     fn nest_duplicates(&mut self, acts: &[Act]) {
-        let key = |at: usize, act: &Act| (act.trace, self.0[at], act.tokens, act.error.is_some());
-        let models = acts.iter().enumerate().filter(|(_, act)| act.kind == Kind::Model);
-        let mut models: Vec<_> =
-            models.map(|(at, act)| (key(at, act), act.start, Reverse(act.end), at)).collect();
-        models.sort_unstable();
-        for pair in models.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
-            let (outer, inner) = (&acts[pair[0].3], &acts[pair[1].3]);
-            if inner.end <= outer.end && inner.about == outer.about && inner.detail != outer.detail
-            {
-                self.0[pair[1].3] = Some(pair[0].3);
+        let is_model = |at: &usize| acts[*at].kind == Kind::Model;
+        let nested = self.pairs().filter(|(inner, outer)| is_model(inner) && is_model(outer));
+        let nested: HashSet<usize> = nested.flat_map(<[usize; 2]>::from).collect();
+        let result = |at: usize| (acts[at].tokens, acts[at].error.is_some());
+        let mut models: Vec<usize> = (0..acts.len()).filter(is_model).collect();
+        models.sort_by_cached_key(|at| (result(*at), acts[*at].start, Reverse(acts[*at].end)));
+
+        let recorded = Tree(self.0.clone());
+        let mut open: Vec<usize> = Vec::new();
+        for at in models {
+            let inner = &acts[at];
+            open.retain(|outer| result(*outer) == result(at) && acts[*outer].end >= inner.start);
+            let wraps = |outer: usize| {
+                let mut wrappers =
+                    [outer].into_iter().chain(self.above(outer).take_while(is_model));
+                inner.end <= acts[outer].end
+                    && inner.about == acts[outer].about
+                    && wrappers.all(|wrapper| acts[wrapper].detail != inner.detail)
+                    && recorded.could_wrap(acts, outer, at, &nested)
+            };
+
+            // Of concurrent calls, the one that ends first leaves the most room for the others.
+            let candidates = (0..open.len()).filter(|place| wraps(open[*place]));
+            if let Some(place) = candidates.min_by_key(|place| acts[open[*place]].end) {
+                self.0[at] = Some(open.remove(place));
             }
+            if open.len() == CONCURRENT_MAX {
+                open.remove(0);
+            }
+            open.push(at);
         }
+    }
+
+    /// Whether `inner` is where a second instrumentation would put its span of the call `outer`.
+    /// `nested` has the model spans that are already the parent or the child of another.
+    fn could_wrap(
+        &self,
+        acts: &[Act],
+        outer: usize,
+        inner: usize,
+        nested: &HashSet<usize>,
+    ) -> bool {
+        let is_same_trace = acts[outer].trace == acts[inner].trace;
+        if is_same_trace && self.0[outer] == self.0[inner] {
+            return true;
+        }
+        if nested.contains(&outer) || nested.contains(&inner) {
+            return false;
+        }
+
+        // LangChain makes none of its spans current, so the SDK's span is beside the whole agent.
+        if is_same_trace {
+            return self.0[inner].is_none_or(|parent| self.above(outer).any(|at| at == parent));
+        }
+
+        // With no span around the agent, it starts a trace. LangChain names its span by the class.
+        let (outer, inner) = (&acts[outer], &acts[inner]);
+        let is_of_langchain = |name: &str| name.contains("Chat") && name != "ChatCompletion";
+        inner.parent == 0
+            && inner.election == outer.election
+            && outer.detail.as_deref().is_some_and(is_of_langchain)
     }
 
     /// Whether each act repeats its parent's call. Another model with other usage does not.

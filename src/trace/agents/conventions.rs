@@ -1,6 +1,7 @@
 //! Converts a span to an act (one operation of an agent), by the attribute conventions of
-//! OpenTelemetry GenAI, OpenLLMetry, OpenInference, or the task spans of hustings.
+//! OpenTelemetry GenAI, OpenLLMetry, OpenInference, the Vercel AI SDK, or the task spans of hustings.
 
+use super::losses::is_cancellation;
 use super::{Act, Kind, Link};
 use crate::trace::name::Names;
 use crate::trace::span::{self, Attributes, Span};
@@ -8,11 +9,19 @@ use crate::trace::value::{Fields, Value};
 
 // In each list, the first attribute present wins.
 const OPERATION: &[&str] =
-    &["gen_ai.operation.name", "openinference.span.kind", "traceloop.span.kind"];
-const AGENT: &[&str] = &["gen_ai.agent.name", "agent.name", "agent_name", "traceloop.entity.name"];
-const TOOL: &[&str] = &["gen_ai.tool.name", "tool.name", "traceloop.entity.name"];
+    &["gen_ai.operation.name", "openinference.span.kind", "traceloop.span.kind", "ai.operationId"];
+const AGENT: &[&str] = &[
+    "gen_ai.agent.name",
+    "agent.name",
+    "agent_name",
+    "traceloop.entity.name",
+    "ai.telemetry.functionId",
+];
+const TOOL: &[&str] =
+    &["gen_ai.tool.name", "tool.name", "traceloop.entity.name", "ai.toolCall.name"];
 const REQUESTED: &[&str] = &["gen_ai.request.model", "llm.request.model", "llm.request.model_name"];
-const ANSWERED: &[&str] = &["gen_ai.response.model", "llm.model_name", "embedding.model_name"];
+const ANSWERED: &[&str] =
+    &["gen_ai.response.model", "llm.model_name", "embedding.model_name", "ai.model.id"];
 const PROVIDER: &[&str] = &["gen_ai.provider.name", "gen_ai.system", "llm.system", "llm.vendor"];
 const TOKENS: [[&str; 2]; 5] = [
     ["gen_ai.usage.input_tokens", "gen_ai.usage.output_tokens"],
@@ -20,6 +29,12 @@ const TOKENS: [[&str; 2]; 5] = [
     ["gen_ai.aggregated_usage.input_tokens", "gen_ai.aggregated_usage.output_tokens"],
     ["llm.token_count.prompt", "llm.token_count.completion"],
     ["llm.usage.prompt_tokens", "llm.usage.completion_tokens"],
+];
+/// The Vercel AI SDK also puts these on the spans around a call, so they do not identify one.
+const VERCEL_TOKENS: [[&str; 2]; 3] = [
+    ["ai.usage.inputTokens", "ai.usage.outputTokens"],
+    ["ai.usage.promptTokens", "ai.usage.completionTokens"],
+    ["ai.usage.tokens", "ai.usage.outputTokens"],
 ];
 const DOLLARS: &[&str] = &["operation.cost", "llm.cost.total", "gen_ai.usage.cost"];
 const RELATIONS: [(&str, &str); 4] = [
@@ -53,7 +68,10 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
     };
     let by = match kind {
         Kind::Worked => about,
-        Kind::Asked => text(&["raft.node.id"]),
+        Kind::Asked if operation == "task.step" => text(&["raft.node.id"]),
+        // The caller is the agent above, and the leader only if there is none.
+        Kind::Asked => None,
+        Kind::Model | Kind::Tool => text(&["gen_ai.agent.name"]),
         _ => text(&["gen_ai.agent.name", "raft.node.id"]),
     };
     let step = text(&["agent.task.step", "agent.task.resumed_from"]);
@@ -63,6 +81,7 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
     let dollars = || prices.iter().find_map(|key| attributes.float(key)).zip(Some("USD"));
     let own =
         || Some((attributes.float("agent.cost.amount")?, attributes.text("agent.cost.currency")?));
+    let vercel = || (kind == Kind::Model).then(|| tokens(attributes, &VERCEL_TOKENS)).flatten();
     let mut name = |text: Option<&str>| text.map(|text| names.get(text));
     Some(Act {
         kind,
@@ -75,11 +94,39 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
         parent: span.parent,
         start: span.start,
         end: span.end,
-        tokens: tokens(attributes, counts).unwrap_or_default(),
+        tokens: tokens(attributes, counts).or_else(vercel).unwrap_or_default(),
         error: name(text(&["error.type", "gen_ai.tool.error.type"]).or(failure(span, fields))),
         election: name(text(&["raft.election.id"])),
         cost: own().or_else(dollars).map(|(amount, currency)| (amount, names.get(currency))),
         links: span::links(fields).filter_map(|to| link(&to, attributes, names)).collect(),
+    })
+}
+
+/// Converts a cancelled span of a leader's work, which is no agent's operation, to a step.
+pub(super) fn cancelled(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Option<Act> {
+    let text = |key| span.attributes.text(key);
+    let election = text("raft.election.id")?;
+    let errors = [text("raft.job.outcome"), text("error.type"), failure(span, fields)];
+    let error = errors.into_iter().flatten().find(|error| is_cancellation(error))?;
+
+    let leader = text("raft.node.id").map(|leader| names.get(leader));
+    let job = text("raft.job.name").filter(|_| span.name == "raft.job");
+    Some(Act {
+        kind: Kind::Worked,
+        task: None,
+        by: leader.clone(),
+        about: leader,
+        detail: Some(names.get(job.unwrap_or(span.name))),
+        trace: span.trace,
+        id: span.id,
+        parent: span.parent,
+        start: span.start,
+        end: span.end,
+        tokens: [0, 0],
+        cost: None,
+        error: Some(names.get(error)),
+        election: Some(names.get(election)),
+        links: Box::default(),
     })
 }
 
@@ -108,8 +155,20 @@ fn kind(span: &Span<'_>, named: &str) -> Option<Kind> {
         (_, "invoke_agent") if span.is_client => Kind::Asked,
         (_, "invoke_agent" | "agent_run" | "AGENT") => Kind::Worked,
         (_, "agent" | "workflow") if has(AGENT) => Kind::Worked,
-        (_, "execute_tool" | "tool_call" | "TOOL") => Kind::Tool,
+        (_, "execute_tool" | "tool_call" | "TOOL" | "ai.toolCall") => Kind::Tool,
         (_, "tool" | "running") if has(TOOL) => Kind::Tool,
+        (_, "ai.generateText" | "ai.streamText" | "ai.generateObject" | "ai.streamObject")
+            if has(AGENT) =>
+        {
+            Kind::Worked
+        }
+        (_, operation)
+            if operation.starts_with("ai.")
+                && operation.contains(".do")
+                && has(&["ai.model.id"]) =>
+        {
+            Kind::Model
+        }
         // These may name a model without calling it.
         (_, "create_agent" | "invoke_workflow" | "CHAIN") => return None,
         (_, "LLM" | "EMBEDDING" | "generate_content" | "text_completion") => Kind::Model,

@@ -49,7 +49,7 @@ impl Owners {
     fn causes<'a>(&'a self, act: &'a Act) -> impl Iterator<Item = Result<usize, u128>> + 'a {
         let announcer = self.by_span.get(&(act.trace, act.parent));
         let announcer = announcer.filter(|_| act.kind == Kind::Announced).copied();
-        let links = act.links.iter().filter(|link| link.relation != "authorized_by");
+        let links = act.causes();
         links.map(|link| self.get(link.trace, link.id).ok_or(link.trace)).chain(announcer.map(Ok))
     }
 }

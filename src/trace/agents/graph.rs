@@ -1,5 +1,6 @@
 //! Builds the call graph of agents, models and tools from acts (their recorded operations).
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Write as _;
 
@@ -18,14 +19,14 @@ pub struct Graph {
     pub edges: BTreeMap<(Name, Name), Edge>,
     /// The number of requests.
     pub requests: usize,
-    /// The leader that assigned a step most recently.
+    /// The leader that worked or assigned a step most recently.
     pub leader: Option<Name>,
 }
 
 /// An agent, a model or a tool.
 #[derive(Debug, Clone, Default)]
 pub struct Node {
-    /// The number of terms in which it assigned steps as leader.
+    /// The number of terms in which it worked or assigned steps as leader.
     pub led: usize,
     /// Whether it is a model or a tool rather than an agent.
     pub is_asked: bool,
@@ -49,11 +50,20 @@ impl Graph {
     #[must_use]
     pub fn of(acts: &[Act]) -> Graph {
         let above = Ancestors::of(acts);
-        // Only award spans name the leader; a worker's spans have just the election id.
+        // A worker's spans have just the election id, and not the leader's name.
+        let mut leaders: BTreeMap<&Name, Name> = BTreeMap::new();
+        let led = acts.iter().filter_map(|act| Some((act, leader_of(act)?)));
+        for (act, leader) in led.clone() {
+            if let Some(election) = &act.election {
+                leaders.entry(election).or_insert_with(|| leader.into());
+            }
+        }
         let awards = acts.iter().filter(|act| act.kind == Kind::Awarded);
-        let leaders: BTreeMap<&Name, &Name> =
-            awards.clone().filter_map(|act| act.election.as_ref().zip(act.by.as_ref())).collect();
-        let causes = causes(acts);
+        let workers: LazyCell<HashSet<_>, _> =
+            LazyCell::new(|| awards.map(|act| (&act.election, &act.about)).collect());
+
+        let mut without_caller = Vec::new();
+        let causes = LazyCell::new(|| causes(acts));
         let mut graph = Graph::default();
         let mut seen = HashSet::new();
         let requests = grouping::group(acts);
@@ -62,45 +72,68 @@ impl Graph {
             let Some(to) = act.about.clone() else { continue };
             let caller = |act| above.find(act, |act| act.by.clone());
             let from = match act.kind {
+                Kind::Model | Kind::Tool
+                    if act.by.is_none() && above.chain(act).any(Act::is_orphan) =>
+                {
+                    without_caller.push((to.clone(), act));
+                    None
+                }
                 Kind::Model | Kind::Tool => caller(act).or_else(|| Some(UNKNOWN.into())),
                 // A step is the leader's own work, or the worker's span draws the edge.
                 _ if act.step().is_some() => continue,
                 Kind::Asked => caller(act),
-                Kind::Worked => match above.parent(act).filter(|parent| parent.step().is_none()) {
-                    // A call or a tool of the agent's own name has drawn the edge already.
-                    Some(parent) if parent.about == act.about => None,
-                    // The leader's election travels with the calls of its workers too.
-                    Some(parent) if parent.kind == Kind::Worked => caller(parent),
-                    _ => {
-                        let leader = act.election.as_ref().and_then(|at| leaders.get(at));
-                        let parent = above.parent(act).filter(|parent| parent.about != act.about);
-                        leader.copied().cloned().or_else(|| caller(parent?))
-                    }
-                },
+                // Its caller's span is lost, and may be that of another agent.
+                Kind::Worked
+                    if act.is_orphan() && !workers.contains(&(&act.election, &act.about)) =>
+                {
+                    None
+                }
+                Kind::Worked => caller_of_agent(act, &above, &leaders),
                 _ => continue,
             };
             let node = graph.nodes.entry(to.clone()).or_default();
             node.is_asked |= matches!(act.kind, Kind::Model | Kind::Tool);
             node.requests += usize::from(seen.insert((&act.about, request)));
-            let links = act.links.iter().filter(|link| link.relation != "authorized_by");
-            let triggers = links.filter_map(|link| causes.get(&(link.trace, link.id)));
+            let triggers = act.causes().filter_map(|link| causes.get(&(link.trace, link.id)));
             let triggers = triggers.map(|from| ((*from).clone(), 1));
             let others: BTreeMap<Name, u64> = triggers.chain(from.map(|from| (from, 0))).collect();
             for (from, triggered) in others.into_iter().filter(|(from, _)| *from != to) {
-                graph.nodes.entry(from.clone()).or_default();
-                let edge = graph.edges.entry((from, to.clone())).or_default();
-                edge.cost.add(act);
-                edge.took.add(act.took());
-                edge.triggered += triggered;
+                graph.add_call(from, to.clone(), act).triggered += triggered;
             }
         }
+
+        graph.add_orphans(without_caller);
         graph.edges.values_mut().for_each(|edge| edge.took.sort());
-        graph.leader = awards.max_by_key(|act| act.start).and_then(|act| act.by.clone());
+        graph.leader = led.max_by_key(|(act, _)| act.start).map(|(_, leader)| leader.into());
         for leader in leaders.values() {
-            graph.nodes.entry((*leader).clone()).or_default().led += 1;
+            graph.nodes.entry(leader.clone()).or_default().led += 1;
         }
         graph.requests = requests.len();
         graph
+    }
+
+    fn add_call(&mut self, from: Name, to: Name, act: &Act) -> &mut Edge {
+        self.nodes.entry(from.clone()).or_default();
+        let edge = self.edges.entry((from, to)).or_default();
+        edge.cost.add(act);
+        edge.took.add(act.took());
+        edge
+    }
+
+    /// Draws calls whose caller's span is lost, unless that could show a known caller twice.
+    fn add_orphans(&mut self, calls: Vec<(Name, &Act)>) {
+        let known = self.edges.keys().filter(|(from, _)| *from != UNKNOWN);
+        let called: HashSet<Name> = known.map(|(_, to)| to.clone()).collect();
+        for (to, act) in calls.into_iter().filter(|(to, _)| !called.contains(to)) {
+            self.add_call(UNKNOWN.into(), to, act);
+        }
+    }
+
+    /// Makes the label of every edge say "at least". Lost work may have made any of the calls.
+    pub fn mark_lower_bound(&mut self) {
+        for edge in self.edges.values_mut() {
+            edge.took.1.get_or_insert_default();
+        }
     }
 
     /// Returns the single points of failure: the nodes that took part in every request.
@@ -178,6 +211,32 @@ impl Graph {
     }
 }
 
+fn caller_of_agent(
+    act: &Act,
+    above: &Ancestors<'_>,
+    leaders: &BTreeMap<&Name, Name>,
+) -> Option<Name> {
+    let caller = |parent| above.find(parent, |act| act.by.clone());
+    let is_authorized = || act.links.iter().any(|link| link.relation == "authorized_by");
+    let parent = above.parent(act);
+    match parent.filter(|parent| parent.step().is_none()) {
+        // A call or a tool of the agent's own name has drawn the edge already.
+        Some(parent) if parent.about == act.about => None,
+        // The leader's election travels with the calls of its workers too.
+        Some(parent) if parent.is_work() => caller(parent),
+        // Triggered work has the election of its cause, but the leader did not call it.
+        None if parent.is_none() && act.causes().next().is_some() && !is_authorized() => None,
+        _ => {
+            let leader = act.election.as_ref().and_then(|election| leaders.get(election));
+            leader.cloned().or_else(|| caller(parent.filter(|parent| parent.about != act.about)?))
+        }
+    }
+}
+
+fn leader_of(act: &Act) -> Option<&str> {
+    if act.kind == Kind::Awarded { act.by.as_deref() } else { act.leader() }
+}
+
 /// Maps spans to their agents, to resolve links from work triggered by a queue or blackboard.
 fn causes(acts: &[Act]) -> HashMap<(u128, u64), &Name> {
     let works = acts.iter().filter(|act| act.kind == Kind::Worked);
@@ -209,11 +268,12 @@ impl Edge {
     pub fn label(&self) -> String {
         let Cost { calls, failed, .. } = self.cost;
         let at = |percent| spoken(self.took.percentile(percent).unwrap_or_default());
+        let bound = if self.took.1.is_some() { "at least " } else { "" };
         let what = match (calls, self.triggered < calls) {
-            (1, true) => "1 call".to_owned(),
-            (_, true) => format!("{calls} calls"),
-            (1, false) => "triggered once".to_owned(),
-            (_, false) => format!("triggered {calls} times"),
+            (1, true) => format!("{bound}1 call"),
+            (_, true) => format!("{bound}{calls} calls"),
+            (1, false) => format!("triggered {bound}once"),
+            (_, false) => format!("triggered {bound}{calls} times"),
         };
         let slowest = if calls > 1 { format!(", p99 {}", at(99)) } else { String::new() };
         let failed = if failed > 0 { format!(", {failed} failed") } else { String::new() };

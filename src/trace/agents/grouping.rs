@@ -3,20 +3,26 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::iter::successors;
-use std::ops::Range;
 
+use super::lost_steps::lost_awards;
 use super::{Act, DEPTH_MAX, Kind};
 use crate::trace::Name;
 
 /// A task's id and the span of its announcement, or `None` for the rest of a trace.
 type Key<'a> = Option<(&'a Name, u64)>;
 
-/// Returns the positions of each request's acts. Repeated announcements of a task are left out.
+/// Returns the positions of each request's acts. Repeated announcements of a task are left out,
+/// and so are the calls of a killed process that fit several tasks.
 pub(super) fn group(acts: &[Act]) -> Vec<Vec<usize>> {
-    let mut order: Vec<usize> = (0..acts.len()).collect();
-    order.sort_unstable_by_key(|at| (acts[*at].trace, acts[*at].id));
+    group_some(acts, (0..acts.len()).collect())
+}
+
+/// Groups the acts at the positions in `order`, which must cover whole traces.
+pub(super) fn group_some(acts: &[Act], mut order: Vec<usize>) -> Vec<Vec<usize>> {
+    order.sort_unstable_by_key(|at| acts[*at].trace);
     let (mut requests, mut parts) = (Vec::new(), Vec::new());
-    for trace in order.chunk_by(|one, next| acts[*one].trace == acts[*next].trace) {
+    for trace in order.chunk_by_mut(|one, next| acts[*one].trace == acts[*next].trace) {
+        trace.sort_unstable_by_key(|at| acts[*at].id);
         for (key, positions) in split(acts, trace) {
             match key {
                 Some((task, _)) => parts.push(Part::new(acts, task, positions)),
@@ -36,11 +42,11 @@ fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> 
         let found = trace.binary_search_by_key(&act.parent, |at| acts[*at].id).ok();
         found.map(|at| &acts[trace[at]])
     };
-    // Finds an act's task. `Err` means that it has none, and holds its topmost act's parent span.
+    // Finds an act's task. `Err` means that it has none, and holds its topmost act.
     let owner = |act: &'a Act| {
-        let (mut key, mut top): (Key<'a>, _) = (None, 0);
+        let (mut key, mut top): (Key<'a>, _) = (None, act);
         for act in successors(Some(act), parent).take(DEPTH_MAX) {
-            top = act.parent;
+            top = act;
             match &act.task {
                 Some(task) if key.is_some_and(|(own, _)| own != task) => break,
                 Some(task) if act.kind == Kind::Announced => return Ok((task, act.id)),
@@ -57,38 +63,69 @@ fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> 
     let mut parts: BTreeMap<Key<'a>, Vec<usize>> = BTreeMap::new();
     let mut orphans = Vec::new();
     for (owner, at) in owners.into_iter().zip(trace) {
-        match owner.or_else(|top| by_span.get(&top).map(|task| (*task, top)).ok_or(top)) {
+        match owner
+            .or_else(|top| by_span.get(&top.parent).map(|task| (*task, top.parent)).ok_or(top))
+        {
             Ok(key) => parts.entry(Some(key)).or_default().push(*at),
             Err(top) => orphans.push((top, *at)),
         }
     }
-    // A killed leader loses the span of its step, but not the calls that had ended in it.
-    let tasks = parts.iter().filter(|_| !orphans.is_empty());
-    let lost: Vec<_> =
-        tasks.flat_map(|(key, own)| lost_steps(acts, own).map(|it| (*key, it))).collect();
+    if orphans.is_empty() {
+        return parts;
+    }
+
+    // A killed process loses the span of its step, but not the calls that had ended in it.
+    let tasks: Vec<Key<'a>> = parts.keys().copied().collect();
+    let lost: Vec<_> = parts.iter().flat_map(|(key, own)| lost_steps(acts, *key, own)).collect();
     for (top, at) in orphans {
-        let mut within = lost.iter().filter(|(_, time)| top != 0 && time.contains(&acts[at].start));
-        let key = within.next().and_then(|(key, _)| *key);
-        let is_ambiguous = within.any(|(other, _)| *other != key);
-        parts.entry(key.filter(|_| !is_ambiguous)).or_default().push(at);
+        let task = match tasks[..] {
+            [only] if top.is_orphan() => only,
+            _ => task_of(top, &lost),
+        };
+        if task.is_some() || tasks.is_empty() || !top.is_orphan() {
+            parts.entry(task).or_default().push(at);
+        }
     }
     parts
 }
 
-/// For each step that a leader began itself and that has no span: the time until the next takeover.
-fn lost_steps<'a>(acts: &'a [Act], task: &'a [usize]) -> impl Iterator<Item = Range<u64>> + 'a {
-    let own = move || task.iter().map(move |at| &acts[*at]);
-    let recorded: HashSet<_> =
-        own().filter(|act| act.is_local_step()).map(|act| (&act.election, &act.detail)).collect();
-    let is_lost = move |act: &&Act| {
-        act.kind == Kind::Awarded
-            && act.by == act.about
-            && !recorded.contains(&(&act.election, &act.detail))
+/// An attempt at a step whose spans are missing.
+struct LostStep<'a> {
+    task: Key<'a>,
+    award: &'a Act,
+    /// The start of the next attempt, or the end of the task.
+    until: u64,
+}
+
+fn lost_steps<'a>(acts: &'a [Act], task: Key<'a>, own: &[usize]) -> Vec<LostStep<'a>> {
+    let step = |at: usize| {
+        let award = &acts[at];
+        let ends_it = |act: &&Act| match act.kind {
+            Kind::Resumed => award.by == award.about,
+            Kind::Awarded => act.detail == award.detail,
+            kind => kind == Kind::Reported,
+        };
+        let later = own.iter().map(|at| &acts[*at]).filter(|act| act.start > award.start);
+        let until = later.filter(ends_it).map(|act| act.start).min().unwrap_or(u64::MAX);
+        LostStep { task, award, until }
     };
-    own().filter(is_lost).map(move |award| {
-        let later = own().filter(|act| act.kind == Kind::Resumed && act.start > award.start);
-        award.start..later.map(|act| act.start).min().unwrap_or(u64::MAX)
-    })
+    lost_awards(acts, own, &HashSet::new()).into_iter().map(step).collect()
+}
+
+/// Returns the only task that had a lost step open when `top` began.
+fn task_of<'a>(top: &Act, lost: &[LostStep<'a>]) -> Key<'a> {
+    let fits = |step: &&LostStep<'a>| {
+        let is_local = step.award.by == step.award.about;
+        (top.is_orphan() || is_local && top.parent != 0)
+            && (step.award.start..step.until).contains(&top.start)
+    };
+    let mut open: Vec<_> = lost.iter().filter(fits).collect();
+    if open.iter().any(|step| step.award.about == top.by) {
+        open.retain(|step| step.award.about == top.by);
+    }
+
+    let task = open.first()?.task;
+    if open.iter().all(|step| step.task == task) { task } else { None }
 }
 
 /// The acts of one task within one trace. `positions` are their indexes.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::Loss;
 use crate::trace::explain::{Moment, WorkerStates, spoken};
 use crate::trace::name::{Name, Names};
 use crate::trace::span::{Attributes, Span};
@@ -22,6 +23,10 @@ const EVENTS: [(&str, &str, &str); 6] = [
 pub struct Notes {
     /// The states that workers have published.
     pub workers: WorkerStates,
+    /// The work that was killed or cancelled. [`Act::shows_loss`](super::Act::shows_loss) finds more.
+    pub losses: Vec<Loss>,
+    /// The end of the newest span of any kind.
+    pub until: Moment,
     pub(super) events: Vec<Note>,
 }
 

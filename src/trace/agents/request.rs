@@ -21,7 +21,8 @@ pub struct Request {
     pub task: Option<Name>,
     /// The start time.
     pub from: Moment,
-    /// The time from its first act to its report, or else to the end of its last act.
+    /// The time from its first act to its report, or else to the end of its last act. A task that
+    /// [still waits](Request::is_waiting) lasts until the end of the input.
     pub lasted: Duration,
     /// The time spent queued, without a leader, or waiting. Does not overlap `worked`.
     pub waited: Duration,
@@ -43,6 +44,11 @@ pub fn requests(acts: &[Act]) -> Vec<Request> {
     let groups = grouping::group(acts).into_iter();
     let mut requests: Vec<Request> = groups.map(copy).filter_map(Request::of).collect();
     requests.sort_by_key(|request| request.from);
+
+    let end = Moment(acts.iter().map(|act| act.end).max().unwrap_or_default());
+    for request in &mut requests {
+        request.wait_until(end);
+    }
     requests
 }
 
@@ -64,10 +70,22 @@ impl Request {
             resumed: takeovers(&acts).count(),
             acts,
         };
-        let shares = request.shares();
-        request.waited = shares.queued + shares.no_leader + shares.other_waits;
-        request.worked = shares.working;
+        request.divide_time();
         Some(request)
+    }
+
+    /// Extends a task that [still waits](Request::is_waiting) to `end`, the end of the input.
+    pub fn wait_until(&mut self, end: Moment) {
+        if self.is_waiting() {
+            self.lasted = self.lasted.max(end.since(self.from));
+            self.divide_time();
+        }
+    }
+
+    fn divide_time(&mut self) {
+        let shares = self.shares();
+        self.waited = shares.queued + shares.no_leader + shares.other_waits;
+        self.worked = shares.working;
     }
 
     pub(super) fn is_announced(&self) -> bool {
@@ -125,14 +143,21 @@ pub(super) fn takeovers(acts: &[Act]) -> impl Iterator<Item = (&[Act], &Act)> {
 }
 
 pub(super) fn spent<'a>(acts: impl IntoIterator<Item = &'a Act> + Clone) -> String {
-    let Cost { tokens: [input, output], money, .. } = Cost::of(acts.clone());
-    let tokens = match (input.saturating_add(output), acts.into_iter().any(Act::lacks_usage)) {
-        (0, false) => String::new(),
-        (0, true) => ", tokens unknown".to_owned(),
-        (tokens, false) => format!(", {tokens} tokens"),
-        (tokens, true) => format!(", at least {tokens} tokens"),
+    let is_lower_bound = acts.clone().into_iter().any(|act| act.lacks_usage() || act.shows_loss());
+    usage(&Cost::of(acts), is_lower_bound)
+}
+
+fn usage(cost: &Cost, is_lower_bound: bool) -> String {
+    let bound = if is_lower_bound { "at least " } else { "" };
+    let mut text = match cost.tokens[0].saturating_add(cost.tokens[1]) {
+        0 if is_lower_bound => ", tokens unknown".to_owned(),
+        0 => String::new(),
+        tokens => format!(", {bound}{tokens} tokens"),
     };
-    money.iter().fold(tokens, |text, (currency, amount)| format!("{text}, {amount:.6} {currency}"))
+    for (currency, amount) in &cost.money {
+        text += &format!(", {bound}{amount:.6} {currency}");
+    }
+    text
 }
 
 impl Act {
@@ -162,7 +187,10 @@ impl Act {
             Kind::Model => format!("{by} calls the model {about}: {took}"),
             Kind::Tool => format!("{by} calls the tool {about}: {took}"),
         };
-        text += &spent(std::slice::from_ref(self));
+        text += &usage(
+            &Cost::of([self]),
+            self.lacks_usage() || self.kind == Kind::Model && self.is_cut_short(),
+        );
         if let Some(error) = &self.error {
             text += &format!(", FAILED: {error}");
         }
@@ -191,6 +219,9 @@ impl Request {
         if self.task.is_some() && !self.acts.iter().any(|act| act.kind == Kind::Reported) {
             f.write_str(", with no recorded end")?;
         }
+        if self.is_waiting() {
+            f.write_str(", still waiting")?;
+        }
         match self.resumed {
             0 => writeln!(f)?,
             1 => writeln!(f, ", resumed by another leader")?,
@@ -211,6 +242,17 @@ impl Request {
             writeln!(f, "{since:>9.1} ms  {line}")?;
         }
         self.repeated_steps().iter().try_for_each(|step| writeln!(f, "{step}"))?;
+        self.write_leader(f)?;
         f.write_str(&self.summary())
+    }
+
+    /// Names the leader of work outside tasks. A task's own lines name its leaders.
+    fn write_leader(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let led = self.acts.iter().find_map(|act| Some((act, act.term()?)));
+        let (None, Some((act, term))) = (&self.task, led) else { return Ok(()) };
+
+        let leader = printable(act.leader().unwrap_or("(unknown)"));
+        let job = act.job().map(|job| format!(", job {}", printable(job))).unwrap_or_default();
+        writeln!(f, "Leader: {leader} (elected in T{}){job}", printable(term))
     }
 }

@@ -58,6 +58,14 @@ impl Request {
         }
     }
 
+    /// Whether this is a task that waits for a step when the input ends.
+    #[must_use]
+    pub fn is_waiting(&self) -> bool {
+        self.task.is_some()
+            && !self.acts.iter().any(|act| act.kind == Kind::Reported)
+            && queueing(&self.acts).last().is_some_and(|(_, end)| *end == u64::MAX)
+    }
+
     /// Excludes waits, and a step's time after its leader was lost: a paused leader ends it late.
     fn work(&self) -> Vec<Interval> {
         let is_work = |act: &&Act| matches!(act.kind, Kind::Worked | Kind::Model | Kind::Tool);
@@ -94,6 +102,7 @@ impl Request {
     }
 }
 
+/// Returns the times in the queue. The last ends at `u64::MAX` if the task still waits.
 fn queueing(acts: &[Act]) -> Vec<Interval> {
     let unknown = takeovers(acts).filter(|(before, _)| !before.iter().any(Act::is_stall));
     let unknown: HashSet<_> = unknown.map(|(_, act)| act.key()).collect();
@@ -110,12 +119,13 @@ fn queueing(acts: &[Act]) -> Vec<Interval> {
             _ => {
                 let ready = since.take_if(|since| *since <= act.start);
                 intervals.extend(ready.map(|since| (since, act.start)));
-                if act.step().is_some() && act.has_own_error() {
+                if act.task.is_some() && act.step().is_some() && act.has_own_error() {
                     since = Some(act.end);
                 }
             }
         }
     }
+    intervals.extend(since.map(|since| (since, u64::MAX)));
     intervals
 }
 

@@ -1,12 +1,12 @@
 //! Statistics of tasks: outcomes, durations and costs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::request::takeovers;
-use super::{Act, Cost, Kind, Request};
+use super::{Act, Cost, Kind, Loss, Request};
 use crate::trace::Name;
 use crate::trace::explain::{History, Moment, Spread};
 
@@ -66,6 +66,13 @@ impl TaskStats {
         stats.overhead = whole().map(|task| task.overhead()).collect();
         stats.time_to_resume = tasks.iter().flat_map(|task| task.resumptions()).collect();
         stats.add_costs(&over);
+        // A task that kills its leaders may never end, but has a cost.
+        let is_costed = |task: &&&Request| {
+            is_over(task) || task.resumed > 0 && task.acts.iter().any(Act::shows_loss)
+        };
+        for task in tasks.iter().filter(is_costed) {
+            stats.add_bounds(task);
+        }
         if are_named {
             stats.count_open(&tasks, history);
         }
@@ -89,6 +96,49 @@ impl TaskStats {
         self.cost.values_mut().for_each(Spread::sort);
     }
 
+    /// Records a task's usage for objectives, with whether it may have been more.
+    fn add_bounds(&mut self, task: &Request) {
+        let Cost { tokens: [input, output], money, .. } = Cost::of(&task.acts);
+        let has_loss = task.acts.iter().any(Act::shows_loss);
+        let lacks_usage = task.acts.iter().any(Act::lacks_usage);
+        add_usage(&mut self.tokens, input.saturating_add(output) as f64, has_loss || lacks_usage);
+
+        // An agent's span may state the price of all calls below it.
+        let has_sum = task.acts.iter().any(|act| act.kind == Kind::Worked && act.cost.is_some());
+        let is_unpriced =
+            |act: &Act| act.kind == Kind::Model && act.error.is_none() && act.cost.is_none();
+        let is_partial = has_loss || !has_sum && task.acts.iter().any(is_unpriced);
+        if money.is_empty() && !is_partial {
+            return;
+        }
+        for (currency, spread) in &mut self.cost {
+            let same = money.iter().filter(|(other, _)| is_same_currency(currency, other));
+            let has_others = same.clone().count() < money.len();
+            add_usage(spread, same.map(|(_, amount)| amount).sum(), is_partial || has_others);
+        }
+    }
+
+    /// Counts the `losses` that none of `requests` shows, one for each leadership, as work of
+    /// unknown usage. No objective on tokens or cost can count such work as within its limit.
+    pub fn add_losses(&mut self, requests: &[&Request], losses: &[&Loss]) {
+        let acts = requests.iter().flat_map(|request| &request.acts);
+        let mut counted = BTreeSet::new();
+        if self.is_lower_bound() {
+            counted.extend(acts.filter(|act| act.shows_loss()).map(|act| &act.election));
+        }
+
+        for _ in losses.iter().filter(|loss| counted.insert(&loss.election)) {
+            add_usage(&mut self.tokens, 0.0, true);
+            self.cost.values_mut().for_each(|spread| add_usage(spread, 0.0, true));
+        }
+    }
+
+    /// Whether tokens and costs may be higher than stated, because work or its usage is missing.
+    #[must_use]
+    pub fn is_lower_bound(&self) -> bool {
+        self.tokens.1.iter().flat_map(|bounds| &bounds.usage).any(|(_, is_partial)| *is_partial)
+    }
+
     fn count_open(&mut self, tasks: &[&Request], history: Option<&History>) {
         let longest = self.duration.percentile(100).unwrap_or_default();
         // The latest activity under each leader, and under any (`None`).
@@ -106,7 +156,8 @@ impl TaskStats {
             let era = eras.rfind(|era| term.is_none_or(|term| era.term == term));
             let led = era.map(|era| era.led_until().before(EXPORT_DELAY)).unwrap_or_default();
             let lived = Moment(last.get(&leader).copied().unwrap_or_default()).max(led);
-            match lived.since(task.from.after(task.lasted)) > longest {
+            let active = task.acts.iter().map(|act| act.end).max().unwrap_or_default();
+            match lived.since(Moment(active)) > longest {
                 true => self.stuck += 1,
                 false => self.untold += 1,
             }
@@ -128,6 +179,7 @@ impl TaskStats {
         json!({
             "count": self.count(),
             "outcomes": outcomes.collect::<BTreeMap<_, _>>(),
+            "lower_bound": self.is_lower_bound(),
             "stuck": self.stuck,
             "untold": self.untold,
             "duration": self.duration.to_json(),
@@ -137,6 +189,23 @@ impl TaskStats {
             "cost": costs.collect::<BTreeMap<_, _>>(),
         })
     }
+}
+
+fn add_usage<T>(spread: &mut Spread<T>, amount: f64, is_lower_bound: bool) {
+    spread.1.get_or_insert_default().usage.push((amount, is_lower_bound));
+}
+
+/// Whether two spellings, such as `eur` and `€`, name one currency.
+pub(in crate::trace) fn is_same_currency(one: &str, other: &str) -> bool {
+    fn code(currency: &str) -> &str {
+        match currency.trim() {
+            "€" => "EUR",
+            "$" | "US$" => "USD",
+            "£" => "GBP",
+            code => code,
+        }
+    }
+    code(one).eq_ignore_ascii_case(code(other))
 }
 
 impl Request {

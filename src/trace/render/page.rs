@@ -177,7 +177,10 @@ impl GroupData {
             nodes: group.nodes.iter().map(ToString::to_string).collect(),
             start: group.shown.from / 1000,
             length: group.shown.len() / 1000,
-            state: printable(&history.health().to_string()).into_owned(),
+            state: match history.events.is_empty() {
+                true => "Agent traces without elections".to_owned(),
+                false => printable(&history.health().to_string()).into_owned(),
+            },
             lanes: group.lanes.iter().map(|lane| lane.iter().map(bands).collect()).collect(),
             leaders: leaders.collect(),
             outages: group.outages.each_ref().map(|bands| since.bands(bands.iter())),

@@ -41,9 +41,15 @@ pub(super) fn corrected(mut acts: Vec<Act>, histories: &[History]) -> Vec<Reques
 
 impl Tasks {
     /// Removes a group's tasks from `requests`. The only group also gets those without a leader.
-    pub(super) fn take(requests: &mut Vec<Request>, group: &str, is_only_group: bool) -> Tasks {
-        let is_of =
-            |request: &mut Request| request.group().map_or(is_only_group, |name| name == group);
+    /// `group` is `None` for a trace without elections, and gets all.
+    pub(super) fn take(
+        requests: &mut Vec<Request>,
+        group: Option<&str>,
+        is_only_group: bool,
+    ) -> Tasks {
+        let is_of = |request: &mut Request| {
+            request.group().map_or(is_only_group, |name| group.is_none_or(|group| name == group))
+        };
         let mut listed: Vec<Request> = requests.extract_if(.., is_of).collect();
         let mut worked: BTreeMap<Name, Vec<Band>> = BTreeMap::new();
         let (mut open, mut waits) = (Vec::new(), Vec::new());

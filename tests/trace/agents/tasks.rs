@@ -236,7 +236,10 @@ fn a_call_below_a_killed_step_belongs_to_its_task_unless_two_tasks_could_own_it(
     };
     let mut spans = [&killed("a", 10)[..], &[chat(5, [1, 3, 99], 110, 120)]].concat();
     let told = details(&spans, "a");
-    assert!(told.contains("; 5 tokens") && told.contains("with no recorded end"), "{told}");
+    assert!(
+        told.contains("; at least 5 tokens") && told.contains("with no recorded end"),
+        "{told}"
+    );
     spans.extend(killed("b", 20));
     assert!(["a", "b"].iter().all(|name| !details(&spans, name).contains("5 tokens")));
 }

@@ -16,8 +16,7 @@ pub(super) fn row(name: Option<&Name>, totals: &CallTotals) -> Value {
     row
 }
 
-/// The tokens are a lower bound if there are calls without usage.
-pub(super) fn sum(CallTotals { cost, without_usage }: &CallTotals) -> Value {
+pub(super) fn sum(CallTotals { cost, without_usage, has_loss }: &CallTotals) -> Value {
     let [input, output] = known_tokens(cost.tokens);
     let money = cost.money.iter().map(|(currency, amount)| (&**currency, amount));
     json!({
@@ -26,6 +25,7 @@ pub(super) fn sum(CallTotals { cost, without_usage }: &CallTotals) -> Value {
         "input_tokens": input,
         "output_tokens": output,
         "calls_without_usage": without_usage,
+        "lower_bound": *has_loss || *without_usage > 0,
         "took_s": cost.took.as_secs_f64(),
         "cost": money.collect::<BTreeMap<_, _>>(),
     })
@@ -58,6 +58,7 @@ fn request(request: &Request) -> Value {
         "unknown_gaps": request.unknown_gaps(),
         "worked_s": request.worked.as_secs_f64(),
         "shares": request.shares().to_json(),
+        "waiting": request.is_waiting(),
         "resumed": request.resumed,
         "repeated_steps": request.repeated_steps().iter().map(repeated_step).collect::<Vec<_>>(),
         "outcome": request.outcome().map(|outcome| &**outcome),
@@ -104,11 +105,12 @@ fn act(act: &Act, from: u64) -> Value {
         "output_tokens": output,
         "cost": money.collect::<BTreeMap<_, _>>(),
         "error": act.error.as_deref(),
+        "job": act.job(),
         "election": act.election.as_deref(),
     })
 }
 
-pub(super) fn graph(graph: &Graph, cascades: &Cascades) -> Value {
+pub(super) fn graph(graph: &Graph, cascades: &Cascades, has_loss: bool) -> Value {
     let node = |(name, node): (&Name, &Node)| {
         json!({
             "name": &**name,
@@ -133,6 +135,7 @@ pub(super) fn graph(graph: &Graph, cascades: &Cascades) -> Value {
     let bottleneck = graph.bottleneck();
     let graph = json!({
         "requests": graph.requests,
+        "lower_bound": has_loss,
         "leader": graph.leader.as_deref(),
         "nodes": graph.nodes.iter().map(node).collect::<Vec<_>>(),
         "edges": graph.edges.iter().map(edge).collect::<Vec<_>>(),

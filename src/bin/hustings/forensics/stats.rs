@@ -4,39 +4,33 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 use hustings::trace::Name;
-use hustings::trace::agents::{Request, TaskStats, requests};
+use hustings::trace::agents::{Loss, Request, TaskStats, requests};
 use hustings::trace::explain::{self as trace, Histories, Objective, ObjectiveVerdict, Stats};
 
-use super::{StatsArgs, finish_histories, group_key, group_name};
+use super::{StatsArgs, finish_histories, group_name};
 use crate::Verdict;
+use crate::input::Input;
 use crate::table::table;
 
 const SLO_FILE_BYTES_MAX: u64 = 1_000_000;
+const HEADS: [&str; 5] = ["", "count", "median", "p99", "max"];
 
 pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
-    let read = read_objectives(arguments.slo.as_deref()).and_then(|objectives| {
-        let mut histories = Histories::lean();
-        let acts = arguments.asked.input.records_and_acts(&mut histories, Histories::add)?;
-        Ok((objectives, finish_histories(histories)?, requests(&acts)))
-    });
-    let (objectives, histories, requests) = read.map_err(io::Error::other)?;
+    let input = &arguments.asked.input;
+    let objectives = read_objectives(arguments.slo.as_deref()).map_err(io::Error::other)?;
+    let groups = measure(input).map_err(io::Error::other)?;
+
     let mut verdict = Verdict::Success;
-    for (at, history) in histories.iter().enumerate() {
-        let mut stats = trace::stats(history);
-        let group = group_name(history);
-        // A request that no leader accepted names no group. Count it if there is only one.
-        let is_in_group = |request: &&Request| match request.group() {
-            Some(name) => name == group,
-            None => histories.len() == 1,
-        };
-        stats.tasks =
-            TaskStats::during(&requests.iter().filter(is_in_group).collect::<Vec<_>>(), history);
-        let judged: Vec<_> = objectives.iter().map(|objective| objective.judge(&stats)).collect();
+    for (at, stats) in groups.iter().enumerate() {
+        let has_elections = !stats.cluster.is_empty();
+        let group = has_elections.then_some((&*stats.cluster, &*stats.group));
+        let judged: Vec<_> = objectives.iter().map(|objective| objective.judge(stats)).collect();
         for judged in &judged {
             verdict = match (judged.verdict(), verdict) {
                 (ObjectiveVerdict::Fail, _) | (_, Verdict::Failed) => Verdict::Failed,
                 (ObjectiveVerdict::Undecided, _) => Verdict::Inconclusive,
-                (ObjectiveVerdict::NoData, _) if arguments.asked.input.strict => {
+                // Forgetting the members' files must not satisfy an objective on failovers.
+                (ObjectiveVerdict::NoData, _) if input.strict || !has_elections => {
                     Verdict::Inconclusive
                 }
                 (_, verdict) => verdict,
@@ -45,17 +39,58 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
         if arguments.asked.json {
             let mut json = stats.to_json();
             json["slo"] = judged.iter().map(trace::Judged::to_json).collect();
-            writeln!(out, "{}", arguments.asked.input.with_missing(group_key(history), json))?;
+            writeln!(out, "{}", input.with_missing(group, json))?;
             continue;
         }
         if at > 0 {
             writeln!(out)?;
         }
-        print(&stats, out)?;
+        if has_elections {
+            print(stats, out)?;
+        } else {
+            print_without_elections(stats, out)?;
+        }
         judged.iter().try_for_each(|judged| writeln!(out, "  {}", judged.told()))?;
-        arguments.asked.input.note_missing(group_key(history), out)?;
+        input.note_missing(group, out)?;
     }
     Ok(verdict)
+}
+
+/// Returns the statistics of each group, or those of the agents if there are no elections.
+fn measure(input: &Input) -> Result<Vec<Stats>, String> {
+    let mut histories = Histories::lean();
+    let (acts, notes) = input.records_and_acts(&mut histories, Histories::add)?;
+    let requests = requests(&acts);
+    let histories = match finish_histories(histories) {
+        Err(_) if !requests.is_empty() => {
+            let requests = Vec::from_iter(&requests);
+            let mut stats = Stats::of_requests(&requests);
+            stats.tasks.add_losses(&requests, &Vec::from_iter(&notes.losses));
+            return Ok(vec![stats]);
+        }
+        histories => histories?,
+    };
+
+    let mut groups = Vec::new();
+    for history in &histories {
+        let group = group_name(history);
+        // A request that no leader accepted names no group. Count it if there is only one.
+        let is_own = |name: Option<&str>| name.map_or(histories.len() == 1, |name| name == group);
+        let requests: Vec<&Request> = requests.iter().filter(|it| is_own(it.group())).collect();
+        let losses: Vec<&Loss> = notes.losses.iter().filter(|it| is_own(group_of(it))).collect();
+
+        let mut stats = trace::stats(history);
+        stats.tasks = TaskStats::during(&requests, history);
+        if !requests.is_empty() {
+            stats.tasks.add_losses(&requests, &losses);
+        }
+        groups.push(stats);
+    }
+    Ok(groups)
+}
+
+fn group_of(loss: &Loss) -> Option<&str> {
+    Some(loss.election.as_ref()?.rsplit_once('/')?.0)
 }
 
 fn read_objectives(file: Option<&Path>) -> Result<Vec<Objective>, String> {
@@ -80,11 +115,8 @@ fn read_objectives(file: Option<&Path>) -> Result<Vec<Objective>, String> {
 fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
     let whole = trace::spoken(stats.until.since(stats.from));
     writeln!(out, "{}/{}, {whole} from {} UTC", stats.cluster, stats.group, stats.from)?;
-    let mut rows = vec![["", "count", "median", "p99", "max"].map(str::to_owned).to_vec()];
-    let mut row = |name: String, spread: &trace::Spread| {
-        let at = |percent| spread.percentile(percent).map_or("-".to_owned(), trace::spoken);
-        rows.push(vec![name, spread.len().to_string(), at(50), at(99), at(100)]);
-    };
+    let mut rows = vec![HEADS.map(str::to_owned).to_vec()];
+    let mut row = |name: String, spread: &trace::Spread| rows.push(cells(name, spread));
     row("time to election".to_owned(), &stats.time_to_election);
     row("time to leadership".to_owned(), &stats.time_to_leadership);
     row("time without a leader".to_owned(), &stats.leaderless);
@@ -141,6 +173,19 @@ fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
     stats.advice().iter().try_for_each(|advice| writeln!(out, "  {advice}"))
 }
 
+fn print_without_elections(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
+    let whole = trace::spoken(stats.until.since(stats.from));
+    writeln!(out, "no elections, {whole} from {} UTC", stats.from)?;
+    let heads = HEADS.map(str::to_owned).to_vec();
+    table(&[heads, cells("task duration".to_owned(), &stats.tasks.duration)], out)?;
+    print_tasks(&stats.tasks, out)
+}
+
+fn cells(name: String, spread: &trace::Spread) -> Vec<String> {
+    let at = |percent| spread.percentile(percent).map_or("-".to_owned(), trace::spoken);
+    vec![name, spread.len().to_string(), at(50), at(99), at(100)]
+}
+
 fn print_tasks(tasks: &TaskStats, out: &mut dyn Write) -> io::Result<()> {
     if tasks.count() == 0 {
         return Ok(());
@@ -151,8 +196,10 @@ fn print_tasks(tasks: &TaskStats, out: &mut dyn Write) -> io::Result<()> {
     let ends = outcomes.chain(open.map(|(count, what)| format!("{count} {what}")));
     writeln!(out, "  tasks: {}", ends.collect::<Vec<_>>().join(", "))?;
     let median = |spread: &trace::Spread<f64>| spread.percentile(50).unwrap_or_default();
-    let tokens = tasks.tokens.percentile(50).map(|tokens| format!("{tokens} tokens"));
-    let money = tasks.cost.iter().map(|(currency, cost)| format!("{:.6} {currency}", median(cost)));
+    let bound = if tasks.is_lower_bound() { "at least " } else { "" };
+    let tokens = tasks.tokens.percentile(50).map(|tokens| format!("{bound}{tokens} tokens"));
+    let money =
+        tasks.cost.iter().map(|(currency, cost)| format!("{bound}{:.6} {currency}", median(cost)));
     let idle = format!("no agent working for {:.0} % of its time", median(&tasks.overhead) * 100.0);
     let costs: Vec<String> = tokens.into_iter().chain(money).chain([idle]).collect();
     writeln!(out, "  median task: {}", costs.join(", "))

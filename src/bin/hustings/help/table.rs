@@ -255,8 +255,8 @@ A file of objectives for --slo:
   cost = \"0.01 EUR\"       # per task; or tokens = \"2000\", overhead = \"80%\",
   share = 0.95            # task_duration = \"2s\", time_to_resume = \"500ms\"
 
-An objective is undecided if it depends on unobserved time or on an ongoing outage. With --strict,
-an objective without data is undecided too.",
+An objective is undecided if it depends on unobserved time, an ongoing outage, lost work or another
+currency. With --strict, or without elections, an objective without data is undecided too.",
         examples: &[("stats *.journal", ""), ("stats --slo objectives.toml *.journal", "")],
         exits: &[
             (0, "no objective was missed or undecided"),

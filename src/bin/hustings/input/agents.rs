@@ -10,12 +10,13 @@ use crate::store::{Client, Range};
 
 /// Names the supported span conventions in errors.
 pub(crate) const CONVENTIONS: &str = "hustings reads OpenTelemetry's GenAI conventions (gen_ai.*), \
-    OpenLLMetry (traceloop.*, llm.*), OpenInference and the spans of hustings::agent";
+    OpenLLMetry (traceloop.*, llm.*), OpenInference, the Vercel AI SDK and the spans of hustings::agent";
 
 impl Input {
-    /// Returns the spans of agents and tasks. Fails like [`Input::records`], or if there are none.
-    pub(crate) fn acts(&self) -> Result<Vec<Act>, String> {
-        self.read_agents(Reader::new().with_acts(), None).map(|(acts, _)| acts)
+    /// Returns the spans of agents and tasks, and the losses. Fails like [`Input::records`], or
+    /// if there are none.
+    pub(crate) fn acts(&self) -> Result<(Vec<Act>, Notes), String> {
+        self.read_agents(Reader::new().with_acts(), None)
     }
 
     /// Like [`acts`](Input::acts), with plans and events. If a trace is given, it must be among them.
@@ -44,7 +45,7 @@ impl Input {
             Some(id) => self.read_trace_and_later_ones(id, reader, &mut on_read)?,
             None => self.stores.read_acts(self.range()?, reader, &mut on_read)?,
         }
-        let (mut acts, notes) = reader.take_acts_and_notes();
+        let (mut acts, mut notes) = reader.take_acts_and_notes();
         let had_acts = !acts.is_empty();
         let is_wanted = |act: &Act| trace.is_none_or(|id| matches_trace_id(act, id));
         if !acts.iter().any(is_wanted) {
@@ -52,6 +53,7 @@ impl Input {
         }
         selection.window = self.window_of_acts(trace)?;
         selection.retain(&mut acts);
+        selection.retain_notes(&mut notes);
         let not_found = (!acts.iter().any(is_wanted)).then(|| match trace.filter(|_| had_acts) {
             Some(id) => scan.not_found_error(&format!("trace {id:032x}"), "it has other traces"),
             None => {

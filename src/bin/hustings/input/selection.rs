@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
-use hustings::trace::agents::Act;
+use hustings::trace::agents::{Act, Notes};
 use hustings::trace::explain::Moment;
 use hustings::trace::{Fact, Name, Record, printable};
 
@@ -83,6 +83,17 @@ impl<'s> Selection<'s> {
             acts.retain(|act| traces.contains(&act.trace));
         }
         acts.retain(|act| self.accepts_time(act.start, act.end));
+    }
+
+    /// Filters the losses, and ends the input with the window.
+    pub(super) fn retain_notes(&self, notes: &mut Notes) {
+        notes.until = self.window.until.map_or(notes.until, |until| until.min(notes.until));
+        notes.losses.retain(|loss| {
+            let election = loss.election.as_ref().and_then(|id| id.rsplit_once('/'));
+            let names = election.and_then(|(names, _term)| names.split_once('/'));
+            self.window.overlaps(loss.at.0, loss.at.0)
+                && names.is_none_or(|(cluster, group)| self.is_group(cluster, group))
+        });
     }
 
     /// Explains an empty result. `None` if the filters rejected nothing.

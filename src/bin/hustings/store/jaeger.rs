@@ -25,9 +25,22 @@ const WITHOUT_RECORDS: [&str; 2] = ["raft.heartbeat.request", "raft.detect"];
 const INSTANTS: [&str; 5] =
     [ALIVE_SPAN, "raft.peer.", "raft.condition", "raft.work.", "raft.handover"];
 /// The name prefixes of agent spans. The suffixes are those of OpenLLMetry and OpenInference.
-const AGENT_PREFIXES: [&str; 7] =
-    ["task.", "invoke_agent", "execute_tool", "chat ", "generate_content", "call_llm", "agent run"];
+const AGENT_PREFIXES: [&str; 10] = [
+    "task.",
+    "invoke_agent",
+    "execute_tool",
+    "chat ",
+    "generate_content",
+    "call_llm",
+    "agent run",
+    "ai.",
+    "Chat",
+    "embeddings ",
+];
 const AGENT_SUFFIXES: [&str; 5] = [".agent", ".chat", ".tool", ".workflow", "ChatCompletion"];
+/// The members' spans that show lost work, with those whose names start with `raft.leadership`.
+const LOSS_SPANS: [&str; 4] =
+    ["raft.election.won", "raft.work.failed", "raft.work.dropped", "raft.job.failed"];
 
 #[derive(Clone, Copy, PartialEq)]
 enum Api {
@@ -180,7 +193,7 @@ fn searches<'o>(
     range: Range,
     operations: &'o BTreeSet<String>,
 ) -> Vec<Search<'o>> {
-    let mut names = operations.iter().map(String::as_str);
+    let names = operations.iter().map(String::as_str);
     let is_of_members = names.clone().all(|name| name.starts_with("raft."));
     let is_of_agent = |name: &str| {
         AGENT_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
@@ -189,11 +202,13 @@ fn searches<'o>(
     let is_of_election = |name: &&str| {
         name.starts_with("raft.") && *name != HEARTBEAT && !WITHOUT_RECORDS.contains(name)
     };
+    let shows_loss = |name: &&str| LOSS_SPANS.contains(name) || name.starts_with("raft.leadership");
     let wanted: Vec<Option<&str>> = match subject {
         TraceKind::Elections(_) => names.filter(is_of_election).map(Some).collect(),
         TraceKind::HeartbeatGaps => names.filter(|name| *name == HEARTBEAT).map(Some).collect(),
         TraceKind::WorkerStates => names.filter(|name| *name == WORKER_STATE).map(Some).collect(),
-        TraceKind::Agents => names.any(is_of_agent).then_some(None).into_iter().collect(),
+        TraceKind::Agents if names.clone().any(is_of_agent) => vec![None],
+        TraceKind::Agents => names.filter(shows_loss).map(Some).collect(),
     };
     let (instants, others): (Vec<_>, Vec<_>) = wanted.into_iter().partition(|name| {
         name.is_some_and(|name| INSTANTS.iter().any(|prefix| name.starts_with(prefix)))

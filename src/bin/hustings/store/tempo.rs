@@ -48,9 +48,13 @@ pub(super) const SELECTED: [&str; 22] = [
     "raft.work.renewal.age",
 ];
 
+/// The spans of agents, and those that show lost work.
 const AGENTS: &str = "(span.gen_ai.operation.name != nil || span.agent.task.id != nil \
     || span.gen_ai.system != nil || span.traceloop.span.kind != nil \
-    || span.openinference.span.kind != nil)";
+    || span.openinference.span.kind != nil || span.ai.operationId != nil \
+    || (span.raft.fence != nil && status = error) || span.raft.leadership.end != nil \
+    || name = \"raft.election.won\" || name = \"raft.work.failed\" \
+    || name = \"raft.work.dropped\" || name = \"raft.job.failed\")";
 
 #[derive(Deserialize)]
 struct Found {

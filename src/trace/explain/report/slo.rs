@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use toml::de::{DeTable, DeValue};
 
 use super::stats::Stats;
-use crate::trace::agents::TaskStats;
+use crate::trace::agents::{TaskStats, is_same_currency};
 use crate::trace::explain::timeline::moment::spoken;
 use crate::trace::explain::timeline::spread::{Spread, Uncertainty};
 use crate::trace::printable;
@@ -62,7 +62,7 @@ pub enum ObjectiveVerdict {
     Fail,
     /// There was nothing to measure, such as no failover.
     NoData,
-    /// The result depends on unobserved time, or on an ongoing outage.
+    /// The result depends on unobserved time, an ongoing outage, lost work or another currency.
     Undecided,
 }
 
@@ -225,13 +225,49 @@ impl Measure {
             Measure::Overhead(limit) => {
                 within(&tasks.overhead, *limit, &format!("{:.0} % overhead", limit * 100.0))
             }
-            Measure::Tokens(limit) => within(&tasks.tokens, *limit, &format!("{limit} tokens")),
-            Measure::Cost(limit, currency) => match tasks.cost.get(currency.as_str()) {
-                Some(cost) => within(cost, *limit, &format!("{limit} {currency}")),
-                None => Err(format!("nothing was measured in {currency}")),
-            },
+            Measure::Tokens(limit) => {
+                let told = format!("{limit} tokens");
+                partial_usage(&tasks.tokens, *limit as f64, &told)
+                    .map_or_else(|| within(&tasks.tokens, *limit, &told), Ok)
+            }
+            Measure::Cost(limit, currency) => cost(tasks, *limit, currency),
         }
     }
+}
+
+fn cost(tasks: &TaskStats, limit: f64, currency: &str) -> Result<Share, String> {
+    let found = tasks.cost.iter().find(|(recorded, _)| is_same_currency(recorded, currency));
+    if let Some((currency, spread)) = found {
+        let told = format!("{limit} {currency}");
+        return partial_usage(spread, limit, &told)
+            .map_or_else(|| within(spread, limit, &told), Ok);
+    }
+
+    let told = format!("nothing was measured in {}", printable(currency));
+    if tasks.cost.is_empty() {
+        return Err(told);
+    }
+    let recorded: Vec<String> = tasks.cost.keys().map(ToString::to_string).collect();
+    let told = format!("{told}: write the limit in {}", recorded.join(" or "));
+    Ok(Share { least: 0.0, most: 1.0, is_final: false, told })
+}
+
+/// Judges tokens or costs, of which a lower bound can miss a limit but not meet it. Returns `None`
+/// if the samples were not measured from tasks that used anything.
+fn partial_usage<T>(spread: &Spread<T>, limit: f64, told: &str) -> Option<Share> {
+    let usage = &spread.1.as_ref()?.usage;
+    usage.iter().find(|(amount, is_lower_bound)| *amount > 0.0 || *is_lower_bound)?;
+
+    let below = usage.iter().filter(|(amount, _)| *amount <= limit);
+    let unsure = below.clone().filter(|(_, is_lower_bound)| *is_lower_bound).count();
+    let good = below.count() - unsure;
+    let mut told = format!("{good} of {} within {told}", usage.len());
+    if unsure > 0 {
+        told += &format!(", and {unsure} with only a lower bound");
+    }
+
+    let share = |count: usize| count as f64 / usage.len() as f64;
+    Some(Share { least: share(good), most: share(good + unsure), is_final: true, told })
 }
 
 fn within<T: Copy + PartialOrd>(spread: &Spread<T>, limit: T, told: &str) -> Result<Share, String> {
@@ -256,7 +292,8 @@ fn outages(spread: &Spread, limit: Duration) -> Result<Share, String> {
 }
 
 fn available(stats: &Stats, of: Available) -> Result<Share, String> {
-    let bounds = stats.leaderless.1.as_deref().filter(|bounds| !bounds.is_start_only);
+    let bounds = stats.leaderless.1.as_deref().ok_or("the input has no elections")?;
+    let bounds = Some(bounds).filter(|bounds| !bounds.is_start_only);
     let bounds = bounds.ok_or("the evidence ends right after the first election")?;
     let Uncertainty { unobserved, perhaps_led, unrecorded, opening, ongoing, .. } = *bounds;
     let (good, unobserved, perhaps, opening, ongoing) = match of {
@@ -314,7 +351,7 @@ fn percent(text: &str) -> Option<f64> {
 }
 
 fn price(text: &str) -> Option<(f64, &str)> {
-    let (amount, currency) = text.split_once(' ')?;
+    let (amount, currency) = text.split_once(char::is_whitespace)?;
     let amount = amount.parse().ok().filter(|amount: &f64| amount.is_finite() && *amount >= 0.0)?;
     Some((amount, currency.trim())).filter(|(_, currency)| !currency.is_empty())
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::remedies::pause_advice;
-use crate::trace::agents::TaskStats;
+use crate::trace::agents::{Request, TaskStats};
 use crate::trace::explain::diagnosis::pauses;
 use crate::trace::explain::timeline::codes::{Reason, Trigger};
 use crate::trace::explain::timeline::contact::PendingRequests;
@@ -104,6 +104,19 @@ pub fn stats(history: &History) -> Stats {
 }
 
 impl Stats {
+    /// Computes the statistics of a trace without elections. The cluster and the group are empty.
+    #[must_use]
+    pub fn of_requests(requests: &[&Request]) -> Stats {
+        let ends = requests.iter().map(|request| request.from.after(request.lasted));
+        Stats {
+            from: requests.iter().map(|request| request.from).min().unwrap_or_default(),
+            until: ends.max().unwrap_or_default(),
+            leaderless: Spread::default(),
+            tasks: TaskStats::of(requests),
+            ..stats(&History::empty())
+        }
+    }
+
     fn apply<'h>(&mut self, event: &'h Event, sent: &mut PendingRequests<'h>) {
         let me = event.node();
         event.round_trips(sent, |peer, took| {

@@ -1,0 +1,128 @@
+//! Finds the attempts at a task's steps whose spans are missing.
+
+use std::collections::{HashMap, HashSet};
+
+use super::{Act, Kind, grouping, marks};
+use crate::trace::Name;
+
+/// Marks the award of each lost attempt, and gives its election to the calls that survived it.
+pub(super) fn mark(acts: &mut [Act]) {
+    let agents = acts.iter().filter(|act| act.kind == Kind::Worked && act.step().is_none());
+    let traced: HashSet<Name> = agents.filter_map(|act| act.about.clone()).collect();
+    let lost = Name::from(marks::LOST);
+
+    let traces = irregular_traces(acts, &traced);
+    let positions = (0..acts.len()).filter(|at| traces.contains(&acts[*at].trace)).collect();
+    for request in grouping::group_some(acts, positions) {
+        let awards = lost_awards(acts, &request, &traced);
+        for at in &awards {
+            acts[*at].mark(lost.clone());
+        }
+        if request.iter().any(|at| acts[*at].is_orphan()) {
+            adopt(acts, &request, &awards);
+        }
+    }
+}
+
+/// Returns the traces in which awards, steps and workers' spans do not pair up. Counting them is
+/// much cheaper than grouping every trace.
+fn irregular_traces(acts: &[Act], traced: &HashSet<Name>) -> HashSet<u128> {
+    #[derive(Default)]
+    struct Counts {
+        awards: usize,
+        steps: usize,
+        works: usize,
+    }
+
+    let mut workers: HashMap<(u128, &Name), Counts> = HashMap::with_capacity(acts.len() / 4);
+    for act in acts {
+        let (Kind::Awarded | Kind::Worked | Kind::Asked, Some(worker)) = (act.kind, &act.about)
+        else {
+            continue;
+        };
+        let counts = workers.entry((act.trace, worker)).or_default();
+        counts.awards += usize::from(act.kind == Kind::Awarded);
+        counts.steps += usize::from(act.step().is_some() && act.error.is_none());
+        counts.works += usize::from(act.step().is_none() && act.kind == Kind::Worked);
+    }
+
+    workers.retain(|(_, worker), Counts { awards, steps, works }| {
+        *awards > 0 && (awards != steps || awards != works && traced.contains(*worker))
+    });
+    let with_orphans = acts.iter().filter(|act| act.is_orphan()).map(|act| act.trace);
+    workers.into_keys().map(|(trace, _)| trace).chain(with_orphans).collect()
+}
+
+/// Returns the positions of the awards of lost attempts. `traced` has workers that export spans.
+pub(super) fn lost_awards(acts: &[Act], task: &[usize], traced: &HashSet<Name>) -> Vec<usize> {
+    let mut awards = Vec::new();
+    let mut steps: HashMap<_, Vec<&Act>> = HashMap::new();
+    let mut works: HashMap<_, Vec<&Act>> = HashMap::new();
+    let mut order = task.to_vec();
+    order.sort_by_key(|at| acts[*at].start);
+    for at in order {
+        let act = &acts[at];
+        match act.kind {
+            Kind::Awarded => awards.push(at),
+            _ if act.step().is_some() => steps.entry(&act.detail).or_default().push(act),
+            Kind::Worked => works.entry(&act.about).or_default().push(act),
+            _ => {}
+        }
+    }
+
+    // Newest first, so that the spans of a retry are not taken for those of the lost attempt.
+    let mut next = task.iter().map(|at| &acts[*at]).find(|act| act.kind == Kind::Reported);
+    awards.reverse();
+    awards.retain(|at| {
+        let award = &acts[*at];
+        let step = steps.get_mut(&award.detail).and_then(|spans| take_last(spans, award));
+        let work = works.get_mut(&award.about).map(|spans| take_last(spans, award));
+
+        // An application may run its steps without spans. Its next action then shows their end.
+        let went_on = next
+            .replace(award)
+            .is_some_and(|next| next.election == award.election && next.detail != award.detail);
+        let is_answered = step.map_or(went_on, |step| step.error.is_none());
+        if award.by == award.about {
+            return step.is_none() && !went_on;
+        }
+        match work {
+            Some(span) => span.is_none() && !is_answered,
+            // A worker can die between its answer and its export.
+            None => !is_answered || award.about.as_ref().is_some_and(|it| traced.contains(it)),
+        }
+    });
+    awards
+}
+
+fn take_last<'a>(spans: &mut Vec<&'a Act>, award: &Act) -> Option<&'a Act> {
+    let fits = |span: &&Act| span.election.is_none() || span.election == award.election;
+    spans.iter().rposition(fits).map(|at| spans.remove(at))
+}
+
+/// Gives each orphan, and the acts below it, the election of the attempt that it began in.
+fn adopt(acts: &mut [Act], task: &[usize], lost: &[usize]) {
+    let mut children: HashMap<(u128, u64), Vec<usize>> = HashMap::new();
+    for at in task {
+        children.entry((acts[*at].trace, acts[*at].parent)).or_default().push(*at);
+    }
+
+    // The first call dates all its siblings: a worker may go on after its leader is replaced.
+    let mut orphans: Vec<usize> = task.iter().copied().filter(|at| acts[*at].is_orphan()).collect();
+    orphans.sort_by_key(|at| acts[*at].start);
+    for at in orphans {
+        let orphan = &acts[at];
+        let Some(mut pending) = children.remove(&(orphan.trace, orphan.parent)) else { continue };
+        let awards = task.iter().filter(|at| acts[**at].kind == Kind::Awarded);
+        let earlier = awards.filter(|at| acts[**at].start <= orphan.start);
+        let award = earlier.max_by_key(|at| (lost.contains(at), acts[**at].start));
+        let election = award.and_then(|at| acts[*at].election.clone());
+
+        while let Some(at) = pending.pop() {
+            if acts[at].election.is_none() {
+                acts[at].election.clone_from(&election);
+            }
+            pending.extend(children.remove(&acts[at].key()).unwrap_or_default());
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Facts about an act that the reader derives from other spans.
+//!
+//! [`Act`] cannot gain fields, and every report takes plain acts. So these facts are stored among
+//! the act's links, with the trace id 0, which no span has.
+
+use super::{Act, Link};
+use crate::trace::Name;
+
+/// The prefix of the job's name.
+pub(super) const JOB: &str = "job:";
+/// The prefix of the leader's name, on the topmost acts of work outside tasks.
+pub(super) const LEADER: &str = "leader:";
+/// A span above the act was not exported, so its caller is unknown.
+pub(super) const ORPHAN: &str = "orphan";
+/// Spans below the act, or of the step that it assigns, were not exported.
+pub(super) const LOST: &str = "lost";
+
+impl Act {
+    /// Returns the name of the job in which this operation ran.
+    #[must_use]
+    pub fn job(&self) -> Option<&str> {
+        self.marked(JOB)
+    }
+
+    /// Whether spans of this operation's work are missing, because it was killed or cancelled, or
+    /// has not ended. A total that includes it is a lower bound.
+    #[must_use]
+    pub fn shows_loss(&self) -> bool {
+        self.is_orphan() || self.marked(LOST).is_some() || self.is_cut_short()
+    }
+
+    pub(super) fn leader(&self) -> Option<&str> {
+        self.marked(LEADER)
+    }
+
+    pub(super) fn is_orphan(&self) -> bool {
+        self.marked(ORPHAN).is_some()
+    }
+
+    /// Returns the links to the work that caused this act.
+    pub(super) fn causes(&self) -> impl Iterator<Item = &Link> {
+        self.links.iter().filter(|link| link.trace != 0 && link.relation != "authorized_by")
+    }
+
+    pub(super) fn mark(&mut self, relation: Name) {
+        let mut links = std::mem::take(&mut self.links).into_vec();
+        links.push(Link { relation, trace: 0, id: 0 });
+        self.links = links.into();
+    }
+
+    fn marked(&self, prefix: &str) -> Option<&str> {
+        let mut marks = self.links.iter().filter(|link| link.trace == 0);
+        marks.find_map(|link| link.relation.strip_prefix(prefix))
+    }
+}

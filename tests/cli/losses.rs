@@ -1,0 +1,174 @@
+//! The leader and job of model calls, and totals that lost work makes a lower bound.
+
+use serde_json::{Value, json};
+
+use super::commands::run;
+
+#[allow(dead_code)]
+#[path = "../trace/agents/spans.rs"]
+mod spans;
+use spans::{Span, agent, chat, span};
+
+fn file(text: &str) -> tempfile::TempPath {
+    let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
+    std::fs::write(&path, text).unwrap();
+    path
+}
+
+/// Returns the exit status and all output.
+fn on(spans: &[Span], command: &[&str]) -> (i32, String) {
+    let spans: Vec<&Value> = spans.iter().map(|span| &span.0).collect();
+    let path =
+        file(&json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": spans }] }] }).to_string());
+    let (status, out, err) = run(&[command, &[path.to_str().unwrap()]].concat());
+    (status, out + &err)
+}
+
+/// Returns the name, the input tokens and `lower_bound` of each row.
+fn costs(spans: &[Span], by: &str) -> Value {
+    let (_, out) = on(spans, &["costs", "--json", "--by", by]);
+    let report: Value = serde_json::from_str(&out).expect(&out);
+    let rows = report["rows"].as_array().unwrap().iter();
+    rows.map(|row| json!([row["name"], row["input_tokens"], row["lower_bound"]])).collect()
+}
+
+fn judge(spans: &[Span], objective: &str) -> i32 {
+    let path = file(&format!("[limit]\n{objective}"));
+    on(spans, &["stats", "--slo", path.to_str().unwrap()]).0
+}
+
+fn job() -> Span {
+    span("raft.job", [1, 1, 0], 0, 32_000).led(1).with("raft.job.name", "digest")
+}
+
+fn won(term: u64) -> Span {
+    span("raft.election.won", [90 + term, 1, 0], 50, 60)
+        .led(term)
+        .with("raft.election.outcome", "won")
+}
+
+#[test]
+fn a_call_takes_its_election_from_an_ancestor_or_a_link() {
+    let mut linked = span("batch", [2, 1, 0], 70, 90);
+    linked.0["links"] = json!([{ "traceId": format!("{:032x}", 92), "spanId": "1" }]);
+    let spans = [
+        job(),
+        span("fetch", [1, 2, 1], 1, 30),
+        chat(1, [1, 3, 2], 2, 20),
+        span("raft.leadership.resigned", [8, 1, 0], 0, 40).led(1),
+        won(2),
+        linked,
+        chat(20, [2, 2, 1], 71, 80),
+        // An unrelated request, whose caller exports elsewhere.
+        chat(300, [3, 2, 1], 71, 80),
+    ];
+
+    assert_eq!(
+        costs(&spans, "leader"),
+        json!([[null, 300, false], ["c/g/1", 1, false], ["c/g/2", 20, false]])
+    );
+    assert_eq!(costs(&spans, "job"), json!([[null, 320, false], ["digest", 1, false]]));
+    assert!(on(&spans[..3], &["request"]).1.contains("Leader: n1 (elected in T1), job digest"));
+}
+
+#[test]
+fn a_call_that_names_its_leader_still_belongs_to_its_agent() {
+    let spans = [agent("writer", [1, 1, 0], 0, 9).led(1), chat(5, [1, 2, 1], 1, 8).led(1)];
+    assert_eq!(costs(&spans, "agent"), json!([["writer", 5, false]]));
+}
+
+#[test]
+fn a_request_shows_its_cancelled_job() {
+    let spans = [job().with("raft.job.outcome", "timed_out"), chat(5, [1, 2, 1], 1, 8)];
+    let (_, out) = on(&spans, &["request"]);
+    for part in ["n1 runs digest for 32", "FAILED: timed_out", "at least 5 tokens"] {
+        assert!(out.contains(part), "{out}");
+    }
+}
+
+#[test]
+fn each_kind_of_loss_makes_the_totals_a_lower_bound() {
+    let call = chat(5, [1, 1, 0], 1, 8).led(1);
+    let event = |name, term| span(name, [2, 1, 0], 20, 20).led(term);
+    let failed = |error| event("raft.work.failed", 1).with("raft.work.error", error);
+    let attempt = |term, outcome| event("raft.job.failed", term).with("raft.job.outcome", outcome);
+    let evidence = [
+        (won(1), false),
+        (won(2), true),
+        (failed("no database"), false),
+        (failed("the holder's process ended without a release"), true),
+        (attempt(1, "failed"), false),
+        (attempt(1, "interrupted"), true),
+        (attempt(3, "unknown"), true),
+        (chat(0, [2, 1, 0], 9, 20).led(1).with("error.type", "RateLimitError"), false),
+        (chat(0, [2, 1, 0], 9, 20).led(1).with("error.type", "work_dropped"), true),
+        (agent("orphan", [2, 2, 1], 9, 20).led(1), true),
+    ];
+
+    for (span, is_loss) in evidence {
+        let case = span.0.to_string();
+        let spans = [call.clone(), span];
+        assert_eq!(costs(&spans, "leader"), json!([["c/g/1", 5, is_loss]]), "{case}");
+        for command in ["costs", "graph", "stats"] {
+            assert_eq!(on(&spans, &[command]).1.contains("at least"), is_loss, "{command} {case}");
+        }
+        assert_eq!(judge(&spans, "tokens = 9"), if is_loss { 2 } else { 0 }, "{case}");
+        assert_eq!(judge(&spans, "tokens = 4"), 1, "{case}");
+    }
+}
+
+#[test]
+fn a_waiting_task_lasts_until_the_input_ends() {
+    let spans =
+        [span("task.announce", [1, 1, 0], 0, 0).of("t"), span("other", [2, 1, 0], 0, 40_000)];
+    let (_, out) = on(&spans, &["request"]);
+    assert!(out.contains("still waiting") && out.contains("queued 40"), "{out}");
+}
+
+#[test]
+fn no_spelling_lets_a_missed_objective_pass() {
+    let priced = |trace, currency| {
+        chat(5, [trace, 1, 0], 0, 900)
+            .with("agent.cost.amount", 0.5)
+            .with("agent.cost.currency", currency)
+    };
+    for (limit, status) in
+        [("1 eur", 0), ("0.1 eur", 1), ("0.1 €", 1), ("0.1 EUR each", 2), ("1 USD", 2)]
+    {
+        assert_eq!(judge(&[priced(1, "EUR")], &format!("cost = '{limit}'")), status, "{limit}");
+    }
+    assert_eq!(judge(&[priced(1, "EUR"), priced(2, "USD")], "cost = '1 EUR'"), 2);
+    assert_eq!(judge(&[priced(1, "EUR")], "leaderless = '1s'"), 2);
+}
+
+#[test]
+fn concurrent_langchain_calls_with_two_instrumentations_count_once_each() {
+    let call = |name, ids, from, to| {
+        let call = span(name, ids, from, to).with("openinference.span.kind", "LLM");
+        call.with("llm.model_name", "small").with("llm.token_count.prompt", 100)
+    };
+    let beside_the_agent = [[1, 5, 1], [1, 6, 1]];
+    let in_own_traces = [[2, 5, 0], [3, 6, 0]];
+    for [first, second] in [beside_the_agent, in_own_traces] {
+        let spans = [
+            agent("support", [1, 2, 1], 0, 99),
+            call("ChatOpenAI", [1, 3, 2], 1, 90),
+            call("ChatOpenAI", [1, 4, 2], 2, 50),
+            call("ChatCompletion", first, 3, 89),
+            call("ChatCompletion", second, 4, 49),
+        ];
+        assert_eq!(costs(&spans, "agent"), json!([["support", 200, false]]));
+    }
+}
+
+#[test]
+fn a_vercel_trace_without_elections_is_summed_and_drawn() {
+    let tool = span("ai.toolCall", [1, 3, 1], 9, 20).with("ai.toolCall.name", "lookup");
+    let spans = [span("ai.generateText", [1, 1, 0], 0, 30), chat(5, [1, 2, 1], 1, 8), tool];
+    assert_eq!(costs(&spans, "model"), json!([["lookup", null, false], ["small", 5, false]]));
+
+    let folder = tempfile::tempdir().unwrap();
+    let page = folder.path().join("page.html");
+    assert_eq!(on(&spans, &["render", "-o", page.to_str().unwrap()]).0, 0);
+    assert!(std::fs::read_to_string(page).unwrap().contains("calls the tool lookup"));
+}
