@@ -91,7 +91,8 @@ pub struct Act {
 /// A span link from an agent's operation ([`Act`]) to a span of another trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
-    /// `triggered_by`, `resumed_from`, `delegated_by` or `authorized_by`.
+    /// `triggered_by`, `resumed_from`, `delegated_by` or `authorized_by`; or `same_call` for a
+    /// second span of this call.
     pub relation: Name,
     /// The trace id.
     pub trace: u128,

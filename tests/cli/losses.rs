@@ -60,7 +60,8 @@ fn a_call_takes_its_election_from_an_ancestor_or_a_link() {
         linked,
         chat(20, [2, 2, 1], 71, 80),
         // An unrelated request, whose caller exports elsewhere.
-        chat(300, [3, 2, 1], 71, 80),
+        agent("helper", [3, 2, 1], 70, 90),
+        chat(300, [3, 3, 2], 71, 80),
     ];
 
     assert_eq!(
@@ -158,7 +159,22 @@ fn concurrent_langchain_calls_with_two_instrumentations_count_once_each() {
             call("ChatCompletion", second, 4, 49),
         ];
         assert_eq!(costs(&spans, "agent"), json!([["support", 200, false]]));
+        assert!(on(&spans, &["request", &format!("{:032x}", second[0])]).1.contains("200 tokens"));
     }
+
+    // A kill loses the spans between the job and LangChain's call.
+    let killed = [
+        job().with("raft.job.outcome", "interrupted"),
+        call("ChatOpenAI", [1, 3, 2], 1, 90).led(1),
+        call("ChatCompletion", [1, 4, 1], 3, 89).led(1),
+    ];
+    assert_eq!(costs(&killed, "leader"), json!([["c/g/1", 100, true]]));
+}
+
+#[test]
+fn a_killed_request_outside_the_work_marks_only_its_own_row() {
+    let spans = [job(), chat(1, [1, 2, 1], 1, 8), chat(20, [2, 2, 1], 1, 8)];
+    assert_eq!(costs(&spans, "leader"), json!([[null, 20, true], ["c/g/1", 1, false]]));
 }
 
 #[test]

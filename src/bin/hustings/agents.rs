@@ -216,22 +216,25 @@ fn totals_by(acts: &[Act], losses: &[Loss], by: GroupBy) -> (Totals, CallTotals)
         all.without_usage += sum.without_usage;
     }
 
-    // The rows that lost work belongs to. `None` is any: it may have called every agent and model.
-    let shown = acts.iter().filter(|act| act.shows_loss()).map(|act| (&act.election, act.job()));
-    let reported = losses.iter().map(|loss| (&loss.election, loss.job.as_deref()));
-    let affected = shown.chain(reported).map(|(election, job)| match by {
-        GroupBy::Leader => election.as_deref(),
-        GroupBy::Job => job,
-        GroupBy::Agent | GroupBy::Model => None,
-    });
-    let affected: BTreeSet<Option<&str>> = affected.collect();
+    // Lost work may have called any agent or model, and a dead leader may have run any job.
+    let mut affects_all = matches!(by, GroupBy::Agent | GroupBy::Model);
+    let mut affected = BTreeSet::new();
+    for act in acts.iter().filter(|act| act.shows_loss()) {
+        affected.insert(if by == GroupBy::Job { act.job() } else { act.election.as_deref() });
+    }
+    for loss in losses {
+        let row = if by == GroupBy::Job { &loss.job } else { &loss.election };
+        affects_all |= row.is_none();
+        affected.insert(row.as_deref());
+    }
 
     all.has_loss = !affected.is_empty();
-    for name in affected.iter().flatten() {
-        sums.entry(Some((*name).into())).or_default().has_loss = true;
-    }
-    for sum in sums.values_mut() {
-        sum.has_loss |= affected.contains(&None);
+    if affects_all {
+        sums.values_mut().for_each(|sum| sum.has_loss = all.has_loss);
+    } else {
+        for name in affected {
+            sums.entry(name.map(Name::from)).or_default().has_loss = true;
+        }
     }
     (sums, all)
 }

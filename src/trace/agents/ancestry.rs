@@ -24,6 +24,8 @@ struct Authority {
 struct Entry {
     key: Key,
     parent: u64,
+    /// Whether it receives a request or a message, so that its parent is in another process.
+    is_entry: bool,
     authority: Authority,
 }
 
@@ -69,7 +71,8 @@ impl Ancestry {
         if authority.job.is_some() && text("raft.link.authorized_by").is_some() {
             self.below_members.insert(key);
         }
-        self.spans.push(Entry { key, parent: span.parent, authority });
+        let is_entry = span.is_server || text("messaging.system").is_some();
+        self.spans.push(Entry { key, parent: span.parent, is_entry, authority });
     }
 
     /// Call this after the last span is added, and before any query.
@@ -141,8 +144,13 @@ impl Ancestry {
                 Some(harmless) => !harmless.contains(&top.parent),
                 // The members export elsewhere.
                 None if !self.has_members && self.below_members.contains(&top.key) => false,
-                // Outside a leader's work, it is usually a caller that exports elsewhere.
-                None => top.authority.election.is_some(),
+                None if top.authority.election.is_some() => true,
+                // Outside a leader's work, an agent's caller may simply export elsewhere.
+                None => {
+                    self.has_members
+                        && !top.is_entry
+                        && matches!(acts[*at].kind, Kind::Model | Kind::Tool)
+                }
             };
             if is_lost {
                 acts[*at].mark(orphan.clone());

@@ -7,7 +7,7 @@ use std::mem::{replace, take};
 
 use super::ancestry::Ancestry;
 use super::losses::Losses;
-use super::{Act, DEPTH_MAX, Kind, Notes, conventions, lost_steps, marks};
+use super::{Act, DEPTH_MAX, Kind, Link, Notes, conventions, lost_steps, marks};
 use crate::trace::explain::Moment;
 use crate::trace::name::Names;
 use crate::trace::span::Span;
@@ -239,7 +239,9 @@ impl Tree {
 
         // LangChain makes none of its spans current, so the SDK's span is beside the whole agent.
         if is_same_trace {
-            return self.0[inner].is_none_or(|parent| self.above(outer).any(|at| at == parent));
+            let top = self.above(outer).last().unwrap_or(outer);
+            return acts[top].is_orphan()
+                || self.0[inner].is_none_or(|parent| self.above(outer).any(|at| at == parent));
         }
 
         // With no span around the agent, it starts a trace. LangChain names its span by the class.
@@ -315,7 +317,12 @@ impl Tree {
             outer.error = inner.error.or(outer.error.take());
             outer.by = outer.by.take().or(inner.by);
             outer.election = outer.election.take().or(inner.election);
-            outer.links = [take(&mut outer.links), inner.links].concat().into();
+
+            let mut links = [take(&mut outer.links), inner.links].concat();
+            if inner.trace != outer.trace {
+                links.push(Link { relation: "same_call".into(), trace: inner.trace, id: inner.id });
+            }
+            outer.links = links.into();
         }
         is_merged
     }

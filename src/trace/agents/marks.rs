@@ -39,7 +39,9 @@ impl Act {
 
     /// Returns the links to the work that caused this act.
     pub(super) fn causes(&self) -> impl Iterator<Item = &Link> {
-        self.links.iter().filter(|link| link.trace != 0 && link.relation != "authorized_by")
+        self.links.iter().filter(|link| {
+            link.trace != 0 && !matches!(&*link.relation, "authorized_by" | "same_call")
+        })
     }
 
     pub(super) fn mark(&mut self, relation: Name) {

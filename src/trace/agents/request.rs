@@ -45,7 +45,8 @@ pub fn requests(acts: &[Act]) -> Vec<Request> {
     let mut requests: Vec<Request> = groups.map(copy).filter_map(Request::of).collect();
     requests.sort_by_key(|request| request.from);
 
-    let end = Moment(acts.iter().map(|act| act.end).max().unwrap_or_default());
+    let ends = requests.iter().flat_map(|request| &request.acts).map(|act| act.end);
+    let end = Moment(ends.max().unwrap_or_default());
     for request in &mut requests {
         request.wait_until(end);
     }

@@ -91,7 +91,9 @@ impl Input {
     }
 }
 
-/// Whether the span is in trace `id`, or its task's name parses as `id`.
+/// Whether a span of the call is in trace `id`, or its task's name parses as `id`.
 pub(crate) fn matches_trace_id(act: &Act, id: u128) -> bool {
-    act.trace == id || act.task.as_deref().and_then(parse_trace_id) == Some(id)
+    act.trace == id
+        || act.links.iter().any(|link| link.trace == id && link.relation == "same_call")
+        || act.task.as_deref().and_then(parse_trace_id) == Some(id)
 }

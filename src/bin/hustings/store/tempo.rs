@@ -52,9 +52,8 @@ pub(super) const SELECTED: [&str; 22] = [
 const AGENTS: &str = "(span.gen_ai.operation.name != nil || span.agent.task.id != nil \
     || span.gen_ai.system != nil || span.traceloop.span.kind != nil \
     || span.openinference.span.kind != nil || span.ai.operationId != nil \
-    || (span.raft.fence != nil && status = error) || span.raft.leadership.end != nil \
-    || name = \"raft.election.won\" || name = \"raft.work.failed\" \
-    || name = \"raft.work.dropped\" || name = \"raft.job.failed\")";
+    || span.raft.time_to_election != nil || span.raft.leadership.end != nil \
+    || span.raft.term.work != nil || span.raft.job.outcome != nil)";
 
 #[derive(Deserialize)]
 struct Found {
