@@ -15,6 +15,7 @@ use super::stage::{Exported, text, virtual_spans};
 use crate::support::electors::{first_to_lead, first_to_lead_among, steady, stop};
 use crate::support::virtual_time::members_with;
 use crate::support::waiting::{patiently, until};
+use hustings::agent::{Retry, Task};
 use tokio::time::Instant;
 
 #[tokio::test]
@@ -49,6 +50,47 @@ pub(crate) async fn outcomes_of_work_are_in_spans_and_journals() {
         let brief = review(&history, Wanted::Term(2)).expect("a term").brief();
         assert!(brief.contains("WORK FAILED on n0") && brief.contains(" 3 times "), "{brief}");
         assert!(brief.contains("database") && !brief.contains('\u{1b}'), "{brief}");
+    }
+}
+
+#[tokio::test]
+pub(crate) async fn why_names_the_step_that_each_leader_died_in() {
+    let exported = Exported::default();
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("journal");
+    let build = |_, builder: ElectorBuilder| {
+        builder.timing(steady()).journal(&file).telemetry(virtual_spans(exported.provider()))
+    };
+    let elector = members_with(&MemoryNetwork::new(1), 1, build).await.remove(0);
+
+    // Each leader finds the start of an attempt that another process stored.
+    let mut lead = patiently(elector.campaign()).await.expect("it leads");
+    for lost in 0..2 {
+        lead.end(WorkEnd::Failed(WorkFailure::Signal(9)));
+        lead = patiently(elector.campaign()).await.expect("it leads");
+
+        let context =
+            serde_json::json!({ "started/parse": "0 ab", "lost/parse": format!("{lost} 1") });
+        let task: Task =
+            serde_json::from_value(serde_json::json!({ "id": "big", "context": context }))
+                .expect("a task");
+        let attempt = task.attempt_stored(
+            &lead,
+            "parse",
+            Retry::times(1),
+            async |_| Ok(()),
+            async |_| Ok(()),
+        );
+        drop(attempt.await.expect("it still leads"));
+    }
+    drop(lead);
+    patiently(elector.shutdown()).await;
+
+    for history in histories(&file, &exported) {
+        let review = review(&history, Wanted::Newest).expect("a review");
+        let named = "step parse of task big was cut off 2 times, and has given up";
+        assert!(review.brief().contains(named), "{review}");
+        assert!(review.advice().contains("task big kills its process"), "{review}");
     }
 }
 

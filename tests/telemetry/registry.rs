@@ -69,6 +69,7 @@ const PLAYS: &[fn()] = &[
     outcomes::a_stall_counts_from_the_last_progress_until_the_next,
     outcomes::the_survivors_know_why_their_leader_handed_over,
     outcomes::journals_and_spans_record_reported_progress_and_renewals,
+    outcomes::why_names_the_step_that_each_leader_died_in,
     outcomes::outcomes_of_work_are_in_spans_and_journals,
     application::an_application_span_links_to_the_election_that_authorized_it,
     jobs::an_attempt_is_a_linked_span_above_the_spans_of_its_job,

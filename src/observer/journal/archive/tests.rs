@@ -81,7 +81,8 @@ impl Member {
 
 #[test]
 fn a_kill_after_any_step_of_a_rotation_loses_no_line() {
-    let steps: [fn(&Files, &[u8]) -> io::Result<()>; 6] = [
+    type Step = fn(&Files, &[u8]) -> io::Result<()>;
+    let steps: [Step; 6] = [
         |files, _| fs::write(&files.unfinished, ""),
         |files, archive| fs::write(&files.unfinished, &archive[..archive.len() / 2]),
         |files, archive| fs::write(&files.unfinished, archive),

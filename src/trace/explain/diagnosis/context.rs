@@ -173,7 +173,7 @@ impl<'h> IncidentContext<'h> {
         for event in self.events.iter().filter(|event| event.at <= self.until) {
             match &event.record.fact {
                 Fact::ElectionEnded { outcome, .. } => {
-                    *failures.entry(ElectionOutcome::of(outcome)).or_default() += 1
+                    *failures.entry(ElectionOutcome::of(outcome)).or_default() += 1;
                 }
                 Fact::Repeated { elections, .. } => {
                     for (outcome, count) in elections {

@@ -69,7 +69,7 @@ pub(crate) enum Sign {
     IdleLeader { leader: Name, standby: Option<Standby> },
     NobodyTookOver { leader: Name, standby: Option<Standby> },
     ApplicationsDown { leader: Name, down: DownApplications },
-    Failed(Failures),
+    Failed(Box<Failures>),
     LeadersLost { count: usize, loss: Loss, within: Duration },
     StepLost(LostStep),
     RestartDelayed { node: Name },

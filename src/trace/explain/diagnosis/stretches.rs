@@ -172,7 +172,7 @@ impl<'h> Stretches<'h> {
         let Some((by, fault)) = self.blocker(from, until) else { return };
         match self.all.last_mut() {
             Some(last) if (last.until, last.by, last.fault) == (from, by, fault) => {
-                last.until = until
+                last.until = until;
             }
             _ => self.all.push(Blocked { from, until, by, fault }),
         }

@@ -125,7 +125,7 @@ pub(crate) fn failed(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Fau
         (true, false) => Cause::Unknown,
     };
 
-    let sign = Sign::Failed(Failures {
+    let sign = Sign::Failed(Box::new(Failures {
         nodes: owned(&nodes),
         jobs: failures.iter().filter_map(|(_, run)| run.job.clone()).collect(),
         errors,
@@ -134,7 +134,7 @@ pub(crate) fn failed(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Fau
         is_partial,
         first: (*first).clone(),
         last: (*last).clone(),
-    });
+    }));
     let fault = Fault::new(cause, &nodes, first.until, sign);
     Some(match cause {
         Cause::Unknown => fault

@@ -166,7 +166,7 @@ impl fmt::Display for DownApplications {
                     write!(f, "; the command or a worker keeps exiting on {node}")?;
                 }
                 Some(Absence::CommandFailing) => {
-                    write!(f, "; the command keeps exiting on {node}")?
+                    write!(f, "; the command keeps exiting on {node}")?;
                 }
                 _ if application.is_socket_lost => write!(f, "; the socket is gone on {node}")?,
                 _ => write!(f, "; no application asks for leadership on {node}")?,

@@ -12,7 +12,7 @@ impl Fact {
     pub(crate) fn misses<'f>(&'f self, mut each: impl FnMut(&'f Name, Problem)) {
         match self {
             Fact::CallFailed { to, error, .. } if Problem::of(error) != Problem::Unanswered => {
-                each(to, Problem::of(error))
+                each(to, Problem::of(error));
             }
             Fact::PeerLost { peer, cause, .. } => each(peer, Problem::of(cause)),
             Fact::LeaderLost { leader, cause, .. }

@@ -409,7 +409,7 @@ impl EraBuilder<'_> {
                 era.revoked = Some((at, Reason::of(cause)));
             }
             Fact::TransferStarted { to, cause } => {
-                era.transfer = Some((to.clone(), cause.as_ref().map(Reason::of)))
+                era.transfer = Some((to.clone(), cause.as_ref().map(Reason::of)));
             }
             Fact::LeadershipEnded { cause, missing, lasted, .. } => {
                 (era.until, era.end, era.lasted) = (Some(at), Some(cause.clone()), Some(*lasted));

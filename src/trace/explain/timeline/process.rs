@@ -90,7 +90,7 @@ impl Process {
                 self.is_stopped = true;
             }
             Fact::Alarm { alarm, .. } if Problem::of(alarm) == Problem::Amnesiac => {
-                self.has_lost_disk = true
+                self.has_lost_disk = true;
             }
             Fact::Alarm { alarm, about: Some(about) } if *about == self.node => {
                 self.is_outlived |= Problem::of(alarm) == Problem::Outlived;
