@@ -329,7 +329,7 @@ fn graph(arguments: &GraphArgs, out: &mut dyn Write) -> io::Result<Verdict> {
             return reject_input(out, &not_found("agents, models or tools", &acts));
         }
         _ if arguments.json => {
-            writeln!(out, "{}", json::graph(&graph, &Cascades::of(&acts), has_loss))?
+            writeln!(out, "{}", json::graph(&graph, &Cascades::of(&acts), has_loss))?;
         }
         GraphFormat::Mermaid => write!(out, "{}", graph.mermaid())?,
         GraphFormat::Dot => write!(out, "{}", graph.dot())?,
