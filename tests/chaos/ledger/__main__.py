@@ -91,7 +91,10 @@ def read_back(site: Deployment, judge: Judge, held: list[Call]) -> Iterator[str]
     unrelated = [it for it in judge.exported if it.term is None]
     runs = {it.run for it in held + unrelated[-1:]}
     for trace in sorted(judge.traces([it for it in judge.ledger if it.run in runs])):
-        yield from judge.request(trace, site.read("request", trace))
+        try:
+            yield from judge.request(trace, site.read("request", trace))
+        except AssertionError as error:
+            yield str(error).strip()
 
 
 def save_evidence(site: Deployment) -> str:

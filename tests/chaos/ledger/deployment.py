@@ -16,6 +16,9 @@ from jaeger import SERVICE, Jaeger
 from judge import CLUSTER, Call
 from model import Model
 
+# In seconds. Up to twelve replicas load their libraries at once.
+START_LIMIT = 60
+
 # Importing the libraries takes seconds, so one process does it, and the replicas are its forks.
 FORKS = multiprocessing.get_context("forkserver")
 FORKS.set_forkserver_preload(["python_service.app", "openai.resources.chat", "genai_prices.data"])
@@ -75,6 +78,7 @@ class Deployment:
         wait_until(
             lambda: all(it.get("/ready/work")[0] == 200 for it in self.members.values()),
             "every replica can take the work",
+            START_LIMIT,
         )
 
     def stop(self) -> None:

@@ -59,11 +59,13 @@ def read_evidence(traces: list[Any]) -> Evidence:
     calls: dict[int, set[str]] = {}
     broken = set()
     crashed = set()
-    tools = 0
+    tools = []
     for trace in traces:
         ids = {span["spanID"] for span in trace["spans"]}
         for span in trace["spans"]:
-            tools += span["operationName"] in TOOL_SPANS
+            if span["operationName"] in TOOL_SPANS:
+                tools.append(trace["traceID"])
+
             tags = {it["key"]: it["value"] for it in span["tags"]}
             for key in tags.keys() & INPUT_TOKENS:
                 calls.setdefault(int(tags[key]), set()).add(trace["traceID"])

@@ -33,7 +33,8 @@ class Evidence(NamedTuple):
     traces: dict[int, set[str]]
     # The traces in which a span's parent is missing.
     broken: set[str]
-    tool_calls: int
+    # The trace of each tool call.
+    tool_calls: list[str]
     # The elections whose member has reported the death of its holder.
     crashed: Collection[str] = ()
 
@@ -57,8 +58,10 @@ class Judge:
             yield "nothing shown: the kills lost no call"
         if not self.had_kills and lost:
             yield f"not exported: {lost} calls, without a kill"
-        if not self.had_kills and records_tools and self.evidence.tool_calls != self.runs:
-            yield f"not exported: {self.runs} runs have {self.evidence.tool_calls} tool calls"
+
+        tools = len(self.evidence.tool_calls)
+        if not self.had_kills and records_tools and tools != self.runs:
+            yield f"not exported: {self.runs} runs have {tools} tool calls"
 
         for trace in self.traces(self.exported):
             if len({it.run for it in self._calls_in(trace)}) > 1:
@@ -84,7 +87,8 @@ class Judge:
             elif edge["to"] != AGENT or edge["from"] in (AGENT, MODEL, TOOL):
                 yield f"invented edge: {edge['from']} -> {edge['to']}"
 
-        yield from self._counts("graph", calls)
+        # A call whose caller's span was lost need not have an edge.
+        yield from self._counts("graph", calls, optional_traces=self.evidence.broken)
         yield from self._mark("graph", report, self.ledger)
 
     def requests(self, count: int, has_agent: bool) -> Iterator[str]:
@@ -132,12 +136,17 @@ class Judge:
         if not self.had_kills and row.get("lower_bound"):
             yield f"loss invented: {where}"
 
-    def _counts(self, where: str, calls: dict[str, int]) -> Iterator[str]:
-        # A cancelled call has a span, but no usage.
-        if not len(self.exported) <= calls.get(MODEL, 0) <= len(self.ledger):
+    def _counts(
+        self, where: str, calls: dict[str, int], optional_traces: Collection[str] = ()
+    ) -> Iterator[str]:
+        # A cancelled call has a span without usage, so more may count than were exported.
+        required = [it for it in self.exported if self.traces([it]).isdisjoint(optional_traces)]
+        if not len(required) <= calls.get(MODEL, 0) <= len(self.ledger):
             yield f"wrong count: {where} has {calls.get(MODEL)} model calls of {len(self.ledger)}"
-        if calls.get(TOOL, 0) != self.evidence.tool_calls:
-            yield f"wrong count: {where} has {calls.get(TOOL)} tool calls of {self.evidence.tool_calls}"
+
+        tools = self.evidence.tool_calls
+        if not sum(it not in optional_traces for it in tools) <= calls.get(TOOL, 0) <= len(tools):
+            yield f"wrong count: {where} has {calls.get(TOOL)} tool calls of {len(tools)}"
 
     def _calls_in(self, trace: str) -> list[Call]:
         return [it for it in self.exported if trace in self.evidence.traces[it.input_tokens]]

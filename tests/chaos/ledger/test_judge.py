@@ -13,8 +13,10 @@ SECOND = Call(1100, 2, False, "work", 1, 7, "report")
 UNRELATED = Call(1200, 3, True, "http", 1, None, None)
 LEDGER = [FIRST, SECOND, UNRELATED]
 
-CLEAN = Judge(LEDGER, Evidence({1000: {"a"}, 1100: {"a"}, 1200: {"b"}}, set(), 1), had_kills=False)
-KILLED = Judge(LEDGER, Evidence({1000: {"a"}, 1200: {"b"}}, {"a"}, 1), had_kills=True)
+CLEAN = Judge(
+    LEDGER, Evidence({1000: {"a"}, 1100: {"a"}, 1200: {"b"}}, set(), ["a"]), had_kills=False
+)
+KILLED = Judge(LEDGER, Evidence({1000: {"a"}, 1200: {"b"}}, {"a"}, ["a"]), had_kills=True)
 
 
 def row(calls: list[Call], lower_bound: bool = False) -> dict[str, Any]:
