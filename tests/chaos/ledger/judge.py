@@ -98,8 +98,14 @@ class Judge:
         if count > limit or (count != expected and not self.had_kills):
             yield f"wrong requests: {count} for {expected}"
 
-    def request(self, trace: str, report: dict[str, Any]) -> Iterator[str]:
-        where = f"request {trace}"
+    def request(self, asked: str, report: dict[str, Any]) -> Iterator[str]:
+        where = f"request {asked}"
+
+        # A trace that only repeats a call may lead to the trace of the whole run.
+        trace = report["trace"]
+        if not set(self._calls_in(asked)) <= set(self._calls_in(trace)):
+            yield f"wrong trace: {where} shows {trace}"
+
         calls = {it.input_tokens: it for it in self._calls_in(trace)}
         yield from self._tokens(where, report["total"], list(calls.values()))
         yield from self._bound(where, report["total"], trace in self.evidence.broken)

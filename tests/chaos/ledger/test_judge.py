@@ -67,8 +67,9 @@ def test_a_lower_bound_still_includes_every_exported_call() -> None:
 
 def test_a_request_names_the_job_of_its_calls() -> None:
     act = {"kind": "model", "input_tokens": 1000, "election": LEADER, "job": "report"}
-    report = {"total": row([FIRST], True), "acts": [act]}
+    report = {"trace": "a", "total": row([FIRST], True), "acts": [act]}
     assert not rules(KILLED.request("a", report))
+    assert rules(KILLED.request("b", report)) == {"wrong trace"}
 
     act["job"] = None
     assert rules(KILLED.request("a", report)) == {"misattributed"}
