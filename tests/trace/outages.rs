@@ -195,3 +195,12 @@ fn the_outage_of_one_job_is_told_apart_from_the_work_of_another() {
         assert!(stats.share(stats.work_unobserved()) < 0.02, "{sample}");
     }
 }
+
+#[test]
+fn a_shared_outage_ends_when_one_job_works_again() {
+    let (_, review) = whole("one_job_recovers.spans");
+
+    // The database and the model hung for about 16 s in all.
+    assert!(review.brief().contains("no work for up to 17.46 s"), "{review}");
+    assert_eq!(review.to_json()["gap"]["job"], "triage", "{review}");
+}

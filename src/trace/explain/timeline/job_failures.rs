@@ -199,8 +199,10 @@ fn mark_lone_failures(all: &mut [FailingJob], successes: &[(Moment, &Name)], pro
         };
         let later = &successes[successes.partition_point(|(at, _)| *at <= failing.from)..];
         let mut meanwhile = later.iter().take_while(|(at, _)| *at < failing.until);
-        failing.is_alone =
-            meanwhile.any(|(_, job)| !fails_too(job)) || failing.saw_progress(progress);
+        let is_midway =
+            |at: Moment| at.since(failing.from).min(failing.until.since(at)) > 2 * BACKOFF_MAX;
+        failing.is_alone = meanwhile.any(|(at, job)| !fails_too(job) || is_midway(*at))
+            || failing.saw_progress(progress);
     }
 }
 
