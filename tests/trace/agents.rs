@@ -9,6 +9,7 @@ use hustings::trace::agents::{Act, Costs, Graph, Kind, requests};
 use crate::support::samples;
 
 mod cascades;
+mod failures;
 mod kills;
 mod libraries;
 mod nesting;

@@ -186,6 +186,7 @@ impl CallTotals {
             (tokens, _) if tokens[at] == 0 => "unknown".to_owned(),
             (tokens, _) => format!("{} + unknown", tokens[at]),
         };
+        let bound = if *has_loss || *without_usage > 0 { "at least " } else { "" };
         let money =
             cost.money.iter().map(|(currency, amount)| format!("{bound}{amount:.6} {currency}"));
         vec![
@@ -219,7 +220,8 @@ fn totals_by(acts: &[Act], losses: &[Loss], by: GroupBy) -> (Totals, CallTotals)
     // Lost work may have called any agent or model, and a dead leader may have run any job.
     let mut affects_all = matches!(by, GroupBy::Agent | GroupBy::Model);
     let mut affected = BTreeSet::new();
-    for act in acts.iter().filter(|act| act.shows_loss()) {
+    // A takeover shows a loss of the leader before, which is among `losses`.
+    for act in acts.iter().filter(|act| act.kind != Kind::Resumed && act.shows_loss()) {
         affected.insert(if by == GroupBy::Job { act.job() } else { act.election.as_deref() });
     }
     for loss in losses {

@@ -92,6 +92,12 @@ impl Ancestry {
         std::iter::once(id).chain(parents.map(|span| span.parent)).filter(|id| *id != 0)
     }
 
+    /// Returns the names of the jobs that have spans in `traces`.
+    pub(super) fn jobs_in(&self, traces: &HashSet<u128>) -> HashSet<&str> {
+        let spans = self.spans.iter().filter(|span| traces.contains(&span.key.0));
+        spans.filter_map(|span| span.authority.job.as_ref()?.strip_prefix(marks::JOB)).collect()
+    }
+
     /// Gives the acts their election and job, and marks those that lost an ancestor. `parents` has
     /// the position of the nearest act above each.
     pub(super) fn attribute(&self, acts: &mut [Act], parents: &[Option<usize>]) {

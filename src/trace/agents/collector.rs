@@ -22,8 +22,9 @@ const CONCURRENT_MAX: usize = 256;
 pub(in crate::trace) struct Collector {
     acts: Vec<Act>,
     ancestry: Ancestry,
-    /// The cancelled spans of leaders' work that are no agent's operations.
-    cancelled: Vec<Act>,
+    /// The cancelled spans of leaders' work that are no agent's operations, and failed jobs.
+    unfinished: Vec<Act>,
+    lost_attempts: Vec<lost_steps::Report>,
     losses: Losses,
     /// The end of the newest span.
     until: u64,
@@ -43,6 +44,7 @@ impl Collector {
         self.until = self.until.max(span.end);
         if span.name.starts_with("raft.") {
             self.losses.add(span, names);
+            self.lost_attempts.extend(lost_steps::Report::of(span, names));
             // Of the members' spans, work descends from or links to only these.
             if !matches!(span.name, "raft.job" | "raft.election" | "raft.election.won") {
                 return None;
@@ -76,16 +78,27 @@ impl Collector {
         self.ancestry.add(span, fields, names);
         if let Some(act) = act {
             self.acts.push(act);
-        } else if let Some(work) = conventions::cancelled(span, fields, names) {
-            let job = span.attributes.text("raft.job.name").map(|job| names.get(job));
-            self.losses.add_cancelled(&work, job);
-            self.cancelled.push(work);
+        } else if let Some(work) = conventions::unfinished(span, fields, names) {
+            if work.is_cut_short() {
+                let job = span.attributes.text("raft.job.name").map(|job| names.get(job));
+                self.losses.add_cancelled(&work, job);
+            }
+            self.unfinished.push(work);
         }
         warning
     }
 
     pub(in crate::trace) fn take(&mut self) -> (Vec<Act>, Notes) {
-        let Collector { mut acts, mut ancestry, cancelled, losses, until, notes, .. } = take(self);
+        let Collector {
+            mut acts,
+            mut ancestry,
+            unfinished,
+            lost_attempts,
+            losses,
+            until,
+            notes,
+            ..
+        } = take(self);
         self.notes = notes.is_some().then(Notes::default);
         let mut places = HashMap::with_capacity(acts.len());
         acts.retain(|act| {
@@ -93,7 +106,7 @@ impl Collector {
             *places.entry((act.trace, act.id)).or_insert(next) == next
         });
         ancestry.sort();
-        add_cancelled(cancelled, &ancestry, &mut acts, &mut places);
+        add_unfinished(unfinished, &ancestry, &mut acts, &mut places);
 
         let nearest = |trace: u128, span: u64| {
             let place = |id| places.get(&(trace, id)).copied();
@@ -125,21 +138,22 @@ impl Collector {
         acts.retain(|_| is_merged.next() == Some(false));
 
         lost_steps::mark(&mut acts);
+        notes.events.extend(lost_steps::mark_reported(&mut acts, lost_attempts));
         notes.losses = losses.finish(&acts);
         notes.until = Moment(until);
         (acts, notes)
     }
 }
 
-/// Adds the outermost cancelled span around agents' work as an act. A cancelled span within an act
+/// Adds the outermost unfinished span around agents' work as an act. A cancelled span within an act
 /// marks that act instead. `places` has the position of each act.
-fn add_cancelled(
-    cancelled: Vec<Act>,
+fn add_unfinished(
+    unfinished: Vec<Act>,
     ancestry: &Ancestry,
     acts: &mut Vec<Act>,
     places: &mut HashMap<(u128, u64), usize>,
 ) {
-    if cancelled.is_empty() {
+    if unfinished.is_empty() {
         return;
     }
 
@@ -149,13 +163,21 @@ fn add_cancelled(
         traces.remove(&act.trace);
     }
 
-    let mut outermost_first = cancelled;
+    // A bad release may fail before its first call. Other attempts show that the job runs agents.
+    let jobs = ancestry.jobs_in(&traces);
+    let is_failed_request = |work: &Act| {
+        !work.is_cut_short() && work.detail.as_deref().is_some_and(|job| jobs.contains(job))
+    };
+
+    let mut outermost_first = unfinished;
     outermost_first.sort_by_cached_key(|work| ancestry.ids(work.trace, work.id).count());
     for work in outermost_first {
         let mut ids = ancestry.ids(work.trace, work.id);
         if let Some(at) = ids.find_map(|id| places.get(&(work.trace, id))) {
-            acts[*at].mark(marks::LOST.into());
-        } else if traces.contains(&work.trace) {
+            if work.is_cut_short() {
+                acts[*at].mark(marks::LOST.into());
+            }
+        } else if traces.contains(&work.trace) || is_failed_request(&work) {
             places.insert(work.key(), acts.len());
             acts.push(work);
         }

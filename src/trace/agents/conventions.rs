@@ -102,12 +102,16 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
     })
 }
 
-/// Converts a cancelled span of a leader's work, which is no agent's operation, to a step.
-pub(super) fn cancelled(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Option<Act> {
+/// Converts a cancelled span of a leader's work, or a failed attempt of a job, to a step.
+pub(super) fn unfinished(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Option<Act> {
     let text = |key| span.attributes.text(key);
     let election = text("raft.election.id")?;
     let errors = [text("raft.job.outcome"), text("error.type"), failure(span, fields)];
-    let error = errors.into_iter().flatten().find(|error| is_cancellation(error))?;
+    let error = match errors.into_iter().flatten().find(|error| is_cancellation(error)) {
+        Some(cancellation) => cancellation,
+        None if span.name == "raft.job" => failure(span, fields)?,
+        None => return None,
+    };
 
     let leader = text("raft.node.id").map(|leader| names.get(leader));
     let job = text("raft.job.name").filter(|_| span.name == "raft.job");

@@ -60,10 +60,11 @@ impl Losses {
             let term = span.attributes.number("raft.term.work").unwrap_or(term);
             let election = Some(names.get(&format!("{group}/{term}")));
             let loss = Loss { at: Moment(span.end), election, job };
-            match text("raft.job.outcome") {
-                Some("unknown") => self.unknown.insert(loss),
-                _ => self.found.insert(loss),
-            };
+            if span.name == "raft.step.lost" || text("raft.job.outcome") == Some("unknown") {
+                self.unknown.insert(loss);
+            } else {
+                self.found.insert(loss);
+            }
         }
     }
 
@@ -128,15 +129,15 @@ impl Losses {
 }
 
 impl Act {
-    /// Whether it was ended from outside, so that a call in flight may be billed without a record.
+    /// Whether it ended early, so that a call in flight may be billed without a record.
     pub(super) fn is_cut_short(&self) -> bool {
         let Some(error) = &self.error else { return false };
         match self.kind {
             Kind::Model if self.tokens[0] > 0 => false,
-            Kind::Model => is_cancellation(error) || error.to_lowercase().contains("timeout"),
+            Kind::Model => !is_refusal(error),
             // The worker of an assigned step goes on, and exports its own spans.
             Kind::Asked if self.step().is_some() => false,
-            _ => self.is_work() && is_cancellation(error),
+            _ => self.is_work() && (is_cancellation(error) || is_death(error)),
         }
     }
 }
@@ -149,14 +150,37 @@ pub(super) fn is_cancellation(error: &str) -> bool {
     OWN.contains(&&*error) || PARTS.iter().any(|part| error.contains(part))
 }
 
+fn is_death(error: &str) -> bool {
+    error.starts_with("signal ") || error.starts_with("the holder's process ended")
+}
+
+/// Whether the provider answered with an error, which it does not bill. After any other error, such
+/// as a broken stream or an answer that fails validation, the model may have run.
+fn is_refusal(error: &str) -> bool {
+    const STATUSES: [&str; 10] =
+        ["400", "401", "402", "403", "404", "422", "429", "500", "503", "529"];
+    const PARTS: [&str; 10] = [
+        "authentication",
+        "badrequest",
+        "httperror",
+        "internalserver",
+        "notfound",
+        "overloaded",
+        "permission",
+        "ratelimit",
+        "resourceexhausted",
+        "unavailable",
+    ];
+    let error = error.to_lowercase().replace('_', "");
+    let has_status = |status: &&str| error == *status || error.contains(&format!("code: {status}"));
+    STATUSES.iter().any(has_status) || PARTS.iter().any(|part| error.contains(part))
+}
+
 fn reports_loss(span: &Span<'_>) -> bool {
     let text = |key| span.attributes.text(key).unwrap_or_default();
-    let has_died = || {
-        let error = text("raft.work.error");
-        error.starts_with("signal ") || error.starts_with("the holder's process ended")
-    };
+    let has_died = || is_death(text("raft.work.error"));
     match span.name {
-        "raft.work.dropped" => true,
+        "raft.work.dropped" | "raft.step.lost" => true,
         "raft.work.failed" => {
             has_died() || matches!(text("raft.work.failure"), "signal" | "stalled")
         }

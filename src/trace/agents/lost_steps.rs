@@ -1,9 +1,67 @@
 //! Finds the attempts at a task's steps whose spans are missing.
 
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
+use super::notes::Note;
 use super::{Act, Kind, grouping, marks};
-use crate::trace::Name;
+use crate::trace::name::{Name, Names};
+use crate::trace::span::Span;
+
+/// A leader's report of a stored attempt without an outcome. A step that kills its process at once
+/// leaves no span of its own.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Report {
+    at: u64,
+    task: Name,
+    election: Name,
+    attempt: Name,
+}
+
+impl Report {
+    pub(super) fn of(span: &Span<'_>, names: &mut Names) -> Option<Report> {
+        if span.name != "raft.step.lost" {
+            return None;
+        }
+
+        let text = |key| span.attributes.text(key);
+        let number = span.attributes.number("raft.step.attempt")?;
+        Some(Report {
+            at: span.start,
+            task: names.get(text("raft.step.task")?),
+            election: names.get(text("raft.election.id")?),
+            attempt: names.get(&format!("attempt {number} of {}", text("raft.step.name")?)),
+        })
+    }
+}
+
+/// Marks the takeovers that found a lost attempt, and returns a note for each.
+pub(super) fn mark_reported(acts: &mut [Act], mut reports: Vec<Report>) -> Vec<Note> {
+    reports.sort_unstable();
+    reports.dedup();
+
+    let mut takeovers = HashMap::new();
+    for act in acts.iter_mut().filter(|act| act.kind == Kind::Resumed) {
+        takeovers.insert((act.task.clone(), act.election.clone()), act);
+    }
+
+    let mut notes = Vec::new();
+    for Report { at, task, election, attempt } in reports {
+        let Some(takeover) = takeovers.get_mut(&(Some(task), Some(election))) else { continue };
+        takeover.mark(marks::LOST.into());
+        notes.push(Note {
+            trace: takeover.trace,
+            span: takeover.id,
+            at,
+            kind: "step_lost",
+            by: takeover.by.clone(),
+            about: Some(attempt),
+            error: None,
+            took: Duration::ZERO,
+        });
+    }
+    notes
+}
 
 /// Marks the award of each lost attempt, and gives its election to the calls that survived it.
 pub(super) fn mark(acts: &mut [Act]) {

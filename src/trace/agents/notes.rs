@@ -36,7 +36,7 @@ pub(super) struct Note {
     /// The span that has it; once all is read, the nearest act at or above that span, or 0.
     pub(super) span: u64,
     pub(super) at: u64,
-    /// `plan`, `compensation`, or the kind of an event.
+    /// `plan`, `compensation`, `step_lost`, or the kind of an event.
     pub(super) kind: &'static str,
     pub(super) by: Option<Name>,
     pub(super) about: Option<Name>,
@@ -93,6 +93,7 @@ impl Note {
             "tool_called" => format!("{by} calls the tool {about}"),
             "tool_answered" => format!("the tool {about} answers {by}"),
             "state_changed" => format!("{by} changes its state to {about}"),
+            "step_lost" => format!("{by} finds that {about} was cut off, without an outcome"),
             "failed" => return format!("{by} goes on after an error: {about}"),
             _ => format!("COMPENSATES {about}"),
         };

@@ -57,6 +57,12 @@ impl TaskStats {
         let is_over = |task: &&&Request| !are_named || task.outcome().is_some();
         let over: Vec<&Request> = tasks.iter().filter(is_over).copied().collect();
         for task in &over {
+            // The missing span above the calls had the outcome.
+            if !are_named && task.error().is_none() && task.acts.iter().any(Act::is_orphan) {
+                stats.untold += 1;
+                continue;
+            }
+
             let by_status = || Name::from(task.error().map_or("done", |_| "failed"));
             let outcome = task.outcome().cloned().unwrap_or_else(by_status);
             *stats.outcomes.entry(outcome).or_default() += 1;

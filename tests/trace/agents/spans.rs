@@ -58,6 +58,11 @@ impl Span {
         self.with("agent.task.step", step).with("agent.task.worker", worker)
     }
 
+    pub(super) fn failed(mut self, message: &str) -> Span {
+        self.0["status"] = json!({ "code": 2, "message": message });
+        self
+    }
+
     pub(super) fn client(mut self) -> Span {
         self.0["kind"] = json!(3);
         self

@@ -141,7 +141,7 @@ impl Verdict {
 
         // Any step may be running at one crash. One that alone runs at each is a suspect.
         if let [step] = &*steps
-            && step.count > 1
+            && (step.count > 1 || step.gave_up)
             && (exit.is_some() || fault.cause == Cause::Unknown)
         {
             fault.remedy = Remedy::InspectTask(step.clone());
