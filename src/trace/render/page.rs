@@ -177,10 +177,7 @@ impl GroupData {
             nodes: group.nodes.iter().map(ToString::to_string).collect(),
             start: group.shown.from / 1000,
             length: group.shown.len() / 1000,
-            state: match history.events.is_empty() {
-                true => "Agent traces without elections".to_owned(),
-                false => printable(&history.health().to_string()).into_owned(),
-            },
+            state: state(group),
             lanes: group.lanes.iter().map(|lane| lane.iter().map(bands).collect()).collect(),
             leaders: leaders.collect(),
             outages: group.outages.each_ref().map(|bands| since.bands(bands.iter())),
@@ -197,6 +194,13 @@ impl GroupData {
             files: without_folder(&files.all),
         }
     }
+}
+
+fn state(group: &GroupChart) -> String {
+    if group.history.events.is_empty() {
+        return "Agent traces without elections".to_owned();
+    }
+    printable(&group.history.health().to_string()).into_owned()
 }
 
 fn figures(group: &GroupChart, since: Viewport) -> Vec<(u64, u64, String)> {

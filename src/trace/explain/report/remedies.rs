@@ -15,6 +15,19 @@ const TOLERANCE_MAX: Duration = Duration::from_secs(300);
 const RECOVERY: &str = "bring back the lost disks if they still exist. Otherwise run `hustings disk recover` on one \
                         member that kept its disk: see docs/recovery.md.";
 
+const WORK_KILLS_MEMBER: &str = "find out why the work kills its member: check its memory use \
+    against the limit, and the job that it ran.";
+const WORK_STALLS_MEMBER: &str = "find out why the work stalls its member: look for a blocking \
+    call on the member's runtime, swapping or CPU throttling.";
+const SHORTEN_DOWNTIME: &str = "restart one member at a time, and wait for its `/ready/work` \
+    before the next.";
+const USE_SCHEDULE: &str = "read the work's log if it should keep running, or else declare it \
+    as a scheduled job.";
+const ADD_EVIDENCE: &str = "add journals or spans of that time, or check the time: it is read \
+    as UTC.";
+const WAIT_UNTIL_READY: &str = "wait until a restarted member is ready before you stop the \
+    next.";
+
 impl Cause {
     /// Returns the advice, with `{}` in place of the affected members.
     // tidy: a table, one arm each
@@ -97,39 +110,49 @@ impl Fault {
     pub(crate) fn advice(&self, general: String) -> String {
         let members = list(&self.members);
         match &self.remedy {
-Remedy::General if self.is_past => self.advice_for_next_time().unwrap_or(general),
-Remedy::General => general,
-Remedy::InspectWork(Loss::Exit) => "find out why the work kills its member: check its memory use against the limit, \
-                 and the job that it ran.".to_owned(),
-Remedy::InspectWork(Loss::Stall) => "find out why the work stalls its member: look for a blocking call on the member's \
-                 runtime, swapping or CPU throttling.".to_owned(),
-Remedy::ShortenDowntime => "restart one member at a time, and wait for its `/ready/work` before the next.".to_owned(),
-Remedy::UseSchedule => "read the work's log if it should keep running, or else declare it as a scheduled job.".to_owned(),
-Remedy::AddEvidence => "add journals or spans of that time, or check the time: it is read as UTC.".to_owned(),
-            Remedy::WaitUntilReady => {
-                "wait until a restarted member is ready before you stop the next.".to_owned()
-            }
+            Remedy::General if self.is_past => self.advice_for_next_time().unwrap_or(general),
+            Remedy::General => general,
+            Remedy::InspectWork(Loss::Exit) => WORK_KILLS_MEMBER.to_owned(),
+            Remedy::InspectWork(Loss::Stall) => WORK_STALLS_MEMBER.to_owned(),
+            Remedy::ShortenDowntime => SHORTEN_DOWNTIME.to_owned(),
+            Remedy::UseSchedule => USE_SCHEDULE.to_owned(),
+            Remedy::AddEvidence => ADD_EVIDENCE.to_owned(),
+            Remedy::WaitUntilReady => WAIT_UNTIL_READY.to_owned(),
             Remedy::ReadMemberLog(node) => format!("read the log of {node} at that time."),
             Remedy::ReadWorkLog => format!("read the work's log on {members}."),
             Remedy::ReadUnfitLog(node) => format!(
-                "read the application's log on {node}: its work stalled, or it reported itself unfit."
+                "read the application's log on {node}: its work stalled, or it reported itself \
+                 unfit."
             ),
             Remedy::ReadApplicationLog(nodes) => application_advice(nodes),
-            Remedy::FindProgram => format!("check that the command exists on {members}: status 127 usually means that a program \
-                 was not found or could not be started. If this began with a deploy, roll it back."),
-            Remedy::InspectTask(LostStep { task, step, .. }) => format!("find out whether step {step} of task {task} kills its process: check its input, and \
-                 its memory use against the limit."),
-Remedy::FindFreeze => format!("find out why the application on {members} stopped renewing its lease: it was frozen, \
-                 or its event loop was blocked."),
-Remedy::FindJobWait => format!("find out what the job on {members} waited for. Give it a `timeout` above its longest \
-                 step, and below its period."),
-Remedy::FindKiller => format!("find out what ended the work's process on {members}: check its log and the kernel \
-                 log (out of memory). If the failures began with a deploy, roll it back."),
-Remedy::FindSharedFault => format!("read the work's own log on {members}, and check what they share, such as a database. \
-                 If the failures began with a deploy, roll it back."),
-Remedy::StopCopies(node) => format!(
-                "stop every process of {node}, and start one at the address that the other members \
-                 have for it. Never start a copy of a data directory."
+            Remedy::FindProgram => format!(
+                "check that the command exists on {members}: status 127 usually means that a \
+                 program was not found or could not be started. If this began with a deploy, \
+                 roll it back."
+            ),
+            Remedy::InspectTask(LostStep { task, step, .. }) => format!(
+                "find out whether step {step} of task {task} kills its process: check its input, \
+                 and its memory use against the limit."
+            ),
+            Remedy::FindFreeze => format!(
+                "find out why the application on {members} stopped renewing its lease: it was \
+                 frozen, or its event loop was blocked."
+            ),
+            Remedy::FindJobWait => format!(
+                "find out what the job on {members} waited for. Give it a `timeout` above its \
+                 longest step, and below its period."
+            ),
+            Remedy::FindKiller => format!(
+                "find out what ended the work's process on {members}: check its log and the \
+                 kernel log (out of memory). If the failures began with a deploy, roll it back."
+            ),
+            Remedy::FindSharedFault => format!(
+                "read the work's own log on {members}, and check what they share, such as a \
+                 database. If the failures began with a deploy, roll it back."
+            ),
+            Remedy::StopCopies(node) => format!(
+                "stop every process of {node}, and start one at the address that the other \
+                 members have for it. Never start a copy of a data directory."
             ),
             Remedy::RestoreNoBackup(node) => format!(
                 "do not restore the data directory of {node} from a backup or snapshot: a copy \
@@ -144,9 +167,10 @@ Remedy::StopCopies(node) => format!(
                  connections."
             ),
             Remedy::RecoverDisks => RECOVERY.to_owned(),
-            Remedy::AlreadyRemoved => {
-                format!("check the host of {members} if you need to know why it went: it has been removed since.")
-            }
+            Remedy::AlreadyRemoved => format!(
+                "check the host of {members} if you need to know why it went: it has been \
+                 removed since."
+            ),
         }
     }
 
@@ -154,17 +178,19 @@ Remedy::StopCopies(node) => format!(
     fn advice_for_next_time(&self) -> Option<String> {
         let advice = match self.cause {
             Cause::NoQuorum => {
-                "keep a majority running: stop a member only while `hustings status` shows all others up."
+                "keep a majority running: stop a member only while `hustings status` shows all \
+                 others up."
             }
             Cause::Drained => {
-                "keep one member undrained: run `hustings undrain` on the last before you drain the next."
+                "keep one member undrained: run `hustings undrain` on the last before you drain \
+                 the next."
             }
             Cause::NoWorker => {
                 "read in the application's log why it did not ask for leadership at that time."
             }
             Cause::WorkFinished => {
-                "use `--restart always` if the command should run again after each exit. In Rust, \
-                 call `while_leader` again."
+                "use `--restart always` if the command should run again after each exit. In \
+                 Rust, call `while_leader` again."
             }
             _ => return None,
         };
