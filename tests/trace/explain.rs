@@ -174,7 +174,7 @@ fn task_objectives_are_evaluated() {
         ("tokens = \"1910\"", true, "4 of 4 within 1910 tokens"),
         ("cost = \"0.001 EUR\"", true, "4 of 4 within 0.001 EUR"),
         ("cost = \"0.0008 EUR\"", false, "0 of 4 within 0.0008 EUR"),
-        ("cost = \"0.001 USD\"", false, "nothing was measured in USD"),
+        ("cost = \"0.001 USD\"", false, "undecided: nothing was measured in USD"),
     ] {
         let (met, said) = judged(objective, &stats);
         assert!(met == is_met && said.starts_with(told), "{objective}: {said}");
