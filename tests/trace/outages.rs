@@ -204,3 +204,11 @@ fn a_shared_outage_ends_when_one_job_works_again() {
     assert!(review.brief().contains("no work for up to 17.46 s"), "{review}");
     assert_eq!(review.to_json()["gap"]["job"], "triage", "{review}");
 }
+
+#[test]
+fn the_handover_of_a_leader_whose_application_is_down_is_not_planned() {
+    let (_, review) = whole("idle_successor.journal");
+
+    let text = review.brief();
+    assert!(text.contains("NO WORKER") && !text.contains("PLANNED"), "{text}");
+}

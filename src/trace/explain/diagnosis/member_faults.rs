@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use super::applications::DownApplications;
 use super::cause::{Cause, HANDOVER_CAUSES};
 use super::context::IncidentContext;
 use super::fault::{Check, Fault, Remedy};
@@ -121,7 +122,14 @@ impl<'h> IncidentContext<'h> {
         let reason = reason.or(era.step_down.clone())?;
 
         let is_unfit = has_stalled || matches!(reason, Reason::Unfit | Reason::WorkStalled);
+        let is_application_down = reason == Reason::Idle
+            && DownApplications::at(self.history, era.led_until()).0.contains_key(node);
         let sign = Sign::HandedOver { node: node.clone(), to, reason };
+        if is_application_down {
+            let remedy = Remedy::ReadApplicationLog(vec![node.clone()]);
+            return Some(self.finding(Cause::NoWorker, &[node], sign).with_remedy(remedy));
+        }
+
         let mut finding = self.finding(Cause::Planned, &[node], sign);
         if is_unfit {
             finding.remedy = Remedy::ReadUnfitLog(node.clone());

@@ -125,7 +125,7 @@ impl<'h> Stretches<'h> {
 
         let context = IncidentContext::new(self.history, incident);
         let Findings { cause, trigger, others } = context.diagnose();
-        let is_passed_on = cause.is_handover_only()
+        let is_passed_on = (cause.is_handover_only() || cause.cause == Cause::NoWorker)
             && context.before.is_some_and(|era| {
                 era.runs.all.is_empty() && era.led_until().since(era.since) < PASSING
             });

@@ -160,6 +160,8 @@ fn repeats(fault: &Fault, known: &Fault) -> bool {
             let mut exits = fault.signs.iter().filter(|sign| matches!(sign, Sign::Crashed { .. }));
             known.cause == Cause::Crash && exits.all(|exit| known.signs.contains(exit))
         }
+        // One leader's handover does not say that no member could work.
+        Cause::NoWorker if known.members != fault.members => false,
         // A drain includes its handover.
         Cause::Planned if known.cause == Cause::Drained => fault.is_handover_only(),
         _ => known.cause == fault.cause,

@@ -99,6 +99,7 @@ impl Diagnosis {
                 Cause::WorkFailed
                 | Cause::WorkStalled
                 | Cause::WorkFinished
+                | Cause::NoWorker
                 | Cause::CertificateExpired,
                 [_, ..],
             ) => {
