@@ -241,7 +241,7 @@ impl Matcher<'_> {
         compare(own, if is_off_by(own, 0) { 0 } else { ahead })
     }
 
-    /// Recognizes a step that makes up for time in which the monotonic clock stood still, as in a
+    /// Recognizes a wall-clock step that compensates for a suspended monotonic clock, as in a
     /// paused virtual machine: a peer missed the process for as long as the step.
     fn suspension(&self, index: usize, before: &Segment, after: &Segment) -> Option<Comparison> {
         if after.step < REPORT_DELAY.max(2 * (after.first.steady - before.last.steady)) {
