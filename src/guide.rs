@@ -9,7 +9,7 @@
 // A page's own link definitions lead to files, for a git host. `links.md` leads the same labels to
 // modules, and comes first because the first definition wins.
 #[doc = include_str!("guide/links.md")]
-#[doc = include_str!("../docs/getting-started.md")]
+#[doc = include_str!("../docs/guide/1-first-election.md")]
 pub mod getting_started {}
 
 #[doc = include_str!("guide/links.md")]
@@ -115,23 +115,23 @@ pub mod cli {}
 pub mod testing {}
 
 #[doc = include_str!("guide/links.md")]
-#[doc = include_str!("../docs/architecture.md")]
+#[doc = include_str!("../docs/internals/architecture.md")]
 pub mod architecture {}
 
 #[doc = include_str!("guide/links.md")]
-#[doc = include_str!("../docs/protocol.md")]
+#[doc = include_str!("../docs/internals/protocol.md")]
 pub mod design {}
 
 #[doc = include_str!("guide/links.md")]
-#[doc = include_str!("../docs/formats.md")]
+#[doc = include_str!("../docs/internals/formats.md")]
 pub mod formats {}
 
 #[doc = include_str!("guide/links.md")]
-#[doc = include_str!("../docs/performance.md")]
+#[doc = include_str!("../docs/internals/performance.md")]
 pub mod performance {}
 
 #[doc = include_str!("guide/links.md")]
-#[doc = include_str!("../docs/contributing.md")]
+#[doc = include_str!("../docs/internals/contributing.md")]
 pub mod contributing {}
 
 #[doc = include_str!("guide/links.md")]

@@ -1,5 +1,5 @@
 //! The job table: each job's last run and next due time, stored as a group's proclaimed value
-//! (`docs/formats.md`). The module `jobs` writes it. Every member reads it for its status, also in
+//! (`docs/internals/formats.md`). The module `jobs` writes it. Every member reads it for its status, also in
 //! a build without that feature.
 
 use std::collections::BTreeMap;

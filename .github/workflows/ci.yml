@@ -1,4 +1,4 @@
-# The README's commands and the lints. `.ci/run` and `.ci/full` test much more: see docs/contributing.md.
+# The README's commands and the lints. `.ci/run` and `.ci/full` test much more: see docs/internals/contributing.md.
 name: CI
 
 on:

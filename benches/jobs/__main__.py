@@ -1,4 +1,4 @@
-"""Measures scheduled jobs. The method and the commands are in docs/performance.md."""
+"""Measures scheduled jobs. The method and the commands are in docs/internals/performance.md."""
 
 import argparse
 import signal

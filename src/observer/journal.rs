@@ -57,7 +57,7 @@
 //! may precede events that happened earlier.
 //!
 //! The events of a job table's routine commits are summarized in `run` lines, which also record the
-//! attempts of jobs. `docs/formats.md` lists their fields.
+//! attempts of jobs. `docs/internals/formats.md` lists their fields.
 //!
 //! **It never blocks the driver.** Events go into a queue, and a dedicated thread writes them. If a
 //! stalled disk fills the queue, further events are dropped, and a `dropped` line records how many

@@ -16,7 +16,7 @@ const SOURCE_DIRS: [&str; 4] = ["src", "tests", "examples", "benches"];
 /// Marks a generated file, in its first lines.
 const GENERATED: &str = "@generated";
 
-/// The layers of `docs/architecture.md`, from 1 upward. A module imports only from lower layers.
+/// The layers of `docs/internals/architecture.md`, from 1 upward. A module imports only from lower layers.
 const LAYERS: [&[&str]; 7] = [
     // 1: data types
     &["codes", "types", "config", "quorum", "message", "event", "record", "promise"],

@@ -17,7 +17,7 @@ pub(crate) fn find_any(names: &[&str]) -> PathBuf {
     let path = env::var_os("PATH").unwrap_or_default();
     let find = |name| env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file());
     names.iter().find_map(find).unwrap_or_else(|| {
-        panic!("{} is not on PATH: install it (see docs/contributing.md)", names.join(" or "))
+        panic!("{} is not on PATH: install it (see docs/internals/contributing.md)", names.join(" or "))
     })
 }
 

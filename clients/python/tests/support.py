@@ -50,7 +50,7 @@ def http_json(port: int, path: str, method: str = "GET"):
 
 def find(program: str) -> str:
     found = shutil.which(program)
-    assert found, f"{program} is not on PATH: see docs/contributing.md"
+    assert found, f"{program} is not on PATH: see docs/internals/contributing.md"
     return found
 
 

@@ -62,7 +62,7 @@ def parse_line(text: str) -> Line:
 
 
 def read_disk(path: Path) -> Disk:
-    """Returns the newest intact slot of a state file (docs/formats.md)."""
+    """Returns the newest intact slot of a state file (docs/internals/formats.md)."""
     frames = []
     with path.open("rb") as file:
         for offset in (0, SLOT_BYTES):

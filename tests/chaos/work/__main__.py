@@ -1,4 +1,4 @@
-"""Stages incidents of the work, and scores `hustings why`. See docs/contributing.md."""
+"""Stages incidents of the work, and scores `hustings why`. See docs/internals/contributing.md."""
 
 import argparse
 import contextlib

@@ -36,13 +36,13 @@ fn the_glossary_s_reasons_are_those_of_the_code() {
 
 #[test]
 fn each_dependency_has_a_reason() {
-    let reasons = rows(&read("docs/protocol.md"), "# Dependencies");
+    let reasons = rows(&read("docs/internals/protocol.md"), "# Dependencies");
     none(unexplained(&read("Cargo.toml"), &reasons));
 }
 
 #[test]
 fn the_manual_has_one_install_command() {
-    for page in ["README.md", "docs/getting-started.md"] {
+    for page in ["README.md", "docs/guide/1-first-election.md"] {
         assert_eq!(install_commands(&read(page)), [INSTALL], "{page}");
     }
     for (path, text) in documents().iter().filter(|(path, _)| path.starts_with("docs/")) {

@@ -7,7 +7,7 @@ use super::super::JOURNAL_VERSION;
 use super::line::Who;
 use super::stream::Item;
 
-/// `docs/formats.md` describes the fields.
+/// `docs/internals/formats.md` describes the fields.
 #[derive(Serialize)]
 pub(super) struct Marker<'a> {
     v: u64,
