@@ -120,7 +120,7 @@ fn unexplained(manifest: &str, reasons: &[Vec<String>]) -> Vec<String> {
     let mut in_dependencies = false;
     for line in manifest.lines() {
         if line.starts_with('[') {
-            in_dependencies = line.ends_with("dependencies]") && !line.contains("dev-");
+            in_dependencies = line == "[dependencies]" || line.ends_with("'.dependencies]");
         } else if let Some((name, _)) = line.split_once(" = ").filter(|_| in_dependencies) {
             depended.insert(name);
         }
