@@ -1,6 +1,6 @@
 """Causes faults in clusters that run jobs, and judges what the jobs wrote.
 
-See docs/internals/contributing.md. The seed fixes the faults and their order, but not their exact timing.
+See tests/chaos/README.md. The seed fixes the faults and their order, but not their exact timing.
 """
 
 from __future__ import annotations

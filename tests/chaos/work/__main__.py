@@ -1,4 +1,4 @@
-"""Stages incidents of the work, and scores `hustings why`. See docs/internals/contributing.md."""
+"""Stages incidents of the work, and scores `hustings why`. See tests/chaos/README.md."""
 
 import argparse
 import contextlib
