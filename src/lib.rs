@@ -50,36 +50,10 @@
 //!
 //! hustings only elects leaders. It has no replicated log, state machine or service discovery.
 //!
-//! # Guide
+//! # Manual
 //!
-//! | page | covers |
-//! |---|---|
-//! | [`guide::getting_started`] | from an empty directory to a three-member service and its first failover |
-//! | [`guide::service`] | the main loop, shutdown, finding the leader, several groups |
-//! | [`guide::timing`] | which pauses a leader survives, and how long a failover takes |
-//! | [`guide::jobs`] | keeping a job through pauses and deploys |
-//! | [`guide::configuration`] | every setting, in a file, a variable or a flag |
-//! | [`guide::run`] | running a program in any language on the leader only |
-//! | [`guide::http`] | `/leader`, probes and load balancers |
-//! | [`guide::guarantees`] | what holds under which conditions; fencing a database write |
-//! | [`guide::testing`] | testing your service's failover |
-//! | [`guide::operations`] | first start, restarts, adding and replacing members |
-//! | [`guide::maintenance`] | draining a member, witnesses, failback |
-//! | [`guide::kubernetes`] | the StatefulSet, rollouts and scaling |
-//! | [`guide::platforms`] | systemd, Compose, platforms without stable names |
-//! | [`guide::encryption`] | mutual TLS and certificate rotation |
-//! | [`guide::recovery`] | lost or damaged disks |
-//! | [`guide::telemetry`] | exporting traces, metrics and logs |
-//! | [`guide::alerts`] | what each alert means, and what to do |
-//! | [`guide::forensics`] | explaining an outage from journals or traces |
-//! | [`guide::agents`] | tracing AI agents across failovers; durable tasks |
-//! | [`guide::cli`] | commands and exit codes |
-//! | [`guide::architecture`] | how the code is organized |
-//! | [`guide::design`] | the design, and how it differs from plain Raft |
-//! | [`guide::formats`] | what is stored and what is sent |
-//! | [`guide::performance`] | all measurements, with commands and hardware |
-//! | [`guide::contributing`] | the test suites and how to run them |
-//! | [`guide::glossary`] | terms, with their Raft equivalents |
+//! [The guide](guide::getting_started) takes you from nothing to a traced, fenced and deployed
+//! service. The module [`guide`] also has the reference and the internals.
 //!
 //! # Features
 //!

@@ -91,13 +91,17 @@ fn every_default_feature_is_listed_as_one() {
 }
 
 #[test]
-fn the_readme_links_to_every_page() {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
-    let table = README.split_once("\n## Documentation\n").expect("the table of pages").1;
-    for entry in std::fs::read_dir(folder).expect("the pages") {
-        let name = entry.expect("a page").file_name().into_string().expect("a name");
-        let is_listed = table.contains(&format!("](docs/{name})"));
-        assert!(is_listed || !name.ends_with(".md"), "the README should list docs/{name}");
+fn the_contents_link_to_every_page() {
+    let docs = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("docs");
+    let contents = include_str!("../../docs/README.md");
+    for folder in ["", "guide/", "internals/"] {
+        for entry in std::fs::read_dir(docs.join(folder)).expect("the pages") {
+            let name = entry.expect("a page").file_name().into_string().expect("a name");
+            if name.ends_with(".md") && name != "README.md" {
+                let link = format!("]({folder}{name})");
+                assert!(contents.contains(&link), "docs/README.md should list {folder}{name}");
+            }
+        }
     }
 }
 

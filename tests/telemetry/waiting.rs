@@ -65,7 +65,7 @@ async fn assert_joined(exported: &Exported, since: SystemTime, answers: &[&str])
         let answer = until(name, || served().into_iter().find(|span| span.name == *name)).await;
         for span in served().iter().filter(|span| span.name.contains("vote") || span.name == *name)
         {
-            assert_eq!(attribute(span, "raft.trace.context"), None, "{}", span.name);
+            assert_eq!(attribute(span, "raft.trace.context"), None, "{span:?}");
         }
         let request = || {
             let mut spans = exported.all().into_iter();
