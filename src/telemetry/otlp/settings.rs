@@ -15,6 +15,8 @@ mod tracing;
 
 pub(super) use credentials::Secret;
 pub(super) use environment::{Environment, InvalidSetting};
+#[cfg(feature = "otlp-tls-no-provider")]
+pub(super) use route::FileSetting;
 pub(super) use route::Route;
 pub(super) use service::{Attributes, Service};
 pub(super) use signal::{Protocol, Signal};

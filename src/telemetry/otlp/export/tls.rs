@@ -7,7 +7,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
 use super::response::chain;
-use crate::telemetry::otlp::settings::{InvalidSetting, Route};
+use crate::telemetry::otlp::settings::{FileSetting, InvalidSetting, Route};
 use crate::transport::crypto::pem::PemFile;
 use crate::transport::crypto::{NO_PROVIDER, provider};
 
@@ -33,7 +33,7 @@ fn configs(route: &Route) -> Result<(ClientTlsConfig, ClientConfig), InvalidSett
     if let Some(setting) = &route.trusted {
         let pem = read(setting)?;
         for certificate in certificates(setting, &pem)? {
-            roots.add(certificate).map_err(|error| invalid(setting, &error.to_string()))?;
+            roots.add(certificate).map_err(|error| setting.invalid(&error.to_string()))?;
         }
         grpc = grpc.ca_certificate(Certificate::from_pem(pem.to_string()));
     } else if route.is_secure() || route.has_secure_proxy() {
@@ -45,21 +45,24 @@ fn configs(route: &Route) -> Result<(ClientTlsConfig, ClientConfig), InvalidSett
         }
         grpc = grpc.with_native_roots();
     }
+
     // tonic chooses its provider in the same order, but panics where there is none.
     let provider = provider().ok_or_else(|| route.invalid(NO_PROVIDER))?;
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|error| route.invalid(&error.to_string()))?
         .with_root_certificates(roots);
-    let Some([certificate_file, key_file]) = &route.identity else {
+    let Some(identity) = &route.identity else {
         return Ok((grpc, config.with_no_client_auth()));
     };
-    let (certificate_pem, key_pem) = (read(certificate_file)?, read(key_file)?);
-    let key = key_pem.key().map_err(|reason| invalid(key_file, &reason))?;
+
+    let certificate_pem = read(&identity.certificate)?;
+    let key_pem = read(&identity.key)?;
+    let key = key_pem.key().map_err(|reason| identity.key.invalid(&reason))?;
     let config = config
-        .with_client_auth_cert(certificates(certificate_file, &certificate_pem)?, key)
+        .with_client_auth_cert(certificates(&identity.certificate, &certificate_pem)?, key)
         .map_err(|error| {
-            invalid(key_file, &format!("does not match {}: {error}", certificate_file.1))
+            identity.key.invalid(&format!("does not match {}: {error}", identity.certificate.path))
         })?;
     Ok((
         grpc.identity(Identity::from_pem(certificate_pem.to_string(), key_pem.to_string())),
@@ -67,21 +70,14 @@ fn configs(route: &Route) -> Result<(ClientTlsConfig, ClientConfig), InvalidSett
     ))
 }
 
-/// The name of an environment variable, and the file path that it holds.
-type Setting = (String, String);
-
-fn read(setting: &Setting) -> Result<PemFile, InvalidSetting> {
-    let bytes = fs::read(&setting.1).map_err(|error| format!("cannot be read: {error}"));
-    bytes.and_then(|bytes| PemFile::parse(&bytes)).map_err(|reason| invalid(setting, &reason))
+fn read(setting: &FileSetting) -> Result<PemFile, InvalidSetting> {
+    let bytes = fs::read(&setting.path).map_err(|error| format!("cannot be read: {error}"));
+    bytes.and_then(|bytes| PemFile::parse(&bytes)).map_err(|reason| setting.invalid(&reason))
 }
 
 fn certificates(
-    setting: &Setting,
+    setting: &FileSetting,
     pem: &PemFile,
 ) -> Result<Vec<CertificateDer<'static>>, InvalidSetting> {
-    pem.certificates().map_err(|reason| invalid(setting, &reason))
-}
-
-fn invalid((name, value): &Setting, reason: &str) -> InvalidSetting {
-    InvalidSetting { name: name.clone(), value: value.clone(), reason: reason.to_owned() }
+    pem.certificates().map_err(|reason| setting.invalid(&reason))
 }

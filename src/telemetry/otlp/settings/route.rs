@@ -1,4 +1,5 @@
-//! Resolves one signal's endpoint, protocol, headers and certificates.
+//! Resolves the OTLP endpoint, protocol, headers and certificates of one signal (traces or metrics)
+//! from the `OTEL_*` variables.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -33,10 +34,38 @@ pub(in super::super) struct Route {
     pub(in super::super) headers: Secret<HeaderMap>,
     /// The credentials in the headers and the endpoint.
     pub(in super::super) secrets: Secret<Vec<String>>,
-    /// The variable and path of a CA file, which replaces the system's certificates.
-    pub(in super::super) trusted: Option<(String, String)>,
-    /// The variable and path of the client certificate, and of its key.
-    pub(in super::super) identity: Option<[(String, String); 2]>,
+    /// The CA file, which replaces the system's certificates.
+    pub(in super::super) trusted: Option<FileSetting>,
+    pub(in super::super) identity: Option<ClientIdentity>,
+}
+
+/// The path of a PEM file, with the environment variable that holds it, for messages.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in super::super) struct FileSetting {
+    variable: String,
+    pub(in super::super) path: String,
+}
+
+/// The files with which the exporter authenticates itself in mutual TLS.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in super::super) struct ClientIdentity {
+    pub(in super::super) certificate: FileSetting,
+    pub(in super::super) key: FileSetting,
+}
+
+impl FileSetting {
+    fn of(signal: Signal, suffix: &str, env: &Environment<'_>) -> Option<FileSetting> {
+        let (variable, path) = env.of_signal(signal.name(), suffix)?;
+        Some(FileSetting { variable, path })
+    }
+
+    pub(in super::super) fn invalid(&self, reason: &str) -> InvalidSetting {
+        InvalidSetting {
+            name: self.variable.clone(),
+            value: self.path.clone(),
+            reason: reason.to_owned(),
+        }
+    }
 }
 
 impl Route {
@@ -46,11 +75,14 @@ impl Route {
         given: Option<&str>,
         env: &mut Environment<'_>,
     ) -> Result<Route, InvalidSetting> {
-        let (protocol, chosen) = protocol(signal, env);
-        let trusted = env.of_signal(signal.name(), "CERTIFICATE");
+        let chosen_protocol = chosen_protocol(signal, env);
+        let protocol = chosen_protocol.unwrap_or(Protocol::Grpc);
+
+        let trusted = FileSetting::of(signal, "CERTIFICATE", env);
         refuse_inline_pem(signal, env)?;
         let identity = identity(signal, env)?;
         let has_certificates = trusted.is_some() || identity.is_some();
+
         let Endpoint { uri, userinfo, shared, schemeless, insecure } =
             endpoint(signal, protocol, given, has_certificates, env)?;
         let secure = uri.scheme_str() == Some("https");
@@ -58,13 +90,20 @@ impl Route {
         if protocol == Protocol::Grpc && uri.path() == "/" {
             endpoint.truncate(endpoint.trim_end_matches('/').len());
         }
-        if !chosen {
-            hint_at_protocol(protocol, &endpoint, env);
+        if chosen_protocol.is_none() {
+            hint_at_protocol(&endpoint, env);
         }
-        let (timeout, gzip) = (timeout(signal, env), gzip(signal, env));
+
+        let timeout = timeout(signal, env);
+        let gzip = gzip(signal, env);
         let headers = credentials::headers(signal, userinfo.as_deref(), env);
-        let (userinfo, query) = (userinfo.unwrap_or_default(), uri.query().unwrap_or_default());
-        let warns = !secure && (insecure.is_none() || !headers.is_empty() || !query.is_empty());
+        let userinfo = userinfo.unwrap_or_default();
+        let query = uri.query().unwrap_or_default();
+
+        // Plaintext needs no warning if the user asked for it, and no credentials travel in it.
+        let has_credentials = !headers.is_empty() || !query.is_empty();
+        let warns = !secure && (insecure.is_none() || has_credentials);
+
         let mut route = Route {
             protocol,
             endpoint,
@@ -72,7 +111,7 @@ impl Route {
             is_default: given.is_none()
                 && env.of_signal(signal.name(), "ENDPOINT").is_none()
                 && env.get(&format!("OTEL_{}_EXPORTER", signal.name())).is_none(),
-            implicit_plaintext: schemeless.filter(|_| warns),
+            implicit_plaintext: if warns { schemeless } else { None },
             proxy: proxy(&uri, protocol, env)?,
             timeout,
             gzip,
@@ -97,92 +136,111 @@ impl Route {
     }
 
     pub(in super::super) fn invalid(&self, reason: &str) -> InvalidSetting {
-        let (name, value) = ("endpoint".to_owned(), self.endpoint.clone());
-        InvalidSetting { name, value, reason: reason.to_owned() }
+        InvalidSetting {
+            name: "endpoint".to_owned(),
+            value: self.endpoint.clone(),
+            reason: reason.to_owned(),
+        }
     }
 
+    /// Drops the certificates of a plaintext route, with a note for each.
     fn forget_certificates(&mut self, env: &mut Environment<'_>) {
-        let identity = self.identity.take().into_iter().flatten();
-        for (name, _) in self.trusted.take().into_iter().chain(identity) {
-            env.note(format!("{name} is not used: {} is plaintext (use https://)", self.endpoint));
+        let mut unused = Vec::from_iter(self.trusted.take());
+        if let Some(ClientIdentity { certificate, key }) = self.identity.take() {
+            unused.extend([certificate, key]);
+        }
+
+        for FileSetting { variable, .. } in unused {
+            env.note(format!(
+                "{variable} is not used: {} is plaintext (use https://)",
+                self.endpoint
+            ));
         }
     }
 }
 
 /// One warning for all endpoints that are plaintext because they have no scheme.
 pub(super) fn plaintext_warning<'a>(routes: impl Iterator<Item = &'a Route>) -> Option<String> {
-    let (mut endpoints, mut carried) = (BTreeSet::new(), BTreeSet::new());
+    let mut endpoints = BTreeSet::new();
+    let mut carried = BTreeSet::new();
     for route in routes {
         let Some(endpoint) = &route.implicit_plaintext else { continue };
         endpoints.insert(endpoint.as_str());
         carried.extend(route.headers.0.keys().map(|name| format!("header {name}")));
-        carried.extend(route.uri.0.query().map(|_| "the query".to_owned()));
+        if route.uri.0.query().is_some() {
+            carried.insert("the query".to_owned());
+        }
     }
+    if endpoints.is_empty() {
+        return None;
+    }
+
     let endpoints = Vec::from_iter(endpoints).join(" and ");
-    let carried = match Vec::from_iter(carried).join(", ") {
-        none if none.is_empty() => none,
-        list => format!(", and so are its credentials ({list})"),
+    let carried = if carried.is_empty() {
+        String::new()
+    } else {
+        format!(", and so are its credentials ({})", Vec::from_iter(carried).join(", "))
     };
-    (!endpoints.is_empty()).then(|| {
-        format!(
-            "{endpoints} has no scheme, so the export is plaintext{carried}: for TLS write https:// or \
-             set OTEL_EXPORTER_OTLP_INSECURE=false; to keep plaintext write http://"
-        )
-    })
+    Some(format!(
+        "{endpoints} has no scheme, so the export is plaintext{carried}: for TLS write https:// or \
+         set OTEL_EXPORTER_OTLP_INSECURE=false; to keep plaintext write http://"
+    ))
 }
 
-/// Returns the protocol, and whether it was set explicitly.
-fn protocol(signal: Signal, env: &mut Environment<'_>) -> (Protocol, bool) {
-    let Some((name, value)) = env.of_signal(signal.name(), "PROTOCOL") else {
-        return (Protocol::Grpc, false);
-    };
+/// Returns the protocol that the environment sets, if it is a supported one.
+fn chosen_protocol(signal: Signal, env: &mut Environment<'_>) -> Option<Protocol> {
+    let (name, value) = env.of_signal(signal.name(), "PROTOCOL")?;
     match value.to_ascii_lowercase().as_str() {
-        "grpc" => (Protocol::Grpc, true),
-        "http/protobuf" => (Protocol::Http, true),
-        "http/json" => (Protocol::HttpJson, true),
+        "grpc" => Some(Protocol::Grpc),
+        "http/protobuf" => Some(Protocol::Http),
+        "http/json" => Some(Protocol::HttpJson),
         _ => {
             env.note(format!(
                 "{name}={value} is not supported (use grpc, http/protobuf or http/json): grpc is used"
             ));
-            (Protocol::Grpc, false)
+            None
         }
     }
 }
 
 /// Refuses PEM text in place of a file name, so that no key reaches an error message.
 fn refuse_inline_pem(signal: Signal, env: &Environment<'_>) -> Result<(), InvalidSetting> {
-    let files = ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"];
-    let mut files = files.into_iter().filter_map(|suffix| env.of_signal(signal.name(), suffix));
-    files.find(|(_, value)| value.contains("-----BEGIN")).map_or(Ok(()), |(name, _)| {
-        let reason = "holds PEM text: the name of a file works".to_owned();
-        Err(InvalidSetting { name, value: "***".to_owned(), reason })
-    })
+    for suffix in ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"] {
+        if let Some((name, value)) = env.of_signal(signal.name(), suffix)
+            && value.contains("-----BEGIN")
+        {
+            let reason = "holds PEM text: the name of a file works".to_owned();
+            return Err(InvalidSetting { name, value: "***".to_owned(), reason });
+        }
+    }
+    Ok(())
 }
 
 fn identity(
     signal: Signal,
     env: &Environment<'_>,
-) -> Result<Option<[(String, String); 2]>, InvalidSetting> {
-    let certificate = env.of_signal(signal.name(), "CLIENT_CERTIFICATE");
-    let key = env.of_signal(signal.name(), "CLIENT_KEY");
-    let alone = |(name, value): (String, String), other: &str| {
-        Err(InvalidSetting {
-            name,
-            value,
-            reason: format!("works only together with OTEL_EXPORTER_OTLP_{other}"),
-        })
-    };
+) -> Result<Option<ClientIdentity>, InvalidSetting> {
+    let certificate = FileSetting::of(signal, "CLIENT_CERTIFICATE", env);
+    let key = FileSetting::of(signal, "CLIENT_KEY", env);
+
     match (certificate, key) {
-        (Some(certificate), Some(key)) => Ok(Some([certificate, key])),
+        (Some(certificate), Some(key)) => Ok(Some(ClientIdentity { certificate, key })),
         (None, None) => Ok(None),
-        (Some(certificate), None) => alone(certificate, "CLIENT_KEY"),
-        (None, Some(key)) => alone(key, "CLIENT_CERTIFICATE"),
+        (Some(certificate), None) => {
+            Err(certificate.invalid("works only together with OTEL_EXPORTER_OTLP_CLIENT_KEY"))
+        }
+        (None, Some(key)) => {
+            Err(key.invalid("works only together with OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE"))
+        }
     }
 }
 
+/// A parsed endpoint setting.
 struct Endpoint {
     uri: Uri,
+    /// The `user:password` that was removed from `uri`.
     userinfo: Option<String>,
+    /// See [`Route::shared`].
     shared: bool,
     /// The setting without credentials, if it has no scheme.
     schemeless: Option<String>,
@@ -211,6 +269,7 @@ fn endpoint(
         value: redacted(&value),
         reason: format!("{reason}: use http://HOST:PORT or https://HOST:PORT"),
     };
+
     let insecure =
         env.of_signal(signal.name(), "INSECURE").and_then(|(name, _)| env.boolean(&name));
     // A value without a scheme is `host:port`.
@@ -224,9 +283,11 @@ fn endpoint(
     if !["http", "https"].contains(&scheme.as_str()) {
         return Err(invalid(&format!("has the unsupported scheme {scheme}://")));
     }
+
     let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     let (userinfo, host) = authority.rsplit_once('@').unwrap_or(("", authority));
     let (path, query) = rest.split_at(rest.find(['?', '#']).unwrap_or(rest.len()));
+
     // A signal's variable holds the full address. The general one is a base for the signal's path.
     let shared = name != own;
     let address = if protocol != Protocol::Grpc && shared && !host.is_empty() {
@@ -234,6 +295,7 @@ fn endpoint(
     } else {
         format!("{scheme}://{host}{rest}")
     };
+
     let uri: Uri = address.parse().map_err(|_| invalid("is not an address"))?;
     if uri.host().is_none_or(str::is_empty) {
         return Err(invalid("has no host"));
@@ -243,30 +305,36 @@ fn endpoint(
     if uri.port_u16().is_none() && !authority.ends_with(uri.host().unwrap_or_default()) {
         return Err(invalid("has no valid port after the colon"));
     }
-    let userinfo = Some(userinfo.to_owned()).filter(|userinfo| !userinfo.is_empty());
-    let schemeless = written.is_none().then(|| redacted(&value));
+
+    let userinfo = if userinfo.is_empty() { None } else { Some(userinfo.to_owned()) };
+    let schemeless = if written.is_none() { Some(redacted(&value)) } else { None };
     Ok(Endpoint { uri, userinfo, shared, schemeless, insecure })
 }
 
-/// Adds a note if gRPC is used by default, but the endpoint looks like one for HTTP.
-fn hint_at_protocol(protocol: Protocol, endpoint: &str, env: &mut Environment<'_>) {
+/// Adds a note if an endpoint for which gRPC is used by default looks like one for HTTP.
+fn hint_at_protocol(endpoint: &str, env: &mut Environment<'_>) {
     let Ok(uri) = endpoint.parse::<Uri>() else { return };
-    let why = match uri.port_u16() {
-        _ if protocol != Protocol::Grpc => return,
-        Some(4318) => "4318 is the port of OTLP over HTTP",
-        _ if uri.path().len() > 1 => "gRPC does not use a path",
-        _ => return,
+    let why = if uri.port_u16() == Some(4318) {
+        "4318 is the port of OTLP over HTTP"
+    } else if uri.path().len() > 1 {
+        "gRPC does not use a path"
+    } else {
+        return;
     };
+
     env.note(format!(
         "{endpoint}: {why} (for HTTP, set OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf)"
     ));
 }
 
 fn timeout(signal: Signal, env: &mut Environment<'_>) -> Duration {
-    let of_batches =
-        || Some("OTEL_BSP_EXPORT_TIMEOUT".to_owned()).filter(|_| signal == Signal::Traces);
-    let name = env.of_signal(signal.name(), "TIMEOUT").map(|(name, _)| name);
-    let Some(name) = name.or_else(of_batches) else { return TIMEOUT_DEFAULT };
+    let name = match env.of_signal(signal.name(), "TIMEOUT") {
+        Some((name, _)) => name,
+        // Spans fall back to the timeout of the batch span processor.
+        None if signal == Signal::Traces => "OTEL_BSP_EXPORT_TIMEOUT".to_owned(),
+        None => return TIMEOUT_DEFAULT,
+    };
+
     match env.number(&name, "a number of milliseconds", 10_000) {
         Some(0) => {
             env.note(format!("{name}=0 would make every export time out: 10000 is used"));
@@ -295,6 +363,7 @@ impl fmt::Display for Route {
             Protocol::Http => "OTLP over HTTP",
             Protocol::HttpJson => "OTLP over HTTP, JSON",
         })?;
+
         if self.gzip {
             f.write_str(", gzip")?;
         }
@@ -305,14 +374,15 @@ impl fmt::Display for Route {
             let names: Vec<_> = self.headers.0.keys().map(HeaderName::as_str).collect();
             write!(f, ", headers {}", names.join(" "))?;
         }
+
         if let Some(proxy) = &self.proxy {
             write!(f, ", through the proxy {}", proxy.shown)?;
         }
-        if let Some((_, file)) = &self.trusted {
-            write!(f, ", trusts {file}")?;
+        if let Some(file) = &self.trusted {
+            write!(f, ", trusts {}", file.path)?;
         }
-        if let Some([(_, certificate), _]) = &self.identity {
-            write!(f, ", client certificate {certificate}")?;
+        if let Some(identity) = &self.identity {
+            write!(f, ", client certificate {}", identity.certificate.path)?;
         }
         Ok(())
     }
