@@ -40,6 +40,7 @@ pub(super) const RENEWAL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 const CLIENTS_MAX: usize = 128;
 /// A single member's lease never ends, so its clients get `tolerate_pauses` plus this to renew.
 const SINGLE_SLACK: Duration = Duration::from_millis(600);
+/// The interval at which the socket is checked, and made again if it was removed.
 const RESTORE_EVERY: Duration = Duration::from_secs(2);
 
 /// The socket before the elector has started.
@@ -49,6 +50,7 @@ pub(super) struct Listener {
     leases: LeaseRecord,
 }
 
+/// Accepts clients, and runs a task for each.
 #[derive(Debug)]
 pub(super) struct Server {
     endpoint: Endpoint,
@@ -66,6 +68,7 @@ struct Policy {
     group: String,
     node: String,
     drain_limit: Duration,
+    /// The length of a client's lease on a single member.
     single_lease: Duration,
     /// The user's `work_timeout`, which only a renewal with `progress` resets.
     work_timeout: Option<Duration>,
@@ -85,8 +88,8 @@ impl Listener {
         Ok(Listener { endpoint, leases })
     }
 
-    /// Finds out how long the leases of an earlier process may last. `has_fixed_path`: that process
-    /// used the same socket.
+    /// Creates the server, which grants no lease while one of an earlier process may last.
+    /// `has_fixed_path`: that process used the same socket.
     pub(super) async fn into_server(
         self,
         elector: &Elector,
@@ -177,27 +180,38 @@ impl Server {
         }
     }
 
+    /// Starts a task for a new client, or refuses it.
     fn admit(&mut self, stream: UnixStream, elector: &Elector) {
+        // Only running tasks count towards the limit.
         while self.clients.try_join_next().is_some() {}
-        // The file has other permissions for a moment after it is bound.
-        let is_trusted =
-            |uid| self.endpoint.mode & 0o077 != 0 || uid == 0 || uid == geteuid().as_raw();
-        let refusal = if !stream.peer_cred().is_ok_and(|peer| is_trusted(peer.uid())) {
-            Response::refused("forbidden", "the socket is private to its user: set --socket-mode")
-        } else if self.clients.len() >= CLIENTS_MAX {
+
+        if let Some(refusal) = self.refusal_for(&stream) {
+            Connection::new(stream).send(&refusal);
+            return;
+        }
+
+        let client = Client::new(stream, &self.policy);
+        self.clients.spawn(client.serve(elector.clone(), self.policy.clone(), self.slot.clone()));
+    }
+
+    fn refusal_for(&self, stream: &UnixStream) -> Option<Response> {
+        if !stream.peer_cred().is_ok_and(|peer| self.is_trusted(peer.uid())) {
+            let message = "the socket is private to its user: set --socket-mode";
+            return Some(Response::refused("forbidden", message));
+        }
+        if self.clients.len() >= CLIENTS_MAX {
             let message =
                 format!("a member serves {CLIENTS_MAX} connections: open one in each process");
-            Response::refused("too_many_clients", message)
-        } else {
-            let client = Client::new(stream, &self.policy);
-            self.clients.spawn(client.serve(
-                elector.clone(),
-                self.policy.clone(),
-                self.slot.clone(),
-            ));
-            return;
-        };
-        Connection::new(stream).send(&refusal);
+            return Some(Response::refused("too_many_clients", message));
+        }
+        None
+    }
+
+    /// Whether a user may connect. This repeats the check of the socket's mode, because the file
+    /// has other permissions for a moment after it is bound.
+    fn is_trusted(&self, uid: u32) -> bool {
+        let is_shared = self.endpoint.mode & 0o077 != 0;
+        is_shared || uid == 0 || uid == geteuid().as_raw()
     }
 
     /// Waits until no client holds a lease. Call it after the elector has shut down.
@@ -216,7 +230,8 @@ impl Policy {
         self.leases.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Warns if another client has other jobs. This one's count until the result is dropped.
+    /// Warns if another client has declared other jobs than `plan`. Later clients are compared with
+    /// `plan` until the result is dropped.
     fn compare_jobs(&self, plan: &Plan) -> Arc<BTreeSet<String>> {
         let own = Arc::new(plan.names().map(str::to_owned).collect::<BTreeSet<_>>());
         let mut declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);

@@ -10,7 +10,7 @@ use hustings::jobs::internal::Plan;
 use hustings::message::Willingness;
 use hustings::types::NodeId;
 use tokio::net::UnixStream;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, MutexGuard};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
@@ -28,6 +28,7 @@ const EXIT_DELAY_MAX: Duration = Duration::from_millis(500);
 pub(super) struct Client {
     pub(super) connection: Connection,
     pub(super) process: Arc<Process>,
+    /// The jobs that the client has declared.
     pub(super) plan: Plan,
     /// With `kill_holder`, the task that kills the process unless it releases. It outlives the
     /// connection, since closing that does not end the work.
@@ -43,6 +44,16 @@ pub(super) struct LeaderSlot {
     is_vacant: bool,
 }
 
+/// The outcome of a `lead` request.
+enum LeadOutcome {
+    /// The request was refused, or the client has led and leads no more.
+    Answered,
+    /// The client sent this line while it waited.
+    Interrupted(Result<Request, protocol::Refusal>),
+    /// The client's connection or process ended while it waited.
+    Disconnected,
+}
+
 impl Client {
     pub(super) fn new(stream: UnixStream, policy: &Policy) -> Client {
         let mut plan = Plan::default();
@@ -54,6 +65,7 @@ impl Client {
         Client { connection: Connection::new(stream), process, plan, pending_kill: None }
     }
 
+    /// Answers requests until the client disconnects.
     pub(super) async fn serve(
         mut self,
         elector: Elector,
@@ -83,13 +95,18 @@ impl Client {
                     }
 
                     let _declared = policy.compare_jobs(&self.plan);
-                    if let Some(interruption) = self.lead(&elector, &policy, &slot).await {
-                        self.connection.send(&Response::Idle);
-                        if interruption.is_none() {
-                            self.report_crash(&elector, connected_at).await;
+                    match self.lead(&elector, &policy, &slot).await {
+                        LeadOutcome::Answered => {}
+                        LeadOutcome::Interrupted(request) => {
+                            self.connection.send(&Response::Idle);
+                            next = Some(request);
+                            continue;
                         }
-                        next = interruption;
-                        continue;
+                        LeadOutcome::Disconnected => {
+                            self.connection.send(&Response::Idle);
+                            self.report_crash(&elector, connected_at).await;
+                            return;
+                        }
                     }
                 }
                 Ok(Request::Leader {}) => self.connection.send(&known_leader(&elector, &policy)),
@@ -100,12 +117,13 @@ impl Client {
                 }
                 Err(refusal) => self.connection.send(&Response::Refused(refusal)),
             }
+
             next = self.connection.next().await;
         }
     }
 
-    /// Reports a waiting client whose process has ended without a release. Its server may replace
-    /// it at once, and the member would then notice no absence.
+    /// Reports a waiting client whose process has ended without a release. An application server
+    /// may replace that worker at once, and the member would then notice no absence.
     async fn report_crash(&mut self, elector: &Elector, connected_at: Instant) {
         let lasted = connected_at.elapsed();
         let has_released =
@@ -116,47 +134,28 @@ impl Client {
         }
     }
 
-    /// Waits for leadership, and holds it for the client. If a request or a disconnect interrupts
-    /// the wait, returns `Some` of what [`Connection::next`] would have returned.
+    /// Waits for leadership, and holds it for the client.
     async fn lead(
         &mut self,
         elector: &Elector,
         policy: &Policy,
         slot: &Mutex<LeaderSlot>,
-    ) -> Option<Option<Result<Request, protocol::Refusal>>> {
+    ) -> LeadOutcome {
         let requested_at = Timestamp::now();
-        let elected = async {
-            let mut slot = slot.lock().await;
-            let free_at = policy.leases().free_at();
-            while !free_at.has_passed() {
-                sleep(free_at.remaining()).await;
-            }
-            // After resigning, the member would otherwise wait an election timeout for the others.
-            if std::mem::take(&mut slot.is_vacant) {
-                elector.campaign_now().ok()?;
-            }
-            loop {
-                let lead = elector.campaign().await.ok()?;
-                // Never grant a fencing token twice: resign, and win a new term instead.
-                if Some(lead.fence().get()) != slot.fence {
-                    return Some((slot, lead));
-                }
-                lead.report_work(WorkEvent::Released);
-                lead.end(WorkEnd::Stopped);
-            }
-        };
 
         let elected = tokio::select! {
             biased;
-            request = self.connection.next() => return Some(request),
+            request = self.connection.next() => {
+                return request.map_or(LeadOutcome::Disconnected, LeadOutcome::Interrupted);
+            }
             // A child may have inherited the connection.
-            () = self.process.ended() => return Some(None),
-            elected = elected => elected,
+            () = self.process.ended() => return LeadOutcome::Disconnected,
+            elected = campaign(elector, policy, slot) => elected,
         };
         let Some((mut slot, lead)) = elected else {
             self.connection
                 .send(&Response::refused("shutting_down", "the member shuts down: connect again"));
-            return None;
+            return LeadOutcome::Answered;
         };
 
         slot.fence = Some(lead.fence().get());
@@ -174,11 +173,12 @@ impl Client {
         };
         let has_released = matches!(end, WorkEnd::Finished) || has_resigned;
         slot.is_vacant = has_released && !is_another_willing(elector, lead.node()).await;
+
         match end {
             WorkEnd::Failed(WorkFailure::Error(text)) => lead.fail(text),
             end => lead.end(end),
         }
-        None
+        LeadOutcome::Answered
     }
 
     async fn hold(
@@ -216,6 +216,36 @@ impl Client {
             drop(pending);
         });
         self.pending_kill = Some(task.abort_handle());
+    }
+}
+
+/// Waits for a client's turn, and then for a new leadership. `None` if the member shuts down.
+async fn campaign<'a>(
+    elector: &Elector,
+    policy: &Policy,
+    slot: &'a Mutex<LeaderSlot>,
+) -> Option<(MutexGuard<'a, LeaderSlot>, Leadership)> {
+    let mut slot = slot.lock().await;
+
+    // A client of this member's previous process may still hold a lease.
+    let free_at = policy.leases().free_at();
+    while !free_at.has_passed() {
+        sleep(free_at.remaining()).await;
+    }
+
+    // After resigning, the member would otherwise wait an election timeout for the others.
+    if std::mem::take(&mut slot.is_vacant) {
+        elector.campaign_now().ok()?;
+    }
+
+    loop {
+        let lead = elector.campaign().await.ok()?;
+        // Never grant a fencing token twice: resign, and win a new term instead.
+        if Some(lead.fence().get()) != slot.fence {
+            return Some((slot, lead));
+        }
+        lead.report_work(WorkEvent::Released);
+        lead.end(WorkEnd::Stopped);
     }
 }
 

@@ -37,7 +37,9 @@ impl Connection {
             if let Some(request) = self.take_line() {
                 return Some(request);
             }
-            let (stream, mut bytes) = (self.stream.as_ref()?, [0; LINE_MAX]);
+
+            let stream = self.stream.as_ref()?;
+            let mut bytes = [0; LINE_MAX];
             match stream.readable().await.and_then(|()| stream.try_read(&mut bytes)) {
                 Ok(len @ 1..) => self.unread.extend_from_slice(&bytes[..len]),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
@@ -54,30 +56,42 @@ impl Connection {
         std::iter::from_fn(|| self.take_line()).flatten()
     }
 
+    /// Removes the next line from the buffer, and parses it. `None` if more bytes are needed.
     fn take_line(&mut self) -> Option<Result<Request, Refusal>> {
-        loop {
-            let end = self.unread.iter().position(|byte| *byte == b'\n');
-            let len = end.map_or(self.unread.len(), |end| end + 1);
-            let is_too_long = len + usize::from(end.is_none()) > LINE_MAX;
-            if len == 0 || end.is_none() && !is_too_long && !self.is_skipping {
+        if self.is_skipping {
+            let Some(len) = self.line_len() else {
+                self.unread.clear();
                 return None;
-            }
-            let line: Vec<u8> = self.unread.drain(..len).collect();
-            if std::mem::replace(&mut self.is_skipping, end.is_none()) {
-                continue;
-            }
-            let message = || format!("a line may have {LINE_MAX} bytes: shorten the error text");
-            return Some(match is_too_long {
-                true => Err(Refusal { error: "line_too_long", message: message() }),
-                false => Request::parse(&line),
-            });
+            };
+            self.unread.drain(..len);
+            self.is_skipping = false;
         }
+
+        match self.line_len() {
+            Some(len) => {
+                let line: Vec<u8> = self.unread.drain(..len).collect();
+                Some(if len > LINE_MAX { Err(line_too_long()) } else { Request::parse(&line) })
+            }
+            // No room is left for the line feed. Refuse now, so that the buffer stays bounded.
+            None if self.unread.len() >= LINE_MAX => {
+                self.unread.clear();
+                self.is_skipping = true;
+                Some(Err(line_too_long()))
+            }
+            None => None,
+        }
+    }
+
+    /// The length of the first buffered line with its line feed; `None` if it is incomplete.
+    fn line_len(&self) -> Option<usize> {
+        self.unread.iter().position(|byte| *byte == b'\n').map(|end| end + 1)
     }
 
     /// Sends without blocking. Refuses and disconnects a client that does not read.
     pub(super) fn send(&mut self, response: &Response) {
         let Some(stream) = &self.stream else { return };
         let line = response.to_line();
+
         let written = match rustix::io::write(stream, &line) {
             Ok(len) if len == line.len() => return,
             Ok(len) => len,
@@ -85,10 +99,18 @@ impl Connection {
             // The client is gone. Keep the stream, which may still hold its release.
             Err(_) => return,
         };
+
+        // The send buffer is full. Enlarge it for the rest of this response and the refusal.
         let _ = SockRef::from(stream).set_send_buffer_size(4 * SEND_BUFFER);
         let refusal =
             Response::refused("slow_reader", "read each answer before you send more requests");
         let _ = rustix::io::write(stream, &[&line[written..], &refusal.to_line()].concat());
-        (self.stream, self.unread) = (None, Vec::new());
+        self.stream = None;
+        self.unread = Vec::new();
     }
+}
+
+fn line_too_long() -> Refusal {
+    let message = format!("a line may have {LINE_MAX} bytes: shorten the error text");
+    Refusal { error: "line_too_long", message }
 }

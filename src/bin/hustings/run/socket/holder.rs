@@ -1,5 +1,8 @@
 //! Serves the *holder*, the socket client of `hustings run` that has leadership: renews its lease,
 //! and determines when its *work* (what it does as leader) has ended.
+//!
+//! Renewals are long polls: the client renews as soon as it has a response, and the member holds
+//! the next response back until the lease has grown or there is an order for the client.
 
 use std::future::pending;
 use std::time::Duration;
@@ -39,6 +42,23 @@ enum Renewals {
     Missed,
 }
 
+/// The member's request that the client stop its work.
+#[derive(Clone, Copy, PartialEq)]
+struct Stop {
+    cause: LossCause,
+    /// A response has passed the request on to the client.
+    is_sent: bool,
+}
+
+/// The time at which a pending request gets its response.
+#[derive(Clone, Copy, PartialEq)]
+enum Respond {
+    Now,
+    /// Only once the lease has grown or ended, or there is an order for the client.
+    OnChange,
+}
+
+/// The state of one client's leadership.
 pub(super) struct Holder<'a> {
     lead: &'a Leadership,
     policy: &'a Policy,
@@ -57,8 +77,8 @@ pub(super) struct Holder<'a> {
     answered_at: Time,
     has_renewed: bool,
     renewals: Renewals,
-    /// The reason to stop the work, and whether the client has been notified.
-    stop: Option<(LossCause, bool)>,
+    /// Set once the leadership is lost or being handed over.
+    stop: Option<Stop>,
     /// `None` if the client has declared no job.
     jobs: Option<RemoteJobs<'a>>,
 }
@@ -94,6 +114,7 @@ pub(super) async fn hold(
         stop: None,
         jobs: None,
     };
+
     if client.plan.names().next().is_none() {
         return holder.serve(&client.process).await;
     }
@@ -122,7 +143,7 @@ impl Holder<'_> {
             self.connection.send(&Response::Idle);
         }
 
-        if self.stop == Some((LossCause::WorkStalled, false)) {
+        if self.stop == Some(Stop { cause: LossCause::WorkStalled, is_sent: false }) {
             let limit = self.policy.work_timeout.unwrap_or(RENEWAL_TIMEOUT_DEFAULT);
             warn!(
                 "the client has stopped renewing its lease: it is frozen, or its event loop is \
@@ -140,15 +161,20 @@ impl Holder<'_> {
 
     async fn run(&mut self, process: &Process) -> WorkEnd {
         loop {
-            if let Err(error) = self.respond(false) {
+            if let Err(error) = self.respond(Respond::OnChange) {
                 return self
                     .fail_after_lease(format!("cannot write the socket's lock file: {error}"))
                     .await;
             }
+
             let left = self.granted.map_or(Duration::ZERO, |granted| granted.kill.remaining());
-            if let Some(end) = self.end_without_release().filter(|_| left.is_zero()) {
+            if let Some(end) = self.end_without_release()
+                && left.is_zero()
+            {
                 return end;
             }
+
+            // Poll faster near the lease's end, so that an extension reaches the client in time.
             let tick = if left.is_zero() {
                 TICK
             } else {
@@ -156,12 +182,17 @@ impl Holder<'_> {
             };
             tokio::select! {
                 biased;
-                cause = self.lead.lost(), if self.stop.is_none() => self.stop = Some((cause, false)),
+                cause = self.lead.lost(), if self.stop.is_none() => {
+                    self.stop = Some(Stop { cause, is_sent: false });
+                }
                 request = self.connection.next(), if self.connection.is_open() => match request {
-                    Some(Ok(Request::Release { error, finished })) => return self.release(error, finished),
+                    Some(Ok(Request::Release { error, finished })) => {
+                        return self.release(error, finished);
+                    }
                     Some(Ok(Request::Renew(renewal))) => self.renew(renewal),
                     Some(Ok(Request::Lead {} | Request::Leader {} | Request::Job { .. })) => {
-                        self.refuse(&Response::refused("already_leading", "send release first, or use another connection"));
+                        let remedy = "send release first, or use another connection";
+                        self.refuse(&Response::refused("already_leading", remedy));
                     }
                     Some(Err(refusal)) => self.refuse(&Response::Refused(refusal)),
                     None => {}
@@ -173,9 +204,10 @@ impl Holder<'_> {
         }
     }
 
-    /// Answers a pending request if the lease has grown or ended, there is news, or `is_forced`.
-    fn respond(&mut self, is_forced: bool) -> std::io::Result<()> {
+    /// Answers the pending request, if any. Fails if the lease cannot be stored.
+    fn respond(&mut self, when: Respond) -> std::io::Result<()> {
         let Some(requested_at) = self.requested_at else { return Ok(()) };
+
         let end = self.lead.lease_end().map(|end| match end {
             Time::NEVER => hustings::clock::now() + self.policy.single_lease,
             end => end,
@@ -185,13 +217,11 @@ impl Holder<'_> {
             self.connection.send(&Response::Idle);
             return Ok(());
         };
-        let step = (deadline.terminate.remaining() / 8).clamp(Duration::from_millis(1), STEP_MAX);
-        let has_grown =
-            self.granted.is_none_or(|old| old.terminate.after(step) <= deadline.terminate);
-        let has_orders = self.jobs.as_ref().is_some_and(RemoteJobs::has_orders);
-        if !(is_forced || has_grown || has_orders || matches!(self.stop, Some((_, false)))) {
+        if when == Respond::OnChange && !self.has_update(deadline) {
             return Ok(());
         }
+
+        // Store the lease before granting it, in case this process is killed.
         self.policy.leases().record(deadline.kill.remaining())?;
 
         if self.is_response_overdue() {
@@ -201,9 +231,14 @@ impl Holder<'_> {
             (deadline.terminate.remaining() / 16).clamp(self.last_stretch, LAST_STRETCH_MAX);
         self.answered_at = hustings::clock::now();
 
-        self.granted = self.granted.into_iter().chain([deadline]).max_by_key(|it| it.kill);
+        if self.granted.is_none_or(|granted| granted.kill <= deadline.kill) {
+            self.granted = Some(deadline);
+        }
         self.requested_at = None;
-        self.stop.iter_mut().for_each(|(_, is_notified)| *is_notified = true);
+        if let Some(stop) = &mut self.stop {
+            stop.is_sent = true;
+        }
+
         self.connection.send(&Response::Leading {
             lease_ms: millis(Duration::from_nanos(
                 deadline.terminate.0.saturating_sub(requested_at.0),
@@ -213,6 +248,17 @@ impl Holder<'_> {
             orders: self.jobs.as_mut().map(RemoteJobs::take_orders).unwrap_or_default(),
         });
         Ok(())
+    }
+
+    /// Whether a response with `deadline` would bring the client a longer lease or an order.
+    fn has_update(&self, deadline: Deadline) -> bool {
+        let step = (deadline.terminate.remaining() / 8).clamp(Duration::from_millis(1), STEP_MAX);
+        let has_grown =
+            self.granted.is_none_or(|old| old.terminate.after(step) <= deadline.terminate);
+        let has_orders = self.jobs.as_ref().is_some_and(RemoteJobs::has_orders);
+        let has_unsent_stop = self.stop.is_some_and(|stop| !stop.is_sent);
+
+        has_grown || has_orders || has_unsent_stop
     }
 
     /// Whether the client asked in time, and its lease is running out while it waits.
@@ -246,12 +292,16 @@ impl Holder<'_> {
 
     /// Whether the member holds its lease, and has not given up on the work.
     fn may_work(&self) -> bool {
-        self.lead.holds_lease() && !matches!(self.stop, Some((LossCause::WorkStalled, _)))
+        self.lead.holds_lease() && !self.has_stalled()
+    }
+
+    fn has_stalled(&self) -> bool {
+        self.stop.is_some_and(|stop| stop.cause == LossCause::WorkStalled)
     }
 
     /// Responds to the pending request now, since each request gets one response, in order.
     fn respond_to_previous(&mut self) {
-        if self.respond(true).is_err() {
+        if self.respond(Respond::Now).is_err() {
             self.connection.send(&Response::Idle);
         }
         self.requested_at = None;
@@ -259,9 +309,11 @@ impl Holder<'_> {
 
     fn renew(&mut self, renewal: Renewal) {
         self.respond_to_previous();
-        (self.requested_at, self.has_renewed) = (Some(Timestamp::now()), true);
+        self.requested_at = Some(Timestamp::now());
+        self.has_renewed = true;
 
-        // Each attempt of a job is timed separately.
+        // A renewal alone resets the elector's work timeout if the user has set none, or if there
+        // are jobs, whose attempts are timed separately.
         if self.policy.work_timeout.is_none() || self.jobs.is_some() {
             self.lead.report_work(WorkEvent::Excused);
         }
@@ -298,14 +350,21 @@ impl Holder<'_> {
         cancel_kill(self.pending_kill);
         self.check_lapse();
 
+        // One response for a pending renewal, and one for the release.
         if self.requested_at.take().is_some() {
             self.connection.send(&Response::Idle);
         }
         self.connection.send(&Response::Idle);
+
+        if !self.lead.is_valid() {
+            return WorkEnd::Stopped;
+        }
+        // All jobs have failed, which the scheduler reports.
+        if self.jobs.as_ref().is_some_and(RemoteJobs::is_done) {
+            return WorkEnd::Stopped;
+        }
+
         match error {
-            _ if !self.lead.is_valid() => WorkEnd::Stopped,
-            // All jobs have failed, which the scheduler reports.
-            _ if self.jobs.as_ref().is_some_and(RemoteJobs::is_done) => WorkEnd::Stopped,
             Some(error) => failed(&error),
             None if finished => WorkEnd::Finished,
             None => {
@@ -335,20 +394,22 @@ impl Holder<'_> {
 
     /// The outcome to report once the client's lease has expired; `None` if it may still renew.
     fn end_without_release(&self) -> Option<WorkEnd> {
-        Some(match self.stop {
-            _ if self.granted.is_none() => WorkEnd::Stopped,
-            _ if self.lead.lease_end().is_none() => WorkEnd::Killed,
-            Some((LossCause::WorkStalled, _)) => WorkEnd::Stopped,
-            _ if !self.connection.is_open() => {
-                self.end_unreleased("the holder's connection closed without a release")
-            }
-            _ if !self.has_renewed => {
-                self.end_unreleased("the holder did not renew its first lease")
-            }
-            _ => return None,
-        })
+        if self.granted.is_none() {
+            Some(WorkEnd::Stopped)
+        } else if self.lead.lease_end().is_none() {
+            Some(WorkEnd::Killed)
+        } else if self.has_stalled() {
+            Some(WorkEnd::Stopped)
+        } else if !self.connection.is_open() {
+            Some(self.end_unreleased("the holder's connection closed without a release"))
+        } else if !self.has_renewed {
+            Some(self.end_unreleased("the holder did not renew its first lease"))
+        } else {
+            None
+        }
     }
 
+    /// Fails the work, but only once the lease that the client holds has ended.
     async fn fail_after_lease(&mut self, reason: String) -> WorkEnd {
         self.respond_to_previous();
         while self.granted.is_some_and(|granted| !granted.kill.has_passed()) {

@@ -1,4 +1,6 @@
-//! Passes the scheduler's attempts to the socket's holder, and the holder's reports back.
+//! Runs jobs in the *holder*, the socket client that has leadership. The scheduler runs in this
+//! process: its *attempts* (single runs of a job) become orders to the client to start or cancel,
+//! and the client's reports of progress and outcomes go back to it.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -10,13 +12,14 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::protocol::{EndedAttempt, JobOrders, StartOrder, millis};
 
-/// Keeps two unread responses within the connection's send buffer.
+/// The most start orders in one response. Two unread responses then fit into the send buffer.
 const STARTS_MAX: usize = 24;
 
 pub(super) struct RemoteJobs<'a> {
     plan: &'a Plan,
     /// Closed once the scheduler has finished.
     incoming: UnboundedReceiver<Attempt>,
+    /// The attempts that have not ended, by the id that the client knows.
     attempts: BTreeMap<u64, (Attempt, Sent)>,
     last_id: u64,
     scheduler: SchedulerState,
@@ -34,6 +37,7 @@ enum Sent {
 enum SchedulerState {
     Running,
     Finished,
+    /// The client has been told that the scheduler has finished.
     FinishReported,
 }
 
@@ -63,6 +67,7 @@ impl<'a> RemoteJobs<'a> {
         self.scheduler != SchedulerState::Running
     }
 
+    /// Whether [`RemoteJobs::take_orders`] has anything to do.
     pub(super) fn has_orders(&self) -> bool {
         let is_due = |(attempt, sent): &(Attempt, Sent)| match sent {
             Sent::Nothing => true,
@@ -72,6 +77,7 @@ impl<'a> RemoteJobs<'a> {
         self.scheduler == SchedulerState::Finished || self.attempts.values().any(is_due)
     }
 
+    /// Returns the orders for the next response, and marks them as sent.
     pub(super) fn take_orders(&mut self) -> JobOrders {
         let mut orders = JobOrders { done: self.is_done(), ..JobOrders::default() };
         if orders.done {
@@ -111,6 +117,7 @@ impl<'a> RemoteJobs<'a> {
         }
     }
 
+    /// Applies a renewal: the attempts that have ended, and those that made progress at `alive_at`.
     pub(super) fn record(&mut self, ended: Vec<EndedAttempt>, alive: &[u64], alive_at: Time) {
         for (attempt, _) in alive.iter().filter_map(|id| self.attempts.get(id)) {
             attempt.lead.report_work(WorkEvent::Progressed(alive_at));

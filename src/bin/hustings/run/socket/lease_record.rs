@@ -19,6 +19,9 @@ use crate::run::deadline::Timestamp;
 const DATA_FILE: &str = "client-lease.ms";
 /// The largest valid value. `tolerate_pauses` is at most five minutes.
 const LEASE_MAX: Duration = Duration::from_secs(3600);
+/// A stored lease is rounded up to a multiple of this, so that a slightly longer one needs no
+/// write.
+const ROUNDING_MS: u64 = 50;
 
 #[derive(Debug)]
 pub(super) struct LeaseRecord {
@@ -82,7 +85,8 @@ impl LeaseRecord {
     /// because a host crash also ends the clients.
     pub(super) fn record(&mut self, lease: Duration) -> io::Result<()> {
         if lease > self.longest {
-            let rounded = Duration::from_millis((super::protocol::millis(lease) / 50 + 1) * 50);
+            let steps = super::protocol::millis(lease) / ROUNDING_MS + 1;
+            let rounded = Duration::from_millis(steps * ROUNDING_MS);
             self.write(rounded)?;
             self.longest = rounded;
         }

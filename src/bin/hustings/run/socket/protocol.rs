@@ -79,6 +79,7 @@ pub(super) enum Response {
     Refused(Refusal),
 }
 
+/// The facts about a new leadership.
 #[derive(Debug, Serialize)]
 pub(super) struct Grant {
     pub(super) fence: u64,
@@ -91,6 +92,7 @@ pub(super) struct Grant {
     pub(super) work_timeout_ms: Option<u64>,
 }
 
+/// The attempts of jobs that the client is to start or cancel.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct JobOrders {
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -121,21 +123,26 @@ pub(super) struct Refusal {
 
 impl Request {
     pub(super) fn parse(line: &[u8]) -> Result<Request, Refusal> {
-        let invalid = |error: serde_json::Error| {
-            let cause: String = error.to_string().chars().take(200).collect();
-            let message =
-                format!(r#"{cause}. Send one JSON object a line, such as {{"v":1,"op":"lead"}}"#);
-            Refusal { error: "invalid_request", message }
-        };
-        let mut fields: serde_json::Map<_, _> = serde_json::from_slice(line).map_err(invalid)?;
+        let mut fields: serde_json::Map<_, _> =
+            serde_json::from_slice(line).map_err(|error| invalid_request(&error))?;
+
+        // The version is checked first, since another version may have other fields.
         if fields.remove("v") != Some(VERSION.into()) {
             let message = format!(
                 r#"this member speaks version {VERSION}: send "v":{VERSION}, or upgrade hustings"#
             );
             return Err(Refusal { error: "unsupported_version", message });
         }
-        serde_json::from_value(fields.into()).map_err(invalid)
+
+        serde_json::from_value(fields.into()).map_err(|error| invalid_request(&error))
     }
+}
+
+fn invalid_request(error: &serde_json::Error) -> Refusal {
+    // The error may quote the client's input.
+    let cause: String = error.to_string().chars().take(200).collect();
+    let message = format!(r#"{cause}. Send one JSON object a line, such as {{"v":1,"op":"lead"}}"#);
+    Refusal { error: "invalid_request", message }
 }
 
 impl Response {
@@ -150,6 +157,7 @@ impl Response {
             #[serde(flatten)]
             response: &'a Response,
         }
+
         // Serializing numbers and strings cannot fail.
         let mut line = serde_json::to_vec(&Line { v: VERSION, response: self }).unwrap_or_default();
         line.push(b'\n');
