@@ -22,6 +22,7 @@ pub(super) fn check(runs_command: bool, is_standby: bool) -> Result<(), &'static
                     and --socket itself",
         );
     }
+
     if !is_standby {
         warn!(
             "connections to the activated sockets (LISTEN_FDS) wait until the command runs on this \

@@ -21,8 +21,9 @@ use super::signals::{STOP_SIGNALS, Signals};
 /// The guard's time to report after the drain limit (the command's time to stop) has passed.
 pub(super) const REPORT_LIMIT: Duration = Duration::from_secs(1);
 /// A scheduled run may use the whole drain limit. It then gets the stop signal, and this time to
-/// clean up, by which the member's own limit is longer.
+/// clean up. With `--schedule`, the elector's drain limit is extended by as much.
 pub(super) const RUN_CLEANUP: Duration = Duration::from_secs(1);
+/// The interval at which the alive file is checked for progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(40);
 
 /// Runs the command through the guard, and holds the state that persists between runs.
@@ -48,14 +49,17 @@ pub(super) enum Purpose<'a> {
     Run(&'a Leadership),
 }
 
+/// The state of one run of the command.
 struct Attempt<'a> {
     lead: &'a Leadership,
     purpose: Purpose<'a>,
     /// The command's process group, once the guard has reported its start.
     group: Option<Pid>,
+    /// The end of the lease from which `sent` was computed.
     lease_end: Time,
+    /// The newest deadline that was sent to the guard.
     sent: Deadline,
-    /// The newest deadline that the guard has confirmed. `sent` is the newest one sent to it.
+    /// The newest deadline that the guard has confirmed.
     confirmed: Deadline,
     /// The time by which the guard must report the command's end. Set when a stop is requested.
     drain_deadline: Option<Timestamp>,
@@ -71,12 +75,14 @@ impl Runner {
         launch: Launch,
     ) -> Ending {
         let is_valid = purpose.leadership(lead).is_valid();
-        let (Some(lease_end), true) = (lead.lease_end(), is_valid) else {
+        let Some(lease_end) = lead.lease_end() else { return Ending::Stopped };
+        if !is_valid {
             return Ending::Stopped;
-        };
+        }
         let Some(mut guard) = self.guard.take() else {
             return Ending::Error("there is no guard process".to_owned());
         };
+
         let sent = Deadline::of_lease(lease_end);
         let mut attempt = Attempt {
             lead,
@@ -87,6 +93,7 @@ impl Runner {
             confirmed: sent,
             drain_deadline: None,
         };
+
         let (ending, survivors) =
             match self.watch(elector, &mut guard.channel, &mut attempt, launch).await {
                 Ok(ended) => {
@@ -94,18 +101,15 @@ impl Runner {
                     ended
                 }
                 Err(error) => {
+                    // The guard has failed, so this process kills the command and the guard.
                     if let Some(group) = attempt.group {
                         let _ = rustix::process::kill_process_group(group, Signal::KILL);
                     }
                     drop(guard);
-                    let ending = match error.kind() {
-                        io::ErrorKind::TimedOut if attempt.sent.terminate.has_passed() => {
-                            Ending::Lapsed
-                        }
-                        io::ErrorKind::TimedOut => Ending::Error("its guard stalled".to_owned()),
-                        _ => Ending::Error("its guard process ended".to_owned()),
-                    };
-                    (ending, !self.reaper.sweep(attempt.group).await)
+
+                    let ending = attempt.ending_after_guard_failure(&error);
+                    let are_all_gone = self.reaper.sweep(attempt.group).await;
+                    (ending, !are_all_gone)
                 }
             };
 
@@ -129,6 +133,11 @@ impl Runner {
         STOP_SIGNALS.contains(&signal) || signal.as_raw() == self.stop.signal
     }
 
+    /// Returns the signal that asks the command to stop, after this process has `received` one.
+    pub(super) fn stop_signal_for(&self, received: Signal) -> i32 {
+        if self.has_stop_signal { self.stop.signal } else { received.as_raw() }
+    }
+
     /// Waits for `future`, or for a signal that ends the member.
     pub(super) async fn unless_shutting_down(&mut self, future: impl Future<Output = ()>) {
         let mut future = std::pin::pin!(future);
@@ -144,6 +153,8 @@ impl Runner {
     /// Begins the shutdown, which keeps the lease until the command has ended.
     pub(super) async fn begin_shutdown(&mut self, elector: &Elector) {
         self.is_shutting_down = true;
+
+        // Poll once, which requests the shutdown without waiting for it.
         tokio::select! {
             biased;
             () = elector.shutdown() => {}
@@ -163,6 +174,7 @@ impl Runner {
         let Attempt { lead, purpose, .. } = *attempt;
         let mut must_stop = std::pin::pin!(purpose.must_stop(lead, self.stop.drain_limit));
         let mut progress_due = Timestamp::now().after(PROGRESS_INTERVAL);
+
         if let Some(Err(error)) = self.alive_file.as_mut().map(AliveFile::renew) {
             warn!(
                 "cannot create the file that {} names: {error}. Check TMPDIR",
@@ -170,6 +182,7 @@ impl Runner {
             );
         }
         guard.send(&GuardCommand::Start { launch, stop: self.stop, deadline: attempt.sent })?;
+
         loop {
             // Read before the reports, so that a pause here is not blamed on the guard.
             let is_overdue = attempt.backstop().has_passed();
@@ -179,28 +192,20 @@ impl Runner {
             if is_overdue && attempt.backstop().has_passed() {
                 return Err(io::ErrorKind::TimedOut.into());
             }
+
             attempt.renew(guard)?;
             if progress_due.has_passed() {
                 progress_due = Timestamp::now().after(PROGRESS_INTERVAL);
                 self.read_progress(purpose.leadership(lead));
             }
+
             // Poll faster near the deadline, so that a renewal reaches the guard in time.
             let tick = (attempt.backstop().remaining() / 32).clamp(Duration::from_millis(1), TICK);
             tokio::select! {
                 biased;
-                signal = self.signals.next() => match self.is_stop_signal(signal) {
-                    // Wrappers often deliver SIGTERM twice, so only SIGINT cuts the wait short.
-                    true if matches!(purpose, Purpose::Run(_)) && !(self.is_shutting_down && signal == Signal::INT) => {
-                        info!("the member stops when this run has ended; Ctrl-C interrupts the run");
-                        self.begin_shutdown(elector).await;
-                    }
-                    true => {
-                        self.begin_shutdown(elector).await;
-                        let signal = if self.has_stop_signal { self.stop.signal } else { signal.as_raw() };
-                        guard.send(&attempt.stop(signal, self.stop))?;
-                    }
-                    false => guard.send(&GuardCommand::Forward(signal.as_raw()))?,
-                },
+                signal = self.signals.next() => {
+                    self.handle_signal(signal, elector, guard, attempt).await?;
+                }
                 () = &mut must_stop, if attempt.drain_deadline.is_none() => {
                     guard.send(&attempt.stop(self.stop.signal, self.stop))?;
                 }
@@ -209,6 +214,31 @@ impl Runner {
                 () = sleep(tick) => {}
             }
         }
+    }
+
+    /// Forwards a signal to the command, or begins the shutdown if it is a stop signal.
+    async fn handle_signal(
+        &mut self,
+        signal: Signal,
+        elector: &Elector,
+        guard: &Channel,
+        attempt: &mut Attempt<'_>,
+    ) -> io::Result<()> {
+        if !self.is_stop_signal(signal) {
+            return guard.send(&GuardCommand::Forward(signal.as_raw()));
+        }
+
+        // A scheduled run may finish first. Wrappers often deliver SIGTERM twice, so only SIGINT
+        // cuts that wait short.
+        let interrupts_run = self.is_shutting_down && signal == Signal::INT;
+        if matches!(attempt.purpose, Purpose::Run(_)) && !interrupts_run {
+            info!("the member stops when this run has ended; Ctrl-C interrupts the run");
+            self.begin_shutdown(elector).await;
+            return Ok(());
+        }
+
+        self.begin_shutdown(elector).await;
+        guard.send(&attempt.stop(self.stop_signal_for(signal), self.stop))
     }
 
     fn read_progress(&mut self, lead: &Leadership) {
@@ -261,6 +291,15 @@ impl Attempt<'_> {
         Ok(None)
     }
 
+    /// Returns the ending of a command whose guard has exited or missed a deadline.
+    fn ending_after_guard_failure(&self, error: &io::Error) -> Ending {
+        match error.kind() {
+            io::ErrorKind::TimedOut if self.sent.terminate.has_passed() => Ending::Lapsed,
+            io::ErrorKind::TimedOut => Ending::Error("its guard stalled".to_owned()),
+            _ => Ending::Error("its guard process ended".to_owned()),
+        }
+    }
+
     /// Sends the guard a new deadline, if the lease has changed.
     fn renew(&mut self, guard: &mut Channel) -> io::Result<()> {
         match (self.lead.lease_end(), self.purpose) {
@@ -268,7 +307,8 @@ impl Attempt<'_> {
                 self.lease_end = end;
                 self.sent = Deadline::of_lease(end);
             }
-            // The guard counts the drain limit from the stop signal, which a run gets only at its end.
+            // The lease is gone, so have the run killed now. The guard would count a whole drain
+            // limit from the stop signal, which a run gets only at the end of that limit.
             (None, Purpose::Run(_))
                 if self.drain_deadline.is_some() && !self.sent.kill.has_passed() =>
             {
@@ -276,9 +316,11 @@ impl Attempt<'_> {
             }
             _ => return Ok(()),
         }
+
         guard.send(&GuardCommand::Renew(self.sent))
     }
 
+    /// Starts the drain limit, unless it runs already, and returns the stop request for the guard.
     fn stop(&mut self, signal: i32, policy: StopPolicy) -> GuardCommand {
         self.drain_deadline
             .get_or_insert(Timestamp::now().after(policy.drain_limit).after(REPORT_LIMIT));

@@ -35,6 +35,7 @@ pub(super) enum GuardCommand {
     Forward(i32),
 }
 
+/// The environment, working directory and output streams of one run of the command.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Launch {
     pub(super) environment: Vec<(String, OsString)>,
@@ -44,6 +45,7 @@ pub(super) struct Launch {
     pub(super) discards: [bool; 2],
 }
 
+/// The way in which the guard stops the command.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct StopPolicy {
     pub(super) signal: i32,
@@ -86,6 +88,7 @@ pub(super) enum Ending {
     Lapsed,
 }
 
+/// One end of the socket.
 #[derive(Debug)]
 pub(super) struct Channel {
     socket: UnixStream,
@@ -105,6 +108,7 @@ impl Channel {
     pub(super) fn send(&self, message: &impl Serialize) -> io::Result<()> {
         let mut line = serde_json::to_vec(message)?;
         line.push(b'\n');
+
         let is_whole = rustix::io::write(&self.socket, &line)? == line.len();
         if is_whole { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
     }
@@ -116,6 +120,7 @@ impl Channel {
                 let line: Vec<u8> = self.unread.drain(..=end).collect();
                 return Ok(Some(serde_json::from_slice(&line)?));
             }
+
             let mut bytes = [0; 1024];
             match rustix::io::read(&self.socket, &mut bytes).map_err(io::Error::from) {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
@@ -146,8 +151,9 @@ impl Channel {
 
 /// Returns the socket's address. On Linux it is abstract, which needs no writable directory.
 pub(super) fn address(name: &OsStr) -> PathBuf {
-    match cfg!(target_os = "linux") {
-        true => format!("\0{}", name.display()).into(),
-        false => std::env::temp_dir().join(name),
+    if cfg!(target_os = "linux") {
+        format!("\0{}", name.display()).into()
+    } else {
+        std::env::temp_dir().join(name)
     }
 }

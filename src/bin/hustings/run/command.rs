@@ -39,28 +39,38 @@ pub(super) fn spawn(
 ) -> io::Result<Pid> {
     let mut launcher = this_program(ROLE)?;
     launcher.args([std::process::id().to_string(), expires_at.0.to_string()]).args(command);
+
     // An inherited TRACESTATE belongs to another trace.
     launcher
         .env_remove("TRACESTATE")
         .env_remove(SECRET_VAR)
         .env_remove(super::runtime_dir::DATA_VAR);
     if launch.environment.iter().any(|(name, _)| name == super::socket::ENV_VAR) {
+        // A standby command reports its progress on the socket instead.
         launcher.env_remove(super::alive_file::ENV_VAR);
     }
     activation::pass_on(&mut launcher);
     launcher.envs(launch.environment).process_group(0);
-    if let Some(pwd) = pwd().filter(|pwd| launch.enters_pwd && pwd.is_dir()) {
+
+    if launch.enters_pwd
+        && let Some(pwd) = pwd()
+        && pwd.is_dir()
+    {
         launcher.current_dir(pwd);
     }
+
+    let [discards_stdout, discards_stderr] = launch.discards;
     let stream = |discards| if discards { Stdio::null() } else { Stdio::inherit() };
-    launcher.stdout(stream(launch.discards[0])).stderr(stream(launch.discards[1]));
+    launcher.stdout(stream(discards_stdout)).stderr(stream(discards_stderr));
+
     Ok(Pid::from_child(&launcher.spawn()?))
 }
 
 /// Whether `$PWD` names the working directory. A parent that is no shell may have left a stale one.
 pub(super) fn is_in_pwd() -> bool {
     let identity = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
-    pwd().and_then(|pwd| identity(&pwd)).is_some_and(|pwd| Some(pwd) == identity(Path::new(".")))
+    let Some(pwd) = pwd().and_then(|pwd| identity(&pwd)) else { return false };
+    identity(Path::new(".")) == Some(pwd)
 }
 
 fn pwd() -> Option<PathBuf> {
@@ -69,9 +79,11 @@ fn pwd() -> Option<PathBuf> {
 
 /// Whether the reader of standard output, and that of standard error, is gone.
 pub(super) fn broken_streams() -> [bool; 2] {
-    let (stdout, stderr) = (io::stdout(), io::stderr());
+    let stdout = io::stdout();
+    let stderr = io::stderr();
     let mut streams = [PollFd::new(&stdout, PollFlags::OUT), PollFd::new(&stderr, PollFlags::OUT)];
     let _ = poll(&mut streams, Some(&Timespec::default()));
+
     streams.map(|stream| stream.revents().intersects(PollFlags::ERR | PollFlags::HUP))
 }
 
@@ -80,10 +92,13 @@ pub(super) fn exec(arguments: &[OsString]) -> String {
     let [guard, expires_at, program, arguments @ ..] = arguments else {
         return format!("`{ROLE}` is internal: use `hustings run`");
     };
+
     #[cfg(target_os = "linux")]
     if let Err(error) = process::set_parent_process_death_signal(Some(process::Signal::KILL)) {
         return format!("{program:?} was not started: cannot set the parent-death signal: {error}");
     }
+
+    // The guard may have died before that signal was set, or this process may have been paused.
     let parent = u64::try_from(Pid::as_raw(process::getppid())).ok();
     if number(guard) != parent || number(expires_at).is_none_or(|at| Timestamp(at).has_passed()) {
         return format!("{program:?} was not started: leadership ended first");
@@ -105,14 +120,17 @@ pub(super) fn check(program: &OsStr) -> Result<(), String> {
 }
 
 fn locate(program: &OsStr) -> Result<PathBuf, String> {
-    let hint = match program.as_bytes().contains(&b' ') {
-        true => ". No shell is involved: pass each argument separately, or use `sh -c '...'`",
-        false => "",
+    let hint = if program.as_bytes().contains(&b' ') {
+        ". No shell is involved: pass each argument separately, or use `sh -c '...'`"
+    } else {
+        ""
     };
+
     if program.as_bytes().contains(&b'/') {
         let file = PathBuf::from(program);
         return executable(&file).map(|()| file).map_err(|reason| reason + hint);
     }
+
     let path = env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
     let mut files = env::split_paths(&path).map(|directory| directory.join(program));
     files.find(|file| executable(file).is_ok()).ok_or_else(|| {
@@ -132,23 +150,28 @@ fn executable(file: &Path) -> Result<(), String> {
     }
 }
 
+/// Checks that a script has a usable `#!` line. A binary always passes.
 fn check_script(file: &Path) -> Result<(), String> {
     let mut head = Vec::new();
     // A program may be executable and not readable.
     if fs::File::open(file).and_then(|file| file.take(256).read_to_end(&mut head)).is_err() {
         return Ok(());
     }
+
     let Some(script) = head.strip_prefix(b"#!") else {
-        // The C library would hand such a file to a shell.
+        // The C library would hand such a file to a shell. UTF-16 text has zero bytes, as a binary
+        // does, and is recognized by its byte order mark.
         let is_text = !head.contains(&0) || head.starts_with(b"\xff\xfe");
         let remedy = "it is a text file that does not begin with `#!`. Add that line, save it as \
                       UTF-8 without a byte order mark, or name its interpreter before it";
         return if is_text { Err(remedy.to_owned()) } else { Ok(()) };
     };
+
     let line = script.split(|byte| *byte == b'\n').next().unwrap_or_default();
     if line.ends_with(b"\r") {
         return Err("its `#!` line ends with CRLF. Save it with LF line endings".to_owned());
     }
+
     let interpreter = line.trim_ascii().split(u8::is_ascii_whitespace).next().unwrap_or_default();
     let interpreter = Path::new(OsStr::from_bytes(interpreter));
     executable(interpreter).map_err(|reason| format!("its interpreter {interpreter:?}: {reason}"))

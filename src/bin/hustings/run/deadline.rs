@@ -59,9 +59,11 @@ impl Deadline {
             let never = Timestamp::NEVER;
             return Deadline { terminate: never, kill: never, backstop: never };
         }
+
         // In this order, a pause between the two readings makes the deadline early, not late.
         let now = Timestamp::now();
         let left = end.since(hustings::clock::now());
+
         let margin = (left / 32).clamp(Duration::from_millis(1), Duration::from_millis(50));
         let before = |margin| now.after(left.saturating_sub(margin));
         Deadline {

@@ -23,10 +23,12 @@ use super::{alive_file, command, runtime_dir};
 /// The first argument of the guard. The socket and the command follow.
 pub(super) const ROLE: &str = "__guard";
 
+/// Runs as the guard, until the supervisor and the command have both ended.
 pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     let misused = || io::Error::other(format!("`{ROLE}` is internal: use `hustings run`"));
     let [socket, command @ ..] = arguments else { return Err(misused()) };
     let secret = std::env::var(SECRET_VAR).map_err(|_| misused())?;
+
     // Signals for the supervisor's process group miss the new session. It also has no controlling
     // terminal, so the command can use one without being stopped by SIGTTIN or SIGTTOU.
     process::setsid()?;
@@ -35,17 +37,22 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     // A kill by the name `hustings` must miss the guard.
     #[cfg(target_os = "linux")]
     let _ = std::fs::write("/proc/self/comm", "lease-guard");
+
     let reaper = Reaper::new()?;
     let alive_file = std::env::var_os(alive_file::ENV_VAR).map(PathBuf::from);
     let directory = alive_file.as_deref().and_then(Path::parent);
     let data = std::env::var_os(runtime_dir::DATA_VAR).map(PathBuf::from);
     let _locks = runtime_dir::lock_as_guard(directory, data.as_deref());
+
     let socket = UnixStream::connect(address(socket)).await?;
     let channel = Channel::new(socket)?;
     channel.send(&GuardReport::Hello(secret))?;
     Guard { channel, reaper, is_orphan: false }.serve(command).await;
+
     // The supervisor was killed, and could not remove its temporary directory.
-    directory.into_iter().for_each(runtime_dir::remove);
+    if let Some(directory) = directory {
+        runtime_dir::remove(directory);
+    }
     Ok(())
 }
 
@@ -66,6 +73,7 @@ struct Child {
     drain_until: Option<Timestamp>,
     /// The stop was caused by a lease that was not renewed in time.
     has_lapsed: bool,
+    /// Set once the command's own process has been reaped.
     status: Option<ExitStatus>,
 }
 
@@ -84,6 +92,7 @@ impl Guard {
         }
     }
 
+    /// Runs the command once, and returns the report of its end.
     async fn start(
         &mut self,
         command: &[OsString],
@@ -95,6 +104,7 @@ impl Guard {
         if deadline.terminate.has_passed() {
             return not_started(Ending::Lapsed);
         }
+
         let pid = match command::spawn(command, launch, deadline.terminate) {
             Ok(pid) => pid,
             Err(error) => {
@@ -102,6 +112,7 @@ impl Guard {
             }
         };
         self.report(&GuardReport::Started(pid.as_raw_pid()));
+
         let mut child =
             Child { pid, policy, deadline, drain_until: None, has_lapsed: false, status: None };
         let ending = self.watch(&mut child).await;
@@ -124,11 +135,13 @@ impl Guard {
             if let Some(ending) = child.ending() {
                 return ending;
             }
+
             self.handle_commands(child);
             if child.drain_until.is_none() && child.deadline.terminate.has_passed() {
                 child.has_lapsed = true;
                 child.stop(child.policy.signal);
             }
+
             let next = match child.drain_until {
                 Some(until) => until.min(child.deadline.kill),
                 None => child.deadline.terminate,
@@ -136,6 +149,7 @@ impl Guard {
             if child.drain_until.is_some() && next.has_passed() {
                 return Ending::Killed;
             }
+
             tokio::select! {
                 () = self.reaper.exited() => {}
                 () = self.channel.readable(), if !self.is_orphan => {}
@@ -154,18 +168,14 @@ impl Guard {
                 }
                 Ok(Some(GuardCommand::Stop(signal))) if !child.has_lapsed => child.stop(signal),
                 Ok(Some(GuardCommand::Forward(signal))) if child.status.is_none() => {
-                    let signal = Signal::from_named_raw(signal);
-                    let _ = signal.map(|signal| process::kill_process(child.pid, signal));
+                    if let Some(signal) = Signal::from_named_raw(signal) {
+                        let _ = process::kill_process(child.pid, signal);
+                    }
                 }
                 Ok(Some(_)) => {}
                 Err(_) => {
                     self.is_orphan = true;
-                    if child.deadline.kill == Timestamp::NEVER {
-                        child.deadline.kill = Timestamp::now().after(child.policy.orphan_limit);
-                    }
-                    if child.drain_until.is_none() {
-                        child.stop(child.policy.signal);
-                    }
+                    child.stop_as_orphan();
                 }
             }
         }
@@ -178,28 +188,44 @@ impl Guard {
 }
 
 impl Child {
+    /// Sends the stop signal, and starts the drain limit unless it runs already.
     fn stop(&mut self, signal: i32) {
         self.drain_until.get_or_insert(Timestamp::now().after(self.policy.drain_limit));
+
         let signal = Signal::from_named_raw(signal).unwrap_or(Signal::TERM);
         if self.policy.to_group {
             let _ = process::kill_process_group(self.pid, signal);
         } else if self.status.is_none() {
             let _ = process::kill_process(self.pid, signal);
         }
+
         // A stopped process cannot handle the signal. Do not wake one that has no lease.
         if !self.deadline.terminate.has_passed() {
             let _ = process::kill_process_group(self.pid, Signal::CONT);
         }
     }
 
+    /// Stops the command because the supervisor has ended.
+    fn stop_as_orphan(&mut self) {
+        // No lease limits the command of a single member, or a standby command.
+        if self.deadline.kill == Timestamp::NEVER {
+            self.deadline.kill = Timestamp::now().after(self.policy.orphan_limit);
+        }
+        if self.drain_until.is_none() {
+            self.stop(self.policy.signal);
+        }
+    }
+
+    /// Returns how the command has ended, or `None` while it runs or drains.
     fn ending(&self) -> Option<Ending> {
         let status = self.status?;
         if self.drain_until.is_none() {
             return status.code().map(Ending::Exited).or(status.signal().map(Ending::Signaled));
         }
+
         // A wrapper script often ends before the worker that it started has drained. Processes
         // that were not asked to stop are not waited for.
         let drains = self.policy.to_group && process::test_kill_process_group(self.pid).is_ok();
-        (!drains).then_some(Ending::Stopped)
+        if drains { None } else { Some(Ending::Stopped) }
     }
 }

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::ExitStatus;
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use rustix::process::{self, Pid, Signal, WaitOptions};
@@ -14,6 +14,7 @@ use tokio::signal::unix::{self, SignalKind};
 use super::channel::{Channel, GuardReport, SECRET_VAR, address};
 use super::{alive_file, command, guard, runtime_dir};
 
+/// The time that a new guard has to connect.
 const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// The guard process and the channel to it. Dropping the handle kills the guard.
@@ -23,6 +24,7 @@ pub(super) struct GuardHandle {
     pub(super) channel: Channel,
 }
 
+/// A child process, which is killed on drop.
 #[derive(Debug)]
 struct Process(Pid);
 
@@ -36,15 +38,15 @@ impl GuardHandle {
         let name = OsString::from(format!("hustings-{:016x}", rand::random::<u64>()));
         let secret = format!("{:032x}", rand::random::<u128>());
         let listener = UnixListener::bind(address(&name))?;
+
         let started = async {
             let mut exits = unix::signal(SignalKind::child())?;
             let mut guard = command::this_program(guard::ROLE)?;
-            guard.arg(&name).args(command).env(SECRET_VAR, &secret).env_remove(alive_file::ENV_VAR);
-            guard.envs(alive_file.map(|file| (alive_file::ENV_VAR, file)));
-            guard
-                .env_remove(runtime_dir::DATA_VAR)
-                .envs(data.map(|data| (runtime_dir::DATA_VAR, data)));
+            guard.arg(&name).args(command).env(SECRET_VAR, &secret);
+            set_or_remove_env(&mut guard, alive_file::ENV_VAR, alive_file);
+            set_or_remove_env(&mut guard, runtime_dir::DATA_VAR, data);
             let process = Process(Pid::from_child(&guard.spawn()?));
+
             let channel = tokio::select! {
                 channel = accept(&listener, &secret) => channel?,
                 error = process.exit(&mut exits) => return Err(error),
@@ -52,12 +54,22 @@ impl GuardHandle {
             Ok(GuardHandle { _process: process, channel })
         };
         let started = tokio::time::timeout(START_LIMIT, started).await;
+
+        // Only Linux has abstract sockets, which leave no file.
         #[cfg(not(target_os = "linux"))]
         let _ = std::fs::remove_file(address(&name));
         started?
     }
 }
 
+fn set_or_remove_env(command: &mut Command, variable: &str, path: Option<&Path>) {
+    match path {
+        Some(path) => command.env(variable, path),
+        None => command.env_remove(variable),
+    };
+}
+
+/// Accepts connections until one presents the secret.
 async fn accept(listener: &UnixListener, secret: &str) -> io::Result<Channel> {
     loop {
         if let Ok(mut channel) = Channel::new(listener.accept().await?.0)
@@ -69,6 +81,7 @@ async fn accept(listener: &UnixListener, secret: &str) -> io::Result<Channel> {
 }
 
 impl Process {
+    /// Waits for the process to exit, and returns that as an error.
     async fn exit(&self, exits: &mut unix::Signal) -> io::Error {
         loop {
             match process::waitpid(Some(self.0), WaitOptions::NOHANG) {

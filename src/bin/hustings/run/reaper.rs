@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{self, Pid, Signal, WaitOptions, WaitStatus};
 use tokio::signal::unix::{self, SignalKind};
 
+/// The time for which a sweep waits for killed processes to disappear.
 pub(super) const SWEEP_LIMIT: Duration = Duration::from_secs(5);
 /// The polling interval of a sweep: the exit of a process that is not a child sends no SIGCHLD.
 const SWEEP_TICK: Duration = Duration::from_millis(5);
@@ -28,9 +29,11 @@ impl Reaper {
                  command's process group will not be killed"
             );
         }
+
         let mut reaper =
             Reaper { exits: unix::signal(SignalKind::child())?, preexisting: Vec::new() };
-        if reaper.reap(|_, _| {}) {
+        let has_children = reaper.reap(|_, _| {});
+        if has_children {
             reaper.preexisting = children();
         }
         Ok(reaper)
@@ -65,7 +68,13 @@ impl Reaper {
         let began = Instant::now();
         loop {
             let has_children = self.reap(|_, _| {});
-            group = group.filter(|group| process::kill_process_group(*group, Signal::KILL).is_ok());
+            if let Some(id) = group
+                && process::kill_process_group(id, Signal::KILL).is_err()
+            {
+                // The group has no process left that can be signalled.
+                group = None;
+            }
+
             // Listing children is slow, and usually the end of the group leaves none.
             let should_scan = has_children && (group.is_none() || began.elapsed() >= SWEEP_TICK);
             let mut orphans = if should_scan { children() } else { Vec::new() };
@@ -73,6 +82,7 @@ impl Reaper {
             for orphan in &orphans {
                 let _ = process::kill_process(*orphan, Signal::KILL);
             }
+
             if group.is_none() && orphans.is_empty() {
                 return true;
             }
@@ -87,26 +97,38 @@ impl Reaper {
 /// The children of this process. `/proc` may be that of an outer PID namespace, with other numbers.
 #[cfg(target_os = "linux")]
 fn children() -> Vec<Pid> {
-    use std::fs;
+    let own_pids = pids_by_namespace(&std::fs::read("/proc/self/status").unwrap_or_default());
+    let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
+    entries.flatten().filter_map(|entry| child_pid(&entry, &own_pids)).collect()
+}
 
-    fn numbers(status: &[u8], key: &str) -> Vec<i32> {
-        let status = String::from_utf8_lossy(status);
-        let line = status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default();
-        line.split_whitespace().filter_map(|number| number.parse().ok()).collect()
+/// If an entry of `/proc` is a child of this process, returns its ID in this process's namespace.
+#[cfg(target_os = "linux")]
+fn child_pid(entry: &std::fs::DirEntry, own_pids: &[i32]) -> Option<Pid> {
+    // Only entries with a numeric name are processes.
+    entry.file_name().to_str()?.parse::<u32>().ok()?;
+    let status = std::fs::read(entry.path().join("status")).ok()?;
+    if status_numbers(&status, "PPid:").first()? != own_pids.first()? {
+        return None;
     }
-    // From the outermost namespace to the innermost.
-    let pids = |status: &[u8]| match numbers(status, "NSpid:") {
-        none if none.is_empty() => numbers(status, "Pid:"),
-        pids => pids,
-    };
-    let own = pids(&fs::read("/proc/self/status").unwrap_or_default());
-    let child = |entry: fs::DirEntry| {
-        entry.file_name().to_str()?.parse::<u32>().ok()?;
-        let status = fs::read(entry.path().join("status")).ok()?;
-        let is_child = numbers(&status, "PPid:").first()? == own.first()?;
-        is_child.then(|| Pid::from_raw(*pids(&status).get(own.len() - 1)?))?
-    };
-    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(child).collect()
+
+    let own_namespace = own_pids.len() - 1;
+    Pid::from_raw(*pids_by_namespace(&status).get(own_namespace)?)
+}
+
+/// The IDs of one process, from the namespace of `/proc` to its innermost one.
+#[cfg(target_os = "linux")]
+fn pids_by_namespace(status: &[u8]) -> Vec<i32> {
+    let pids = status_numbers(status, "NSpid:");
+    if pids.is_empty() { status_numbers(status, "Pid:") } else { pids }
+}
+
+/// The numbers in the line of `/proc/PID/status` that starts with `key`.
+#[cfg(target_os = "linux")]
+fn status_numbers(status: &[u8], key: &str) -> Vec<i32> {
+    let status = String::from_utf8_lossy(status);
+    let line = status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_default();
+    line.split_whitespace().filter_map(|number| number.parse().ok()).collect()
 }
 
 /// Orphans are not inherited here, so the group is all that can be found.

@@ -51,12 +51,15 @@ impl RuntimeDir {
 
     /// Creates the directory under another name, and gives it the prefix only once it is locked.
     fn create_in(parent: &Path, prefix: &Prefix) -> io::Result<RuntimeDir> {
-        let (parent, unique) = (std::path::absolute(parent)?, rand::random::<u64>());
+        let parent = std::path::absolute(parent)?;
+        let unique = rand::random::<u64>();
         let path = parent.join(format!("hustings-new-{unique:016x}"));
         DirBuilder::new().mode(0o700).create(&path)?;
+
         let mut created = RuntimeDir { lock: File::open(&path)?, path };
         flock(&created.lock, FlockOperation::LockExclusive)?;
         fs::create_dir(created.path.join(GUARD))?;
+
         let path = parent.join(format!("{}{unique:016x}", prefix.0));
         fs::rename(&created.path, &path)?;
         created.path = path;
@@ -79,25 +82,32 @@ impl Prefix {
     pub(super) fn of(settings: &Settings) -> Prefix {
         let own_peer = settings.peers.iter().find(|(name, _)| Some(name) == settings.id.as_ref());
         let address = settings.listen.as_ref().or(own_peer.map(|(_, address)| address));
+
         let mut hash = crc32fast::Hasher::new();
         for part in [settings.cluster.as_ref(), settings.id.as_ref(), address] {
             hash.update(part.map_or("", String::as_str).as_bytes());
             hash.update(&[0]);
         }
-        if let (None, Some(Ok(data))) = (address, settings.data.as_ref().map(std::path::absolute)) {
+
+        // Members without an address are told apart by their data directories.
+        if address.is_none()
+            && let Some(data) = &settings.data
+            && let Ok(data) = std::path::absolute(data)
+        {
             hash.update(data.as_os_str().as_bytes());
         }
+
         Prefix(format!("hustings-{:08x}-", hash.finalize()))
     }
 
     /// The directories of this member's processes that have ended.
     fn abandoned(&self) -> Vec<PathBuf> {
         let entries = parents().into_iter().flat_map(fs::read_dir).flatten().flatten();
-        let named = entries.filter(|it| it.file_name().as_bytes().starts_with(self.0.as_bytes()));
-        let is_abandoned = |path: &PathBuf| {
-            is_own(path) && !is_locked(path, FlockOperation::NonBlockingLockShared)
-        };
-        named.map(|entry| entry.path()).filter(is_abandoned).collect()
+        entries
+            .filter(|entry| entry.file_name().as_bytes().starts_with(self.0.as_bytes()))
+            .map(|entry| entry.path())
+            .filter(|path| is_own(path) && !is_locked(path, FlockOperation::NonBlockingLockShared))
+            .collect()
     }
 }
 
@@ -107,6 +117,7 @@ pub(super) async fn wait_for_orphans(prefix: &Prefix, data: Option<&Path>) {
     let abandoned = prefix.abandoned();
     let in_data = data.map(|data| data.join(COMMAND_LOCK));
     let locks = abandoned.iter().map(|path| path.join(GUARD)).chain(in_data);
+
     let mut warn_at = Some(Instant::now() + WARN_AFTER);
     for lock in locks {
         while is_locked(&lock, FlockOperation::NonBlockingLockExclusive) {
@@ -120,19 +131,26 @@ pub(super) async fn wait_for_orphans(prefix: &Prefix, data: Option<&Path>) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
-    abandoned.iter().for_each(|path| remove(path));
+
+    for path in &abandoned {
+        remove(path);
+    }
 }
 
 /// Takes the guard's locks, which are held until the files are dropped. Failures are ignored: a
 /// full disk, or a cleaner of temporary files, must not keep the command from running.
 pub(super) fn lock_as_guard(runtime_dir: Option<&Path>, data: Option<&Path>) -> Vec<File> {
-    let create = |path| File::options().append(true).create(true).mode(0o600).open(path);
-    let files = [
-        runtime_dir.map(|path| File::open(path.join(GUARD))),
-        data.map(|path| create(path.join(COMMAND_LOCK))),
-    ];
-    let lock = |file: &File| flock(file, FlockOperation::LockShared).is_ok();
-    files.into_iter().flatten().flatten().filter(lock).collect()
+    let mut files = Vec::new();
+    if let Some(runtime_dir) = runtime_dir {
+        files.extend(File::open(runtime_dir.join(GUARD)).ok());
+    }
+    if let Some(data) = data {
+        let path = data.join(COMMAND_LOCK);
+        files.extend(File::options().append(true).create(true).mode(0o600).open(path).ok());
+    }
+
+    files.retain(|file| flock(file, FlockOperation::LockShared).is_ok());
+    files
 }
 
 pub(super) fn remove(path: &Path) {

@@ -20,6 +20,7 @@ const FORWARDED: &[Signal] = &[
     Signal::POWER,
 ];
 
+/// The signals that this process catches, each with the stream of its arrivals.
 #[derive(Debug)]
 pub(super) struct Signals(Vec<(Signal, unix::Signal)>);
 
@@ -28,11 +29,13 @@ impl Signals {
     /// the default dispositions. A signal that was ignored stays ignored in both.
     pub(super) fn catch() -> io::Result<Signals> {
         let ignored = ignored();
-        let wanted =
-            STOP_SIGNALS.iter().chain(FORWARDED).filter(|signal| ignored & bit(**signal) == 0);
-        let catch =
-            |signal: &Signal| Ok((*signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?));
-        wanted.map(catch).collect::<io::Result<_>>().map(Signals)
+        let mut caught = Vec::new();
+        for &signal in STOP_SIGNALS.iter().chain(FORWARDED) {
+            if ignored & bit(signal) == 0 {
+                caught.push((signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?));
+            }
+        }
+        Ok(Signals(caught))
     }
 
     pub(super) fn catches(&self, signal: Signal) -> bool {
@@ -41,9 +44,12 @@ impl Signals {
 
     pub(super) async fn next(&mut self) -> Signal {
         poll_fn(|context| {
-            let mut all = self.0.iter_mut();
-            all.find_map(|(signal, caught)| caught.poll_recv(context).is_ready().then_some(*signal))
-                .map_or(Poll::Pending, Poll::Ready)
+            for (signal, arrivals) in &mut self.0 {
+                if arrivals.poll_recv(context).is_ready() {
+                    return Poll::Ready(*signal);
+                }
+            }
+            Poll::Pending
         })
         .await
     }

@@ -24,9 +24,12 @@ const STABLE_PERIOD: Duration = Duration::from_secs(15);
 /// The command has this long to exit after the drain limit, which its work may have used up.
 const EXIT_TIME: Duration = Duration::from_secs(1);
 
-/// The number of exits since the command last ran for [`STABLE_PERIOD`].
+/// The delay before a restart of the command, which doubles with each exit.
 #[derive(Debug, Default)]
-pub(super) struct RestartBackoff(u32);
+pub(super) struct RestartBackoff {
+    /// The number of exits since the command last ran for [`STABLE_PERIOD`].
+    exits: u32,
+}
 
 impl RestartBackoff {
     /// Logs an unrequested exit, and reports it to the elector. Returns the delay before
@@ -36,11 +39,13 @@ impl RestartBackoff {
         elector: &Elector,
         ending: Ending,
         began: Instant,
-        always: bool,
+        restarts_after_success: bool,
     ) -> Option<Duration> {
-        self.0 = if began.elapsed() >= STABLE_PERIOD { 1 } else { self.0.saturating_add(1) };
+        self.exits =
+            if began.elapsed() >= STABLE_PERIOD { 1 } else { self.exits.saturating_add(1) };
+
         let cause = match ending {
-            Ending::Exited(0) if !always => {
+            Ending::Exited(0) if !restarts_after_success => {
                 warn!(
                     "the command exited with 0: this member only votes now. To run it again, use --restart always"
                 );
@@ -54,7 +59,9 @@ impl RestartBackoff {
                 WorkFailure::Error("it was stopped".into())
             }
         };
-        let wait = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(self.0 - 1)).min(BACKOFF_MAX);
+
+        let wait =
+            BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(self.exits - 1)).min(BACKOFF_MAX);
         warn!("the command ended ({cause}), and starts again in {wait:?}");
         elector.report_application(ApplicationEvent::CommandExited(cause));
         Some(wait)
@@ -97,6 +104,7 @@ impl Runner {
         let Some(mut guard) = self.guard.take() else {
             return Ending::Error("there is no guard process".to_owned());
         };
+
         let mut group = None;
         match self.watch_standby(elector, &mut guard.channel, launch, until, &mut group).await {
             Ok(ending) => {
@@ -104,6 +112,7 @@ impl Runner {
                 ending
             }
             Err(_) => {
+                // The guard has failed, so this process kills the command and the guard.
                 if let Some(group) = group {
                     let _ = rustix::process::kill_process_group(group, Signal::KILL);
                 }
@@ -114,6 +123,8 @@ impl Runner {
         }
     }
 
+    /// Starts the command, and passes on signals until it ends. Sets `group` to its process group.
+    /// Fails if the guard exits, or does not report the end in time.
     async fn watch_standby(
         &mut self,
         elector: &Elector,
@@ -127,43 +138,38 @@ impl Runner {
             stop: StopPolicy { drain_limit: self.stop.drain_limit.max(EXIT_TIME), ..self.stop },
             deadline: Deadline::of_lease(Time::NEVER),
         })?;
+
         let mut until = pin!(until);
         let mut handed_over = pin!(hand_over(elector, self.stop.drain_limit));
         let mut signal = self.stop.signal;
+        // The end of the drain limit, once the shutdown has begun.
         let mut drained_at = Timestamp::NEVER;
+        // Set once the command has been asked to stop.
         let mut kill_at: Option<Timestamp> = None;
 
         loop {
-            while let Some(report) = guard.receive()? {
-                match report {
-                    GuardReport::Started(pid) => {
-                        *group = Pid::from_raw(pid);
-                        info!(pid, "the command started");
-                        elector.report_application(ApplicationEvent::CommandStarted);
-                    }
-                    GuardReport::Ended { ending, survivors } => {
-                        if survivors {
-                            error!("processes of the command still exist after SIGKILL");
-                        }
-                        return Ok(ending);
-                    }
-                    GuardReport::Hello(_) | GuardReport::Renewed(_) => {}
-                }
+            if let Some(ending) = read_reports(elector, guard, group)? {
+                return Ok(ending);
             }
+
             let overdue = kill_at.map(|at| at.after(REPORT_LIMIT).remaining());
             let mut should_stop = false;
             tokio::select! {
                 biased;
-                next = self.signals.next() => match self.is_stop_signal(next) {
-                    true => {
-                        signal = if self.has_stop_signal { self.stop.signal } else { next.as_raw() };
+                received = self.signals.next() => {
+                    if self.is_stop_signal(received) {
+                        signal = self.stop_signal_for(received);
                         // A second signal stops the command without waiting for the elector.
-                        should_stop = std::mem::replace(&mut self.is_shutting_down, true);
+                        should_stop = self.is_shutting_down;
+                        self.is_shutting_down = true;
+                    } else {
+                        guard.send(&GuardCommand::Forward(received.as_raw()))?;
                     }
-                    false => guard.send(&GuardCommand::Forward(next.as_raw()))?,
-                },
+                }
                 () = &mut until, if !self.is_shutting_down => self.is_shutting_down = true,
-                () = &mut handed_over, if self.is_shutting_down && kill_at.is_none() => should_stop = true,
+                () = &mut handed_over, if self.is_shutting_down && kill_at.is_none() => {
+                    should_stop = true;
+                }
                 () = guard.readable() => {}
                 () = self.reaper.reap_next() => {}
                 () = sleep(overdue.unwrap_or_default()), if overdue.is_some() => {
@@ -176,6 +182,7 @@ impl Runner {
                 drained_at = drained_at.min(now.after(self.stop.drain_limit));
             }
             if should_stop {
+                // The command gets the rest of the drain limit, and then time to exit.
                 let kill = *kill_at.get_or_insert(drained_at.max(now).after(EXIT_TIME));
                 guard.send(&GuardCommand::Renew(Deadline {
                     kill,
@@ -185,4 +192,29 @@ impl Runner {
             }
         }
     }
+}
+
+/// Handles the guard's reports. Returns the command's ending, once that is among them.
+fn read_reports(
+    elector: &Elector,
+    guard: &mut Channel,
+    group: &mut Option<Pid>,
+) -> io::Result<Option<Ending>> {
+    while let Some(report) = guard.receive()? {
+        match report {
+            GuardReport::Started(pid) => {
+                *group = Pid::from_raw(pid);
+                info!(pid, "the command started");
+                elector.report_application(ApplicationEvent::CommandStarted);
+            }
+            GuardReport::Ended { ending, survivors } => {
+                if survivors {
+                    error!("processes of the command still exist after SIGKILL");
+                }
+                return Ok(Some(ending));
+            }
+            GuardReport::Hello(_) | GuardReport::Renewed(_) => {}
+        }
+    }
+    Ok(None)
 }

@@ -37,6 +37,7 @@ pub(super) struct Supervisor {
     /// Empty on a witness, which only votes, and on a sidecar, which only serves the socket.
     command: Vec<OsString>,
     restart: Restart,
+    /// See [`Launch::enters_pwd`].
     enters_pwd: bool,
     advertise: String,
     data: Option<PathBuf>,
@@ -57,6 +58,7 @@ impl Supervisor {
             drain_limit,
             orphan_limit: if arguments.standby { drain_limit } else { SINGLE_GRACE },
         };
+
         let signals = Signals::catch().map_err(|error| guard_start_error(&error))?;
         if !signals.catches(stop_signal.unwrap_or(Signal::TERM)) {
             warn!(
@@ -64,6 +66,7 @@ impl Supervisor {
                  unless it installs a handler, it is killed at the drain limit"
             );
         }
+
         let prefix = Prefix::of(settings);
         let files = if command.is_empty() { None } else { temporary_files(&prefix, settings)? };
         let (runtime_dir, alive_file) = files.unzip();
@@ -76,13 +79,13 @@ impl Supervisor {
             has_stop_signal: stop_signal.is_some(),
             is_shutting_down: false,
         };
-        let (enters_pwd, data) = (super::command::is_in_pwd(), settings.data.clone());
+
         Ok(Supervisor {
             command,
             restart: arguments.restart,
-            enters_pwd,
+            enters_pwd: super::command::is_in_pwd(),
             advertise: settings.advertise.clone().unwrap_or_default(),
-            data,
+            data: settings.data.clone(),
             prefix,
             runner,
             runtime_dir,
@@ -122,6 +125,7 @@ impl Supervisor {
     ) {
         let member = elector.status().await;
         let mut until = pin!(until);
+
         loop {
             // A witness is never given leadership.
             let lead = async {
@@ -130,7 +134,8 @@ impl Supervisor {
                     () = &mut until => None,
                 }
             };
-            let Some(Some(lead)) = self.idle(lead).await else { return };
+            let Some(lead) = self.idle(lead).await.flatten() else { return };
+
             if let Some(plan) = plan {
                 let end = self.run_schedule(elector, &member, &lead, plan).await;
                 lead.end(end);
@@ -157,8 +162,11 @@ impl Supervisor {
     ) {
         elector.report_application(ApplicationEvent::SocketOpened);
         let status = elector.status().await;
-        let (mut until, mut backoff) = (pin!(until), RestartBackoff::default());
-        let mut wait = (!self.command.is_empty()).then_some(Duration::ZERO);
+        let mut until = pin!(until);
+        let mut backoff = RestartBackoff::default();
+        // The delay before the next start; `None` if there is to be none.
+        let mut wait = if self.command.is_empty() { None } else { Some(Duration::ZERO) };
+
         loop {
             let is_due = async {
                 tokio::select! {
@@ -167,6 +175,7 @@ impl Supervisor {
                 }
             };
             let Some(true) = self.idle(is_due).await else { return };
+
             let launch = self.launch_with([
                 (socket::ENV_VAR, socket.into()),
                 ("HUSTINGS_CLUSTER", status.cluster.as_str().into()),
@@ -177,6 +186,7 @@ impl Supervisor {
             if let Ending::Signaled(signal) = ending {
                 self.notice_shared_signal(elector, signal).await;
             }
+
             match ending {
                 Ending::Killed => {
                     return warn!(
@@ -193,14 +203,18 @@ impl Supervisor {
     /// Begins the shutdown if the stop signal that ended the command also reached this process. A
     /// service manager may signal every process at once, which is not a failure of the command.
     async fn notice_shared_signal(&mut self, elector: &Elector, signal: i32) {
-        if Signal::from_named_raw(signal).is_some_and(|signal| self.runner.is_stop_signal(signal)) {
-            tokio::select! {
-                biased;
-                own = self.runner.signals.next() => if self.runner.is_stop_signal(own) {
-                    self.runner.begin_shutdown(elector).await;
-                },
-                () = tokio::task::yield_now() => {}
-            }
+        if !Signal::from_named_raw(signal).is_some_and(|signal| self.runner.is_stop_signal(signal))
+        {
+            return;
+        }
+
+        // Yield once, so that the runtime can deliver a signal that has already arrived.
+        tokio::select! {
+            biased;
+            own = self.runner.signals.next() => if self.runner.is_stop_signal(own) {
+                self.runner.begin_shutdown(elector).await;
+            },
+            () = tokio::task::yield_now() => {}
         }
     }
 
@@ -209,6 +223,7 @@ impl Supervisor {
         let fence = lead.fence().get();
         let cause = if lead.is_valid() { None } else { Some(lead.lost().await.code()) };
         let unprompted = cause.is_none() && !self.runner.is_shutting_down;
+
         match ending {
             Ending::Exited(0) if unprompted && self.restart == Restart::Always => {
                 info!(fence, "the command exited with 0, and runs again");
@@ -263,6 +278,7 @@ impl Supervisor {
             {
                 error!("{}", guard_start_error(&error));
             }
+
             let runner = &mut self.runner;
             tokio::select! {
                 biased;
@@ -270,7 +286,8 @@ impl Supervisor {
                 () = runner.reaper.reap_next() => {}
                 () = guard_closed(runner.guard.as_mut()) => {
                     warn!("the guard process ended: starting another");
-                    (runner.guard, needs_guard) = (None, true);
+                    runner.guard = None;
+                    needs_guard = true;
                 }
                 output = &mut future => return Some(output),
             }
@@ -291,6 +308,7 @@ impl Supervisor {
         // An election that is not traced gives the command a new trace, never an inherited one.
         let fresh = || TraceContext { trace_id: rand::random(), span_id: rand::random(), flags: 1 };
         let traceparent = parent.to_traceparent().or_else(|| fresh().to_traceparent());
+
         let fence = lead.fence();
         let variables = [
             ("HUSTINGS_FENCE", fence.get().to_string()),
@@ -313,19 +331,25 @@ impl Supervisor {
                 "nothing reads this member's output any more, so the command's goes to /dev/null: restart the member"
             );
         }
+
         let environment = variables.map(|(name, value)| (name.to_owned(), value)).into();
         Launch { environment, enters_pwd: self.enters_pwd, discards }
     }
 }
 
-/// A failure is an error only with a `work_timeout`, which needs the alive file.
+/// Creates the temporary directory and the alive file. A failure is an error only with a
+/// `work_timeout`, which needs that file.
 fn temporary_files(
     prefix: &Prefix,
     settings: &Settings,
 ) -> Result<Option<(RuntimeDir, AliveFile)>, String> {
     let created = RuntimeDir::create(prefix)
         .and_then(|directory| AliveFile::create(directory.path()).map(|file| (directory, file)));
-    let Err(error) = &created else { return Ok(created.ok()) };
+    let error = match created {
+        Ok(files) => return Ok(Some(files)),
+        Err(error) => error,
+    };
+
     let cause = format!(
         "no file can be created in {}: {error}. Set TMPDIR to a writable directory",
         std::env::temp_dir().display()

@@ -29,7 +29,7 @@ impl Supervisor {
 
         let run_attempts = async {
             let mut end = WorkEnd::Stopped;
-            while let Some(Some(attempt)) = self.idle(attempts.recv()).await {
+            while let Some(attempt) = self.idle(attempts.recv()).await.flatten() {
                 end = self.run_attempt(elector, member, lead, attempt).await;
             }
 
@@ -58,7 +58,8 @@ impl Supervisor {
         result.map_or_else(WorkEnd::Failed, |()| end)
     }
 
-    /// Returns how the work has ended if this attempt is the leadership's last.
+    /// Runs the command once, and reports the outcome to the scheduler. An attempt that is dropped
+    /// without one counts as interrupted. The result is for the elector, if no attempt follows.
     async fn run_attempt(
         &mut self,
         elector: &Elector,
@@ -102,6 +103,7 @@ impl Supervisor {
                 return self.work_end_of(lead, ending).await;
             }
         };
+
         attempt.end(failure.map_or(jobs::Ending::Returned, jobs::Ending::Failed));
         WorkEnd::Stopped
     }
