@@ -110,6 +110,7 @@ pub struct GrpcTransport {
     pacing: Option<Pacing>,
     carries_elections: bool,
     net: Net,
+    /// A socket from [`GrpcTransport::with_listener`], until the start takes it.
     listener: Mutex<Option<std::net::TcpListener>>,
     running: Mutex<Option<Running>>,
 }
@@ -130,15 +131,14 @@ impl GrpcTransport {
 
     /// Like [`GrpcTransport::new`], on a network that may be simulated.
     pub(crate) fn with_net(net: Net, config: GrpcConfig) -> GrpcTransport {
-        let (listener, running) = (Mutex::new(None), Mutex::new(None));
         GrpcTransport {
             config,
             rule: None,
             pacing: None,
             carries_elections: true,
             net,
-            listener,
-            running,
+            listener: Mutex::new(None),
+            running: Mutex::new(None),
         }
     }
 
@@ -197,6 +197,7 @@ impl GrpcTransport {
         let given = self.listener.lock().unwrap_or_else(PoisonError::into_inner).take();
         let listen =
             |source| TransportError::Listen { address: self.config.listen.clone(), source };
+
         if let Some(listener) = given {
             let address = listener.local_addr().map_err(listen)?;
             self.config.security.check(&address.to_string(), address.ip().is_loopback())?;
@@ -204,6 +205,7 @@ impl GrpcTransport {
             let listener = tokio::net::TcpListener::from_std(listener).map_err(listen)?;
             return Ok(Listener::given(listener));
         }
+
         let address = self.config.security.parse_address(&self.config.listen)?;
         self.net.listen(&address.host, address.port).await.map_err(listen)
     }
@@ -215,12 +217,14 @@ impl Transport for GrpcTransport {
         if let Security::Tls(tls) = &self.config.security {
             tls.check(&self.config.node)?;
         }
+
         let peers = Arc::new(self.peers(inbox.clone())?);
         let listener = self.bind().await?;
         let address = listener.local_addr().map_err(|source| TransportError::Listen {
             address: self.config.listen.clone(),
             source,
         })?;
+
         let mut tasks = JoinSet::new();
         #[cfg(feature = "tls-no-provider")]
         if let Security::Tls(tls) = &self.config.security {
@@ -229,6 +233,7 @@ impl Transport for GrpcTransport {
         if let Some(warning) = loopback::warning(&self.config, address, &self.net) {
             tasks.spawn(warning);
         }
+
         tasks.spawn(server::serve(listener, inbox, peers.clone()));
         peers.connect();
         *self.running() = Some(Running { address, peers, tasks });

@@ -72,12 +72,17 @@ impl Activity {
     /// Returns the longest silence that the link's latency explains. A handshake that waited for a
     /// partition to heal overstates the latency, so the first reply corrects it.
     pub(super) fn latency_allowance(&self, connect_time: Duration) -> Duration {
-        let handshake = self.round_trip.get().map(|time| *time * CONNECT_ROUND_TRIPS);
-        handshake.map_or(connect_time, |time| time.min(connect_time)) * 2
+        let handshake = match self.round_trip.get() {
+            Some(round_trip) => connect_time.min(*round_trip * CONNECT_ROUND_TRIPS),
+            None => connect_time,
+        };
+        handshake * 2
     }
 
     pub(super) fn record_request(&self, now: Instant) {
         self.first_request.get_or_init(|| now);
+
+        // Only the first unanswered request sets the time, and 0 is reserved for none.
         let now = nanos(now - self.since).max(1);
         let _ =
             self.unanswered_since.compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed);
@@ -99,23 +104,28 @@ impl Activity {
         if let Some(sent) = self.first_request.get() {
             self.round_trip.get_or_init(|| sent.elapsed());
         }
-        // One group's mismatch must not close a connection that works for another group.
-        let serves_others = || self.is_shared.load(Ordering::Relaxed) && self.is_verified();
+
         // A cluster hash of 0 means that the responder has no membership record. If it also refuses
         // this node as unverified, it may belong to any cluster.
         let is_unproven = reply.verdict == Verdict::Refused(Reason::Unverified)
             && reply.from.cluster_hash == ClusterHash(0)
             && me.cluster_hash != ClusterHash(0);
+
         match PeerCause::of_wrong_identity(me, expected, &reply.from) {
-            Some(PeerCause::OtherBootstrap) if serves_others() => {}
+            Some(PeerCause::OtherBootstrap) if self.serves_other_groups() => {}
             Some(_) => self.invalid_replies.store(INVALID_REPLIES_MAX, Ordering::Relaxed),
-            None if is_unproven && serves_others() => {}
+            None if is_unproven && self.serves_other_groups() => {}
             None if is_unproven => self.record_invalid_reply(),
             None => {
                 self.invalid_replies.store(0, Ordering::Relaxed);
                 self.is_verified.store(true, Ordering::Relaxed);
             }
         }
+    }
+
+    /// Whether the connection works for another group. One group's mismatch must then not close it.
+    fn serves_other_groups(&self) -> bool {
+        self.is_shared.load(Ordering::Relaxed) && self.is_verified()
     }
 
     pub(super) fn is_verified(&self) -> bool {

@@ -19,6 +19,7 @@ impl Address {
             address: text.to_owned(),
             reason: reason.to_owned(),
         };
+
         if text.starts_with("https://") {
             return Err(invalid("write host:port; .tls(..) encrypts all connections or none"));
         }
@@ -29,13 +30,18 @@ impl Address {
         if let Some((scheme, _)) = plain.split_once("://") {
             return Err(invalid(&format!("write host:port, without the scheme {scheme:?}")));
         }
+
         let plain = plain.trim_end_matches('/');
-        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:%".contains(c);
-        if let Some(stray) = plain.chars().find(|c| !is_allowed(*c) && !"[]+".contains(*c)) {
+        if let Some(stray) = plain.chars().find(|c| !is_host_char(*c) && !"[]+".contains(*c)) {
             return Err(invalid(&format!("it contains {stray:?}: write a single host:port")));
         }
-        let split = plain.rsplit_once(':').filter(|_| !plain.ends_with([']', ':']));
-        let (host, port) = split.ok_or_else(|| invalid("a port is missing: host:port"))?;
+
+        // In `[::1]`, the last colon belongs to the host.
+        let (host, port) = match plain.rsplit_once(':') {
+            Some(parts) if !plain.ends_with([']', ':']) => parts,
+            _ => return Err(invalid("a port is missing: host:port")),
+        };
+
         let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         let host = bracketed.unwrap_or(host);
         if bracketed.is_none() && host.contains(':') {
@@ -44,8 +50,9 @@ impl Address {
                 _ => "an IPv6 address is written in brackets: [::1]:7300",
             }));
         }
+
         let port = port.parse().map_err(|_| invalid("its port is not a number up to 65535"))?;
-        if host.is_empty() || !host.chars().all(is_allowed) {
+        if host.is_empty() || !host.chars().all(is_host_char) {
             return Err(invalid("its host is not a name or an IP address: write host:port"));
         }
         Ok(Address { host: host.to_owned(), port })
@@ -64,6 +71,11 @@ impl Address {
             format!("{}:{}", self.host, self.port)
         }
     }
+}
+
+/// Whether `c` may occur in a host name or an IP address. `%` begins an IPv6 zone.
+fn is_host_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || "-_.:%".contains(c)
 }
 
 /// Fuzz target: panics if `text` parses as an address that changes when formatted and reparsed.

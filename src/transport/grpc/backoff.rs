@@ -1,4 +1,5 @@
-//! Paces the connection attempts to one peer.
+//! Paces the connection attempts to one peer, with exponential backoff and jitter. A *sign of
+//! life*, an inbound connection or request from that peer, *prompts* an earlier attempt.
 
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ pub(super) const PAUSE_MIN: Duration = Duration::from_millis(2);
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Jitter shortens a pause to no less than this share. It never lengthens one, so limits hold.
 const JITTER_MIN: f64 = 0.8;
-/// A sign of life counts as news after this time without one. It is longer than [`PAUSE_MAX`], so
-/// that two members whose handshakes fail do not keep prompting each other.
+/// After this time without a sign of life, the next one gets the shortest pause again. It is longer
+/// than [`PAUSE_MAX`], so that two members whose handshakes fail do not keep prompting each other.
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
 /// The time allowed to connect to a peer and send it a request while it listens for a cluster.
 const CONTACT_TIME: Duration = Duration::from_millis(250);

@@ -21,6 +21,7 @@ impl WireMessage for Request {
     fn encode(&self, buffer: &mut impl BufMut) {
         wire::append(&proto::Request::from(self), buffer);
     }
+
     fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         wire::decode_request(bytes)
     }
@@ -30,6 +31,7 @@ impl WireMessage for Reply {
     fn encode(&self, buffer: &mut impl BufMut) {
         wire::append(&proto::Reply::from(self), buffer);
     }
+
     fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         wire::decode_reply(bytes)
     }
@@ -54,11 +56,13 @@ impl<E: WireMessage, D: WireMessage> Codec for ElectionCodec<E, D> {
     fn encoder(&mut self) -> CodecHalf<E> {
         CodecHalf(PhantomData)
     }
+
     fn decoder(&mut self) -> CodecHalf<D> {
         CodecHalf(PhantomData)
     }
 }
 
+/// The encoder or the decoder of an [`ElectionCodec`].
 #[derive(Debug)]
 pub(super) struct CodecHalf<T>(PhantomData<T>);
 

@@ -63,21 +63,25 @@ pub async fn journal(
     if !is_journal {
         check_sender(&head).map_err(DownloadError::Call)?;
     }
+
     let read = timeout(DURATION_MAX, read(body, limit)).await;
     let lines = read.unwrap_or_else(|_| Err(format!("it took more than {DURATION_MAX:?}")));
     let lines =
         lines.map_err(|why| DownloadError::Failed(format!("the download failed: {why}")))?;
+
     let text = |name| {
         Some(percent_decode(head.headers.get(name)?.as_bytes()).decode_utf8_lossy().into_owned())
     };
     let time =
         text(TIME).and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms.parse().ok()?)));
     let body_text = || String::from_utf8_lossy(&lines).chars().take(500).collect();
+
     match (text(CLUSTER), text(NODE), time) {
         (Some(cluster), Some(node), Some(time)) if is_journal => {
             Ok(Download { cluster, node, time, lines, write_error: text(WRITE_ERROR) })
         }
         _ if is_journal => Err(DownloadError::Failed("a proxy has removed its headers".to_owned())),
+        // A member that has the route names itself even in a 404.
         (_, None, _) if head.status == StatusCode::NOT_FOUND => Err(DownloadError::NoRoute),
         _ if head.status == StatusCode::NOT_FOUND => Err(DownloadError::NoJournal(body_text())),
         _ => Err(DownloadError::Failed(body_text())),
@@ -91,6 +95,7 @@ async fn read(mut body: Incoming, pause_max: Duration) -> Result<Vec<u8>, String
         let Some(frame) = next.await.map_err(|_| format!("no data for {pause_max:?}"))? else {
             return Ok(lines);
         };
+
         let data = frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default();
         if lines.len() + data.len() > LEN_MAX {
             return Err(format!("the journal is larger than {} MiB", LEN_MAX >> 20));

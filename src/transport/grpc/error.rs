@@ -28,19 +28,21 @@ pub(super) fn status_of_handle(error: HandleError) -> Status {
     }
 }
 
+/// Converts the status of a failed call to the error that the caller sees.
 pub(super) fn call_error(status: &Status) -> CallError {
     let mut source = status.source();
-    let local = source.is_some();
+    let is_local = source.is_some();
     while let Some(error) = source {
         if let Some(error) = error.downcast_ref::<WireError>() {
             return CallError::Malformed(error.to_string());
         }
         source = error.source();
     }
+
     let peer_message = || format!("the peer says {}", status.message());
     match status.code() {
         // A status with a source was created locally: the connection broke.
-        _ if local => CallError::Closed,
+        _ if is_local => CallError::Closed,
         // The peer's node did not see the request.
         Code::ResourceExhausted | Code::Unavailable | Code::Unauthenticated => {
             CallError::Unreachable(peer_message())
@@ -65,10 +67,12 @@ pub(super) fn tls_failure(error: &(dyn Error + 'static)) -> Option<io::Error> {
     }
 }
 
+/// Converts the error of a failed connection attempt.
 pub(super) fn connect_error(error: &io::Error) -> CallError {
     if let Some(failure) = tls_failure(error) {
         return CallError::Tls(failure.to_string());
     }
+
     match error.kind() {
         io::ErrorKind::ConnectionRefused => CallError::Refused,
         io::ErrorKind::HostUnreachable | io::ErrorKind::NetworkUnreachable => {

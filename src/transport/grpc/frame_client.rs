@@ -34,6 +34,7 @@ type Outcome = Result<Reply, CallError>;
 #[derive(Debug, Clone)]
 pub(super) struct FrameClient(Arc<Mutex<Calls>>);
 
+/// The state that the callers share with the connection's task.
 #[derive(Debug)]
 struct Calls {
     is_closed: bool,
@@ -44,9 +45,17 @@ struct Calls {
     /// The bytes of the next write, and the waker of the task that writes them.
     send_buffer: Vec<u8>,
     writer: Option<Waker>,
-    /// Unanswered heartbeats with their call numbers and deadlines, oldest first.
-    heartbeats: VecDeque<(u64, Instant, PendingHeartbeat)>,
+    /// Unanswered heartbeats, oldest first.
+    heartbeats: VecDeque<SentHeartbeat>,
+    /// The other unanswered calls, by call number.
     waiters: BTreeMap<u64, oneshot::Sender<Outcome>>,
+}
+
+#[derive(Debug)]
+struct SentHeartbeat {
+    call: u64,
+    expires_at: Instant,
+    heartbeat: PendingHeartbeat,
 }
 
 impl FrameClient {
@@ -66,6 +75,7 @@ impl FrameClient {
             heartbeats: VecDeque::new(),
             waiters: BTreeMap::new(),
         })));
+
         let decoder = Decoder::new();
         let mut io = FrameIo { client: client.clone(), framed, decoder, activity };
         (client, poll_fn(move |context| io.poll(context).map(drop)))
@@ -75,6 +85,7 @@ impl FrameClient {
     pub(super) async fn call(&self, envelope: &Envelope) -> Outcome {
         // Earlier releases read these fields as frames of their own.
         let Envelope { request, context, addresses, handover } = envelope;
+
         let (sender, outcome) = oneshot::channel();
         let _guard = {
             let mut calls = self.lock();
@@ -93,6 +104,7 @@ impl FrameClient {
             if calls.is_closed {
                 return;
             }
+
             calls.last_call += 1;
             let call = calls.last_call;
             Header { call, ..Header::of(Kind::MESSAGE) }.write(&[], &mut calls.send_buffer);
@@ -100,6 +112,7 @@ impl FrameClient {
             calls.waiters.insert(call, sender);
             CallGuard { client: self, call }
         };
+
         let _ = outcome.await;
     }
 
@@ -113,7 +126,10 @@ impl FrameClient {
         let mut calls = self.lock();
         calls.expire_heartbeats(now);
         match calls.send(heartbeat.request(), TraceContext::NONE, added_peers, None) {
-            Ok(call) => calls.heartbeats.push_back((call, now + deadline, heartbeat)),
+            Ok(call) => {
+                let expires_at = now + deadline;
+                calls.heartbeats.push_back(SentHeartbeat { call, expires_at, heartbeat });
+            }
             Err(error) => heartbeat.end(Err(error)),
         }
     }
@@ -138,11 +154,15 @@ impl Calls {
         if self.send_buffer.len() > SEND_BUFFER_MAX {
             return Err(CallError::Unreachable("it does not read what it is sent".to_owned()));
         }
+
+        // The addresses hold for all later requests, so only a change is sent.
         if self.added_peers.as_ref() != added_peers {
             self.added_peers = added_peers.cloned();
             Header::of(Kind::ADDED)
                 .write(added_peers.map_or(&[], |text| text.as_bytes()), &mut self.send_buffer);
         }
+
+        // These frames apply to the next request, so they are taken back if it cannot be encoded.
         let before = self.send_buffer.len();
         if let Some(traceparent) = context.to_traceparent() {
             Header::of(Kind::CONTEXT).write(traceparent.as_bytes(), &mut self.send_buffer);
@@ -150,11 +170,13 @@ impl Calls {
         if let Some(note) = handover {
             Header::of(Kind::HANDOVER).write(note.code().as_bytes(), &mut self.send_buffer);
         }
+
         self.last_call += 1;
         if let Err(error) = self.encoder.write(self.last_call, request, &mut self.send_buffer) {
             self.send_buffer.truncate(before);
             return Err(CallError::Malformed(error.to_string()));
         }
+
         self.wake_writer();
         Ok(self.last_call)
     }
@@ -166,17 +188,17 @@ impl Calls {
     }
 
     fn expire_heartbeats(&mut self, now: Instant) {
-        while self.heartbeats.front().is_some_and(|(_, expires_at, _)| *expires_at <= now)
-            && let Some((.., heartbeat)) = self.heartbeats.pop_front()
+        while self.heartbeats.front().is_some_and(|sent| sent.expires_at <= now)
+            && let Some(sent) = self.heartbeats.pop_front()
         {
-            heartbeat.end(Err(CallError::Timeout));
+            sent.heartbeat.end(Err(CallError::Timeout));
         }
     }
 
     /// Delivers the outcome of a call. Ignores call numbers that are not pending.
     fn complete(&mut self, call: u64, outcome: Outcome, activity: &Activity) {
-        if let Some(waiters) = self.waiters.remove(&call) {
-            let _ = waiters.send(outcome);
+        if let Some(waiter) = self.waiters.remove(&call) {
+            let _ = waiter.send(outcome);
         } else if let Some(heartbeat) = self.take_heartbeat(call) {
             if let Ok(reply) = &outcome {
                 let Request { from, to, .. } = heartbeat.request();
@@ -187,9 +209,9 @@ impl Calls {
     }
 
     fn take_heartbeat(&mut self, call: u64) -> Option<PendingHeartbeat> {
-        let mut earlier = self.heartbeats.iter().take_while(|(sent, ..)| *sent <= call);
-        let at = earlier.position(|(sent, ..)| *sent == call)?;
-        self.heartbeats.remove(at).map(|(.., heartbeat)| heartbeat)
+        let mut earlier = self.heartbeats.iter().take_while(|sent| sent.call <= call);
+        let at = earlier.position(|sent| sent.call == call)?;
+        self.heartbeats.remove(at).map(|sent| sent.heartbeat)
     }
 }
 
@@ -205,6 +227,7 @@ impl Drop for CallGuard<'_> {
     }
 }
 
+/// The connection's task: writes the queued requests, and reads their replies.
 struct FrameIo {
     client: FrameClient,
     framed: Framed,
@@ -214,6 +237,7 @@ struct FrameIo {
 
 impl FrameIo {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Infallible>> {
+        // Take the callers' buffer only after the previous one has been written in full.
         while self.framed.poll_flush(context)?.is_ready() {
             let mut calls = self.client.lock();
             if calls.send_buffer.is_empty() {
@@ -222,6 +246,7 @@ impl FrameIo {
             }
             std::mem::swap(&mut calls.send_buffer, &mut self.framed.outgoing);
         }
+
         loop {
             let (header, content) = ready!(self.framed.poll_frame(context, &self.decoder))?;
             let mut calls = self.client.lock();
@@ -233,7 +258,8 @@ impl FrameIo {
                 }
                 Kind::FAILURE => calls.complete(header.call, Err(failure(content)), &self.activity),
                 Kind::WELCOME => {
-                    (calls.encoder.slots_max, self.decoder.slots_max) = (SLOTS_MAX, SLOTS_MAX);
+                    calls.encoder.slots_max = SLOTS_MAX;
+                    self.decoder.slots_max = SLOTS_MAX;
                 }
                 // Any other queued frame also answers the ping.
                 Kind::PING if calls.send_buffer.is_empty() => {
@@ -255,6 +281,7 @@ impl Drop for FrameIo {
     }
 }
 
+/// Decodes the content of a [`Kind::FAILURE`] frame.
 fn failure(content: &[u8]) -> CallError {
     let Some((code, text)) = content.split_first() else { return CallError::Closed };
     call_error(&Status::new(Code::from_i32((*code).into()), String::from_utf8_lossy(text)))

@@ -113,8 +113,11 @@ impl Framed {
         while self.unread().len() < prefix.len() && prefix.starts_with(self.unread()) {
             poll_fn(|context| self.poll_fill(context)).await?;
         }
+
         let begins = self.unread().starts_with(prefix);
-        self.consumed += if begins { prefix.len() } else { 0 };
+        if begins {
+            self.consumed += prefix.len();
+        }
         Ok(begins)
     }
 
@@ -156,18 +159,22 @@ impl Framed {
 
     /// Reads more bytes. The buffer grows with the bytes received, not with the announced length.
     fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // Move the unread bytes to the front, and give back the memory of a large frame.
         if self.consumed > 0 {
             self.incoming.copy_within(self.consumed..self.filled, 0);
-            (self.consumed, self.filled) = (0, self.filled - self.consumed);
+            self.filled -= self.consumed;
+            self.consumed = 0;
             self.incoming.truncate(self.filled + READ_LEN_MAX);
             self.incoming.shrink_to(IDLE_CAPACITY_MAX);
         }
+
         self.incoming.resize(self.filled + READ_LEN_MAX, 0);
         let mut spare = ReadBuf::new(&mut self.incoming[self.filled..]);
         ready!(Pin::new(&mut self.stream).poll_read(context, &mut spare))?;
         if spare.filled().is_empty() {
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
         }
+
         self.filled += spare.filled().len();
         Poll::Ready(Ok(()))
     }
@@ -179,6 +186,7 @@ impl Framed {
                 written => drop(self.outgoing.drain(..written)),
             }
         }
+
         self.outgoing.shrink_to(IDLE_CAPACITY_MAX);
         Pin::new(&mut self.stream).poll_flush(context)
     }

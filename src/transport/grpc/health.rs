@@ -68,6 +68,7 @@ impl<M: Message + Default + 'static> WireMessage for M {
         // Cannot fail: the buffer grows as needed.
         let _ = Message::encode(self, buffer);
     }
+
     fn decode(bytes: &[u8]) -> Result<M, WireError> {
         <M as Message>::decode(bytes).map_err(wire::malformed)
     }
@@ -113,8 +114,12 @@ impl UnaryService<ListRequest> for HealthService {
     type Future = Ready<Result<Response<ListResponse>, Status>>;
 
     fn call(&mut self, _: Request<ListRequest>) -> Self::Future {
-        let now = |service: &str| Some((service.to_owned(), status(&self.0, service)?.into()));
-        let statuses = SERVICES.into_iter().filter_map(now).collect();
+        let mut statuses = BTreeMap::new();
+        for service in SERVICES {
+            if let Some(status) = status(&self.0, service) {
+                statuses.insert(service.to_owned(), status.into());
+            }
+        }
         ready(Ok(Response::new(ListResponse { statuses })))
     }
 }
@@ -126,11 +131,13 @@ impl ServerStreamingService<CheckRequest> for HealthService {
 
     fn call(&mut self, request: Request<CheckRequest>) -> Self::Future {
         let service = request.into_inner().service;
-        let watched = status(&self.0, &service).map(|_| Watched {
-            inbox: self.0.clone(),
-            health: self.0.health(),
-            service,
-        });
+        let is_known = status(&self.0, &service).is_some();
+        let watched = if is_known {
+            Some(Watched { inbox: self.0.clone(), health: self.0.health(), service })
+        } else {
+            None
+        };
+
         ready(Ok(Response::new(Statuses { next: Box::pin(next(watched, None)) })))
     }
 }
@@ -157,6 +164,7 @@ impl Stream for Statuses {
     }
 }
 
+/// Waits for a status other than `last_sent`. Hands `watched` back for the following call.
 async fn next(
     watched: Option<Watched>,
     last_sent: Option<ServingStatus>,
@@ -168,6 +176,7 @@ async fn next(
         }
         return (None, ServingStatus::ServiceUnknown);
     };
+
     loop {
         let now = status(&watched.inbox, &watched.service).unwrap_or(ServingStatus::NotServing);
         if Some(now) != last_sent {
@@ -183,16 +192,21 @@ fn status(inbox: &Inbox, service: &str) -> Option<ServingStatus> {
         "" | SERVICE_NAME | READINESS => inbox.health().unready().is_none(),
         WORK => inbox.health().work_unready().is_none(),
         LIVENESS => inbox.health().current().is_alive(),
+        LEADER => leads(inbox, None)?,
         _ => {
-            let rest = service.strip_prefix(LEADER)?;
-            let group = if rest.is_empty() { None } else { Some(rest.strip_prefix('/')?) };
-            match inbox.admin_service() {
-                Some(admin_service) => admin_service.leads(group)?,
-                None => false,
-            }
+            let group = service.strip_prefix(LEADER)?.strip_prefix('/')?;
+            leads(inbox, Some(group))?
         }
     };
     Some(if serves { ServingStatus::Serving } else { ServingStatus::NotServing })
+}
+
+/// Whether the application may act as leader here; `None` for an unknown group.
+fn leads(inbox: &Inbox, group: Option<&str>) -> Option<bool> {
+    match inbox.admin_service() {
+        Some(admin_service) => admin_service.leads(group),
+        None => Some(false),
+    }
 }
 
 impl From<ServingStatus> for CheckResponse {

@@ -14,7 +14,7 @@ use hyper::body::Frame;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderValue, Response, StatusCode};
 
@@ -67,6 +67,7 @@ pub(super) async fn answer(
     if let Err(reason) = rights.check_read() {
         return text_response(StatusCode::FORBIDDEN, reason);
     }
+
     let admin_service =
         inbox.admin_service().filter(|admin_service| admin_service.leads(group).is_some());
     let (Some(admin_service), Some(identity)) =
@@ -74,6 +75,7 @@ pub(super) async fn answer(
     else {
         return text_response(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP);
     };
+
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut response = match admin_service.journal() {
         Some(source) => {
@@ -81,6 +83,7 @@ pub(super) async fn answer(
         }
         None => text_response(StatusCode::NOT_FOUND, "it keeps no journal"),
     };
+
     set_header(&mut response, CLUSTER, identity.cluster.as_str());
     set_header(&mut response, NODE, identity.node.as_str());
     set_header(&mut response, TIME, &now.as_millis().to_string());
@@ -101,12 +104,17 @@ fn set_header(response: &mut Response<Body>, name: &'static str, text: &str) {
     }
 }
 
+/// Starts a thread that reads the journal, and returns the response once it has opened the files.
 async fn stream(source: Source, downloads: &Arc<Downloads>) -> io::Result<Response<Body>> {
     let deadline = tokio::time::Instant::now() + START_MAX;
-    let permit = tokio::time::timeout_at(deadline, downloads.permits.clone().acquire_owned()).await;
-    let permit = permit.ok().and_then(Result::ok);
-    let permit = Arc::new(permit.ok_or(io::Error::other("too many downloads are running"))?);
-    let ((opened, is_open), (sender, chunks)) = (oneshot::channel(), mpsc::channel(1));
+    let Ok(Ok(permit)) = timeout_at(deadline, downloads.permits.clone().acquire_owned()).await
+    else {
+        return Err(io::Error::other("too many downloads are running"));
+    };
+    let permit = Arc::new(permit);
+
+    let (opened, open_result) = oneshot::channel();
+    let (sender, chunks) = mpsc::channel(1);
     let held = permit.clone();
     std::thread::Builder::new().name("hustings-download".to_owned()).spawn(move || {
         // A thread that hangs on the disk still counts as a download.
@@ -119,8 +127,12 @@ async fn stream(source: Source, downloads: &Arc<Downloads>) -> io::Result<Respon
             Err(error) => drop(opened.send(Err(error))),
         }
     })?;
-    let is_open = tokio::time::timeout_at(deadline, is_open).await.ok().and_then(Result::ok);
-    let write_error = is_open.ok_or(io::Error::other("the disk does not respond"))??;
+
+    let Ok(Ok(open_result)) = timeout_at(deadline, open_result).await else {
+        return Err(io::Error::other("the disk does not respond"));
+    };
+    let write_error = open_result?;
+
     let mut response = respond(StatusCode::OK, JSON_LINES, String::new());
     *response.body_mut() = Body::new(JournalBody::new(chunks, permit, downloads.clone()));
     if let Some(error) = write_error {
@@ -129,7 +141,7 @@ async fn stream(source: Source, downloads: &Arc<Downloads>) -> io::Result<Respon
     Ok(response)
 }
 
-/// Returns early if the client has gone.
+/// Sends the snapshot in chunks, and then its read error, if any. Stops if the client has gone.
 fn send(snapshot: Snapshot, sender: &mpsc::Sender<io::Result<Vec<u8>>>) {
     let send = |chunk| sender.blocking_send(Ok(chunk)).map_err(|_| ErrorKind::BrokenPipe.into());
     if let Err(error) = snapshot.read(send) {
@@ -152,17 +164,28 @@ struct JournalBody {
 impl JournalBody {
     fn new(
         chunks: mpsc::Receiver<io::Result<Vec<u8>>>,
-        _permit: Arc<OwnedSemaphorePermit>,
+        permit: Arc<OwnedSemaphorePermit>,
         downloads: Arc<Downloads>,
     ) -> JournalBody {
-        let (progress, mut _watchdog) = (Arc::new(Notify::new()), JoinSet::new());
-        let (watched, connection) = (progress.clone(), downloads.clone());
-        _watchdog.spawn(async move {
+        let progress = Arc::new(Notify::new());
+
+        let mut watchdog = JoinSet::new();
+        let watched = progress.clone();
+        let connection = downloads.clone();
+        watchdog.spawn(async move {
             let stalled = async { while timeout(STALL_MAX, watched.notified()).await.is_ok() {} };
             let _ = timeout(DURATION_MAX, stalled).await;
             connection.overdue.notify_one();
         });
-        JournalBody { chunks, has_sent: false, progress, downloads, _watchdog, _permit }
+
+        JournalBody {
+            chunks,
+            has_sent: false,
+            progress,
+            downloads,
+            _watchdog: watchdog,
+            _permit: permit,
+        }
     }
 }
 
@@ -175,9 +198,11 @@ impl hyper::body::Body for JournalBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         if std::mem::take(&mut self.has_sent) {
+            // Wakes this task after the runtime has run the others.
             let _ = pin!(tokio::task::yield_now()).poll(context);
             return Poll::Pending;
         }
+
         let chunk = ready!(self.chunks.poll_recv(context));
         self.has_sent = true;
         self.progress.notify_one();

@@ -41,6 +41,7 @@ use crate::wire::{Envelope, FRAME_LEN_MAX};
 /// The time allowed for the handshake, in multiples of the time that the TCP connect took.
 const HANDSHAKE_ROUND_TRIPS: u32 = 6;
 
+/// A peer to connect to, and the means of reaching it.
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     pub(super) node: NodeId,
@@ -106,9 +107,10 @@ async fn ping_by_grpc(mut client: Grpc<Channel>) {
 async fn call_by_grpc(mut client: Grpc<Channel>, envelope: Envelope) -> Result<Reply, CallError> {
     // Earlier releases read these fields as metadata.
     let Envelope { request, context, addresses, handover } = envelope;
-    let added_peers = addresses.and_then(|text| text.parse().ok());
     let path = http::uri::PathAndQuery::from_static(path_of(request.body.kind()));
     let mut request = tonic::Request::new(request);
+
+    let added_peers = addresses.and_then(|text| text.parse().ok());
     let traceparent = context.to_traceparent().and_then(|text| text.try_into().ok());
     let handover = handover.map(|note| MetadataValue::from_static(note.code()));
     for (key, value) in
@@ -118,6 +120,7 @@ async fn call_by_grpc(mut client: Grpc<Channel>, envelope: Envelope) -> Result<R
             request.metadata_mut().insert(key, value);
         }
     }
+
     let reply = match client.ready().await {
         Ok(()) => client.unary(request, path, ElectionCodec::default()).await,
         Err(error) => Err(Status::unknown(format!("Service was not ready: {error}"))),
@@ -142,16 +145,20 @@ impl Link {
         limit: Duration,
         traffic: Arc<Traffic>,
     ) -> io::Result<Link> {
-        let (begun, tasks) = (Instant::now(), ConnectionTasks::new());
+        let begun = Instant::now();
+        let tasks = ConnectionTasks::new();
+
         let opened = OpenStream::open(to, address, limit, &traffic).await?;
         let (connection, ended) =
             match with_deadline(opened.deadline, opened.offer_frames(&tasks)).await? {
                 Some(accepted) => accepted,
                 None => {
+                    // The offer has used up the HTTP/2 preface, so gRPC needs a new connection.
                     let opened = OpenStream::open(to, address, limit, &traffic).await?;
                     with_deadline(opened.deadline, opened.start_grpc(&to.address, &tasks)).await?
                 }
             };
+
         let route = Route { address, connect_time: begun.elapsed() };
         Ok(Link { connection, route, ended, _tasks: tasks })
     }
@@ -190,6 +197,7 @@ impl OpenStream {
         let stream = with_deadline(begun + limit, to.net.connect(address)).await?;
         let deadline = begun + limit.max(begun.elapsed() * (1 + HANDSHAKE_ROUND_TRIPS));
         stream.set_nodelay()?;
+
         let stream =
             with_deadline(deadline, to.security.connect(stream, &to.address, &to.node)).await?;
         let activity = Arc::new(Activity::new());
@@ -205,11 +213,13 @@ impl OpenStream {
         let OpenStream { stream, activity, .. } = self;
         let mut framed = Framed::new(stream);
         framed.outgoing.extend(OFFER);
+
         // If the write fails, the following read reports the cause.
         let _ = poll_fn(|context| framed.poll_flush(context)).await;
         if !framed.begins_with(ACCEPT).await.map_err(|cause| handshake_error(Some(cause)))? {
             return Ok(None);
         }
+
         let (frame_client, io_task) = FrameClient::new(framed, activity.clone());
         let (end_sender, ended) = oneshot::channel();
         tasks.spawner().spawn(async move {
@@ -228,15 +238,18 @@ impl OpenStream {
         let builder = Builder::new(tasks.spawner());
         let (sender, connection) =
             builder.handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+
         let (end_sender, mut ended) = oneshot::channel();
         tasks.spawner().spawn(async move {
             let _ = end_sender.send(connection.await.err());
         });
+
         tokio::select! {
             biased;
             () = activity.first_bytes.notified() => {}
             cause = &mut ended => return Err(handshake_error(cause.ok().flatten())),
         }
+
         let origin: Uri =
             format!("http://{}", address.authority()).parse().map_err(io::Error::other)?;
         let client =

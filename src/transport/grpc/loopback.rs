@@ -17,16 +17,14 @@ pub(super) fn warning(
     if own.is_loopback() || !bound.ip().is_loopback() {
         return None;
     }
+
     let others = config.peers.iter().filter(|(node, _)| *node != config.node);
     let peers: Vec<Address> = others.flat_map(|(_, address)| Address::parse(address)).collect();
     let net = net.clone();
+
     Some(async move {
         for peer in peers {
-            let mut found = net.look_up(&peer.host, peer.port);
-            let is_loopback = found.wait_for(Option::is_some).await.is_ok_and(|found| {
-                matches!(&*found, Some(Ok(all)) if all.iter().all(|at| at.ip().is_loopback()))
-            });
-            if !is_loopback {
+            if !resolves_to_loopback(&peer, &net).await {
                 return crate::logging::defer(move || {
                     tracing::warn!(
                         target: "hustings::transport",
@@ -39,4 +37,12 @@ pub(super) fn warning(
             }
         }
     })
+}
+
+/// Whether the lookup succeeds, and finds only loopback addresses.
+async fn resolves_to_loopback(peer: &Address, net: &Net) -> bool {
+    let mut lookup = net.look_up(&peer.host, peer.port);
+    let Ok(found) = lookup.wait_for(Option::is_some).await else { return false };
+    let Some(Ok(addresses)) = &*found else { return false };
+    addresses.iter().all(|address| address.ip().is_loopback())
 }

@@ -22,7 +22,8 @@ pub(super) struct MeteredStream {
     stream: Stream,
     activity: Arc<Activity>,
     traffic: Arc<Traffic>,
-    /// Set for a scraper's connection, whose pages would outweigh the elections' traffic.
+    /// Set while the connection serves `/metrics`, whose pages would outweigh the elections'
+    /// traffic. Its sent bytes are then not counted.
     pub(super) is_uncounted: Arc<AtomicBool>,
     must_yield: bool,
     /// Bytes that were put back, to be read first.
@@ -67,16 +68,19 @@ impl AsyncRead for MeteredStream {
             buf.put_slice(&self.unread.split_to(len));
             return Poll::Ready(Ok(()));
         }
+
         if std::mem::take(&mut self.must_yield) {
             // Wakes this task after the runtime has polled the other sockets.
             let _ = pin!(tokio::task::yield_now()).poll(cx);
             return Poll::Pending;
         }
+
         let len_max = buf.remaining().min(READ_LEN_MAX);
         let mut part = ReadBuf::new(buf.initialize_unfilled_to(len_max));
         ready!(Pin::new(&mut self.stream).poll_read(cx, &mut part))?;
         let read = part.filled().len();
         buf.advance(read);
+
         if read > 0 {
             self.must_yield = read == READ_LEN_MAX;
             self.activity.record_received();
@@ -95,6 +99,7 @@ impl AsyncWrite for MeteredStream {
         let written = Pin::new(&mut self.stream).poll_write(cx, buf);
         self.count_written(written)
     }
+
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -103,12 +108,15 @@ impl AsyncWrite for MeteredStream {
         let written = Pin::new(&mut self.stream).poll_write_vectored(cx, bufs);
         self.count_written(written)
     }
+
     fn is_write_vectored(&self) -> bool {
         self.stream.is_write_vectored()
     }
+
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_flush(cx)
     }
+
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
     }

@@ -41,6 +41,7 @@ impl Net {
         let (sender, receiver) = watch::channel(None);
         let host = host.to_owned();
         let to_pair = |error: io::Error| (error.kind(), error.to_string());
+
         #[cfg(feature = "sim")]
         if let Some(sockets) = self.simulated.clone() {
             tokio::spawn(async move {
@@ -52,6 +53,7 @@ impl Net {
             });
             return receiver;
         }
+
         clock::spawn_lookup(move || {
             let found = (host.as_str(), port).to_socket_addrs().map(Iterator::collect);
             let _ = sender.send(Some(found.map_err(to_pair)));
@@ -64,6 +66,7 @@ impl Net {
         if let Some(sockets) = &self.simulated {
             return sockets.connect(to).await.map(Stream::Simulated);
         }
+
         let socket = if to.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         limit_segments(&socket);
         socket.connect(to).await.map(Stream::System)
@@ -75,6 +78,7 @@ impl Net {
         if let Some(sockets) = &self.simulated {
             return sockets.listen(host, port).await.map(Listener::Simulated);
         }
+
         #[cfg(unix)]
         if host.parse() == Ok(std::net::Ipv6Addr::UNSPECIFIED) {
             return listen_dual_stack(TcpSocket::new_v6(), port).map(Listener::own);
@@ -101,6 +105,7 @@ fn listen_dual_stack(ipv6: io::Result<TcpSocket>, port: u16) -> io::Result<TcpLi
             (socket, IpAddr::from([0_u8; 16]))
         }
     };
+
     socket.set_reuseaddr(true)?;
     socket.bind(SocketAddr::new(any, port))?;
     socket.listen(1024)
@@ -242,6 +247,7 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         delegate!(&mut *self, stream => Pin::new(stream).poll_write(cx, buf))
     }
+
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -249,12 +255,15 @@ impl AsyncWrite for Stream {
     ) -> Poll<io::Result<usize>> {
         delegate!(&mut *self, stream => Pin::new(stream).poll_write_vectored(cx, bufs))
     }
+
     fn is_write_vectored(&self) -> bool {
         delegate!(self, stream => stream.is_write_vectored())
     }
+
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         delegate!(&mut *self, stream => Pin::new(stream).poll_flush(cx))
     }
+
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         delegate!(&mut *self, stream => Pin::new(stream).poll_shutdown(cx))
     }

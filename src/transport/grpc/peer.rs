@@ -1,6 +1,10 @@
 //! One peer: the task that keeps exactly one connection to it, and the calls that use it.
 //!
-//! A *wrong peer* is another node, cluster or program that answers at the peer's address.
+//! A *wrong peer* is another node, cluster or program that answers at the peer's address. A *flap*
+//! is a connection that ends too soon to show that the link works.
+//!
+//! When a connection ends, the task *reconnects* at once to the same address, to learn whether the
+//! peer has crashed. If that fails, it *dials*: it resolves the name and retries with backoff.
 
 use std::io;
 use std::net::IpAddr;
@@ -35,6 +39,10 @@ const ATTEMPT_PAUSES: u32 = 8;
 const ATTEMPTS_MAX: usize = ATTEMPT_PAUSES as usize + 6;
 /// One attempt at a time gets this multiple of the timeout, to reach a slow or distant peer.
 const LONG_ATTEMPT_FACTOR: u32 = 8;
+/// The least timeouts of a connection attempt and of a reconnect, however small `backoff_max` is.
+const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(200);
+const RECONNECT_TIMEOUT_MIN: Duration = Duration::from_millis(50);
+
 /// A connection that ends sooner than this is a flap.
 const FLAP: Duration = Duration::from_millis(20);
 /// The same for a connection without requests. It is short, because a follower detects its
@@ -109,13 +117,16 @@ impl Peer {
         let mut backoff = Backoff::new(&self.from, &self.to.node);
         let mut flaps = 0;
         let mut link = self.dial(&mut backoff).await;
+
         loop {
             let (lifetime, was_closed) = self.use_link(&mut link, inbox).await;
-            let (route, activity) = (link.route, link.connection.activity.clone());
+            let route = link.route;
+            let activity = link.connection.activity.clone();
             drop(link);
+
             self.resolver.record_connection(route.address);
             if activity.is_verified() {
-                self.resolver.remember(route.address);
+                self.resolver.record_verified(route.address);
             }
 
             if is_flap(lifetime, &activity) {
@@ -140,7 +151,8 @@ impl Peer {
                         let refused = error.kind() == io::ErrorKind::ConnectionRefused;
                         inbox.peer_lost(self.to.node.clone(), refused).await;
 
-                        // The peer was short-lived, not the link. Its next crash must be seen too.
+                        // The connection was short because the peer crashed, not because the link
+                        // flaps. Forget the flaps, so that its next crash is detected too.
                         if lifetime >= FLAP {
                             flaps = 0;
                             backoff.reset();
@@ -218,6 +230,7 @@ impl Peer {
         let sender = request.from.clone();
         let call = pin!(protocol.call(self.inbox.seal(request, context)));
         let reply = self.await_reply(call, &activity, deadline).await?;
+
         // The reply may come from another node than the expected one.
         activity.check_responder(&sender, &self.to.node, &reply);
         if activity.is_wrong_peer() {
@@ -247,8 +260,10 @@ impl Peer {
             State::Down(error) => return heartbeat.end(Err(error.clone())),
         };
         let Protocol::Frames(frame_client) = protocol else { return };
+
         activity.record_request(now);
         frame_client.send_heartbeat(heartbeat, self.inbox.addresses().as_ref(), now, deadline);
+
         // No task waits for a heartbeat, so each one checks whether earlier ones are overdue.
         if activity.is_wrong_peer() || activity.silence(now) > deadline / OVERDUE_DIVISOR {
             self.suspect.notify_one();
@@ -265,6 +280,7 @@ impl Peer {
         // check the connection early: the deadline may outlast the reply's usefulness.
         let interval = (deadline / OVERDUE_DIVISOR).min(OVERDUE_MAX);
         let began = Instant::now();
+
         let answer = loop {
             activity.record_request(Instant::now());
             let wait = interval.min(deadline.saturating_sub(began.elapsed()));
@@ -310,6 +326,7 @@ impl Peer {
         if inbox.admission().has_several_groups() {
             link.connection.activity.mark_shared();
         }
+
         self.set(State::Up(link.connection.clone()));
         inbox.peer_connected(self.to.node.clone()).await;
 
@@ -319,6 +336,7 @@ impl Peer {
             () = link.ended() => true,
             () = unusable => false,
         };
+
         self.set(State::Down(CallError::Closed));
         inbox.peer_closed(self.to.node.clone()).await;
         (since.elapsed(), was_closed)
@@ -337,14 +355,14 @@ impl Peer {
                 continue;
             }
 
-            // The reply may be waiting for the peer's disk, but the answer to a ping does not. A
-            // caller that was patient with the reply is patient with the ping too.
+            // The reply may be waiting for the peer's disk, but the answer to a ping does not. The
+            // longer the caller has waited for the reply, the more time the ping gets.
             let silence_max = (self.backoff_max * 2).max(activity.latency_allowance(connect_time));
             let ping_time = silence_max.max(silence.min(OVERDUE_MAX)) / 2;
             let wait = ping_time.max(silence_max.saturating_sub(silence));
             let is_answered = tokio::time::timeout(wait, protocol.ping()).await.is_ok();
 
-            // Any other bytes prove as much as the answer.
+            // Any bytes received during the ping show that the connection works.
             let is_dead = !is_answered && activity.silence(Instant::now()) >= silence + wait;
             if is_dead || activity.is_wrong_peer() {
                 return;
@@ -359,8 +377,9 @@ impl Peer {
     /// address, since a refusal at another one says nothing about the peer. Retries an attempt that
     /// is cut off, because a dying process closes its sockets one by one.
     async fn reconnect(&self, route: Route, traffic: &Arc<Traffic>) -> io::Result<Link> {
-        let wait_max = self.backoff_max.max(Duration::from_millis(50)).max(route.connect_time * 2);
+        let wait_max = self.backoff_max.max(RECONNECT_TIMEOUT_MIN).max(route.connect_time * 2);
         let limit = Instant::now() + wait_max;
+
         let mut pause = Duration::ZERO;
         loop {
             match Link::connect(&self.to, route.address, wait_max, traffic.clone()).await {
@@ -383,7 +402,8 @@ impl Peer {
         let mut long_attempt: Option<AbortHandle> = None;
         loop {
             if attempts.len() < ATTEMPTS_MAX {
-                let (peer, traffic) = (self.clone(), self.inbox.traffic().clone());
+                let peer = self.clone();
+                let traffic = self.inbox.traffic().clone();
                 let is_long = long_attempt.as_ref().is_none_or(AbortHandle::is_finished);
                 let factor = if is_long { LONG_ATTEMPT_FACTOR } else { 1 };
                 let attempt = attempts.spawn(async move { peer.attempt(&traffic, factor).await });
@@ -411,16 +431,19 @@ impl Peer {
     /// Resolves the name and connects once, with the connect timeout multiplied by `factor`. If the
     /// lookup fails, tries the last known address.
     async fn attempt(&self, traffic: &Arc<Traffic>, factor: u32) -> io::Result<Link> {
-        let limit = self.backoff_max.max(Duration::from_millis(25)) * ATTEMPT_PAUSES;
-        let known = self.resolver.known();
-        let wait_max = if known.is_some() { limit / 4 } else { limit };
+        let limit = (self.backoff_max * ATTEMPT_PAUSES).max(ATTEMPT_TIMEOUT_MIN);
         let connect = |address| {
-            let (to, traffic) = (self.to.clone(), traffic.clone());
+            let to = self.to.clone();
+            let traffic = traffic.clone();
             async move { Link::connect(&to, address, limit * factor, traffic).await }
         };
-        match (self.resolver.addresses(wait_max).await, known) {
+
+        // With an address to fall back on, a slow name server is given up sooner.
+        let fallback = self.resolver.fallback();
+        let lookup_limit = if fallback.is_some() { limit / 4 } else { limit };
+        match (self.resolver.addresses(lookup_limit).await, fallback) {
             (Ok(addresses), _) => race::first(addresses, connect).await,
-            (Err(error), Some(known)) => connect(known).await.map_err(|_| error),
+            (Err(error), Some(fallback)) => connect(fallback).await.map_err(|_| error),
             (Err(error), None) => Err(error),
         }
     }

@@ -19,6 +19,7 @@ use crate::message::{CallError, Reply, Request};
 use crate::transport::{AddressRule, Inbox, TransportError};
 use crate::types::NodeId;
 
+/// The settings and handles from which each [`Peer`] is made.
 #[derive(Debug)]
 pub(super) struct PeerContext {
     pub(super) node: NodeId,
@@ -49,6 +50,7 @@ struct PeerTable {
 struct Entry {
     peer: Arc<Peer>,
     address: String,
+    /// The task that keeps the peer connected; `None` before [`Peers::connect`].
     task: Option<AbortHandle>,
 }
 
@@ -100,6 +102,7 @@ impl Peers {
         if let Some(peer) = self.get(node) {
             return Some(peer);
         }
+
         let address = self.context.rule.as_ref()?.address_of(node)?;
         self.reach(node, &address).ok()?;
         self.get(node)
@@ -133,6 +136,7 @@ impl Peers {
         if is_known || *node == self.context.node {
             return Ok(());
         }
+
         table.drop_entry(node);
         let task = Some(table.tasks.spawn(peer.clone().maintain()));
         table.entries.insert(node.clone(), Entry { peer, address: text.to_owned(), task });
@@ -172,7 +176,9 @@ impl PeerTable {
 impl PeerContext {
     fn peer(&self, node: &NodeId, text: &str) -> Result<Arc<Peer>, TransportError> {
         let address = self.security.parse_address(text)?;
-        let (node, net, security) = (node.clone(), self.net.clone(), self.security.clone());
+        let node = node.clone();
+        let net = self.net.clone();
+        let security = self.security.clone();
         let resolver = Resolver::new(address.clone(), net.clone());
         let to = Target { node, address, net, security };
         Ok(Arc::new(Peer::new(to, resolver, self)))

@@ -24,10 +24,12 @@ where
     let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
     let mut attempts = JoinSet::new();
     let mut addresses = addresses.into_iter().peekable();
+
     loop {
         if let Some(address) = addresses.next() {
             attempts.spawn(connect(address));
         }
+
         tokio::select! {
             biased;
             done = attempts.join_next() => match done {

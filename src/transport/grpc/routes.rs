@@ -39,15 +39,20 @@ const OTHER_HOST: &str = "this member listens on loopback, and the Host header n
 
 /// Whether a request goes to the gRPC services, which answer `UNIMPLEMENTED` to unknown methods.
 pub(super) fn is_grpc(request: &Request<Incoming>) -> bool {
-    let (path, headers) = (request.uri().path(), request.headers());
-    let kind = headers.get(header::CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
-    let is_service =
-        || health::is_health_request(request) || path.split('/').nth(1) == Some(SERVICE_NAME);
+    let path = request.uri().path();
+    let headers = request.headers();
+    let content_type = headers.get(header::CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
+
     request.version() == Version::HTTP_2
         && request.method() == Method::POST
         && !headers.contains_key(header::ORIGIN)
         && !matches!(path, LEADER | READY | READY_WORK | LIVE | STATUS | JOURNAL | METRICS | ORDER)
-        && (kind.starts_with(b"application/grpc") || is_service())
+        && (content_type.starts_with(b"application/grpc") || names_grpc_service(request))
+}
+
+fn names_grpc_service(request: &Request<Incoming>) -> bool {
+    health::is_health_request(request)
+        || request.uri().path().split('/').nth(1) == Some(SERVICE_NAME)
 }
 
 /// Returns the rights of one request: the caller's, unless it looks like DNS rebinding.
@@ -81,6 +86,7 @@ pub(super) async fn answer(
 ) -> Response<Body> {
     let method = request.method().clone();
     let mut response = route(inbox, rights, downloads, request).await;
+
     if method == Method::HEAD {
         // hyper would send the body over HTTP/2.
         if let Some(len) = std::mem::take(response.body_mut()).size_hint().exact() {
@@ -99,9 +105,11 @@ async fn route(
     if request.headers().contains_key(header::ORIGIN) {
         return text_response(StatusCode::FORBIDDEN, NO_ORIGIN);
     }
+
     let group = group(&request);
     // HAProxy checks with OPTIONS unless it is told otherwise.
     let reads = matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS);
+
     match request.uri().path() {
         ORDER if request.method() != Method::POST => {
             wrong_method("POST", "use POST for admin commands")
@@ -131,6 +139,7 @@ async fn status(inbox: &Inbox, rights: &Rights, group: Option<String>) -> Respon
     if let Err(reason) = rights.check_read() {
         return text_response(StatusCode::FORBIDDEN, reason);
     }
+
     let status = match inbox.admin_service() {
         Some(admin_service) => admin_service.status(group).await,
         None => None,
@@ -170,6 +179,7 @@ async fn run_admin_command(
         Ok(operator) => operator,
         Err(reason) => return text_response(StatusCode::FORBIDDEN, reason),
     };
+
     let order = status::read_body(body, ORDER_LEN_MAX).await;
     let order = order.and_then(|text| Ok(serde_json::from_slice::<Order>(&text)?));
     let order = match order {
@@ -181,6 +191,7 @@ async fn run_admin_command(
             );
         }
     };
+
     log_order(inbox, operator, group.as_deref(), &order);
     let done = match inbox.admin_service() {
         Some(admin_service) => admin_service.run_command(group, order).await,
@@ -196,7 +207,8 @@ async fn run_admin_command(
 fn log_order(inbox: &Inbox, operator: &str, group: Option<&str>, order: &Order) {
     let first = inbox.admission().default_identity();
     let group = group.or(first.as_ref().map(|identity| identity.group.as_str())).map(str::to_owned);
-    let (operator, order) = (operator.to_owned(), order.clone());
+    let operator = operator.to_owned();
+    let order = order.clone();
     crate::logging::defer(move || {
         tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
     });
@@ -214,9 +226,11 @@ fn probe(
     group: Option<&str>,
     in_detail: bool,
 ) -> Option<(bool, String)> {
+    // An unknown group fails every probe, even one that concerns the whole member.
     if group.is_some() {
         inbox.admin_service()?.leads(group)?;
     }
+
     let (key, is_yes, detail) = match path {
         LEADER => {
             let (leads, detail) = inbox.admin_service()?.leader(group)?;
@@ -225,7 +239,8 @@ fn probe(
         READY | READY_WORK => {
             let health = inbox.health();
             let unready = if path == READY { health.unready() } else { health.work_unready() };
-            let (reason, message) = (unready.map(Unready::code), unready.map(Unready::sentence));
+            let reason = unready.map(Unready::code);
+            let message = unready.map(Unready::sentence);
             ("ready", unready.is_none(), json!({ "reason": reason, "message": message }))
         }
         _ => {
@@ -233,6 +248,7 @@ fn probe(
             ("live", health.is_alive(), json!({ "health": health.code() }))
         }
     };
+
     let mut answer = if in_detail { detail } else { json!({}) };
     answer[key] = is_yes.into();
     Some((is_yes, answer.to_string()))

@@ -48,6 +48,7 @@ pub(super) enum Caller {
     Certified(CertificateNames),
 }
 
+/// The HTTP routes that a caller may use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Rights {
     /// May get a yes or no from the health probes. Holds the message for refusing more.
@@ -138,6 +139,7 @@ impl Security {
         // Not all of 127.0.0.0/8: Istio's sidecar passes remote callers on from 127.0.0.6.
         let is_local =
             from.is_some_and(|ip| ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST);
+
         match (self, caller) {
             (Security::Loopback, _) => Rights::Admin("(loopback client)".into()),
             (Security::Insecure, _) => Rights::Read(NO_ADMIN),
@@ -164,12 +166,11 @@ impl Security {
         #[cfg(feature = "tls-no-provider")]
         if let Security::Tls(tls) = self {
             if stream.is_plaintext().await? {
-                let is_accepted = tls.accepts_plaintext();
-                return Ok((
-                    stream,
-                    if is_accepted { Caller::Unverified } else { Caller::Anonymous },
-                ));
+                let caller =
+                    if tls.accepts_plaintext() { Caller::Unverified } else { Caller::Anonymous };
+                return Ok((stream, caller));
             }
+
             let (stream, names) = tls.accept(stream).await?;
             return Ok((stream, Caller::Certified(names)));
         }

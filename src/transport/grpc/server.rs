@@ -1,4 +1,7 @@
 //! The server on the members' port. Every resource is bounded, since any client may connect.
+//!
+//! The first bytes of a connection select its protocol: the members' compact
+//! [frames](super::frames), HTTP/2 (gRPC and plain routes) or HTTP/1 (plain routes only).
 
 mod bodies;
 mod client;
@@ -22,7 +25,7 @@ use tonic::codegen::{BoxFuture, http};
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::server::{Grpc, UnaryService};
 
-use self::client::{Client, ServerState};
+use self::client::{Client, RequestPermit, ServerState};
 use self::connections::Connections;
 use self::scheduler::Scheduler;
 use super::activity::Activity;
@@ -71,6 +74,7 @@ pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
     let server = Arc::new(ServerState::new(peers));
     let mut connections = Connections::new();
     let accepts = Scheduler::new();
+
     loop {
         tokio::select! {
             biased;
@@ -93,11 +97,13 @@ pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
     }
 }
 
+/// Serves one connection: runs the handshake, and then the protocol that the client speaks.
 async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity: Arc<Activity>) {
     let serving = async {
         if stream.set_nodelay().is_err() {
             return;
         }
+
         let peers = client.server().peers().clone();
         let accepted = tokio::time::timeout(HANDSHAKE_MAX, peers.security().accept(stream)).await;
         let (stream, caller) = match accepted {
@@ -110,6 +116,7 @@ async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity:
         if let Some(is_member) = peers.is_member(&caller) {
             client.set_member(is_member);
         }
+
         let mut framed = Framed::new(MeteredStream::new(stream, activity, inbox.traffic().clone()));
         let session = Session { inbox, peers, caller, refusals: Mutex::default() };
         match tokio::time::timeout(HANDSHAKE_MAX, framed.begins_with(OFFER)).await {
@@ -124,13 +131,15 @@ async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity:
             Ok(Err(_)) | Err(_) => {}
         }
     };
+
     client.run(serving).await;
     // `Connections` may keep the `Client` alive until the next connection arrives.
     client.release_claim();
 }
 
 async fn serve_http1(stream: MeteredStream, session: Session, client: Arc<Client>) {
-    let (router, request_seen) = (Router::new(session, client, &stream), Notify::new());
+    let router = Router::new(session, client, &stream);
+    let request_seen = Notify::new();
     let downloads = router.downloads.clone();
     let service = service_fn(|request| {
         request_seen.notify_one();
@@ -141,6 +150,7 @@ async fn serve_http1(stream: MeteredStream, session: Session, client: Arc<Client
         .half_close(true)
         .max_buf_size(HEADERS_LEN_MAX as usize)
         .serve_connection(TokioIo::new(stream), service);
+
     // One limit for clients that are idle, that send slowly, and that do not read their answers.
     let idle = async {
         loop {
@@ -152,6 +162,7 @@ async fn serve_http1(stream: MeteredStream, session: Session, client: Arc<Client
             }
         }
     };
+
     tokio::select! {
         biased;
         _ = serving => {}
@@ -166,6 +177,7 @@ async fn serve_http2(stream: MeteredStream, session: Session, client: Arc<Client
     let service = Router::new(session, client, &stream);
     let downloads = service.downloads.clone();
     let service = service_fn(move |request| service.clone().answer(request));
+
     let serving = http2::Builder::new(executor)
         .timer(TokioTimer::new())
         .keep_alive_interval(KEEPALIVE)
@@ -175,6 +187,7 @@ async fn serve_http2(stream: MeteredStream, session: Session, client: Arc<Client
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_header_list_size(HEADERS_LEN_MAX)
         .serve_connection(TokioIo::new(stream), service);
+
     tokio::select! {
         biased;
         _ = serving => {}
@@ -209,6 +222,7 @@ struct Router {
     rights: Rights,
     session: Arc<Session>,
     downloads: Arc<Downloads>,
+    /// See [`MeteredStream::is_uncounted`].
     is_uncounted: Arc<AtomicBool>,
     client: Arc<Client>,
 }
@@ -231,42 +245,56 @@ impl Router {
         self.client.identify_by_address();
         self.is_uncounted.store(request.uri().path() == routes::METRICS, Ordering::Relaxed);
         let is_grpc = routes::is_grpc(&request);
-        let admitted = self.client.begin_request().map(|permit| (request, permit));
-        if admitted.is_none() {
+
+        let answer = if let Some(permit) = self.client.begin_request() {
+            let answer = self.dispatch(request, is_grpc, permit);
+            Some(Box::pin(tokio::time::timeout(REQUEST_MAX, answer)))
+        } else {
+            drop(request);
             self.inbox.driver_gauges().count_turned_away();
-        }
-        let answer = admitted.map(|(request, permit)| {
-            Box::pin(tokio::time::timeout(REQUEST_MAX, async move {
-                let answer = if !is_grpc {
-                    let security = self.client.server().peers().security();
-                    let rights = routes::rights(self.rights, security, &request);
-                    routes::answer(&self.inbox, &rights, &self.downloads, request).await
-                } else if health::is_health_request(&request) {
-                    health::answer(self.inbox, request).await
-                } else {
-                    let request = request.map(|body| bodies::Request::new(body, &self.client));
-                    self.session.answer(request).await
-                };
-                answer.map(|body| bodies::Response { body, _permit: Some(permit) })
-            }))
-        });
+            None
+        };
+
         async move {
             match answer {
                 Some(answer) => answer.await,
-                None => {
-                    let reason = "too many requests are under way";
-                    // A gRPC error has the HTTP status 200, which on /leader means yes.
-                    let busy = match is_grpc {
-                        true => Status::resource_exhausted(reason).into_http(),
-                        false => {
-                            response::text_response(http::StatusCode::SERVICE_UNAVAILABLE, reason)
-                        }
-                    };
-                    Ok(busy.map(|body| bodies::Response { body, _permit: None }))
-                }
+                None => Ok(busy_response(is_grpc)),
             }
         }
     }
+
+    /// Passes an admitted request to the plain routes, the health service or the election service.
+    async fn dispatch(
+        self,
+        request: http::Request<Incoming>,
+        is_grpc: bool,
+        permit: RequestPermit,
+    ) -> http::Response<bodies::Response> {
+        let answer = if !is_grpc {
+            let security = self.client.server().peers().security();
+            let rights = routes::rights(self.rights, security, &request);
+            routes::answer(&self.inbox, &rights, &self.downloads, request).await
+        } else if health::is_health_request(&request) {
+            health::answer(self.inbox, request).await
+        } else {
+            let request = request.map(|body| bodies::Request::new(body, &self.client));
+            self.session.answer(request).await
+        };
+
+        answer.map(|body| bodies::Response { body, _permit: Some(permit) })
+    }
+}
+
+fn busy_response(is_grpc: bool) -> http::Response<bodies::Response> {
+    let reason = "too many requests are under way";
+
+    // A gRPC error has the HTTP status 200, which on /leader means yes.
+    let busy = if is_grpc {
+        Status::resource_exhausted(reason).into_http()
+    } else {
+        response::text_response(http::StatusCode::SERVICE_UNAVAILABLE, reason)
+    };
+    busy.map(|body| bodies::Response { body, _permit: None })
 }
 
 /// The state that the election requests of one connection share.
@@ -305,6 +333,7 @@ impl Session {
             ),
             Err(error) => *error == HandleError::Overloaded,
         };
+
         let mut refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
         !refused || refusals.allows(self.inbox.admission().now(), REFUSALS_PER_SECOND)
     }
@@ -318,6 +347,7 @@ impl Session {
         let metadata = |key| request.metadata().get(key).map(MetadataValue::as_bytes);
         let addresses = metadata(ADDED_PEERS).and_then(parse_addresses);
         let handover = metadata(HANDOVER).and_then(HandoverNote::parse);
+
         let request = request.into_inner();
         if request.body.kind() != kind {
             return Err(Status::invalid_argument(format!(
@@ -325,6 +355,7 @@ impl Session {
                 request.body.kind()
             )));
         }
+
         let sender = self.authenticate(&request)?;
         let reply =
             self.inbox.deliver(Envelope { request, context, addresses, handover }, sender).await;
@@ -361,7 +392,8 @@ impl UnaryService<Request> for Method {
     type Future = BoxFuture<tonic::Response<Reply>, Status>;
 
     fn call(&mut self, request: tonic::Request<Request>) -> Self::Future {
-        let (session, kind) = (self.session.clone(), self.kind);
+        let session = self.session.clone();
+        let kind = self.kind;
         Box::pin(async move { session.handle(request, kind).await })
     }
 }

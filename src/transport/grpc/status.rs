@@ -11,7 +11,7 @@ use hyper_util::rt::TokioIo;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tonic::body::Body;
 use tonic::codegen::http::response::Parts;
-use tonic::codegen::http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use tonic::codegen::http::{Method, Request, Response, StatusCode, header};
 
 use super::address::Address;
 use super::error::connect_error;
@@ -58,6 +58,7 @@ pub async fn ask(
     let path = path_for_group(STATUS, group);
     let (code, answer) =
         round_trip(address, security, Method::GET, &path, String::new(), limit).await?;
+
     if code != StatusCode::OK {
         return Err(CallError::Malformed(String::from_utf8_lossy(&answer).into_owned()));
     }
@@ -79,6 +80,7 @@ pub async fn order(
     let body = serde_json::to_string(order).unwrap_or_default();
     let path = path_for_group(ORDER, group);
     let (code, answer) = round_trip(address, security, Method::POST, &path, body, limit).await?;
+
     match code {
         StatusCode::OK => Ok(String::from_utf8_lossy(&answer).into_owned()),
         _ => Err(OrderError::Refused(String::from_utf8_lossy(&answer).into_owned())),
@@ -109,16 +111,23 @@ fn path_for_group(path: &str, group: Option<&GroupId>) -> String {
 
 /// Rejects a response that no member would send, such as a proxy's error page, without quoting it.
 pub(super) fn check_sender(response: &Parts) -> Result<(), CallError> {
-    let (code, kind) = (response.status, response.headers.get(header::CONTENT_TYPE));
+    let code = response.status;
     let is_gateway = matches!(code, StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT);
-    let is_own = |kind: &HeaderValue| kind == TEXT || (kind == JSON && code == StatusCode::OK);
-    if kind.is_some_and(is_own) && !is_gateway {
+
+    // On these routes a member answers in plain text, or in JSON on success.
+    let content_type = response.headers.get(header::CONTENT_TYPE);
+    let has_own_type =
+        content_type.is_some_and(|kind| kind == TEXT || (kind == JSON && code == StatusCode::OK));
+    if has_own_type && !is_gateway {
         return Ok(());
     }
-    Err(CallError::Malformed(match response.headers.contains_key("grpc-status") {
-        true => "a gRPC server without /status: another program, or an early release".to_owned(),
-        false => format!("HTTP {code} from a proxy or another program, not from a member"),
-    }))
+
+    let sender = if response.headers.contains_key("grpc-status") {
+        "a gRPC server without /status: another program, or an early release".to_owned()
+    } else {
+        format!("HTTP {code} from a proxy or another program, not from a member")
+    };
+    Err(CallError::Malformed(sender))
 }
 
 async fn round_trip(
@@ -132,9 +141,11 @@ async fn round_trip(
     let began = tokio::time::Instant::now();
     let (response, _connection) = send(address, security, method, path, body, limit).await?;
     let (head, body) = response.into_parts();
+
     let left = limit.saturating_sub(began.elapsed());
     let answer = tokio::time::timeout(left, read_body(body, ANSWER_LEN_MAX)).await;
     let answer = answer.map_err(|_| CallError::Timeout)?.map_err(|error| connect_error(&error))?;
+
     check_sender(&head)?;
     Ok((head.status, answer))
 }
@@ -151,16 +162,19 @@ pub(super) async fn send(
 ) -> Result<(Response<Incoming>, ConnectionTasks), CallError> {
     let address =
         Address::parse(address).map_err(|error| CallError::Unreachable(error.to_string()))?;
+
     let result = tokio::time::timeout(limit, async {
         let resolver = Resolver::new(address.clone(), Net::default());
         let connect = |to| async move { Net::default().connect(to).await };
         let stream = race::first(resolver.addresses(limit).await?, connect).await?;
         let stream = security.connect_any(stream, &address).await?;
+
         let request = Request::builder()
             .method(method)
             .uri(format!("http://{}{path}", address.authority()))
             .body(Body::new(body))
             .map_err(io::Error::other)?;
+
         let tasks = ConnectionTasks::new();
         let (mut sender, mut connection) = Builder::new(tasks.spawner())
             .handshake(TokioIo::new(stream))
@@ -171,6 +185,8 @@ pub(super) async fn send(
             response = sender.send_request(request) => response.map_err(io::Error::other)?,
             _ = &mut connection => return Err(ErrorKind::ConnectionReset.into()),
         };
+
+        // Keep the connection running while the caller reads the body.
         tasks.spawner().spawn(async move {
             let _ = connection.await;
             drop(sender);

@@ -35,6 +35,7 @@ impl Spawner {
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(tasks) = &mut *tasks {
+            // A `JoinSet` keeps finished tasks until they are joined.
             while tasks.try_join_next().is_some() {}
             tasks.spawn(task);
         }

@@ -178,6 +178,7 @@ impl Tls {
         self
     }
 
+    /// Returns the operator that a certificate names, if any.
     pub(super) fn operator(&self, names: &CertificateNames) -> Option<&str> {
         self.operators.iter().map(String::as_str).find(|name| names.has_name(name))
     }
@@ -199,7 +200,8 @@ impl Tls {
 
     /// Checks that other members would accept this node's certificate, now and at each reload.
     pub(crate) fn check(&self, node: &NodeId) -> Result<(), TlsError> {
-        let (domain, cluster) = (self.domain.clone(), self.cluster.clone());
+        let domain = self.domain.clone();
+        let cluster = self.cluster.clone();
         self.store.start(Member { node: node.clone(), domain, cluster })
     }
 
@@ -221,11 +223,13 @@ impl Tls {
                 self.store.record_mismatch(peer, &context);
             }
         })?;
+
         let names = self.certified(&stream)?;
         if !names.identifies(peer) {
             let reason = format!("the certificate there names {names}, and not {peer}");
             return Err(io::Error::other(TlsFailure(reason)));
         }
+
         self.store.record_match(&context);
         Ok(Stream::Tls(Box::new(stream)))
     }
@@ -246,7 +250,9 @@ impl Tls {
     fn certified(&self, stream: &TlsStream<Stream>) -> io::Result<CertificateNames> {
         let leaf = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
         let leaf = leaf.ok_or_else(|| "it presented no certificate".to_owned());
-        let (domain, cluster) = (self.domain.as_deref(), self.cluster.as_ref());
+
+        let domain = self.domain.as_deref();
+        let cluster = self.cluster.as_ref();
         let names =
             leaf.and_then(|certificate| CertificateNames::read(certificate, domain, cluster));
         names.map_err(|reason| io::Error::other(TlsFailure(reason)))

@@ -34,12 +34,15 @@ impl Repeatable for Request {
     fn sender(&self) -> &Arc<Identity> {
         &self.from
     }
+
     fn heartbeat_group(&self) -> Option<&GroupId> {
         self.is_heartbeat().then_some(&self.from.group)
     }
+
     fn id(&self) -> RequestId {
         self.id
     }
+
     fn set_id(&mut self, id: RequestId) {
         self.id = id;
     }
@@ -49,15 +52,19 @@ impl Repeatable for Reply {
     fn sender(&self) -> &Arc<Identity> {
         &self.from
     }
+
     fn heartbeat_group(&self) -> Option<&GroupId> {
         matches!(self.body, ReplyBody::Append { .. }).then_some(&self.from.group)
     }
+
     fn is_unique(&self) -> bool {
         matches!(self.body, ReplyBody::Append { clock: Some(_), .. })
     }
+
     fn id(&self) -> RequestId {
         self.id
     }
+
     fn set_id(&mut self, id: RequestId) {
         self.id = id;
     }
@@ -67,6 +74,7 @@ impl Repeatable for Reply {
 /// [`Decoder`] once that has read everything written.
 #[derive(Debug)]
 pub(crate) struct Encoder<M> {
+    /// Each group's slot number, and the message cached there.
     slots: HashMap<GroupId, (u16, M)>,
     pub(crate) slots_max: u16,
 }
@@ -83,8 +91,10 @@ impl<M: Repeatable> Encoder<M> {
         message: &M,
         out: &mut Vec<u8>,
     ) -> Result<(), WireError> {
-        if let Some((slot, last)) = message.heartbeat_group().and_then(|of| self.slots.get_mut(of))
+        if let Some(group) = message.heartbeat_group()
+            && let Some((slot, last)) = self.slots.get_mut(group)
         {
+            // Copy the id, so that only the other fields can differ.
             last.set_id(message.id());
             if *last == *message {
                 let header = Header { kind: Kind::REPEAT, slot: *slot, call };
@@ -92,26 +102,35 @@ impl<M: Repeatable> Encoder<M> {
                 return Ok(());
             }
         }
+
         let mut content = Vec::with_capacity(256);
         message.encode(&mut content);
         if content.len() > FRAME_LEN_MAX {
             return Err(WireError::FrameTooLong { len: content.len(), max: FRAME_LEN_MAX });
         }
+
         let slot = self.remember(message).unwrap_or(0);
         Header { kind: Kind::MESSAGE, slot, call }.write(&content, out);
         Ok(())
     }
 
+    /// Caches a message that may be repeated, and returns its slot. `None` if it is not cached.
     fn remember(&mut self, message: &M) -> Option<u16> {
         if message.is_unique() {
             return None;
         }
 
         let group = message.heartbeat_group()?;
-        let free = u16::try_from(self.slots.len() + 1).ok().filter(|free| *free <= self.slots_max);
-        let slot = self.slots.get(group).map(|(slot, _)| *slot).or(free)?;
+        let slot = match self.slots.get(group) {
+            Some((slot, _)) => *slot,
+            None => self.free_slot()?,
+        };
         self.slots.insert(group.clone(), (slot, message.clone()));
         Some(slot)
+    }
+
+    fn free_slot(&self) -> Option<u16> {
+        u16::try_from(self.slots.len() + 1).ok().filter(|next| *next <= self.slots_max)
     }
 }
 
@@ -148,6 +167,7 @@ impl<M: Repeatable> Decoder<M> {
         if header.slot > self.slots_max {
             return Err(no_slot());
         }
+
         if header.kind == Kind::REPEAT {
             let last = self.slots.get(slot).and_then(Option::as_deref).ok_or_else(no_slot)?;
             let id = content.try_into().map_err(|_| WireError::Missing { field: "id".into() })?;
@@ -155,6 +175,7 @@ impl<M: Repeatable> Decoder<M> {
             message.set_id(RequestId(u64::from_be_bytes(id)));
             return Ok(message);
         }
+
         let message = M::decode(content);
         if slot > 0 {
             self.slots.resize(self.slots.len().max(slot + 1), None);
@@ -230,7 +251,7 @@ mod tests {
             *advertised = Some("x".repeat(ADVERTISED_LEN_MAX + 1).into());
         }
         for _ in 0..2 {
-            read(&mut decoder, &frame(&mut encoder, &request)).expect_err("it says too much");
+            read(&mut decoder, &frame(&mut encoder, &request)).expect_err("a field is too long");
         }
     }
 

@@ -44,6 +44,7 @@ impl Body for Request {
             let status = Status::deadline_exceeded("the request body did not arrive in time");
             return Poll::Ready(Some(Err(status.into())));
         };
+
         let len = match &frame {
             Some(Ok(frame)) => frame.data_ref().map_or(0, bytes::Bytes::len),
             _ => 0,
@@ -52,6 +53,7 @@ impl Body for Request {
             let full = Status::resource_exhausted("too many incomplete requests");
             return Poll::Ready(Some(Err(full.into())));
         }
+
         Poll::Ready(frame.map(|frame| frame.map_err(Into::into)))
     }
 

@@ -30,8 +30,11 @@ const RESERVED_BYTES: usize = 1024;
 #[derive(Debug)]
 pub(super) struct ServerState {
     peers: Arc<Peers>,
+    /// Runs the tasks of all non-members.
     shared_scheduler: Scheduler,
+    /// The in-flight requests of all non-members.
     requests: AtomicUsize,
+    /// The bytes of their partly received requests.
     bytes: AtomicUsize,
     /// The number of connections from each address that claim to be a member at that address.
     claims: Mutex<BTreeMap<IpAddr, usize>>,
@@ -41,16 +44,14 @@ pub(super) struct ServerState {
 
 impl ServerState {
     pub(super) fn new(peers: Arc<Peers>) -> ServerState {
-        let (requests, bytes, claims, handshake_log) = Default::default();
-        let downloads = Arc::new(Semaphore::new(DOWNLOADS_MAX));
         ServerState {
             peers,
             shared_scheduler: Scheduler::limited(),
-            requests,
-            bytes,
-            claims,
-            handshake_log,
-            downloads,
+            requests: AtomicUsize::new(0),
+            bytes: AtomicUsize::new(0),
+            claims: Mutex::default(),
+            handshake_log: HandshakeLog::default(),
+            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
         }
     }
 
@@ -59,6 +60,7 @@ impl ServerState {
     }
 }
 
+/// The other end of one inbound connection.
 #[derive(Debug)]
 pub(super) struct Client {
     server: Arc<ServerState>,
@@ -74,16 +76,14 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) fn new(server: Arc<ServerState>, address: Option<IpAddr>) -> Client {
-        let (is_member, has_claim, has_requested, requests) = Default::default();
-        let own_scheduler = Scheduler::new();
         let client = Client {
             server,
             address,
-            is_member,
-            has_claim,
-            has_requested,
-            requests,
-            own_scheduler,
+            is_member: AtomicBool::new(false),
+            has_claim: AtomicBool::new(false),
+            has_requested: AtomicBool::new(false),
+            requests: AtomicUsize::new(0),
+            own_scheduler: Scheduler::new(),
         };
         client.identify_by_address();
         client
@@ -99,11 +99,15 @@ impl Client {
 
     /// Marks the client as a member if its address has a free claim, and takes that claim.
     pub(super) fn identify_by_address(&self) {
-        let Some(address) = self.address.filter(|_| !self.is_member()) else { return };
+        let Some(address) = self.address else { return };
+        if self.is_member() {
+            return;
+        }
         let members = self.server.peers.count_at(address);
         if members == 0 {
             return;
         }
+
         let mut claims = self.server.claims.lock().unwrap_or_else(PoisonError::into_inner);
         let taken = claims.entry(address).or_default();
         if *taken < members {
@@ -120,10 +124,12 @@ impl Client {
     }
 
     pub(super) fn release_claim(&self) {
-        let Some(address) = self.address.filter(|_| self.has_claim.swap(false, Ordering::Relaxed))
-        else {
+        let Some(address) = self.address else { return };
+        let had_claim = self.has_claim.swap(false, Ordering::Relaxed);
+        if !had_claim {
             return;
-        };
+        }
+
         let mut claims = self.server.claims.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(taken) = claims.get_mut(&address) {
             *taken -= 1;
@@ -135,14 +141,16 @@ impl Client {
 
     /// Runs a task under the member's own scheduler, or the one that non-members share.
     pub(super) async fn run<F: Future>(&self, task: F) -> F::Output {
-        let current =
-            || if self.is_member() { &self.own_scheduler } else { &self.server.shared_scheduler };
-        scheduler::run(current, task).await
+        scheduler::run(|| self.scheduler(), task).await
+    }
+
+    fn scheduler(&self) -> &Scheduler {
+        if self.is_member() { &self.own_scheduler } else { &self.server.shared_scheduler }
     }
 
     /// Returns a permit for one more request; `None` at the limit.
     pub(super) fn begin_request(self: &Arc<Client>) -> Option<RequestPermit> {
-        self.has_capacity().then(|| self.take_permit())
+        if self.has_capacity() { Some(self.take_permit()) } else { None }
     }
 
     /// Whether another request is allowed. If not, this connection has requests in flight.
@@ -164,7 +172,8 @@ impl Client {
 
     /// Returns an empty permit, to which [`BytePermit::take`] adds bytes.
     pub(super) fn byte_permit(&self) -> BytePermit {
-        BytePermit { server: (!self.is_member()).then(|| self.server.clone()), taken: 0 }
+        let server = if self.is_member() { None } else { Some(self.server.clone()) };
+        BytePermit { server, taken: 0 }
     }
 }
 
@@ -240,7 +249,7 @@ mod tests {
         let few: Vec<RequestPermit> = (0..1000).filter_map(|_| late.begin_request()).collect();
         assert_eq!(few.len(), RESERVED_REQUESTS);
         drop(held);
-        assert!(greedy.begin_request().is_some(), "what has ended makes room");
+        assert!(greedy.begin_request().is_some(), "ended requests free their permits");
         late.set_member(true);
         let many: Vec<RequestPermit> = (0..1000).filter_map(|_| late.begin_request()).collect();
         assert_eq!(many.len(), 1000, "a member's are not counted");
@@ -255,7 +264,7 @@ mod tests {
         while large.take(RESERVED_BYTES) {}
         assert!(large.taken > BYTES_MAX, "{}", large.taken);
         let mut small = non_member(&server).byte_permit();
-        assert!(small.take(RESERVED_BYTES) && !small.take(1), "a short one has its room");
+        assert!(small.take(RESERVED_BYTES) && !small.take(1), "only the reserve is left");
         drop((large, small));
         assert_eq!(server.bytes.load(Ordering::Relaxed), 0);
     }

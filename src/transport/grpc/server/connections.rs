@@ -40,8 +40,13 @@ struct NonMember {
 impl Connections {
     pub(super) fn new() -> Connections {
         let non_members_max = NON_MEMBERS_MAX.min(files_max() / FILE_LIMIT_DIVISOR).max(1);
-        let (tasks, non_members) = (JoinSet::new(), Vec::new());
-        Connections { tasks, non_members, non_members_max, closed: 0, logged_at: None }
+        Connections {
+            tasks: JoinSet::new(),
+            non_members: Vec::new(),
+            non_members_max,
+            closed: 0,
+            logged_at: None,
+        }
     }
 
     /// Spawns a connection's task. At the limit, a non-member's connection evicts another.
@@ -55,10 +60,12 @@ impl Connections {
             self.tasks.spawn(connection);
             return;
         }
+
         self.non_members.retain(|entry| !entry.client.is_member() && !entry.task.is_finished());
         if self.non_members.len() >= self.non_members_max {
             self.evict_one();
         }
+
         let task = self.tasks.spawn(connection);
         self.non_members.push(NonMember { client, activity, task });
     }
@@ -72,6 +79,7 @@ impl Connections {
         let Some((busiest, _)) = per_network.into_iter().max_by_key(|(_, count)| *count) else {
             return;
         };
+
         let candidates =
             self.non_members.iter().enumerate().filter(|(_, entry)| entry.network() == busiest);
         if let Some((at, _)) = candidates.min_by_key(|(_, entry)| entry.activity_rank()) {
@@ -86,7 +94,9 @@ impl Connections {
             return;
         }
         self.logged_at = Some(Instant::now());
-        let (closed, allowed) = (std::mem::take(&mut self.closed), self.non_members_max);
+
+        let closed = std::mem::take(&mut self.closed);
+        let allowed = self.non_members_max;
         let from =
             busiest.map_or_else(String::new, |busiest| format!(", most of them from {busiest}"));
         crate::logging::defer(move || {
@@ -107,11 +117,13 @@ impl NonMember {
         })
     }
 
+    /// Sorts silent clients first, then those that have sent only bytes, then those with a request.
     fn activity_rank(&self) -> (bool, bool) {
         (self.client.has_requested.load(Ordering::Relaxed), self.activity.has_received())
     }
 }
 
+/// The process's limit on open files.
 fn files_max() -> usize {
     #[cfg(unix)]
     {

@@ -56,6 +56,7 @@ pub(super) async fn serve(mut framed: Framed, session: Session, client: Arc<Clie
         keepalive: Box::pin(tokio::time::sleep(KEEPALIVE)),
         is_pinged: false,
     };
+
     let _ = poll_fn(|context| server.poll(context)).await;
 }
 
@@ -70,12 +71,14 @@ struct FrameServer {
     added_peers: Option<Arc<str>>,
     /// The reason for the change of leader that the next request announces.
     handover: Option<HandoverNote>,
+    /// The channel on which the election loop returns its replies, and its receiving end.
     responder: mpsc::UnboundedSender<NumberedReply>,
     answers: mpsc::UnboundedReceiver<NumberedReply>,
     /// One for each request that is not answered yet.
     permits: Vec<RequestPermit>,
     /// Accounts for the bytes of a partly received frame.
     unfinished: Option<BytePermit>,
+    /// Refusals over the rate limit, each with the timer after which it is sent.
     delayed: VecDeque<(Pin<Box<Sleep>>, NumberedReply)>,
     keepalive: Pin<Box<Sleep>>,
     /// No whole frame has come since the last ping.
@@ -86,9 +89,12 @@ impl FrameServer {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Infallible>> {
         self.keep_alive(context)?;
         self.welcome();
+
         loop {
             self.write_answers(context);
             self.read_requests(context)?;
+
+            // A full buffer has stopped both steps early, so repeat them once it is flushed.
             let was_full = self.is_full();
             if self.framed.poll_flush(context)?.is_pending() || !was_full {
                 return Poll::Pending;
@@ -117,7 +123,8 @@ impl FrameServer {
     fn welcome(&mut self) {
         self.client.identify_by_address();
         if self.decoder.slots_max < SLOTS_MAX && self.client.is_member() {
-            (self.decoder.slots_max, self.encoder.slots_max) = (SLOTS_MAX, SLOTS_MAX);
+            self.decoder.slots_max = SLOTS_MAX;
+            self.encoder.slots_max = SLOTS_MAX;
             Header::of(Kind::WELCOME).write(&[], &mut self.framed.outgoing);
         }
     }
@@ -130,6 +137,7 @@ impl FrameServer {
                 return self.count_unfinished();
             };
             self.is_pinged = false;
+
             match header.kind {
                 Kind::MESSAGE | Kind::REPEAT => {
                     let request = self.decoder.read(header, content);
@@ -150,20 +158,24 @@ impl FrameServer {
         Ok(())
     }
 
+    /// Counts a partly received frame against the non-members' byte limit, and fails beyond it.
     fn count_unfinished(&mut self) -> io::Result<()> {
+        // Release the previous count first, which covers the same bytes.
         self.unfinished = None;
         let bytes = self.unfinished.insert(self.client.byte_permit());
-        match bytes.take(self.framed.unread().len()) {
-            true => Ok(()),
-            false => Err(io::ErrorKind::OutOfMemory.into()),
+        if !bytes.take(self.framed.unread().len()) {
+            return Err(io::ErrorKind::OutOfMemory.into());
         }
+        Ok(())
     }
 
     fn receive(&mut self, call: u64, request: Result<Request, WireError>) -> Result<(), Status> {
+        // Take these before anything can fail, so that they never apply to a later request.
         let context = std::mem::take(&mut self.context);
         let handover = self.handover.take();
         let request = request.map_err(|error| status_of_wire(&error))?;
         let sender = self.session.authenticate(&request)?;
+
         self.permits.push(self.client.take_permit());
         let responder = Responder::numbered(call, self.responder.clone());
         let envelope = Envelope { request, context, addresses: self.added_peers.clone(), handover };
@@ -181,9 +193,11 @@ impl FrameServer {
                 self.delayed
                     .push_back((Box::pin(tokio::time::sleep(REFUSAL_DELAY)), (call, reply)));
             } else {
+                // The refusal is dropped, which also ends its request.
                 self.permits.pop();
             }
         }
+
         while let Some((pause, _)) = self.delayed.front_mut()
             && pause.as_mut().poll(context).is_ready()
             && let Some((_, answered)) = self.delayed.pop_front()

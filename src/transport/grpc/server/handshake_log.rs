@@ -11,22 +11,34 @@ use super::super::error::tls_failure;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The number of failures since the last warning, and the time of that warning.
 #[derive(Debug, Default)]
-pub(super) struct HandshakeLog(Mutex<(u64, Option<Instant>)>);
+pub(super) struct HandshakeLog(Mutex<Failures>);
+
+#[derive(Debug, Default)]
+struct Failures {
+    /// The number of failures since the last warning.
+    count: u64,
+    logged_at: Option<Instant>,
+}
 
 impl HandshakeLog {
     /// Counts and logs a failure, unless the client only checked that the port is open.
     pub(super) fn record_failure(&self, address: Option<IpAddr>, error: &io::Error) {
         let has_sent_data =
             matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::Other);
-        let Some(reason) = tls_failure(error).filter(|_| has_sent_data) else { return };
-        let (count, logged_at) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if !has_sent_data {
+            return;
+        }
+        let Some(reason) = tls_failure(error) else { return };
+
+        let Failures { count, logged_at } =
+            &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         *count += 1;
         if logged_at.is_some_and(|logged_at| logged_at.elapsed() < LOG_INTERVAL) {
             return;
         }
         *logged_at = Some(Instant::now());
+
         let refused = std::mem::take(count);
         let from = address.map_or_else(String::new, |address| format!(" from {address}"));
         crate::logging::defer(move || {

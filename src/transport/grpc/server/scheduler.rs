@@ -1,5 +1,6 @@
 //! Runs a set of tasks one poll (a slice) at a time, so that however many there are, other tasks on
-//! the thread wait for only a few of them.
+//! the thread wait for only a few of them. That thread may also run the election loop, which a
+//! flood of connections must not delay. A *limited* scheduler also caps its share of the time.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -25,6 +26,7 @@ const SLICE_MAX: Duration = Duration::from_millis(50);
 /// Lets one task at a time be polled, in FIFO order.
 #[derive(Debug)]
 pub(super) struct Scheduler {
+    /// Has one permit, which the running slice holds.
     next: Semaphore,
     /// The number of slices begun so far.
     begun: AtomicUsize,
@@ -60,15 +62,18 @@ impl Scheduler {
         Scheduler { budget, ..Scheduler::new() }
     }
 
+    /// Waits for the caller's turn, and for the budget to allow another slice.
     async fn begin(&self) -> Slice<'_> {
         let mut begun = Instant::now();
         // The semaphore is never closed.
         let permit = self.next.acquire().await.ok();
+
         let per_yield = if self.budget.is_some() { 1 } else { SLICES_PER_YIELD };
         if self.begun.fetch_add(1, Ordering::Relaxed) % per_yield == per_yield - 1 {
             // The permit is held, so the other scheduled tasks keep waiting.
             tokio::task::yield_now().await;
         }
+
         if let Some(budget) = &self.budget {
             let Budget { repaid_at, ended_at } = *lock(budget);
             // The switch between tasks is charged too.
@@ -78,6 +83,7 @@ impl Scheduler {
                 begun = Instant::now();
             }
         }
+
         Slice { scheduler: self, begun, _permit: permit }
     }
 }
@@ -85,9 +91,11 @@ impl Scheduler {
 impl Drop for Slice<'_> {
     fn drop(&mut self) {
         if let Some(budget) = &self.scheduler.budget {
-            let (mut budget, now) = (lock(budget), Instant::now());
-            budget.repaid_at = budget.repaid_at.max(self.begun)
-                + (now - self.begun).min(SLICE_MAX) * SHARE_DIVISOR;
+            let mut budget = lock(budget);
+            let now = Instant::now();
+
+            let charged = (now - self.begun).min(SLICE_MAX);
+            budget.repaid_at = budget.repaid_at.max(self.begun) + charged * SHARE_DIVISOR;
             budget.ended_at = now;
         }
     }
@@ -103,6 +111,7 @@ pub(super) async fn run<'a, F: Future>(
         let slice = scheduler().begin().await;
         let polled = poll_fn(|context| Poll::Ready(task.as_mut().poll(context))).await;
         drop(slice);
+
         if let Poll::Ready(output) = polled {
             return output;
         }
@@ -113,9 +122,12 @@ pub(super) async fn run<'a, F: Future>(
 /// Returns at its second poll. It registers no waker: the pending task has already done so.
 async fn woken() {
     let mut has_waited = false;
-    poll_fn(|_| match std::mem::replace(&mut has_waited, true) {
-        true => Poll::Ready(()),
-        false => Poll::Pending,
+    poll_fn(|_| {
+        if has_waited {
+            return Poll::Ready(());
+        }
+        has_waited = true;
+        Poll::Pending
     })
     .await;
 }
@@ -171,7 +183,7 @@ mod tests {
         let few = YIELDS * SLICES_PER_YIELD * 2;
         assert!((1..few).contains(&meanwhile), "{meanwhile} ran in {YIELDS} turns of another");
         while tasks.join_next().await.is_some() {}
-        assert_eq!(ran.load(Ordering::Relaxed), 20 * TASKS, "and all had theirs");
+        assert_eq!(ran.load(Ordering::Relaxed), 20 * TASKS, "every task has finished");
     }
 
     #[tokio::test]

@@ -19,6 +19,7 @@ const WARNING_LEAD_MAX: u64 = 14 * DAY;
 /// The first second of the year 10,000: no certificate lasts so long.
 const FAR_FUTURE: u64 = 253_402_300_800;
 
+/// The trusted CAs.
 #[derive(Debug)]
 pub(super) struct Authorities {
     pub(super) roots: RootCertStore,
@@ -37,6 +38,32 @@ struct Entry {
     name: &'static str,
     warn_at: u64,
     end: u64,
+}
+
+/// The first and last valid second of a certificate, in Unix seconds.
+#[derive(Clone, Copy)]
+struct Validity {
+    begin: u64,
+    end: u64,
+}
+
+impl Validity {
+    fn lifetime(self) -> u64 {
+        self.end.saturating_sub(self.begin)
+    }
+
+    fn is_current(self) -> bool {
+        (self.begin..=self.end).contains(&UnixTime::now().as_secs())
+    }
+}
+
+impl Entry {
+    fn new(name: &'static str, validity: Validity, leaf_lifetime: u64) -> Entry {
+        // Renewals follow the leaf's lifetime, so an issuer needs at least as much notice.
+        let lifetime = validity.lifetime().max(leaf_lifetime);
+        let notice = WARNING_LEAD_MAX.min(lifetime / WARNING_DIVISOR);
+        Entry { name, warn_at: validity.end.saturating_sub(notice), end: validity.end }
+    }
 }
 
 impl Authorities {
@@ -60,15 +87,15 @@ impl Authorities {
         chain: &[CertificateDer<'_>],
         usage: KeyUsage,
     ) -> Result<(), String> {
-        self.find_path(chain, usage, &|_| Ok(())).map_err(|error| {
-            let is_in_date = |(begin, end)| (begin..=end).contains(&UnixTime::now().as_secs());
-            let is_about_time =
-                matches!(error, Error::CertExpired { .. } | Error::CertNotValidYet { .. });
-            let of_issuer =
-                is_about_time && chain.first().and_then(validity).is_some_and(is_in_date);
-            let prefix = if of_issuer { "an intermediate certificate in tls.crt: " } else { "" };
-            format!("{prefix}{}", explain(&error))
-        })
+        let Err(error) = self.find_path(chain, usage, &|_| Ok(())) else { return Ok(()) };
+
+        // The error names no certificate. If the leaf's dates are good, an issuer's are not.
+        let is_about_time =
+            matches!(error, Error::CertExpired { .. } | Error::CertNotValidYet { .. });
+        let of_issuer =
+            is_about_time && chain.first().and_then(validity).is_some_and(Validity::is_current);
+        let prefix = if of_issuer { "an intermediate certificate in tls.crt: " } else { "" };
+        Err(format!("{prefix}{}", explain(&error)))
     }
 
     /// The expiry of the longest-lived path from `chain` to one of these CAs. During a renewal the
@@ -80,6 +107,7 @@ impl Authorities {
             paths.borrow_mut().push(self.expiry_of(path));
             Err(Error::UnknownIssuer)
         });
+
         paths
             .into_inner()
             .into_iter()
@@ -94,7 +122,9 @@ impl Authorities {
         accept: &dyn Fn(&VerifiedPath<'_>) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let (leaf, others) = chain.split_first().ok_or(Error::BadDer)?;
-        let (algorithms, roots, now) = (self.algorithms.all, &self.roots.roots, UnixTime::now());
+        let algorithms = self.algorithms.all;
+        let roots = &self.roots.roots;
+        let now = UnixTime::now();
         EndEntityCert::try_from(leaf)?
             .verify_for_usage(algorithms, roots, others, now, usage, None, Some(accept))
             .map(drop)
@@ -102,44 +132,46 @@ impl Authorities {
 
     fn expiry_of(&self, path: &VerifiedPath<'_>) -> Expiry {
         let leaf = validity(&path.end_entity().der());
-        let lifetime = |(begin, end): (u64, u64)| end.saturating_sub(begin);
-        // Renewals follow the leaf's lifetime, so an issuer needs at least as much notice.
-        let entry = |name, dates: Option<(u64, u64)>| {
-            let (end, longer) = (dates?.1, lifetime(dates?).max(leaf.map_or(0, lifetime)));
-            Some(Entry {
-                name,
-                warn_at: end.saturating_sub(WARNING_LEAD_MAX.min(longer / WARNING_DIVISOR)),
-                end,
-            })
-        };
-        let intermediates = path
-            .intermediate_certificates()
-            .map(|issuer| entry("an intermediate certificate in tls.crt", validity(&issuer.der())));
-        let roots = self.roots.roots.iter().zip(&self.certificates);
-        let roots = roots.filter(|(root, _)| *root == path.anchor());
-        let root = roots.filter_map(|(_, root)| validity(root)).max_by_key(|(_, end)| *end);
-        let ends = [
-            entry("the certificate of this node", leaf),
-            entry("the CA certificate in ca.crt", root),
+        let mut certificates = vec![
+            ("the certificate of this node", leaf),
+            ("the CA certificate in ca.crt", self.root_validity(path)),
         ];
-        Expiry(ends.into_iter().chain(intermediates).flatten().collect())
+        for issuer in path.intermediate_certificates() {
+            certificates.push(("an intermediate certificate in tls.crt", validity(&issuer.der())));
+        }
+
+        let leaf_lifetime = leaf.map_or(0, Validity::lifetime);
+        let entries = certificates
+            .into_iter()
+            .filter_map(|(name, validity)| Some(Entry::new(name, validity?, leaf_lifetime)));
+        Expiry(entries.collect())
+    }
+
+    /// The validity of the CA at which `path` ends. Of several copies, the last to expire counts.
+    fn root_validity(&self, path: &VerifiedPath<'_>) -> Option<Validity> {
+        let roots = self.roots.roots.iter().zip(&self.certificates);
+        roots
+            .filter(|(root, _)| *root == path.anchor())
+            .filter_map(|(_, certificate)| validity(certificate))
+            .max_by_key(|validity| validity.end)
     }
 }
 
 /// The first and last valid second of a certificate; `None` unless it is X.509 v3. The verifier has
 /// no getters for them, but its errors for a time outside that range include them.
-fn validity(certificate: &CertificateDer<'_>) -> Option<(u64, u64)> {
+fn validity(certificate: &CertificateDer<'_>) -> Option<Validity> {
     let certificate = EndEntityCert::try_from(certificate).ok()?;
     let error_at = |seconds| {
         let time = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
         certificate.verify_for_usage(&[], &[], &[], time, KeyUsage::client_auth(), None, None).err()
     };
+
     let Some(Error::CertExpired { not_after, .. }) = error_at(FAR_FUTURE) else { return None };
     let begin = match error_at(0) {
         Some(Error::CertNotValidYet { not_before, .. }) => not_before.as_secs(),
         _ => 0,
     };
-    Some((begin, not_after.as_secs()))
+    Some(Validity { begin, end: not_after.as_secs() })
 }
 
 impl Expiry {

@@ -47,6 +47,7 @@ impl TlsContext {
         let algorithms = provider.signature_verification_algorithms;
         let authorities = Arc::new(Authorities::new(pem.authorities()?, algorithms)?);
         let own = Arc::new(pem.identity(&provider)?);
+
         let server = Arc::new(server(&provider, &authorities, &own)?);
         let client = Arc::new(client(&provider, &authorities, &own)?);
         Ok(TlsContext { pem, client, server, own, authorities, expiry: OnceLock::new() })
@@ -56,12 +57,14 @@ impl TlsContext {
     /// both use it.
     pub(super) fn validate(&self, member: &Member) -> Result<(), TlsError> {
         let own = |reason| TlsError::Own { node: member.node.clone(), reason };
+
         for usage in [KeyUsage::server_auth(), KeyUsage::client_auth()] {
             self.authorities.verify(&self.own.cert, usage).map_err(own)?;
         }
         member.check_name(&self.own.cert[0]).map_err(own)?;
         self.test_handshake()
             .map_err(|error| own(format!("a test handshake with it failed: {error}")))?;
+
         self.expiry.get_or_init(|| self.authorities.expiry(&self.own.cert));
         Ok(())
     }
@@ -78,11 +81,14 @@ impl TlsContext {
         let client = ClientConnection::new(self.client.clone(), "localhost".try_into()?)?;
         let mut from = Connection::from(client);
         let mut to = Connection::from(ServerConnection::new(self.server.clone())?);
+
+        // The two sides take turns, until one has nothing more to send.
         while from.wants_write() {
             let mut flight = Vec::new();
             while from.wants_write() {
                 from.write_tls(&mut flight)?;
             }
+
             let mut flight = flight.as_slice();
             while !flight.is_empty() {
                 to.read_tls(&mut flight)?;
@@ -95,10 +101,12 @@ impl TlsContext {
 
     /// Whether these certificates still work, and neither they nor `new` trust the other's CA.
     pub(super) fn has_unrelated_ca(&self, new: &TlsContext) -> bool {
-        let trusts = |one: &TlsContext, other: &TlsContext| {
-            one.authorities.verify(&other.own.cert, KeyUsage::client_auth()).is_ok()
-        };
-        trusts(self, self) && !trusts(self, new) && !trusts(new, self)
+        self.trusts(self) && !self.trusts(new) && !new.trusts(self)
+    }
+
+    /// Whether these CAs accept the certificate of `other`.
+    fn trusts(&self, other: &TlsContext) -> bool {
+        self.authorities.verify(&other.own.cert, KeyUsage::client_auth()).is_ok()
     }
 
     /// The expiry of the chain, known after [`TlsContext::validate`].
@@ -138,11 +146,13 @@ fn server(
     let members = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
         .build()
         .map_err(|error| pem_error(AUTHORITIES, &error))?;
+
     let mut server = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])
         .map_err(|error| pem_error(CERTIFICATE, &error))?
         .with_client_cert_verifier(members)
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone())));
+
     server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec(), b"http/1.0".to_vec()];
     server.send_tls13_tickets = 0;
     Ok(server)
@@ -159,6 +169,7 @@ fn client(
         .dangerous()
         .with_custom_certificate_verifier(authorities.clone())
         .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone())));
+
     client.alpn_protocols = vec![b"h2".to_vec()];
     client.resumption = Resumption::disabled();
     Ok(client)
@@ -176,7 +187,8 @@ impl ServerCertVerifier for Authorities {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let certificate = ParsedCertificate::try_from(certificate)?;
-        let (roots, algorithms) = (&self.roots, self.algorithms.all);
+        let roots = &self.roots;
+        let algorithms = self.algorithms.all;
         verify_server_cert_signed_by_trust_anchor(&certificate, roots, others, now, algorithms)?;
         Ok(ServerCertVerified::assertion())
     }
@@ -223,6 +235,7 @@ impl TlsFailure {
         if let Some(error) = error.downcast_ref::<rustls::Error>() {
             return Some(describe(error));
         }
+
         // `io::Error::source` skips the wrapped error itself.
         let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         let inner = inner.map(|inner| inner as &(dyn Error + 'static));

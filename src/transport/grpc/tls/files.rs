@@ -26,7 +26,9 @@ impl Pem {
             let path = directory.join(name);
             std::fs::read(&path).map_err(|source| TlsError::Read { path, source })
         };
-        let (authorities, certificate) = (read("ca.crt")?, read("tls.crt")?);
+
+        let authorities = read("ca.crt")?;
+        let certificate = read("tls.crt")?;
         let key = match read("tls.key") {
             Err(TlsError::Read { source, .. })
                 if source.kind() == io::ErrorKind::NotFound
@@ -49,6 +51,7 @@ impl Pem {
         let chain = PemFile::parse(&self.certificate).and_then(|file| file.certificates());
         let mut chain =
             chain.map_err(|reason| pem_error(CERTIFICATE, &format_args!("tls.crt {reason}")))?;
+
         let key = PemFile::parse(&self.key).and_then(|file| file.key());
         let key = key.map_err(|reason| pem_error(KEY, &format_args!("tls.key {reason}")))?;
         let key = provider.key_provider.load_private_key(key).map_err(|_| {
@@ -56,6 +59,7 @@ impl Pem {
                           curve P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits";
             pem_error(KEY, &reason)
         })?;
+
         if let Some(public) = key.public_key() {
             let own = position_of(&public, &chain)?;
             chain[..=own].rotate_right(1);
@@ -64,6 +68,7 @@ impl Pem {
     }
 }
 
+/// Returns the index of the certificate with this public key.
 fn position_of(public: &[u8], chain: &[CertificateDer<'_>]) -> Result<usize, TlsError> {
     let mut unreadable = None;
     for (at, certificate) in chain.iter().enumerate() {
@@ -73,6 +78,7 @@ fn position_of(public: &[u8], chain: &[CertificateDer<'_>]) -> Result<usize, Tls
             Err(error) => unreadable = unreadable.or(Some(error)),
         }
     }
+
     Err(match unreadable {
         Some(error) => pem_error(CERTIFICATE, &explain(&error)),
         None => pem_error(

@@ -35,6 +35,7 @@ impl Member {
         if named.identifies(&self.node) {
             return Ok(());
         }
+
         let node = self.node.as_str();
         let mut labels = named.dns_names.iter().filter_map(|name| name.split_once('.'));
         let hint = match labels.find(|(label, _)| *label == "*" || label.eq_ignore_ascii_case(node))
@@ -43,6 +44,7 @@ impl Member {
             Some((_, domain)) => format!(", or set Tls::domain({domain:?}) on every member"),
             None => " (the common name and IP addresses do not count)".to_owned(),
         };
+
         Err(format!(
             "it names {named}: issue one with the subject alternative name DNS:{node}{hint}"
         ))
@@ -59,6 +61,7 @@ impl CertificateNames {
         let certificate = EndEntityCert::try_from(&certificate).map_err(|e| e.to_string())?;
         let dns_names: Vec<String> = certificate.valid_dns_names().map(str::to_owned).collect();
         let uris: Vec<String> = certificate.valid_uri_names().map(str::to_owned).collect();
+
         let labels = dns_names.iter().filter_map(|name| without_domain(name, domain?));
         let names = dns_names.iter().map(String::as_str).chain(labels);
         let by_dns = names.filter_map(|name| NodeId::new(name).ok()).collect();
@@ -84,23 +87,26 @@ impl CertificateNames {
 
 fn without_domain<'a>(name: &'a str, domain: &str) -> Option<&'a str> {
     let (label, suffix) = name.split_at_checked(name.len().checked_sub(domain.len())?)?;
-    label.strip_suffix('.').filter(|_| suffix.eq_ignore_ascii_case(domain))
+    if suffix.eq_ignore_ascii_case(domain) { label.strip_suffix('.') } else { None }
 }
 
 /// Parses `spiffe://TRUST-DOMAIN/CLUSTER/NODE`. Restricting the trust domain is left to the CAs.
 fn of_spiffe(uri: &str, cluster: Option<&ClusterId>) -> Option<NodeId> {
     let (_, path) = uri.strip_prefix("spiffe://")?.split_once('/')?;
-    let (of, node) = path.split_once('/')?;
-    NodeId::new(node).ok().filter(|_| cluster.is_some_and(|cluster| cluster.as_str() == of))
+    let (named_cluster, node) = path.split_once('/')?;
+    if named_cluster != cluster?.as_str() {
+        return None;
+    }
+    NodeId::new(node).ok()
 }
 
 impl fmt::Display for CertificateNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<&str> =
             self.dns_names.iter().chain(&self.uris).map(String::as_str).collect();
-        match names.is_empty() {
-            true => f.write_str("nobody"),
-            false => write!(f, "{}", names.join(", ").escape_debug()),
+        if names.is_empty() {
+            return f.write_str("nobody");
         }
+        write!(f, "{}", names.join(", ").escape_debug())
     }
 }

@@ -63,6 +63,7 @@ impl Store {
     /// Validates the certificates for a starting member, and remembers it for later reloads.
     pub(super) fn start(&self, member: Member) -> Result<(), TlsError> {
         self.reload_if_due();
+
         let mut state = self.state();
         state.context.validate(&member)?;
         if !state.members.contains(&member) {
@@ -75,7 +76,10 @@ impl Store {
     pub(super) fn context_for(&self, peer: &NodeId) -> Arc<TlsContext> {
         let mut state = self.state();
         let is_mismatched = state.mismatched.remove(peer);
-        state.pending.as_ref().filter(|_| is_mismatched).unwrap_or(&state.context).clone()
+        match &state.pending {
+            Some(pending) if is_mismatched => pending.clone(),
+            _ => state.context.clone(),
+        }
     }
 
     /// Records that the TLS handshake with `peer` failed under `used`.
@@ -105,6 +109,7 @@ impl Store {
             gauges.set_certificate_threshold(expiry.threshold());
             gauges.set_certificate_end(clock::now() + expiry.remaining());
             gauges.report_certificate(CertificateReport { rejected, expiring: expiry.warning() });
+
             tokio::time::sleep(RELOAD_EVERY).await;
             if self.directory.is_some() {
                 // This thread also sends heartbeats, and a read may stall.
@@ -121,7 +126,8 @@ impl Store {
         }
     }
 
-    /// Rejected files are validated again each time: a certificate may become valid by waiting.
+    /// Reads the files, and adopts or rejects them. Rejected files are validated again each time: a
+    /// certificate may become valid by waiting.
     fn reload(&self) {
         let Some(directory) = &self.directory else { return };
         let (current, members) = {
@@ -129,10 +135,12 @@ impl Store {
             state.read_at = Instant::now();
             (state.context.clone(), state.members.clone())
         };
+
         match load(directory, &current, &members) {
             Ok(None) => {
                 let mut state = self.state();
-                (state.rejected, state.pending) = (None, None);
+                state.rejected = None;
+                state.pending = None;
             }
             Ok(Some(new)) if !members.is_empty() && current.has_unrelated_ca(&new) => {
                 self.reject(UNRELATED_CA, Some(Arc::new(new)));
@@ -144,9 +152,12 @@ impl Store {
 
     fn adopt(&self, context: Arc<TlsContext>) {
         let mut state = self.state();
-        (state.context, state.rejected, state.pending) = (context, None, None);
+        state.context = context;
+        state.rejected = None;
+        state.pending = None;
         state.mismatched.clear();
         drop(state);
+
         let directory =
             self.directory.as_ref().map(|path| tracing::field::display(path.display().to_string()));
         crate::logging::defer(move || {
@@ -157,8 +168,10 @@ impl Store {
     fn reject(&self, error: &str, pending: Option<Arc<TlsContext>>) {
         let mut state = self.state();
         let is_new = state.rejected.as_deref() != Some(error);
-        (state.rejected, state.pending) = (Some(error.to_owned()), pending);
+        state.rejected = Some(error.to_owned());
+        state.pending = pending;
         drop(state);
+
         if is_new {
             let error = error.to_owned();
             crate::logging::defer(move || {
@@ -178,8 +191,10 @@ fn load(
     if pem == current.pem {
         return Ok(None);
     }
+
     let new = TlsContext::new(pem)?;
     members.iter().try_for_each(|member| new.validate(member))?;
+
     // A client need not trust its own CA. If it did before, it still must.
     if members.is_empty() && current.validate_client().is_ok() {
         new.validate_client()?;
