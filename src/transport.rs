@@ -133,6 +133,7 @@ impl<T: Transport> AnyTransport for T {
     fn start(&self, inbox: Inbox) -> Boxed<'_, Result<(), TransportError>> {
         Box::pin(Transport::start(self, inbox))
     }
+
     fn call(
         &self,
         request: Request,
@@ -141,18 +142,23 @@ impl<T: Transport> AnyTransport for T {
     ) -> Boxed<'_, Result<Reply, CallError>> {
         Box::pin(Transport::call(self, request, context, deadline))
     }
+
     fn send_heartbeat(&self, heartbeat: PendingHeartbeat, deadline: Duration) {
         Transport::send_heartbeat(self, heartbeat, deadline);
     }
+
     fn stop(&self) -> Boxed<'_, ()> {
         Box::pin(Transport::stop(self))
     }
+
     fn reach(&self, node: &NodeId, address: &str) -> Result<(), TransportError> {
         Transport::reach(self, node, address)
     }
+
     fn forget(&self, node: &NodeId) {
         Transport::forget(self, node);
     }
+
     fn call_at<'a>(
         &'a self,
         address: &'a str,
@@ -165,7 +171,7 @@ impl<T: Transport> AnyTransport for T {
 
 /// Handles health probes, status requests and admin commands for the member behind an [`Inbox`].
 /// Methods return `None` once the elector is gone. A `group` of `None` means the first group.
-#[cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a port has outsiders"))]
+#[cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only the gRPC port calls it"))]
 pub(crate) trait AdminService: Send + Sync + 'static {
     /// Whether the application may act as leader of `group` here; `None` for an unknown group.
     fn leads(&self, group: Option<&str>) -> Option<bool>;

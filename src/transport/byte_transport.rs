@@ -13,7 +13,7 @@ use crate::message::{CallError, Reply, Request};
 use crate::types::{NodeId, Time, TraceContext};
 use crate::wire::{self, Envelope, WireError};
 
-/// An error's text goes into logs, journals and the status.
+/// The longest error text, which is bounded because it goes into logs, journals and the status.
 const ERROR_CHARS_MAX: usize = 256;
 /// Failures for less than this are taken for a restart of the recipient.
 const WARN_AFTER: Duration = Duration::from_secs(5);
@@ -139,7 +139,8 @@ impl ByteTransport {
         wire::decode_reply(&answer).map_err(|error| CallError::Malformed(error.to_string()))
     }
 
-    /// A leader with a quorum raises no condition for one follower, which would hide the error.
+    /// Logs an error that has lasted for [`WARN_AFTER`]. A leader with a quorum raises no condition
+    /// for one unreachable follower, which would hide the error.
     fn log_lasting_failure(&self, peer: NodeId, error: Option<&CallError>, now: Time) {
         let mut state = self.state();
         let Some(CallError::Unreachable(text)) = error else {
@@ -226,7 +227,8 @@ fn check_address(address: &str) -> Result<(), TransportError> {
     Err(TransportError::Address { address: address.to_owned(), reason })
 }
 
-/// HTTP clients wrap the system's error, and leave it out of their own message.
+/// Converts the error of the application's `send` by looking at all of its causes: HTTP clients
+/// wrap the system's error, and leave it out of their own message.
 fn classify(error: &(dyn Error + 'static)) -> CallError {
     use io::ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, TimedOut, UnexpectedEof};
 

@@ -78,14 +78,17 @@ pub async fn check_all<C: Cluster>(cluster: &mut C) {
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn a_call_is_answered<C: Cluster>(cluster: &mut C) {
-    let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
+    let a = Peer::start(cluster, "a").await;
+    let b = Peer::start(cluster, "b").await;
     a.wait_for(&b).await;
+
     let in_flight: Vec<_> = (100..132).map(|id| Box::pin(a.call(&b, id))).collect();
     for (call, id) in in_flight.into_iter().zip(100..) {
         let reply = call.await.expect("a live peer answers");
         assert_eq!(reply.id, RequestId(id), "a call got the reply of another");
         assert_eq!(reply.from.node, b.node, "somebody else answered");
     }
+
     stop([a, b]).await;
 }
 
@@ -94,9 +97,11 @@ pub async fn a_call_is_answered<C: Cluster>(cluster: &mut C) {
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn the_context_arrives<C: Cluster>(cluster: &mut C) {
-    let (a, mut b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
+    let a = Peer::start(cluster, "a").await;
+    let mut b = Peer::start(cluster, "b").await;
     a.wait_for(&b).await;
     b.drain_requests();
+
     let sent = TraceContext {
         trace_id: 0x0af7_6519_16cd_43dd_8448_eb21_1c80_319c,
         span_id: 0xb7ad_6b71_6920_3331,
@@ -108,6 +113,7 @@ pub async fn the_context_arrives<C: Cluster>(cluster: &mut C) {
         let (_, arrived) = b.next_request().await;
         assert_eq!(arrived, context, "the context was changed on its way");
     }
+
     stop([a, b]).await;
 }
 
@@ -116,8 +122,10 @@ pub async fn the_context_arrives<C: Cluster>(cluster: &mut C) {
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn an_unanswered_call_ends_by_its_deadline<C: Cluster>(cluster: &mut C) {
-    let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
+    let a = Peer::start(cluster, "a").await;
+    let b = Peer::start(cluster, "b").await;
     a.wait_for(&b).await;
+
     b.hold(true);
     let result = with_timeout(a.transport.call(
         request(&a.node, &b.node, 8),
@@ -125,8 +133,10 @@ pub async fn an_unanswered_call_ends_by_its_deadline<C: Cluster>(cluster: &mut C
         Duration::from_millis(50),
     ));
     assert_eq!(result.await, Err(CallError::Timeout), "a call that nobody answers times out");
+
     b.hold(false);
     a.call(&b, 9).await.expect("a call after the one that timed out");
+
     stop([a, b]).await;
 }
 
@@ -136,10 +146,13 @@ pub async fn an_unanswered_call_ends_by_its_deadline<C: Cluster>(cluster: &mut C
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn nobody_listening_is_refused<C: Cluster>(cluster: &mut C) {
-    let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
+    let a = Peer::start(cluster, "a").await;
+    let b = Peer::start(cluster, "b").await;
     a.wait_for(&b).await;
+
     let gone = b.node.clone();
     stop([b]).await;
+
     if !cluster.owns_port() {
         let call =
             a.transport.call(request(&a.node, &gone, 10), TraceContext::NONE, SHORT_DEADLINE);
@@ -147,12 +160,10 @@ pub async fn nobody_listening_is_refused<C: Cluster>(cluster: &mut C) {
         return stop([a]).await;
     }
 
-    let mut last = None;
     wait_until("a call to a stopped peer is refused (see Cluster::owns_port)", async || {
-        last =
-            Some(a.transport.call(request(&a.node, &gone, 10), TraceContext::NONE, PATIENCE).await);
-        // The first one may still find the connection that is being closed.
-        matches!(last, Some(Err(CallError::Refused)))
+        let call = a.transport.call(request(&a.node, &gone, 10), TraceContext::NONE, PATIENCE);
+        // The first call may still find the connection that is being closed.
+        matches!(call.await, Err(CallError::Refused))
     })
     .await;
     stop([a]).await;
@@ -164,10 +175,12 @@ pub async fn nobody_listening_is_refused<C: Cluster>(cluster: &mut C) {
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn a_death_in_a_call_is_not_a_timeout<C: Cluster>(cluster: &mut C) {
-    let (a, mut b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
+    let a = Peer::start(cluster, "a").await;
+    let mut b = Peer::start(cluster, "b").await;
     a.wait_for(&b).await;
     b.drain_requests();
     b.hold(true);
+
     let began = Instant::now();
     let deadline = if cluster.owns_port() { PATIENCE * 3 } else { SHORT_DEADLINE };
     let call = a.transport.call(request(&a.node, &b.node, 11), TraceContext::NONE, deadline);
@@ -176,6 +189,7 @@ pub async fn a_death_in_a_call_is_not_a_timeout<C: Cluster>(cluster: &mut C) {
         stop([b]).await;
     };
     let (result, ()) = tokio::join!(call, die);
+
     let error = result.expect_err("a stopped peer has answered");
     if cluster.owns_port() {
         assert_eq!(error, CallError::Closed, "the connection broke in the call");
@@ -189,13 +203,12 @@ pub async fn a_death_in_a_call_is_not_a_timeout<C: Cluster>(cluster: &mut C) {
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn a_dead_peer_delays_no_live_one<C: Cluster>(cluster: &mut C) {
-    let (a, b, c) = (
-        Peer::start(cluster, "a").await,
-        Peer::start(cluster, "b").await,
-        Peer::start(cluster, "c").await,
-    );
+    let a = Peer::start(cluster, "a").await;
+    let b = Peer::start(cluster, "b").await;
+    let c = Peer::start(cluster, "c").await;
     a.wait_for(&b).await;
     a.wait_for(&c).await;
+
     b.hold(true);
     let silent = async {
         let calls = (0..8).map(|id| {
@@ -211,6 +224,7 @@ pub async fn a_dead_peer_delays_no_live_one<C: Cluster>(cluster: &mut C) {
             a.call(&c, id).await.expect("a live peer answers, whatever another one does");
         }
     };
+
     tokio::select! {
         biased;
         () = silent => panic!("calls to the live peer waited for those to the silent one"),
@@ -224,11 +238,14 @@ pub async fn a_dead_peer_delays_no_live_one<C: Cluster>(cluster: &mut C) {
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn a_peer_that_returns_is_reached<C: Cluster>(cluster: &mut C) {
-    let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
+    let a = Peer::start(cluster, "a").await;
+    let b = Peer::start(cluster, "b").await;
     a.wait_for(&b).await;
+
     stop([b]).await;
     let b = Peer::start(cluster, "b").await;
     a.wait_for(&b).await;
+
     stop([a, b]).await;
 }
 
@@ -238,20 +255,25 @@ pub async fn a_peer_that_returns_is_reached<C: Cluster>(cluster: &mut C) {
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn the_death_of_an_idle_peer_is_reported<C: Cluster>(cluster: &mut C) {
-    let (mut a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
+    let mut a = Peer::start(cluster, "a").await;
+    let b = Peer::start(cluster, "b").await;
     a.expect_event(
         "that the connection stands",
         |input| matches!(input, Input::PeerConnected(peer) if peer.as_str() == "b"),
     )
     .await;
+
     stop([b]).await;
     a.expect_event(
         "that the connection closed",
         |input| matches!(input, Input::PeerClosed(peer) if peer.as_str() == "b"),
     )
     .await;
-    let lost = |input: &Input| matches!(input, Input::PeerLost { peer, refused: true } if peer.as_str() == "b");
-    a.expect_event("that the reconnect was refused", lost).await;
+    a.expect_event(
+        "that the reconnect was refused",
+        |input| matches!(input, Input::PeerLost { peer, refused: true } if peer.as_str() == "b"),
+    )
+    .await;
     stop([a]).await;
 }
 
@@ -261,8 +283,10 @@ struct Peer<T> {
     transport: T,
     requests: mpsc::UnboundedReceiver<(Request, TraceContext)>,
     connections: mpsc::UnboundedReceiver<Input>,
+    /// While set, requests are accepted and never answered.
     holding: Arc<AtomicBool>,
-    /// Set if requests still arrive after `stop`. It is then ended, as a member would be.
+    /// The replying task, if the port outlives the transport. `stop` then ends the task, as it
+    /// would end a member.
     responder: Option<JoinHandle<()>>,
 }
 
@@ -272,10 +296,13 @@ impl<T: Transport> Peer<T> {
         let transport = cluster.transport(&node).await;
         let (inbox, mut receiver) = inbox();
         transport.start(inbox).await.expect("the transport starts");
+
         let (request_sender, requests) = mpsc::unbounded_channel();
         let (connection_sender, connections) = mpsc::unbounded_channel();
         let holding = Arc::new(AtomicBool::new(false));
-        let (me, hold) = (node.clone(), holding.clone());
+
+        let me = node.clone();
+        let hold = holding.clone();
         let responder = tokio::spawn(async move {
             let mut held = Vec::new();
             while let Some(arrival) = receiver.next().await {
@@ -286,6 +313,7 @@ impl<T: Transport> Peer<T> {
                         continue;
                     }
                 };
+
                 let seen = (arrived.request.clone(), arrived.context);
                 if hold.load(Ordering::SeqCst) {
                     held.push(arrived);
@@ -296,7 +324,8 @@ impl<T: Transport> Peer<T> {
                 drop(request_sender.send(seen));
             }
         });
-        let responder = (!cluster.owns_port()).then_some(responder);
+
+        let responder = if cluster.owns_port() { None } else { Some(responder) };
         Peer { node, transport, requests, connections, holding, responder }
     }
 
@@ -345,6 +374,7 @@ impl<T: Transport> Peer<T> {
                 }
             }
         };
+
         let found = tokio::time::timeout(PATIENCE, search).await;
         assert!(found.is_ok(), "the inbox did not hear {what}, but {events:?}");
     }

@@ -11,14 +11,16 @@ use crate::types::{NodeId, TraceContext};
 pub(crate) struct CustomTransport {
     pub(crate) transport: Arc<dyn AnyTransport>,
     pub(crate) setup: Arc<CustomSetup>,
-    /// It is only started and stopped.
+    /// Serves probes, the status and admin commands. No election request is sent through it.
     pub(crate) admin_port: Option<Box<dyn AnyTransport>>,
 }
 
 /// The builder's settings that a custom transport finds in its inbox.
 #[derive(Debug, Default)]
 pub(crate) struct CustomSetup {
+    /// Whether the transport must authenticate senders.
     pub(crate) needs_authentication: bool,
+    /// The configured addresses. `rule` gives those of other nodes.
     pub(crate) listed: BTreeMap<NodeId, Arc<str>>,
     pub(crate) rule: Option<AddressRule>,
 }

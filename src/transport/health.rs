@@ -151,7 +151,7 @@ impl HealthCell {
         });
     }
 
-    /// Sets why a group fails the probe of the work; `None` if it passes.
+    /// Sets why a group fails the probe `/ready/work`; `None` if it passes.
     pub(crate) fn set_work_unready(&self, group: usize, reason: Option<Unready>) {
         // Watchers are not woken, because neither health nor readiness has changed.
         self.state.send_if_modified(|state| {
@@ -196,6 +196,7 @@ impl HealthCell {
         let late = now.since(Time(self.due.load(Ordering::Relaxed)));
         let stalled = nanos(late) > self.lateness_max.load(Ordering::Relaxed);
         let reported = self.state.borrow().health;
+
         // A stall outranks a storage failure, since a stalled loop cannot recover the storage.
         if stalled && reported < Health::Stopping { Health::Stalled } else { reported }
     }
@@ -206,20 +207,34 @@ impl HealthCell {
             Health::Stopping => Some(Unready::Stopping),
             Health::StorageFailed => Some(Unready::StorageFailed),
             Health::Stalled => Some(Unready::Stalled),
-            Health::Serving => {
-                let state = self.state.borrow();
-                let unknown = (!state.known).then_some(Unready::NoLeaderHeard);
-                let panicked = (!state.panicked.is_empty()).then_some(Unready::WorkPanicked);
-                let counts =
-                    |group: &usize| state.ready.is_empty() || !state.waived.contains(group);
-                let unready = state.unready.iter().filter(|(group, _)| counts(group));
-                unready.map(|(_, unready)| *unready).min().or(unknown).or(panicked)
-            }
+            Health::Serving => self.state.borrow().unready_reason(),
         }
     }
 }
 
-/// Returns whether the set has changed.
+impl State {
+    /// Returns why a healthy member is not ready.
+    fn unready_reason(&self) -> Option<Unready> {
+        let counted = self.unready.iter().filter(|(group, _)| !self.is_ignored(**group));
+        if let Some(reason) = counted.map(|(_, reason)| *reason).min() {
+            return Some(reason);
+        }
+
+        if !self.known {
+            Some(Unready::NoLeaderHeard)
+        } else if !self.panicked.is_empty() {
+            Some(Unready::WorkPanicked)
+        } else {
+            None
+        }
+    }
+
+    fn is_ignored(&self, group: usize) -> bool {
+        self.waived.contains(&group) && !self.ready.is_empty()
+    }
+}
+
+/// Inserts or removes `group`. Returns whether the set has changed.
 fn set_contains(set: &mut BTreeSet<usize>, group: usize, is_in: bool) -> bool {
     if is_in { set.insert(group) } else { set.remove(&group) }
 }
@@ -227,25 +242,25 @@ fn set_contains(set: &mut BTreeSet<usize>, group: usize, is_in: bool) -> bool {
 /// Watches the [`Health`] of a member.
 #[derive(Debug, Clone)]
 pub struct HealthWatch {
-    condition: Arc<HealthCell>,
+    cell: Arc<HealthCell>,
     state: watch::Receiver<State>,
 }
 
 impl HealthWatch {
-    pub(crate) fn new(condition: &Arc<HealthCell>) -> HealthWatch {
-        HealthWatch { condition: condition.clone(), state: condition.state.subscribe() }
+    pub(crate) fn new(cell: &Arc<HealthCell>) -> HealthWatch {
+        HealthWatch { cell: cell.clone(), state: cell.state.subscribe() }
     }
 
     /// Returns the current health without blocking.
     #[must_use]
     pub fn current(&self) -> Health {
-        self.condition.health_at(self.condition.clock.now())
+        self.cell.health_at(self.cell.clock.now())
     }
 
     /// Returns why the member is not ready, or `None` if it is ready. Does not block.
     #[must_use]
     pub fn unready(&self) -> Option<Unready> {
-        self.condition.unready(self.condition.clock.now())
+        self.cell.unready(self.cell.clock.now())
     }
 
     /// Like [`HealthWatch::unready`], but work must also wait or run in every group.
@@ -256,7 +271,7 @@ impl HealthWatch {
     /// Waits until the health or the readiness changes, and returns the health. A stalled election
     /// loop cannot report itself: check [`HealthWatch::current`] for [`Health::Stalled`].
     pub async fn changed(&mut self) -> Health {
-        // The sender lives as long as `self.condition`.
+        // The sender lives as long as `self.cell`.
         let _ = self.state.changed().await;
         self.current()
     }
@@ -268,34 +283,26 @@ mod tests {
 
     #[test]
     fn only_a_stall_and_a_storage_failure_are_reversible() {
-        let condition = HealthCell::default();
+        let cell = HealthCell::default();
         let at = |ms: u64| Time(ms * 1_000_000);
-        assert_eq!(condition.health_at(at(1_000_000)), Health::Serving, "nothing is due");
-        condition.allow(Duration::from_millis(300));
-        condition.set_deadline(at(100));
-        assert_eq!(condition.health_at(at(400)), Health::Serving);
-        assert_eq!(condition.health_at(at(401)), Health::Stalled);
-        condition.set_deadline(at(500));
-        assert_eq!(condition.health_at(at(401)), Health::Serving);
-        condition.worsen(Health::StorageFailed);
-        assert_eq!(condition.health_at(at(401)), Health::StorageFailed);
-        assert_eq!(
-            condition.health_at(at(900)),
-            Health::Stalled,
-            "a loop that stands still heals nothing"
-        );
-        condition.heal();
-        assert_eq!(condition.health_at(at(401)), Health::Serving);
-        condition.worsen(Health::Stopping);
-        condition.heal();
-        condition.worsen(Health::StorageFailed);
-        assert_eq!(condition.health_at(at(401)), Health::Stopping);
-        assert_eq!(
-            condition.health_at(at(900)),
-            Health::Stopping,
-            "whoever leaves may take its time"
-        );
-        assert_eq!(condition.unready(at(900)), Some(Unready::Stopping));
+        assert_eq!(cell.health_at(at(1_000_000)), Health::Serving, "nothing is due");
+        cell.allow(Duration::from_millis(300));
+        cell.set_deadline(at(100));
+        assert_eq!(cell.health_at(at(400)), Health::Serving);
+        assert_eq!(cell.health_at(at(401)), Health::Stalled);
+        cell.set_deadline(at(500));
+        assert_eq!(cell.health_at(at(401)), Health::Serving);
+        cell.worsen(Health::StorageFailed);
+        assert_eq!(cell.health_at(at(401)), Health::StorageFailed);
+        assert_eq!(cell.health_at(at(900)), Health::Stalled, "a stall outranks a storage failure");
+        cell.heal();
+        assert_eq!(cell.health_at(at(401)), Health::Serving);
+        cell.worsen(Health::Stopping);
+        cell.heal();
+        cell.worsen(Health::StorageFailed);
+        assert_eq!(cell.health_at(at(401)), Health::Stopping);
+        assert_eq!(cell.health_at(at(900)), Health::Stopping, "a slow shutdown is not a stall");
+        assert_eq!(cell.unready(at(900)), Some(Unready::Stopping));
     }
 
     #[test]
@@ -307,20 +314,20 @@ mod tests {
 
     #[test]
     fn a_member_is_ready_once_all_groups_are() {
-        let condition = HealthCell::default();
-        let unready = || condition.unready(Time(1));
-        assert_eq!(unready(), Some(Unready::NoLeaderHeard), "nobody has spoken yet");
-        condition.set_unready(0, Some(Unready::QuorumUnreached));
-        condition.set_unready(1, Some(Unready::DiskNotAdmitted));
+        let cell = HealthCell::default();
+        let unready = || cell.unready(Time(1));
+        assert_eq!(unready(), Some(Unready::NoLeaderHeard), "no group has reported yet");
+        cell.set_unready(0, Some(Unready::QuorumUnreached));
+        cell.set_unready(1, Some(Unready::DiskNotAdmitted));
         assert_eq!(unready(), Some(Unready::DiskNotAdmitted));
-        condition.set_unready(1, None);
+        cell.set_unready(1, None);
         assert_eq!(unready(), Some(Unready::QuorumUnreached));
-        condition.set_unready(0, None);
-        condition.set_panicked(1, true);
+        cell.set_unready(0, None);
+        cell.set_panicked(1, true);
         assert_eq!(unready(), Some(Unready::WorkPanicked));
-        condition.leave(1);
+        cell.leave(1);
         assert_eq!(unready(), None, "a group that has shut down does not count");
-        condition.worsen(Health::StorageFailed);
+        cell.worsen(Health::StorageFailed);
         assert_eq!(unready(), Some(Unready::StorageFailed));
     }
 }

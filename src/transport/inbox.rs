@@ -47,7 +47,7 @@ pub struct Inbox {
     /// Connections that were made or lost, as inputs of the core.
     connections: mpsc::Sender<Input>,
     admission: Arc<Admission>,
-    condition: Arc<HealthCell>,
+    health: Arc<HealthCell>,
     handler: Arc<HandlerSlot>,
     outgoing: Arc<Mutex<Outgoing>>,
     setup: Arc<CustomSetup>,
@@ -55,10 +55,11 @@ pub struct Inbox {
     has_warned: Arc<AtomicBool>,
 }
 
-/// The contents of this member's envelopes. They are kept here, so that they also reach a built-in
-/// transport which an application has wrapped in its own.
+/// The data that travels with this member's requests, in their [`Envelope`]. It is kept here, so
+/// that it also reaches a built-in transport which an application has wrapped in its own.
 #[derive(Debug, Default)]
 struct Outgoing {
+    /// The addresses of added and moved members, as `name=address` with commas between.
     addresses: Option<Arc<str>>,
     /// Each group's newest planned change of leader: the term it ends, and why.
     handovers: BTreeMap<GroupId, (Term, HandoverNote)>,
@@ -96,8 +97,9 @@ impl Inbox {
         let (members, from_members) = mpsc::channel(CAPACITY);
         let (non_members, from_non_members) = mpsc::channel(NON_MEMBER_CAPACITY);
         let (connections, changes) = mpsc::channel(CAPACITY);
+
         let admission = Arc::new(Admission::with_clock(clock.clone()));
-        let condition = Arc::new(HealthCell::with_clock(clock));
+        let health = Arc::new(HealthCell::with_clock(clock));
         let arrivals =
             Arrivals { members: from_members, non_members: from_non_members, connections: changes };
         let inbox = Inbox {
@@ -105,7 +107,7 @@ impl Inbox {
             non_members,
             connections,
             admission,
-            condition,
+            health,
             handler: Arc::default(),
             outgoing: Arc::default(),
             setup: Arc::default(),
@@ -119,12 +121,13 @@ impl Inbox {
     {
         let (requests, arrived) = mpsc::channel(CAPACITY);
         let (connections, changes) = mpsc::channel(CAPACITY);
+
         let inbox = Inbox {
             members: requests.clone(),
             non_members: requests,
             connections,
             admission: Arc::default(),
-            condition: Arc::default(),
+            health: Arc::default(),
             handler: Arc::default(),
             outgoing: Arc::default(),
             setup: Arc::default(),
@@ -156,7 +159,7 @@ impl Inbox {
     /// answers probes.
     #[must_use]
     pub fn health(&self) -> HealthWatch {
-        HealthWatch::new(&self.condition)
+        HealthWatch::new(&self.health)
     }
 
     /// Sets the handler of probes, status requests and admin commands. Only the first call counts.
@@ -169,8 +172,9 @@ impl Inbox {
         self.handler.0.get().map(|admin_service| &**admin_service)
     }
 
+    /// The cell to which the driver reports health and readiness.
     pub(crate) fn condition(&self) -> &Arc<HealthCell> {
-        &self.condition
+        &self.health
     }
 
     pub(crate) fn admission(&self) -> &Admission {
@@ -220,6 +224,7 @@ impl Inbox {
         if self.has_warned.swap(true, Ordering::Relaxed) {
             return;
         }
+
         crate::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::transport",
@@ -241,7 +246,7 @@ impl Inbox {
     }
 
     pub(crate) fn set_addresses(&self, text: String) {
-        self.outgoing().addresses = (!text.is_empty()).then(|| text.into());
+        self.outgoing().addresses = if text.is_empty() { None } else { Some(text.into()) };
     }
 
     /// The addresses that this member's requests carry, if any.
@@ -272,10 +277,12 @@ impl Inbox {
     pub(super) fn enqueue(&self, envelope: Envelope, peer: Option<NodeId>, reply: Responder) {
         let lane = self.admission.lane(&envelope.request, peer.as_ref());
         let queue = match &lane {
-            Lane::Member(queued) => match queued.try_acquire(PER_MEMBER_MAX) {
-                true => &self.members,
-                false => return reply.send(Err(self.rejected(HandleError::Overloaded))),
-            },
+            Lane::Member(queued) => {
+                if !queued.try_acquire(PER_MEMBER_MAX) {
+                    return reply.send(Err(self.rejected(HandleError::Overloaded)));
+                }
+                &self.members
+            }
             Lane::Unknown => &self.members,
             Lane::NonMember => &self.non_members,
             // In a shutdown the groups stop one by one, which is no misconfiguration.
@@ -288,6 +295,7 @@ impl Inbox {
                 return reply.send(Ok(Reply::clone(refusal)));
             }
         };
+
         let error = match queue.try_reserve() {
             Ok(permit) => {
                 return permit.send(InboundRequest { envelope, peer, reply });
@@ -295,12 +303,15 @@ impl Inbox {
             Err(mpsc::error::TrySendError::Full(())) => self.rejected(HandleError::Overloaded),
             Err(mpsc::error::TrySendError::Closed(())) => HandleError::Stopped,
         };
+
+        // The request was not queued after all, so it must not count against its sender.
         if let Lane::Member(queued) = &lane {
             queued.release();
         }
         reply.send(Err(error));
     }
 
+    /// Counts a request that is turned away, and returns `error`.
     fn rejected(&self, error: HandleError) -> HandleError {
         self.admission.driver_gauges().count_turned_away();
         error

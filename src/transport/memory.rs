@@ -180,30 +180,39 @@ impl State {
     /// Reports connection changes to every listener. A cut link hides them until it is healed.
     fn update_connections(&mut self) {
         let names: Vec<NodeId> = self.listeners.keys().cloned().collect();
-        let gone: Vec<NodeId> = self.connections.keys().map(|(_, to)| to.clone()).collect();
+        // These include killed nodes, which no longer listen.
+        let connected: Vec<NodeId> = self.connections.keys().map(|(_, to)| to.clone()).collect();
+
         for from in &names {
-            for to in names.iter().chain(&gone).filter(|to| *to != from) {
-                if self.link(from, to).cut || self.link(to, from).cut {
-                    continue;
-                }
-                let key = (from.clone(), to.clone());
-                let before = self.connections.get(&key).copied();
-                let after = self.listeners.get(to).map(|listener| listener.start_id);
-                if before == after {
-                    continue;
-                }
-                if before.is_some() {
-                    self.report(from, Input::PeerClosed(to.clone()));
-                    self.connections.remove(&key);
-                }
-                match after {
-                    Some(start_id) => {
-                        self.connections.insert(key, start_id);
-                        self.report(from, Input::PeerConnected(to.clone()));
-                    }
-                    None => self.report(from, Input::PeerLost { peer: to.clone(), refused: true }),
-                }
+            for to in names.iter().chain(&connected).filter(|to| *to != from) {
+                self.update_connection(from, to);
             }
+        }
+    }
+
+    /// Reports to `from` if `to` has started, restarted or died.
+    fn update_connection(&mut self, from: &NodeId, to: &NodeId) {
+        if self.link(from, to).cut || self.link(to, from).cut {
+            return;
+        }
+
+        let key = (from.clone(), to.clone());
+        let before = self.connections.get(&key).copied();
+        let after = self.listeners.get(to).map(|listener| listener.start_id);
+        if before == after {
+            return;
+        }
+
+        if before.is_some() {
+            self.report(from, Input::PeerClosed(to.clone()));
+            self.connections.remove(&key);
+        }
+        match after {
+            Some(start_id) => {
+                self.connections.insert(key, start_id);
+                self.report(from, Input::PeerConnected(to.clone()));
+            }
+            None => self.report(from, Input::PeerLost { peer: to.clone(), refused: true }),
         }
     }
 
@@ -234,11 +243,18 @@ impl MemoryTransport {
         *self.start_id.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether this run of the node has started, and was neither killed nor replaced.
     fn is_alive(&self, state: &State) -> bool {
         state
             .listeners
             .get(&self.node)
             .is_some_and(|listener| Some(listener.start_id) == self.start_id())
+    }
+
+    /// Whether this node notices a connection that `peer` closes, which needs the return link.
+    fn notices_close_by(&self, peer: &NodeId) -> bool {
+        let state = self.network.lock();
+        !state.link(peer, &self.node).cut && self.is_alive(&state)
     }
 
     fn seal(&self, request: Request, context: TraceContext) -> Envelope {
@@ -257,6 +273,7 @@ impl MemoryTransport {
         let frame = self.seal(request, context).encode();
         let traffic = self.network.lock().traffic(&self.node);
         traffic.count_sent(frame.len());
+
         let (listener, outbound) = {
             let mut state = self.network.lock();
             let silent = state.link(&self.node, &to).cut || !self.is_alive(&state);
@@ -267,14 +284,18 @@ impl MemoryTransport {
             };
             (listener, state.draw_delivery(&self.node, &to))
         };
-        let Some(listener) = listener.filter(|_| outbound.arrives) else { return no_reply().await };
+        let Some(listener) = listener else { return no_reply().await };
+        if !outbound.arrives {
+            // A lost request must not keep the peer's inbox alive until the call times out.
+            drop(listener);
+            return no_reply().await;
+        }
+
         let killed = listener.killed.clone();
         tokio::select! {
             biased;
             () = killed.cancelled() => {
-                // The caller notices the closed connection only if the return link works.
-                let is_noticed = { let state = self.network.lock(); !state.link(&to, &self.node).cut && self.is_alive(&state) };
-                if is_noticed { Err(CallError::Closed) } else { no_reply().await }
+                if self.notices_close_by(&to) { Err(CallError::Closed) } else { no_reply().await }
             }
             reply = self.deliver_request(&listener, &frame, &outbound) => {
                 let reply = reply?;
@@ -293,16 +314,20 @@ impl MemoryTransport {
         if outbound.delay > Duration::ZERO {
             self.network.clock.sleep(outbound.delay).await;
         }
+
         let arrived = || {
             listener.inbox.traffic().count_received(frame.len());
             Envelope::decode(frame).map_err(|error| malformed(&error))
         };
         if outbound.is_duplicated {
-            let (inbox, envelope, peer) = (listener.inbox.clone(), arrived()?, self.node.clone());
+            let inbox = listener.inbox.clone();
+            let envelope = arrived()?;
+            let peer = self.node.clone();
             self.network
                 .clock
                 .spawn(async move { drop(inbox.deliver(envelope, Some(peer)).await) });
         }
+
         match listener.inbox.deliver(arrived()?, Some(self.node.clone())).await {
             Ok(reply) => {
                 let mut frame = Vec::new();
@@ -327,6 +352,7 @@ impl MemoryTransport {
         if inbound.delay > Duration::ZERO {
             self.network.clock.sleep(inbound.delay).await;
         }
+
         if !inbound.arrives || !alive {
             return no_reply().await;
         }
@@ -348,6 +374,7 @@ impl Transport for MemoryTransport {
         self.network.change(|state| {
             state.starts += 1;
             *self.start_id.lock().unwrap_or_else(PoisonError::into_inner) = Some(state.starts);
+
             let listener =
                 Listener { start_id: state.starts, inbox, killed: CancellationToken::new() };
             if let Some(former) = state.listeners.insert(self.node.clone(), listener) {
@@ -372,12 +399,17 @@ impl Transport for MemoryTransport {
     }
 
     fn send_heartbeat(&self, heartbeat: PendingHeartbeat, deadline: Duration) {
-        let (network, node) = (self.network.clone(), self.node.clone());
-        let (from, to) = (node.clone(), heartbeat.request().to.clone());
-        if !self.network.lock().connections.contains_key(&(from, to)) {
+        // Without a connection the heartbeat is dropped, which resends it through `call`.
+        let link = (self.node.clone(), heartbeat.request().to.clone());
+        if !self.network.lock().connections.contains_key(&link) {
             return;
         }
-        let me = MemoryTransport { network, node, start_id: Mutex::new(self.start_id()) };
+
+        let me = MemoryTransport {
+            network: self.network.clone(),
+            node: self.node.clone(),
+            start_id: Mutex::new(self.start_id()),
+        };
         self.network.clock.spawn(async move {
             let request = heartbeat.request().clone();
             match me.call(request, TraceContext::NONE, deadline).await {

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
+/// Defines [`Unready`] from a table of each variant's name, code and sentence.
 macro_rules! unready {
     ($($(#[$doc:meta])* $name:ident $code:literal $sentence:literal,)*) => {
         /// Why a member is not ready. The first variant that applies is reported.

@@ -37,8 +37,10 @@ impl HeartbeatSender for Sender {
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) {
-    let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
+    let a = Peer::start(cluster, "a").await;
+    let b = Peer::start(cluster, "b").await;
     a.wait_for(&b).await;
+
     for id in 0..20 {
         let reply = match with_timeout(send(&a, &b.node, id, PATIENCE)).await {
             Some(outcome) => outcome,
@@ -46,6 +48,7 @@ pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) 
         };
         assert_eq!(reply.expect("a live peer answers").id.0, id, "the answer to another one");
     }
+
     b.hold(true);
     let mut first = Box::pin(send(&a, &b.node, 20, Duration::from_millis(50)));
     wait_until("a heartbeat without an answer is given up", async || {
@@ -60,6 +63,7 @@ pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) 
         }
     })
     .await;
+
     let last = send(&a, &b.node, 22, PATIENCE * 3);
     stop([b]).await;
     let outcome = with_timeout(last).await;

@@ -33,9 +33,12 @@ impl PemFile {
         let text: String = ascii.map(|byte| char::from(*byte)).collect();
         // Escaped line breaks, as in an environment variable or a JSON string.
         let text = text.replace("\\r", "\n").replace("\\n", "\n");
-        let (mut rest, mut blocks) = (text.as_str(), Vec::new());
+
+        let mut rest = text.as_str();
+        let mut blocks = Vec::new();
         while let Some((before, after)) = rest.split_once(BEGIN) {
             rest = after;
+
             // A CA that was commented out must stay untrusted.
             let prefix = before.rsplit(['\n', '\r']).next().unwrap_or_default();
             if prefix.contains(|c: char| c.is_ascii_graphic() && c != '"' && c != '\'') {
@@ -43,13 +46,17 @@ impl PemFile {
                 rest = &rest[line..];
                 continue;
             }
-            let block = split_block(rest).ok_or_else(|| {
+
+            let (block, after_block) = split_block(rest).ok_or_else(|| {
                 format!("has no END line for PEM block {}: copy the whole file", blocks.len() + 1)
             })?;
-            blocks.push(block.0);
-            rest = block.1;
+            blocks.push(block);
+            rest = after_block;
         }
-        Ok(PemFile { blocks, is_binary: matches!(bytes, [0x30, 0x2e | 0x77 | 0x80..=0x83, ..]) })
+
+        // A DER sequence with the length of an Ed25519 or P-256 key, or with a long-form length.
+        let is_binary = matches!(bytes, [0x30, 0x2e | 0x77 | 0x80..=0x83, ..]);
+        Ok(PemFile { blocks, is_binary })
     }
 
     /// Returns the certificates in file order. Fails if there is none.
@@ -72,6 +79,7 @@ impl PemFile {
         block.decode()
     }
 
+    /// Returns the error for a file without `what`. `command` is the openssl command to convert it.
     fn lacks(&self, what: &str, command: &str) -> String {
         let label = what.to_uppercase();
         let hint = match self.blocks.first().map(|block| block.label.as_str()) {
@@ -91,9 +99,14 @@ impl PemFile {
 fn split_block(text: &str) -> Option<(Block, &str)> {
     let (label, rest) = text.split_once(DASHES)?;
     let (body, rest) = rest.split_once(&format!("-----END {label}{DASHES}"))?;
-    let is_whole = !body.contains(BEGIN) && !label.contains(char::is_control);
+
+    // Otherwise a truncated block would run on into the next one.
+    if body.contains(BEGIN) || label.contains(char::is_control) {
+        return None;
+    }
+
     let body = body.split_whitespace().collect();
-    is_whole.then(|| (Block { label: label.to_owned(), body }, rest))
+    Some((Block { label: label.to_owned(), body }, rest))
 }
 
 impl Block {

@@ -33,8 +33,8 @@ struct State {
     groups: HashMap<GroupId, ServedGroup>,
     /// This node's identity in its first group, used in replies for unknown groups.
     first: Option<Arc<Identity>>,
-    /// The members of all groups, each with its queued requests and its number of groups.
-    members: BTreeMap<NodeId, (QueuedCount, usize)>,
+    /// The members of all groups.
+    members: BTreeMap<NodeId, ListedMember>,
     /// The time at which each foreign sender was last admitted.
     foreign: BTreeMap<NodeId, Time>,
     non_members: RateLimit,
@@ -47,6 +47,13 @@ struct ServedGroup {
     identity: Arc<Identity>,
     /// The nodes that the newest record lists.
     members: Vec<NodeId>,
+}
+
+#[derive(Debug, Default)]
+struct ListedMember {
+    queued: QueuedCount,
+    /// The number of groups whose record lists this member.
+    groups: usize,
 }
 
 /// The number of queued requests under one member's name.
@@ -139,7 +146,8 @@ impl Admission {
         self.state().first.clone()
     }
 
-    /// A custom transport delivers from another thread, also while the groups are being registered.
+    /// Sets whether groups are still being registered, during which no request is checked. A custom
+    /// transport may already deliver requests then, from another thread.
     pub(crate) fn set_starting(&self, is_starting: bool) {
         self.state().is_starting = is_starting;
     }
@@ -158,9 +166,11 @@ impl Admission {
         if self.state().groups.len() == 1 {
             return;
         }
+
         self.set_members(group, std::iter::empty());
         let state = &mut *self.state();
         state.groups.remove(group);
+
         if state.first.as_ref().is_some_and(|first| first.group == *group)
             && let Some(next) = state.groups.values().min_by_key(|served| &served.identity.group)
         {
@@ -185,13 +195,14 @@ impl Admission {
         if before == served.members {
             return false;
         }
+
         for member in &served.members {
-            state.members.entry(member.clone()).or_default().1 += 1;
+            state.members.entry(member.clone()).or_default().groups += 1;
         }
         for member in before {
-            state.members.entry(member).and_modify(|(_, groups)| *groups -= 1);
+            state.members.entry(member).and_modify(|member| member.groups -= 1);
         }
-        state.members.retain(|_, (_, groups)| *groups > 0);
+        state.members.retain(|_, member| member.groups > 0);
         true
     }
 
@@ -203,21 +214,24 @@ impl Admission {
 
     /// Records that the driver has dequeued a request of `node`.
     pub(crate) fn release(&self, node: &NodeId) {
-        if let Some((queued, _)) = self.state().members.get(node) {
-            queued.release();
+        if let Some(member) = self.state().members.get(node) {
+            member.queued.release();
         }
     }
 
     /// The lane of a request. `peer`: the sender, if the transport has authenticated it.
     pub(super) fn lane(&self, request: &Request, peer: Option<&NodeId>) -> Lane {
         let mut state = self.state();
-        let (Some(first), false) = (&state.first, state.is_starting) else {
+        let Some(first) = &state.first else { return Lane::Unknown };
+        if state.is_starting {
             return Lane::Unknown;
-        };
+        }
+
         let from = &request.from;
         let local = state.groups.get(&from.group).map(|served| &served.identity);
         let is_authentic = peer.is_none_or(|peer| *peer == from.node);
         let is_misdirected = from.cluster != first.cluster || request.to != first.node;
+
         if local.is_none()
             && !is_misdirected
             && is_authentic
@@ -228,25 +242,25 @@ impl Admission {
             // delays it.
             return Lane::NoSuchGroup(Box::new(refusal(first.clone(), request, Reason::Stopping)));
         }
+
         if local.is_none() || is_misdirected {
             let identity = local.unwrap_or(first).clone();
-            return match state.admit_foreign(&from.node, self.clock.now()) {
-                true => Lane::NonMember,
-                false => Lane::Refused(Box::new(refusal(identity, request, Reason::WrongCluster))),
-            };
-        }
-        match state.members.get(&from.node).filter(|_| is_authentic) {
-            Some((queued, _)) => Lane::Member(queued.clone()),
-            None => {
-                let identity = local.unwrap_or(first).clone();
-                match state.non_members.allows(self.clock.now(), NON_MEMBERS_PER_SECOND) {
-                    true => Lane::NonMember,
-                    false => {
-                        Lane::Refused(Box::new(refusal(identity, request, Reason::Overloaded)))
-                    }
-                }
+            if state.admit_foreign(&from.node, self.clock.now()) {
+                return Lane::NonMember;
             }
+            return Lane::Refused(Box::new(refusal(identity, request, Reason::WrongCluster)));
         }
+
+        // A sender that is authenticated under another name must not use this member's quota.
+        if is_authentic && let Some(member) = state.members.get(&from.node) {
+            return Lane::Member(member.queued.clone());
+        }
+
+        let identity = local.unwrap_or(first).clone();
+        if state.non_members.allows(self.clock.now(), NON_MEMBERS_PER_SECOND) {
+            return Lane::NonMember;
+        }
+        Lane::Refused(Box::new(refusal(identity, request, Reason::Overloaded)))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

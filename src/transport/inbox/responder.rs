@@ -34,7 +34,7 @@ impl Responder {
     }
 
     /// Returns a responder that sends to a shared channel, without allocating per request.
-    #[cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a connection has many"))]
+    #[cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only the frame server uses it"))]
     pub(crate) fn numbered(
         number: u64,
         answers: mpsc::UnboundedSender<NumberedReply>,
