@@ -1,9 +1,13 @@
-//! Members that talk to each other through a route on the application's own HTTP port.
+//! A custom transport: the members exchange Raft messages through a route on the application's own
+//! axum server, and authenticate each other with a shared secret.
 //!
 //! ```text
 //! SECRET=change-me cargo run --features otlp --example axum_transport 0    # and 1, and 2
 //! hustings status 127.0.0.1:7350
 //! ```
+//!
+//! The leader logs `working` with its fencing token. Stop it with Ctrl-C, and another takes over.
+//! Replica N serves the application and Raft on port 734N, and admin commands on port 735N.
 
 use std::time::Duration;
 
@@ -16,6 +20,9 @@ use hustings::{BoxError, Elector, NodeId};
 use subtle::ConstantTimeEq;
 
 /// Returns the transport of the member `me`, and the route that the application must serve.
+///
+/// The transport posts each outgoing request to the peer's `/raft/{sender}`. The route checks the
+/// secret of an incoming request, passes it to the member, and returns the member's reply.
 pub fn transport(me: &str, secret: &str) -> Result<(ByteTransport, Router), BoxError> {
     let headers = HeaderMap::from_iter([("authorization".parse()?, secret.parse()?)]);
     let client = reqwest::Client::builder().default_headers(headers).no_proxy().build()?;
@@ -40,7 +47,7 @@ pub fn transport(me: &str, secret: &str) -> Result<(ByteTransport, Router), BoxE
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().init();
-    // With this feature, reqwest needs a provider even for plain HTTP.
+    // With this feature, reqwest needs a rustls crypto provider even for plain HTTP.
     #[cfg(feature = "otlp-tls")]
     let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
 
@@ -59,6 +66,7 @@ async fn main() -> Result<(), BoxError> {
         .node(&name)
         .peers((0..3).map(|n| (format!("shop-{n}"), format!("127.0.0.1:734{n}"))))
         .transport(transport)
+        // The CLI connects here, and learns the other members' admin ports from this mapping.
         .listen(format!("127.0.0.1:735{replica}"))
         .admin_addresses(|node| Some(node.as_str().replace("shop-", "127.0.0.1:735")))
         .data_dir(format!("data/{name}"))

@@ -1,14 +1,18 @@
-//! Clients may ask any replica: one that does not lead sends them to the one that does.
+//! An HTTP service in which the leader handles requests, and followers redirect to it.
 //!
 //! ```text
 //! cargo run --example http 0    # and 1, and 2, in terminals of their own
 //! curl -L 127.0.0.1:7330/count
 //! ```
+//!
+//! Ports 7330 to 7332 all answer with a line such as `1 under fence 1000000`. After a failover the
+//! fencing token is higher. The count is kept in memory, so the new leader does not inherit it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::{Router, routing::get};
@@ -24,32 +28,36 @@ pub(crate) async fn main() -> Result<(), BoxError> {
         .node(format!("counter-{replica}"))
         .listen(format!("127.0.0.1:732{replica}"))
         .peers((0..3).map(|n| (format!("counter-{n}"), format!("127.0.0.1:732{n}"))))
+        // Followers learn this URL from the leader, and redirect to it.
         .advertise(format!("http://127.0.0.1:733{replica}"))
         .data_dir(format!("data/counter-{replica}"))
         .tolerate_pauses(Duration::from_secs(2))
         .start()
         .await?;
 
-    let http = TcpListener::bind(format!("127.0.0.1:733{replica}")).await?;
-    let (asked, counted) = (elector.clone(), Arc::new(AtomicU64::new(0)));
-    let ready = elector.clone();
-    let pages = Router::new()
-        .route("/count", get(move || count(asked.clone(), counted.clone())))
-        .route("/readyz", get(async move || readyz(&ready)));
+    let listener = TcpListener::bind(format!("127.0.0.1:733{replica}")).await?;
+    let counter = Arc::new(AtomicU64::new(0));
+    let router = Router::new()
+        .route("/count", get(move |State(elector)| count(elector, counter.clone())))
+        .route("/readyz", get(readyz))
+        .with_state(elector.clone());
+
     let (stop, stopped) = oneshot::channel::<()>();
-    let serving = axum::serve(http, pages).with_graceful_shutdown(async {
+    let server = axum::serve(listener, router).with_graceful_shutdown(async {
         let _ = stopped.await;
     });
-    let serving = tokio::spawn(serving.into_future());
+    let server = tokio::spawn(server.into_future());
 
-    // The handlers do the work; this keeps the replica willing to lead, until it is told to stop.
     #[cfg(unix)]
     let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
     #[cfg(windows)]
     let mut shutdown = signal::windows::ctrl_c()?;
+    // The handlers do the real work. This call keeps the replica available to lead until shutdown.
     elector.while_leader_until(shutdown.recv(), until_lost).await?;
+
+    // Stop the server last, so that it keeps answering during the handover.
     drop(stop);
-    Ok(serving.await??)
+    Ok(server.await??)
 }
 
 async fn until_lost(lead: Leadership) -> Result<(), BoxError> {
@@ -57,27 +65,31 @@ async fn until_lost(lead: Leadership) -> Result<(), BoxError> {
     Ok(())
 }
 
-async fn count(elector: Elector, counted: Arc<AtomicU64>) -> Response {
+/// Handles `GET /count`: counts on the leader, redirects on a follower, and returns 503 while there
+/// is no leader.
+async fn count(elector: Elector, counter: Arc<AtomicU64>) -> Response {
     if let Some(lead) = elector.leadership() {
-        // A response ends with the leadership under which it began.
+        // Abandon the request if leadership ends while it runs.
         return tokio::select! {
-            text = act(&lead, &counted) => text.into_response(),
+            text = increment(&lead, &counter) => text.into_response(),
             _ = lead.lost() => StatusCode::SERVICE_UNAVAILABLE.into_response(),
         };
     }
+
     match elector.leader().and_then(|leader| leader.advertised) {
         Some(address) => Redirect::temporary(&format!("{address}/count")).into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "nobody leads: ask again\n").into_response(),
     }
 }
 
-/// What only the leader does. A database would get the fence with each write.
-async fn act(lead: &Leadership, counted: &AtomicU64) -> String {
-    let count = counted.fetch_add(1, Ordering::Relaxed) + 1;
+/// Stands in for the leader's work. A real write would carry the fencing token to the database.
+async fn increment(lead: &Leadership, counter: &AtomicU64) -> String {
+    let count = counter.fetch_add(1, Ordering::Relaxed) + 1;
     format!("{count} under fence {}\n", lead.fence())
 }
 
-fn readyz(elector: &Elector) -> (StatusCode, String) {
+/// Handles `GET /readyz`: 200 on a ready leader or follower, otherwise 503 with the reason.
+async fn readyz(State(elector): State<Elector>) -> (StatusCode, String) {
     let readiness = elector.readiness();
     let status = StatusCode::from_u16(readiness.http_status());
     (status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), readiness.to_json())

@@ -1,13 +1,15 @@
-//! A readiness page over HTTP, for frameworks of all kinds: three members, each with a page of its
-//! own, asked while one leads and two follow, and once more when one has left.
+//! An HTTP readiness probe without a web framework. Three members run in this process, and each
+//! serves `GET /readyz`.
 //!
 //! ```text
 //! cargo run --example readiness
 //! ```
 //!
-//! The page here is a few lines on a bare socket. In axum, actix or hyper only [`answer`] stays: a
-//! status and a body. The gRPC transport needs none of this for gRPC probes: it answers
-//! `grpc.health.v1.Health` on the members' own port.
+//! The program probes all three (200), shuts one down, probes that one again (503), and exits.
+//!
+//! With axum, actix or hyper you need only [`readyz`]; the rest is a minimal HTTP server and
+//! client. gRPC probes need no code at all: each member serves `grpc.health.v1.Health` on its own
+//! port.
 
 use std::error::Error;
 use std::io::{self, Write};
@@ -19,32 +21,45 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
-/// What goes into a handler of `GET /readyz`: 200 for a leader and for followers that take part,
-/// 503 for a member that does not yet, with the reason, or that leaves.
-fn answer(elector: &Elector) -> (u16, String) {
+/// Returns the status and JSON body for `GET /readyz`: 200 on a ready leader or follower, and 503
+/// with the reason on a member that is not ready yet or is shutting down.
+fn readyz(elector: &Elector) -> (u16, String) {
     let readiness = elector.readiness();
     (readiness.http_status(), readiness.to_json())
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let (mut peers, mut reserved) = (Vec::new(), Vec::new());
+    // Every member needs all addresses at start, so reserve three free ports first.
+    let mut peers = Vec::new();
+    let mut reserved = Vec::new();
     for name in ["a", "b", "c"] {
         let port = StdListener::bind("127.0.0.1:0")?;
         peers.push((name, port.local_addr()?.to_string()));
         reserved.push(port);
     }
-    let (mut electors, mut pages) = (Vec::new(), Vec::new());
+
+    let mut electors = Vec::new();
+    let mut probe_addresses = Vec::new();
     for ((name, address), port) in peers.iter().zip(reserved) {
         drop(port);
-        let builder = Elector::builder().cluster("readiness").node(*name).listen(address.as_str());
-        let builder = builder.tolerate_pauses(Duration::from_secs(2));
-        let elector = builder.peers(peers.clone()).volatile().start().await?;
+        let elector = Elector::builder()
+            .cluster("readiness")
+            .node(*name)
+            .listen(address.as_str())
+            .tolerate_pauses(Duration::from_secs(2))
+            .peers(peers.clone())
+            .volatile() // keeps no state on disk; a real service sets `data_dir`
+            .start()
+            .await?;
+
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        pages.push(listener.local_addr()?);
+        probe_addresses.push(listener.local_addr()?);
         tokio::spawn(serve(listener, elector.clone()));
         electors.push(elector);
     }
+
+    // Wait until every member is ready.
     for elector in &electors {
         let mut watch = elector.watch_health();
         let ready = async {
@@ -54,14 +69,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
         };
         timeout(Duration::from_secs(30), ready).await?;
     }
+
     let mut out = io::stdout();
     writeln!(out, "one leads, two follow, all are ready:")?;
-    for page in &pages {
-        writeln!(out, "{}", ask(*page).await?)?;
+    for address in &probe_addresses {
+        writeln!(out, "{}", probe(*address).await?)?;
     }
+
     electors[0].shutdown().await;
     writeln!(out, "one has left:")?;
-    writeln!(out, "{}", ask(pages[0]).await?)?;
+    writeln!(out, "{}", probe(probe_addresses[0]).await?)?;
+
     for elector in &electors[1..] {
         elector.shutdown().await;
     }
@@ -72,12 +90,13 @@ async fn serve(listener: TcpListener, elector: Elector) {
     while let Ok((stream, _)) = listener.accept().await {
         let elector = elector.clone();
         tokio::spawn(async move {
-            // Whoever asks slowly, or asks too much, gets no answer.
+            // A slow or oversized request gets no response.
             let _ = timeout(Duration::from_secs(2), respond(stream, &elector)).await;
         });
     }
 }
 
+/// Reads one request up to the end of its headers, and writes the response.
 async fn respond(mut stream: TcpStream, elector: &Elector) -> io::Result<()> {
     let (mut request, mut len) = ([0; 4096], 0);
     while !request[..len].windows(4).any(|end| end == b"\r\n\r\n") {
@@ -86,8 +105,9 @@ async fn respond(mut stream: TcpStream, elector: &Elector) -> io::Result<()> {
             read => len += read,
         }
     }
+
     let (status, body) = match request.starts_with(b"GET /readyz ") {
-        true => answer(elector),
+        true => readyz(elector),
         false => (404, String::new()),
     };
     let head = format!(
@@ -98,13 +118,14 @@ async fn respond(mut stream: TcpStream, elector: &Elector) -> io::Result<()> {
     stream.write_all(body.as_bytes()).await
 }
 
-/// What `curl` would do: the status and the body.
-async fn ask(page: std::net::SocketAddr) -> io::Result<String> {
-    let mut stream = TcpStream::connect(page).await?;
+/// Requests `/readyz`, and returns the status and the body as one line.
+async fn probe(address: std::net::SocketAddr) -> io::Result<String> {
+    let mut stream = TcpStream::connect(address).await?;
     stream.write_all(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n").await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
-    let status = answer.split(' ').nth(1).unwrap_or_default();
-    let body = answer.split("\r\n\r\n").nth(1).unwrap_or_default();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+
+    let status = response.split(' ').nth(1).unwrap_or_default();
+    let body = response.split("\r\n\r\n").nth(1).unwrap_or_default();
     Ok(format!("  {status} {body}"))
 }

@@ -5,6 +5,9 @@
 //! cargo run --example scrape -F _prometheus 0    # and 1, and 2, in terminals of their own
 //! curl 127.0.0.1:7320/metrics
 //! ```
+//!
+//! The response lists the member's election metrics in Prometheus's text format. In your own crate,
+//! depend on `opentelemetry-prometheus` and `prometheus` instead of the feature `_prometheus`.
 
 use axum::http::{StatusCode, header::CONTENT_TYPE};
 use axum::{Router, routing::get};
@@ -17,9 +20,11 @@ use tokio::{net::TcpListener, signal};
 async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().init();
     let replica = std::env::args().nth(1).ok_or("which replica: 0, 1 or 2?")?;
+
+    // The elector records to the global meter provider, so install that first.
     let metrics = metrics()?;
-    let http = TcpListener::bind(format!("127.0.0.1:732{replica}")).await?;
-    tokio::spawn(async { axum::serve(http, metrics).await });
+    let listener = TcpListener::bind(format!("127.0.0.1:732{replica}")).await?;
+    tokio::spawn(async { axum::serve(listener, metrics).await });
 
     let elector = Elector::builder()
         .cluster("scraped")
@@ -39,11 +44,12 @@ pub(crate) fn metrics() -> Result<Router, BoxError> {
     let exporter = opentelemetry_prometheus::exporter().with_registry(registry.clone()).build()?;
     let provider = SdkMeterProvider::builder().with_reader(exporter).build();
     opentelemetry::global::set_meter_provider(provider);
-    let page = async move || match TextEncoder::new().encode_to_string(&registry.gather()) {
+
+    let handler = async move || match TextEncoder::new().encode_to_string(&registry.gather()) {
         Ok(text) => Ok(([(CONTENT_TYPE, TEXT_FORMAT)], text)),
         Err(error) => Err((StatusCode::INTERNAL_SERVER_ERROR, error.to_string())),
     };
-    Ok(Router::new().route("/metrics", get(page)))
+    Ok(Router::new().route("/metrics", get(handler)))
 }
 
 async fn work(lead: Leadership) -> Result<(), BoxError> {

@@ -1,9 +1,12 @@
-//! A service under systemd: started once it is ready, and restarted when it no longer lives.
-//! `examples/systemd/planner@.service` is its unit.
+//! A service that reports readiness to systemd and feeds its watchdog. Its unit file is
+//! `examples/systemd/planner@.service`.
 //!
 //! ```text
 //! cargo run --example systemd 0    # and 1, and 2, in terminals of their own
 //! ```
+//!
+//! The leader logs its fencing token once a second. Under systemd, the unit becomes active when its
+//! member is ready, and is restarted if the member hangs.
 
 use std::time::Duration;
 
@@ -27,7 +30,8 @@ pub(crate) async fn main() -> Result<(), BoxError> {
         .await?;
 
     #[cfg(unix)]
-    tokio::spawn(report(elector.clone()));
+    tokio::spawn(notify_systemd(elector.clone()));
+
     #[cfg(unix)]
     let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
     #[cfg(windows)]
@@ -35,17 +39,19 @@ pub(crate) async fn main() -> Result<(), BoxError> {
     Ok(elector.while_leader_until(shutdown.recv(), work).await?)
 }
 
-/// Without systemd nobody listens, and nothing happens.
+/// Sends `READY=1` once the member is ready, and then `WATCHDOG=1` while it is alive. Outside
+/// systemd, `notify` does nothing.
 #[cfg(unix)]
-async fn report(elector: Elector) -> std::io::Result<()> {
+async fn notify_systemd(elector: Elector) -> std::io::Result<()> {
     let mut health = elector.watch_health();
     while health.unready().is_some() {
         health.changed().await;
     }
     notify(&[NotifyState::Ready])?;
+
+    // systemd kills and restarts a service that sends no notification for `limit`.
     let Some(limit) = watchdog_enabled() else { return Ok(()) };
     let mut ticks = tokio::time::interval(limit / 3);
-    // A member that stands still for longer than the limit is killed and started anew.
     loop {
         ticks.tick().await;
         if elector.health().is_alive() {
@@ -54,6 +60,7 @@ async fn report(elector: Elector) -> std::io::Result<()> {
     }
 }
 
+/// Runs on the leader only, and is cancelled when leadership ends.
 async fn work(lead: Leadership) -> Result<(), BoxError> {
     while lead.is_valid() {
         tracing::info!("act, and send the fencing token {} with every write", lead.fence());

@@ -1,7 +1,12 @@
-//! A durable task on SQLite. The leader runs three steps of 3 s each. If it is killed, the next leader
-//! repeats only the step in hand. After SIGTERM that step finishes, and nothing is repeated. A task
-//! whose name starts with `bad` fails three times, and then ends as failed. One that starts
-//! with `fatal` aborts three leaders, which you have to restart, and then ends as failed too.
+//! Multi-step tasks that survive a change of leader, stored in SQLite under the fencing token.
+//!
+//! The leader runs each task's three steps, of 3 s each, and prints a line as each begins. If it is
+//! killed, the next leader repeats only the interrupted step. After SIGTERM that step finishes, and
+//! nothing is repeated. Two prefixes of a task's name inject failures:
+//!
+//! - `bad`: the first step fails three times, and the task ends as failed.
+//! - `fatal`: the step aborts three leaders, which you have to restart, and the task ends as
+//!   failed.
 //!
 //! Start three replicas in one directory, each in its own terminal. Further arguments are new tasks:
 //!
@@ -14,6 +19,17 @@
 //! Spans go to `localhost:4317`, or to `OTEL_EXPORTER_OTLP_ENDPOINT`. With Jaeger there,
 //! `hustings request trip-44 --jaeger http://localhost:16686` shows what happened. In your own crate
 //! this needs the features `agent` and `otlp`, and `rusqlite`, `serde_json` and `tokio`.
+//!
+//! # How it works
+//!
+//! - [`submit`] stores a new task as JSON in the table `tasks`. Any replica may call it.
+//! - [`work`] runs on the leader, and polls for open tasks. Each finished step has a row in
+//!   `answers`, so the number of a task's rows is the index of its next step. `attempt_stored` runs
+//!   that step, and calls `save` to store the attempt count for later leaders. A task without
+//!   retries left is set to NULL.
+//! - [`write()`] runs one statement in a fenced transaction. `BIND_SQL` checks that the database
+//!   belongs to this cluster and group, and `ENTER_SQL` that no newer leader has written. Each
+//!   changes one row if its check passes.
 
 #![allow(clippy::print_stdout, reason = "it shows which replica works")]
 
@@ -79,15 +95,17 @@ fn write(db: &Connection, lead: &Leadership, sql: &str, row: impl Params) -> Res
     Ok(write.commit()?)
 }
 
-/// Stands for a paid call, which would send `step.headers()`.
+/// Stands in for a paid call to a model. A real call would send `step.headers()`.
 async fn ask_model(step: &Step) -> Result<String, BoxError> {
     println!("{} begins, with fence {}", step.key(), step.fence());
+
     if step.key().starts_with("bad") {
         return Err("the model refuses this request".into());
     }
     if step.key().starts_with("fatal") {
         std::process::abort();
     }
+
     tokio::time::sleep(Duration::from_secs(3)).await;
     Ok(format!("answered under fence {}", step.fence()))
 }
@@ -99,6 +117,7 @@ async fn main() -> Result<(), BoxError> {
     serve(replica, &["127.0.0.1:7300", "127.0.0.1:7301", "127.0.0.1:7302"], arguments).await
 }
 
+/// Starts the member at `addresses[replica]`, submits `new_tasks`, and runs until shutdown.
 pub(crate) async fn serve(
     replica: usize,
     addresses: &[&str],
@@ -109,7 +128,7 @@ pub(crate) async fn serve(
         .cluster("tasks")
         .node(format!("tasks-{replica}"))
         .listen(*addresses.get(replica).ok_or("which replica: 0, 1 or 2?")?)
-        .peers(addresses.iter().enumerate().map(|(n, at)| (format!("tasks-{n}"), *at)))
+        .peers(addresses.iter().enumerate().map(|(n, address)| (format!("tasks-{n}"), *address)))
         .data_dir(format!("data/tasks-{replica}"))
         .tolerate_pauses(Duration::from_secs(2))
         .drain_limit(Duration::from_secs(10)) // longer than the longest step

@@ -1,17 +1,21 @@
-//! One member as a process of its own: gRPC, a data folder, and the story of its elections on
-//! standard output. Warnings go to standard error.
+//! One cluster member as a process, with flags for the builder's main options (see `--help`). It
+//! prints its election events to standard output, and warnings to standard error.
 //!
 //! ```text
 //! cargo run --example node -- --id a --listen 127.0.0.1:7301 --peer b=127.0.0.1:7302 --peer c=127.0.0.1:7303 --data DIR
 //! ```
 //!
-//! SIGTERM and Ctrl-C hand leadership over and leave; kill -9 is what the others must survive. It
-//! exits with 3 if another process runs on a copy of its folder: to start it again would only make
-//! that one stop. Built with `--features otlp` and with `OTEL_EXPORTER_OTLP_ENDPOINT` set, it exports
-//! every election as a trace.
+//! Start `b` and `c` likewise, each with its own directory. One of them prints `leading alone` with
+//! its fencing token. SIGTERM and Ctrl-C hand leadership over; `kill -9` causes a failover.
+//!
+//! The exit code is 3 if another process runs on a copy of this member's data directory. Do not
+//! restart it then, because that would only stop the other process.
+//!
+//! With `--features otlp` and `OTEL_EXPORTER_OTLP_ENDPOINT` set, it exports every election as a
+//! trace.
 
 #[path = "../support/exporter.rs"]
-#[allow(dead_code, reason = "what only `watch` needs")]
+#[allow(dead_code, reason = "some methods are used only by `watch`")]
 mod exporter;
 mod options;
 
@@ -48,6 +52,7 @@ pub(crate) async fn main_with(arguments: impl Iterator<Item = String>) -> ExitCo
             return ExitCode::from(2);
         }
     };
+
     let data = options.data.display().to_string();
     match run(options).await {
         Ok(StopCause::Shutdown) => ExitCode::SUCCESS,
@@ -65,6 +70,7 @@ pub(crate) async fn main_with(arguments: impl Iterator<Item = String>) -> ExitCo
     }
 }
 
+/// Runs the member until it stops, and returns the cause.
 async fn run(options: Options) -> Result<StopCause, BoxError> {
     let exporter = exporter::from_env("node")?;
     match &exporter {
@@ -72,18 +78,19 @@ async fn run(options: Options) -> Result<StopCause, BoxError> {
         Some(exporter) => print_line(&exporter.resolved()),
         None => log_to_stderr(),
     }
+
     let elector = start(&options, exporter.as_ref()).await?;
-    let asked_to_stop = async {
-        asked_to_stop().await;
+    let shutdown = async {
+        shutdown_signal().await;
         print_line("stopping: leadership is handed over first");
     };
-    // Whatever runs beside it, such as an HTTP server, is a task of its own, and serves until this
-    // has returned.
-    match elector.while_leader_until(asked_to_stop, |lead| work(lead, options.start_when)).await {
-        // Why it stopped is told below.
+    // An HTTP server would run as a separate task, and keep serving until this call returns.
+    match elector.while_leader_until(shutdown, |lead| work(lead, options.start_when)).await {
+        // The cause of the stop is read from the view below.
         Ok(()) | Err(LeadError::Stopped) => {}
         Err(error) => return Err(error.into()),
     }
+
     if let Some(exporter) = exporter {
         exporter.shutdown();
     }
@@ -93,9 +100,11 @@ async fn run(options: Options) -> Result<StopCause, BoxError> {
     })
 }
 
+/// Builds and starts the elector that `options` describe.
 async fn start(options: &Options, exporter: Option<&Exporter>) -> Result<Elector, BoxError> {
     let origin = clock::now();
-    let (all, width) = (options.all, options.id.len());
+    let all = options.all;
+    let width = options.id.len();
     let mut builder = Elector::builder()
         .cluster(&options.cluster)
         .node(&options.id)
@@ -108,6 +117,7 @@ async fn start(options: &Options, exporter: Option<&Exporter>) -> Result<Elector
                 print_line(&Line { event, origin, width }.to_string());
             }
         });
+
     if let Some(tolerance) = options.tolerance_ms {
         builder = builder.tolerate_pauses(Duration::from_millis(tolerance));
     }
@@ -120,6 +130,7 @@ async fn start(options: &Options, exporter: Option<&Exporter>) -> Result<Elector
     if options.trust_connection_refused {
         builder = builder.trust_connection_refused();
     }
+
     if options.join {
         builder = builder.join_existing();
     }
@@ -139,10 +150,12 @@ async fn start(options: &Options, exporter: Option<&Exporter>) -> Result<Elector
         )
         .into());
     }
+
     if let Some(path) = &options.journal {
         builder = builder.observer(Journal::create(path)?);
     }
     if let Some(exporter) = exporter {
+        // The anchor maps monotonic time to span timestamps. Shifting it simulates clock skew.
         let ahead = Duration::from_millis(options.clock_ahead_ms);
         let anchor = move || {
             let Anchor { wall, at } = Anchor::now();
@@ -151,22 +164,25 @@ async fn start(options: &Options, exporter: Option<&Exporter>) -> Result<Elector
         let spans = exporter.spans_for(&options.cluster, &options.id).anchor(anchor);
         builder = builder.telemetry(spans.peers(options.members()).rpc_system("grpc").build());
     }
+
     Ok(builder.start().await?)
 }
 
-/// The work of a leader, here only to say that it leads.
+/// Stands in for the leader's work: prints when leadership begins and ends.
 async fn work(lead: Leadership, start_when: StartWhen) -> Result<(), BoxError> {
     let how = match start_when {
         StartWhen::Exclusive => "alone",
         _ => "as elected",
     };
     print_line(&format!("leading {how}, fencing token {}", lead.fence().get()));
+
     let cause = lead.lost().await;
     print_line(&format!("no longer leading: {}", cause.code()));
     Ok(())
 }
 
-async fn asked_to_stop() {
+/// Completes on SIGTERM or Ctrl-C.
+async fn shutdown_signal() {
     let interrupted = tokio::signal::ctrl_c();
     #[cfg(unix)]
     {
@@ -194,12 +210,13 @@ fn log_to_stderr() {
         }
         None => warnings,
     };
+
     let lines = tracing_subscriber::fmt::layer().with_ansi(false).log_internal_errors(false);
     let filter = filter.or(filter_fn(|line| line.fields().field("operator").is_some()));
     tracing_subscriber::registry().with(lines.with_writer(io::stderr).with_filter(filter)).init();
 }
 
-/// A reader that has gone away does not stop a member.
+/// Ignores write errors: unlike with `println!`, a closed pipe must not stop the member.
 fn print_line(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }

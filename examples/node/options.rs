@@ -1,4 +1,4 @@
-//! The command line of one member.
+//! Command-line parsing for the example `node`.
 
 use std::path::PathBuf;
 
@@ -26,6 +26,7 @@ pub(crate) const USAGE: &str = "usage: node --id ID --listen HOST:PORT --peer ID
 
 WARN and ERROR lines go to standard error; RUST_LOG=hustings=info selects more.";
 
+/// The parsed flags, which [`USAGE`] describes.
 pub(crate) struct Options {
     pub(crate) id: String,
     pub(crate) listen: String,
@@ -49,10 +50,11 @@ pub(crate) struct Options {
 impl Options {
     /// Reads the command line; `None` if it asks for help.
     pub(crate) fn parse(
-        arguments: impl Iterator<Item = String>,
+        mut arguments: impl Iterator<Item = String>,
     ) -> Result<Option<Options>, String> {
-        let mut arguments = arguments;
-        let (mut id, mut listen, mut data) = (None, None, None);
+        let mut id = None;
+        let mut listen = None;
+        let mut data = None;
         let mut options = Options {
             id: String::new(),
             listen: String::new(),
@@ -72,6 +74,7 @@ impl Options {
             insecure: false,
             all: false,
         };
+
         while let Some(flag) = arguments.next() {
             let mut value =
                 || arguments.next().ok_or_else(|| format!("{flag} needs a value\n\n{USAGE}"));
@@ -99,6 +102,7 @@ impl Options {
                 other => return Err(format!("{other:?} is not an option\n\n{USAGE}")),
             }
         }
+
         let missing = |flag| format!("{flag} is missing\n\n{USAGE}");
         options.id = id.ok_or_else(|| missing("--id"))?;
         options.listen = listen.ok_or_else(|| missing("--listen"))?;
@@ -106,6 +110,7 @@ impl Options {
         if !options.operators.is_empty() && options.tls.is_none() {
             return Err("--operator names a certificate, so it needs --tls DIR".to_owned());
         }
+
         if options.heartbeat_ms.is_none() && options.fastest_heartbeat_ms.is_none() {
             options.tolerance_ms.get_or_insert(2000);
         }

@@ -1,28 +1,28 @@
-//! The OTLP exporter of the examples. Only a build with the feature `otlp` has one, so that the
-//! first `cargo run --example watch` need not compile it.
+//! The optional OTLP exporter of the examples `watch` and `node`. Without the feature `otlp` it is
+//! a stub, so that the first `cargo run --example watch` has less to compile.
 
 use hustings::elector::BoxError;
 
-pub(crate) use built::Exporter;
+pub(crate) use imp::Exporter;
 
-/// Any of these says where traces or metrics are to go.
-const ENDPOINTS: [&str; 3] = [
+/// Setting any of these turns the export on.
+const ENDPOINT_VARIABLES: [&str; 3] = [
     "OTEL_EXPORTER_OTLP_ENDPOINT",
     "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
     "OTEL_EXPORTER_OTLP_METRICS_ENDPOINT",
 ];
 
-/// The exporter, where the environment names a collector.
+/// Starts the exporter if the environment names a collector.
 pub(crate) fn from_env(example: &str) -> Result<Option<Exporter>, BoxError> {
     let is_set = |name| std::env::var(name).is_ok_and(|value| !value.trim().is_empty());
-    match ENDPOINTS.into_iter().find(|name| is_set(*name)) {
+    match ENDPOINT_VARIABLES.into_iter().find(|name| is_set(*name)) {
         Some(variable) => Exporter::start(example, variable),
         None => Ok(None),
     }
 }
 
 #[cfg(feature = "otlp")]
-mod built {
+mod imp {
     use hustings::elector::BoxError;
     use hustings::telemetry::{self, SpansBuilder};
 
@@ -33,12 +33,12 @@ mod built {
             Ok(Some(Exporter(telemetry::init(example)?)))
         }
 
-        /// What was made of the `OTEL_*` variables.
+        /// Describes the configuration that was read from the `OTEL_*` variables.
         pub(crate) fn resolved(&self) -> String {
             self.0.resolved().to_string()
         }
 
-        /// Where the traces go.
+        /// Returns the endpoint for traces.
         pub(crate) fn endpoint(&self) -> Option<&str> {
             self.0.resolved().endpoint()
         }
@@ -47,7 +47,7 @@ mod built {
             self.0.spans_for(cluster, node)
         }
 
-        /// Sends what is left; whether all of it was taken.
+        /// Flushes pending telemetry, and returns whether the collector accepted all of it.
         pub(crate) fn shutdown(self) -> bool {
             self.0.shutdown()
         }
@@ -55,13 +55,13 @@ mod built {
 }
 
 #[cfg(not(feature = "otlp"))]
-mod built {
+mod imp {
     use std::io::{self, Write};
 
     use hustings::elector::BoxError;
     use hustings::telemetry::SpansBuilder;
 
-    /// There is none in this build.
+    /// A stub without values: `start` only prints a hint, so the other methods are never called.
     pub(crate) enum Exporter {}
 
     impl Exporter {

@@ -10,24 +10,25 @@
 //! cargo run --features cli -- sim watch     # a screen, with keys to break a simulated cluster
 //! ```
 //!
-//! Every member has a hard state file of its own in a temporary folder; messages travel in memory,
-//! through the wire codec, with a quarter to three quarters of a millisecond of delay, because a
-//! partition needs links that can be cut.
+//! Each member keeps its term and vote in a temporary directory. Messages pass through the wire
+//! codec and an in-memory network with 0.25 to 0.75 ms of delay, whose links can be cut.
+//!
+//! Start reading at [`run_scenario`]. [`cluster`] runs the members and injects the faults,
+//! [`printer`] orders their events, and [`story`] turns those into sentences.
 
 mod cluster;
 #[path = "../support/exporter.rs"]
 mod exporter;
+mod printer;
 mod story;
-mod teller;
 
 use std::io::{self, Write};
 use std::time::Duration;
 
 use hustings::elector::BoxError;
-use hustings::types::NodeId;
 
 use cluster::Cluster;
-use teller::{Detail, Teller};
+use printer::{Detail, Printer};
 
 const USAGE: &str = "usage: watch [--verbose] [--all] [--forever]
 
@@ -55,69 +56,82 @@ pub(crate) async fn main_with(arguments: impl Iterator<Item = String>) -> Result
             "--forever" => options.forever = true,
             "--verbose" => options.detail = options.detail.max(Detail::Events),
             "--all" => options.detail = Detail::All,
-            "--help" | "-h" => return say(USAGE),
+            "--help" | "-h" => return print_line(USAGE),
             other => {
                 return Err(format!("{other:?} is not an option of this example\n{USAGE}").into());
             }
         }
     }
+
     let exporter = exporter::from_env("watch")?;
-    let teller = Teller::start(options.detail);
+    let printer = Printer::start(options.detail);
     if let Some(exporter) = &exporter {
-        teller.note(&exporter.resolved());
+        printer.note(&exporter.resolved());
     }
-    teller.chapter("Five members start with empty disks, find each other and elect a leader.");
+
+    printer.chapter("Five members start with empty disks, find each other and elect a leader.");
     let mut cluster =
-        Cluster::start(&["n1", "n2", "n3", "n4", "n5"], &teller, exporter.as_ref()).await?;
-    let told = tell(&mut cluster, &teller, options.forever).await;
-    let (tree, page) = (cluster.last_election(), cluster.page_of_last_election());
+        Cluster::start(&["n1", "n2", "n3", "n4", "n5"], &printer, exporter.as_ref()).await?;
+    let outcome = run_scenario(&mut cluster, &printer, options.forever).await;
+
+    let tree = cluster.last_election();
+    let url = cluster.last_election_url();
     cluster.stop().await;
-    teller.stop();
-    told?;
+    printer.stop();
+    outcome?;
+
     if options.detail == Detail::Story {
-        say("\nFor every event of every member: cargo run --example watch -- --verbose")?;
+        print_line("\nFor every event of every member: cargo run --example watch -- --verbose")?;
     } else if let Some(tree) = tree {
-        say(&format!("\nThe last election, as its winner saw it:\n\n{tree}"))?;
+        print_line(&format!("\nThe last election, as its winner saw it:\n\n{tree}"))?;
     }
     if let Some(exporter) = exporter {
         let sent = exporter.shutdown();
-        if let Some(page) = page.filter(|_| sent) {
-            say(&format!("If the collector is Jaeger, the last election is at {page}"))?;
+        if sent && let Some(url) = url {
+            print_line(&format!("If the collector is Jaeger, the last election is at {url}"))?;
         }
     }
     Ok(())
 }
 
-async fn tell(cluster: &mut Cluster<'_>, teller: &Teller, forever: bool) -> Result<(), BoxError> {
+/// Kills the leader, restarts it as a challenger, partitions the network and heals it.
+async fn run_scenario(
+    cluster: &mut Cluster<'_>,
+    printer: &Printer,
+    forever: bool,
+) -> Result<(), BoxError> {
     let mut leader = cluster.wait_for_leader(None).await?;
     loop {
-        teller.chapter(&format!("The leader, {leader}, is killed."));
+        printer.chapter(&format!("The leader, {leader}, is killed."));
         let killed = leader.clone();
         cluster.kill(&killed).await;
         leader = cluster.wait_for_leader(Some(&killed)).await?;
 
-        teller.chapter(&format!("{killed} restarts, and then challenges the healthy leader."));
+        printer.chapter(&format!("{killed} restarts, and then challenges the healthy leader."));
         cluster.start_node(&killed).await?;
-        cluster.wait_until_led(&killed).await?;
+        cluster.wait_until_follows(&killed).await?;
         cluster.campaign(&killed).await?;
         // The challenge succeeds only if the leader stalls just then.
-        let challenged = std::mem::replace(&mut leader, cluster.wait_for_leader(None).await?);
-        cluster.wait_until_led(&killed).await?;
+        let challenged = leader;
+        leader = cluster.wait_for_leader(None).await?;
+        cluster.wait_until_follows(&killed).await?;
 
-        let minority = [leader.clone(), if killed == leader { challenged } else { killed }];
-        teller.chapter(&format!(
+        let follower = if killed == leader { challenged } else { killed };
+        let minority = [leader.clone(), follower];
+        printer.chapter(&format!(
             "A network partition cuts {} and {} off from the other three.",
             minority[0], minority[1]
         ));
-        cluster.cut(&minority);
+        cluster.partition(&minority);
         cluster.wait_for_leader(Some(&leader)).await?;
 
-        teller.chapter("The partition heals.");
+        printer.chapter("The partition heals.");
         cluster.heal();
         for node in &minority {
-            cluster.wait_until_led(node).await?;
+            cluster.wait_until_follows(node).await?;
         }
         leader = cluster.wait_for_leader(None).await?;
+
         if !forever {
             return Ok(());
         }
@@ -125,12 +139,7 @@ async fn tell(cluster: &mut Cluster<'_>, teller: &Teller, forever: bool) -> Resu
     }
 }
 
-fn say(text: &str) -> Result<(), BoxError> {
+fn print_line(text: &str) -> Result<(), BoxError> {
     writeln!(io::stdout(), "{text}")?;
     Ok(())
-}
-
-/// Keeps the compiler's word that names are checked once.
-fn name(text: &str) -> NodeId {
-    NodeId::new(text).expect("the names of this example are good ones")
 }

@@ -7,29 +7,30 @@ use hustings::event::{Ballot, Event, EventKind, LeadershipEnd, RoundOutcome, Tri
 use hustings::message::{CallError, Reason, RequestId, Verdict};
 use hustings::types::{NodeId, Term, Time};
 
-/// What the story remembers from one event to the next.
+/// The state that is carried from one event to the next.
 #[derive(Default)]
 pub(crate) struct Story {
     members: BTreeMap<NodeId, Member>,
     /// The newest term in which work has started.
-    working: Term,
+    working_term: Term,
     /// A member has campaigned since then.
     is_contested: bool,
 }
 
+/// One member's state, reconstructed from its events.
 #[derive(Default)]
 struct Member {
     /// Its campaign repeats one that failed.
     is_retry: bool,
-    /// Why it campaigns, if another member was first. Such a rival enters the story only if it passes
-    /// the pre-vote.
-    untold_motive: Option<String>,
+    /// The sentence on why it campaigns, held back because another member campaigned first. It is
+    /// printed only if this member wins a round.
+    deferred_reason: Option<String>,
     /// The application asked for its campaign. The leader's next heartbeat can end that before any
     /// refusal arrives, so the story waits for all answers.
     is_manual: bool,
     round: Option<Round>,
     /// The newest term in which it has known a leader.
-    followed: Term,
+    followed_term: Term,
     /// How long it waited for earlier leases after its election, if there were any.
     lease_wait: Option<Duration>,
 }
@@ -41,33 +42,39 @@ struct Round {
     ballot: Ballot,
     term: Term,
     voters: usize,
-    /// Who was asked, and what came back.
+    /// The voter of each request, and its answer once that has arrived.
     answers: BTreeMap<RequestId, (NodeId, Option<String>)>,
 }
 
 impl Story {
     /// The lines that an event adds to the story. Most add none. An indented line continues the one
     /// before it.
-    pub(crate) fn tell(&mut self, event: &Event) -> Option<String> {
-        let (node, term) = (&event.who.node, event.term);
+    pub(crate) fn describe(&mut self, event: &Event) -> Option<String> {
+        let node = &event.who.node;
+        let term = event.term;
         let member = self.members.entry(node.clone()).or_default();
-        member.remember(event);
+        member.update(event);
+
         let text = match &event.kind {
             EventKind::ElectionStarted { attempt: 1, trigger, previous, last_contact, .. } => {
                 let silence = last_contact.map(|at| event.at.since(at));
                 let leader = previous.as_ref().map(|(leader, _)| leader).filter(|it| *it != node);
-                let text = format!("campaigns: {}.", motive(*trigger, leader, silence));
-                member.untold_motive = None;
-                if !member.is_manual && std::mem::replace(&mut self.is_contested, true) {
-                    member.untold_motive = Some(text);
-                    return None;
+                let text = format!("campaigns: {}.", campaign_reason(*trigger, leader, silence));
+
+                member.deferred_reason = None;
+                if !member.is_manual {
+                    if self.is_contested {
+                        member.deferred_reason = Some(text);
+                        return None;
+                    }
+                    self.is_contested = true;
                 }
                 text
             }
             EventKind::RoundEnded { outcome: RoundOutcome::Won, granted, .. } => {
                 let summary = member.round.take()?.summary(event.at, Some(*granted));
-                match member.untold_motive.take() {
-                    Some(motive) => format!("{motive}\n{node} {summary}"),
+                match member.deferred_reason.take() {
+                    Some(reason) => format!("{reason}\n{node} {summary}"),
                     None => summary,
                 }
             }
@@ -79,7 +86,8 @@ impl Story {
             }
             EventKind::Established { .. } => "is confirmed by a majority.".to_owned(),
             EventKind::WorkStarted => {
-                (self.working, self.is_contested) = (term, false);
+                self.working_term = term;
+                self.is_contested = false;
                 match member.lease_wait.take() {
                     Some(wait) => {
                         format!("starts work. It waited {} for any old lease to expire.", ms(wait))
@@ -93,9 +101,9 @@ impl Story {
             }
             EventKind::LeadershipEnded { cause, .. } => format!("steps down ({}).", cause.code()),
             EventKind::LeaderChanged { leader, .. } => {
-                let is_news = std::mem::replace(&mut member.followed, term) != term;
-                // Those who follow in time are part of the majority that confirms the leader.
-                if !is_news || term != self.working || leader == node {
+                let is_new_term = std::mem::replace(&mut member.followed_term, term) != term;
+                // Mention only members that learn of the leader after it has started work.
+                if !is_new_term || term != self.working_term || leader == node {
                     return None;
                 }
                 format!("hears from {leader}, the leader of term {}, and follows it.", term.0)
@@ -107,7 +115,7 @@ impl Story {
 }
 
 impl Member {
-    fn remember(&mut self, event: &Event) {
+    fn update(&mut self, event: &Event) {
         match &event.kind {
             EventKind::Started { .. } => *self = Member::default(),
             EventKind::ElectionStarted { attempt, trigger, .. } => {
@@ -115,24 +123,30 @@ impl Member {
                 self.is_manual = *trigger == Trigger::Manual;
             }
             &EventKind::RoundStarted { ballot, asked_term: term, voters, .. } => {
-                let (started, answers) = (event.at, BTreeMap::new());
+                let started = event.at;
+                let answers = BTreeMap::new();
                 self.round = Some(Round { started, is_lost: false, ballot, term, voters, answers });
             }
             EventKind::RoundEnded { outcome: RoundOutcome::NotWon, .. } => {
-                self.round.iter_mut().for_each(|round| round.is_lost = true);
+                if let Some(round) = &mut self.round {
+                    round.is_lost = true;
+                }
             }
             EventKind::RequestSent { id, to, kind, .. } => {
                 if let Some(round) = self.round.as_mut().filter(|it| it.ballot.kind() == *kind) {
+                    // A repeated request replaces the earlier one to that voter.
                     round.answers.retain(|_, (voter, _)| voter != to);
                     round.answers.insert(*id, (to.clone(), None));
                 }
             }
-            EventKind::ReplyReceived { id, verdict, .. } => self.note(*id, answer(verdict)),
+            EventKind::ReplyReceived { id, verdict, .. } => {
+                self.record_answer(*id, answer(verdict))
+            }
             EventKind::CallFailed { id, error: CallError::Timeout, .. } => {
-                self.note(*id, "timed out".to_owned());
+                self.record_answer(*id, "timed out".to_owned());
             }
             EventKind::CallFailed { id, error, .. } => {
-                self.note(*id, format!("unreachable ({error})"));
+                self.record_answer(*id, format!("unreachable ({error})"));
             }
             EventKind::Elected { barrier } => {
                 self.lease_wait = Some(*barrier).filter(|barrier| !barrier.is_zero());
@@ -144,17 +158,25 @@ impl Member {
         }
     }
 
-    /// The summary of a round that was lost, once it is due.
+    /// Returns the summary of a lost round. For a manual campaign, it waits for all answers.
     fn lost_round(&mut self, now: Time) -> Option<String> {
-        let is_answered = |round: &Round| round.answers.values().all(|(_, it)| it.is_some());
-        let round = self.round.take_if(|it| it.is_lost && (!self.is_manual || is_answered(it)))?;
-        // A member that is cut off tries again and again. Once is enough for the story.
-        let is_first = !self.is_retry && self.untold_motive.is_none();
-        (is_first || round.ballot == Ballot::Vote).then(|| round.summary(now, None))
+        let round = self.round.as_ref()?;
+        let is_answered = round.answers.values().all(|(_, answer)| answer.is_some());
+        if !round.is_lost || (self.is_manual && !is_answered) {
+            return None;
+        }
+        let round = self.round.take()?;
+
+        // A partitioned member loses one pre-vote after another. Report only the first.
+        let is_first = !self.is_retry && self.deferred_reason.is_none();
+        if round.ballot == Ballot::PreVote && !is_first {
+            return None;
+        }
+        Some(round.summary(now, None))
     }
 
     /// Notes the answer to a request of the current round.
-    fn note(&mut self, id: RequestId, text: String) {
+    fn record_answer(&mut self, id: RequestId, text: String) {
         if let Some((_, answer)) = self.round.as_mut().and_then(|it| it.answers.get_mut(&id)) {
             *answer = Some(text);
         }
@@ -165,7 +187,8 @@ impl Round {
     /// The question and the result, and on a second line the voters, grouped by their answer.
     /// `granted` is the number of votes, if the round was won.
     fn summary(&self, ended: Time, granted: Option<usize>) -> String {
-        let (voters, took) = (self.voters, ms(ended.since(self.started)));
+        let voters = self.voters;
+        let took = ms(ended.since(self.started));
         let question = match self.ballot {
             Ballot::PreVote => "the others whether they would vote for it".to_owned(),
             Ballot::Vote => format!("for votes in term {}", self.term.0),
@@ -175,6 +198,7 @@ impl Round {
             (Ballot::Vote, Some(count)) => format!("elected by {count} of {voters} within {took}"),
             (_, None) => format!("no majority after {took}"),
         };
+
         let mut groups: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (voter, answer) in self.answers.values() {
             let answer = answer.as_deref().unwrap_or("no answer yet");
@@ -185,8 +209,8 @@ impl Round {
     }
 }
 
-/// Why a member campaigns.
-fn motive(trigger: Trigger, leader: Option<&NodeId>, silence: Option<Duration>) -> String {
+/// Describes why a member campaigns. `silence` is the time since it last heard from `leader`.
+fn campaign_reason(trigger: Trigger, leader: Option<&NodeId>, silence: Option<Duration>) -> String {
     match (trigger, leader, silence) {
         (Trigger::ConnectionLost, Some(leader), _) => {
             format!("its connection to leader {leader} closed, and it cannot reconnect")
