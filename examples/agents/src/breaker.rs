@@ -1,20 +1,20 @@
-//! A circuit breaker: who fails again and again is left alone for a while, and so are those who would
-//! wait for it.
+//! A circuit breaker. After repeated failures it rejects calls for a while, so that callers fail
+//! fast instead of waiting for an unhealthy service.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Stands in front of whoever may fail.
+/// Guards the calls to one service.
 ///
-/// | it is | calls are | until |
+/// | state | permits | next state |
 /// |---|---|---|
-/// | closed | made | so many in a row have failed |
-/// | open | not made | it has rested |
-/// | half-open | not made, but for one | that one ends: well, and it closes, or else it opens again |
+/// | closed | every call | open, after `failures_max` consecutive failures |
+/// | open | no call | half-open, after `cooldown` |
+/// | half-open | one trial call | closed if it succeeds, otherwise open |
 #[derive(Debug)]
 pub struct Breaker {
     failures_max: u32,
-    rest: Duration,
+    cooldown: Duration,
     state: Mutex<State>,
 }
 
@@ -25,7 +25,7 @@ enum State {
     HalfOpen,
 }
 
-/// The permission for one call. Dropped, it says that the call has failed.
+/// The permission for one call. Dropping it without a result counts as a failure.
 #[derive(Debug)]
 pub struct Permit<'b> {
     breaker: &'b Breaker,
@@ -33,18 +33,18 @@ pub struct Permit<'b> {
 }
 
 impl Breaker {
-    /// One that opens after so many failures in a row, and tries again after that time.
+    /// Returns a closed breaker.
     #[must_use]
-    pub fn new(failures_max: u32, rest: Duration) -> Breaker {
-        Breaker { failures_max, rest, state: Mutex::new(State::Closed { failures: 0 }) }
+    pub fn new(failures_max: u32, cooldown: Duration) -> Breaker {
+        Breaker { failures_max, cooldown, state: Mutex::new(State::Closed { failures: 0 }) }
     }
 
-    /// Asks for a call: `None` if it shall not be made.
+    /// Returns a permit, or `None` if the call must not be made.
     pub fn permit(&self, now: Instant) -> Option<Permit<'_>> {
         let mut state = self.state();
         match *state {
             State::Closed { .. } => {}
-            State::Open { since } if now.saturating_duration_since(since) >= self.rest => {
+            State::Open { since } if now.saturating_duration_since(since) >= self.cooldown => {
                 *state = State::HalfOpen;
             }
             State::Open { .. } | State::HalfOpen => return None,
@@ -68,17 +68,17 @@ impl Breaker {
 }
 
 impl Permit<'_> {
-    /// The call went well, and was no later than it may be.
+    /// Records that the call succeeded in time.
     pub fn succeeded(mut self) {
         self.has_ended = true;
         let mut state = self.breaker.state();
-        // A call from before it opened says nothing new.
+        // A call that began before the breaker opened must not close it.
         if !matches!(*state, State::Open { .. }) {
             *state = State::Closed { failures: 0 };
         }
     }
 
-    /// It did not.
+    /// Records that the call failed or was too slow.
     pub fn failed(mut self, now: Instant) {
         self.fail(now);
     }
@@ -108,11 +108,11 @@ impl Drop for Permit<'_> {
 mod tests {
     use super::*;
 
-    const REST: Duration = Duration::from_secs(1);
+    const COOLDOWN: Duration = Duration::from_secs(1);
 
-    /// One that has just opened.
+    /// Returns a breaker that has just opened.
     fn open(now: Instant) -> Breaker {
-        let breaker = Breaker::new(3, REST);
+        let breaker = Breaker::new(3, COOLDOWN);
         for _ in 0..3 {
             assert_eq!(breaker.code(), "closed");
             breaker.permit(now).expect("it is closed").failed(now);
@@ -124,8 +124,8 @@ mod tests {
     #[test]
     fn it_opens_after_some_failures_in_a_row() {
         let now = Instant::now();
-        assert!(open(now).permit(now + REST / 2).is_none());
-        let breaker = Breaker::new(2, REST);
+        assert!(open(now).permit(now + COOLDOWN / 2).is_none());
+        let breaker = Breaker::new(2, COOLDOWN);
         for _ in 0..5 {
             breaker.permit(now).expect("it is closed").failed(now);
             breaker.permit(now).expect("it is closed").succeeded();
@@ -136,18 +136,18 @@ mod tests {
     fn one_call_decides_whether_it_closes_again() {
         let now = Instant::now();
         let breaker = open(now);
-        let probe = breaker.permit(now + REST).expect("it has rested");
-        assert!(breaker.permit(now + REST).is_none(), "one is enough");
-        probe.failed(now + REST);
-        assert!(breaker.permit(now + REST).is_none(), "it rests again");
-        breaker.permit(now + 2 * REST).expect("it has rested").succeeded();
+        let probe = breaker.permit(now + COOLDOWN).expect("it has rested");
+        assert!(breaker.permit(now + COOLDOWN).is_none(), "one is enough");
+        probe.failed(now + COOLDOWN);
+        assert!(breaker.permit(now + COOLDOWN).is_none(), "it rests again");
+        breaker.permit(now + 2 * COOLDOWN).expect("it has rested").succeeded();
         assert_eq!(breaker.code(), "closed");
     }
 
     #[test]
     fn a_call_that_is_given_up_has_failed() {
         let breaker = open(Instant::now());
-        drop(breaker.permit(Instant::now() + REST));
+        drop(breaker.permit(Instant::now() + COOLDOWN));
         assert_eq!(breaker.code(), "open");
     }
 }

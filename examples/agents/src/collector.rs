@@ -1,4 +1,4 @@
-//! Takes the traces of the processes that this one starts: OTLP over HTTP.
+//! A minimal OTLP/HTTP collector that keeps the traces of child processes in memory.
 
 use std::io;
 use std::path::Path;
@@ -17,32 +17,33 @@ use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
 use tokio::net::TcpListener;
 
-use crate::group::Group;
+use crate::processes::Processes;
 
-/// What was exported to it.
+/// A running collector. Clones share the received traces.
 #[derive(Debug, Clone)]
 pub struct Collector {
     address: String,
-    taken: Taken,
+    received: Received,
 }
 
-type Taken = Arc<Mutex<Vec<ExportTraceServiceRequest>>>;
+type Received = Arc<Mutex<Vec<ExportTraceServiceRequest>>>;
 
 impl Collector {
     /// Listens on a free port, as long as this runtime lives.
     pub async fn start() -> Result<Collector, BoxError> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (address, taken) = (listener.local_addr()?.to_string(), Taken::default());
-        let pages = Router::new()
-            .route("/v1/traces", post(take))
+        let address = listener.local_addr()?.to_string();
+        let received = Received::default();
+        let router = Router::new()
+            .route("/v1/traces", post(receive_traces))
             .route("/v1/metrics", post(async || StatusCode::OK))
-            .with_state(Arc::clone(&taken));
-        tokio::spawn(async { axum::serve(listener, pages).await });
-        Ok(Collector { address, taken })
+            .with_state(Arc::clone(&received));
+        tokio::spawn(async { axum::serve(listener, router).await });
+        Ok(Collector { address, received })
     }
 
-    /// The variables by which a process exports its traces here; and its metrics, which are dropped,
-    /// unless a variable of their own says where they go.
+    /// Returns the environment variables that make a process export to this collector. Metrics are
+    /// discarded, unless `OTEL_EXPORTER_OTLP_METRICS_ENDPOINT` sends them elsewhere.
     #[must_use]
     pub fn variables(&self) -> [(&'static str, String); 3] {
         let endpoint = format!("http://{}", self.address);
@@ -53,10 +54,10 @@ impl Collector {
         ]
     }
 
-    /// Sets them for a group.
-    pub fn trace(&self, group: &mut Group) {
+    /// Makes processes that start from now on export to this collector.
+    pub fn attach(&self, processes: &mut Processes) {
         for (name, value) in self.variables() {
-            group.set(name, value);
+            processes.set_env(name, value);
         }
     }
 
@@ -64,50 +65,51 @@ impl Collector {
     #[must_use]
     pub fn spans(&self) -> Vec<(String, Span)> {
         let mut spans = Vec::new();
-        for part in self.taken().iter().flat_map(|request| &request.resource_spans) {
-            let pairs = part.resource.iter().flat_map(|resource| &resource.attributes);
+        for batch in self.received().iter().flat_map(|request| &request.resource_spans) {
+            let pairs = batch.resource.iter().flat_map(|resource| &resource.attributes);
             let name = pairs.filter(|pair| pair.key == "service.name").find_map(|pair| {
                 let value = serde_json::to_value(pair.value.as_ref()?).ok()?;
                 Some(value["stringValue"].as_str()?.to_owned())
             });
             let name = name.unwrap_or_default();
-            let of_part = part.scope_spans.iter().flat_map(|scope| &scope.spans);
-            spans.extend(of_part.map(|span| (name.clone(), span.clone())));
+
+            let batch_spans = batch.scope_spans.iter().flat_map(|scope| &scope.spans);
+            spans.extend(batch_spans.map(|span| (name.clone(), span.clone())));
         }
         spans
     }
 
-    /// What agents did, by all that has arrived.
+    /// Parses the received spans into agent activities, such as calls, work and waits.
     pub fn acts(&self) -> Result<Vec<Act>, BoxError> {
         let mut reader = Reader::new().with_acts();
-        reader.read("the collector", &self.lines()?[..], &mut |_| {});
+        reader.read("the collector", &self.json_lines()?[..], &mut |_| {});
         Ok(reader.take_acts())
     }
 
-    /// Writes all that has arrived to a file, for the tool `hustings`.
-    pub fn keep(&self, path: &Path) -> Result<(), BoxError> {
-        Ok(std::fs::write(path, self.lines()?)?)
+    /// Writes the received traces to a file that the `hustings` CLI can read.
+    pub fn save(&self, path: &Path) -> Result<(), BoxError> {
+        Ok(std::fs::write(path, self.json_lines()?)?)
     }
 
-    /// As the collector of OpenTelemetry writes it: JSON, one request a line.
-    fn lines(&self) -> Result<Vec<u8>, BoxError> {
-        let mut lines = Vec::new();
-        for request in self.taken().iter() {
-            serde_json::to_writer(&mut lines, request).map_err(io::Error::from)?;
-            lines.push(b'\n');
+    /// Encodes the traces as the OpenTelemetry Collector does: one JSON export request per line.
+    fn json_lines(&self) -> Result<Vec<u8>, BoxError> {
+        let mut json_lines = Vec::new();
+        for request in self.received().iter() {
+            serde_json::to_writer(&mut json_lines, request).map_err(io::Error::from)?;
+            json_lines.push(b'\n');
         }
-        Ok(lines)
+        Ok(json_lines)
     }
 
-    fn taken(&self) -> MutexGuard<'_, Vec<ExportTraceServiceRequest>> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+    fn received(&self) -> MutexGuard<'_, Vec<ExportTraceServiceRequest>> {
+        self.received.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-async fn take(State(taken): State<Taken>, body: Bytes) -> StatusCode {
+async fn receive_traces(State(received): State<Received>, body: Bytes) -> StatusCode {
     let Ok(request) = ExportTraceServiceRequest::decode(body) else {
         return StatusCode::BAD_REQUEST;
     };
-    taken.lock().unwrap_or_else(PoisonError::into_inner).push(request);
+    received.lock().unwrap_or_else(PoisonError::into_inner).push(request);
     StatusCode::OK
 }

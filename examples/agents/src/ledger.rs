@@ -1,4 +1,5 @@
-//! What is to be done, and how far it is: a database that all orchestrators share.
+//! The ledger: a SQLite database of tasks and their progress, shared by all orchestrators. Any
+//! orchestrator may submit a task. All other writes need the leader's fence.
 
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -10,6 +11,7 @@ use rusqlite::OptionalExtension;
 
 use crate::store::Store;
 
+/// `asked` and `done` are the times at which a task was submitted and ended.
 const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS tasks (
         id TEXT PRIMARY KEY, task TEXT NOT NULL, asked INTEGER NOT NULL,
@@ -20,11 +22,11 @@ const TABLES: &str = "
         PRIMARY KEY (task, step));
     CREATE TABLE IF NOT EXISTS leaders (fence INTEGER PRIMARY KEY, leader TEXT NOT NULL)";
 
-/// The tasks of this group.
+/// A connection to the ledger.
 #[derive(Debug, Clone)]
 pub struct Ledger(Store);
 
-/// A step that was given to a worker.
+/// The assignment of a step to a worker, with the result once there is one.
 #[derive(Debug, Clone)]
 pub struct Award {
     pub worker: String,
@@ -32,8 +34,8 @@ pub struct Award {
 }
 
 impl Ledger {
-    pub fn open(folder: &Path) -> Result<Ledger, BoxError> {
-        Ok(Ledger(Store::open(&folder.join("ledger.db"), TABLES)?))
+    pub fn open(dir: &Path) -> Result<Ledger, BoxError> {
+        Ok(Ledger(Store::open(&dir.join("ledger.db"), TABLES)?))
     }
 
     /// Stores a task, unless one with its id is known.
@@ -51,19 +53,19 @@ impl Ledger {
             .await
     }
 
-    /// Somebody leads from here on: nobody before it writes any more.
-    pub async fn lead(&self, fence: Fence, leader: String) -> Result<(), BoxError> {
+    /// Records a new leader. From then on, writes of earlier leaders are refused.
+    pub async fn register_leader(&self, fence: Fence, leader: String) -> Result<(), BoxError> {
         let statement = "INSERT OR IGNORE INTO leaders VALUES (?1, ?2)";
         self.0
-            .write_as(fence, move |ledger| {
+            .write_fenced(fence, move |ledger| {
                 ledger.execute(statement, (fence.as_i64(), leader))?;
                 Ok(())
             })
             .await
     }
 
-    /// The oldest tasks that are not done, without those that are in hand; and how many are not done.
-    pub async fn open_tasks(&self, in_hand: Vec<String>) -> Result<(Vec<Task>, usize), BoxError> {
+    /// Returns the oldest open tasks that are not in `running`, and the number of all open tasks.
+    pub async fn open_tasks(&self, running: Vec<String>) -> Result<(Vec<Task>, usize), BoxError> {
         self.0
             .read(move |ledger| {
                 let mut query = ledger.prepare_cached(
@@ -72,10 +74,11 @@ impl Ledger {
                 let mut open = Vec::new();
                 for row in query.query_map((), |row| row.try_into())? {
                     let (id, task): (String, String) = row?;
-                    if !in_hand.contains(&id) {
+                    if !running.contains(&id) {
                         open.push(serde_json::from_str(&task)?);
                     }
                 }
+
                 let all = "SELECT count(*) FROM tasks WHERE done IS NULL";
                 let all: i64 = ledger.query_row(all, (), |row| row.get(0))?;
                 Ok((open, usize::try_from(all)?))
@@ -87,11 +90,13 @@ impl Ledger {
     pub async fn save(&self, fence: Fence, task: &Task) -> Result<(), BoxError> {
         let row = (serde_json::to_string(task)?, task.id().to_owned());
         let statement = "UPDATE tasks SET task = ?1 WHERE id = ?2";
-        self.0.write_as(fence, move |ledger| Ok(ledger.execute(statement, row).map(drop)?)).await
+        self.0
+            .write_fenced(fence, move |ledger| Ok(ledger.execute(statement, row).map(drop)?))
+            .await
     }
 
-    /// Whom a step was given to, if it was.
-    pub async fn award_of(&self, id: String, step: String) -> Result<Option<Award>, BoxError> {
+    /// Returns the assignment of a step, if it has one.
+    pub async fn find_award(&self, id: String, step: String) -> Result<Option<Award>, BoxError> {
         let query = "SELECT worker, result FROM steps WHERE task = ?1 AND step = ?2";
         self.0
             .read(move |ledger| {
@@ -103,7 +108,7 @@ impl Ledger {
             .await
     }
 
-    /// Gives a step to a worker, for good: whoever leads next asks the same one.
+    /// Assigns a step to a worker permanently, so that a later leader calls the same worker.
     pub async fn award(
         &self,
         fence: Fence,
@@ -113,15 +118,15 @@ impl Ledger {
     ) -> Result<(), BoxError> {
         let statement = "INSERT INTO steps (task, step, worker) VALUES (?1, ?2, ?3)";
         self.0
-            .write_as(fence, move |ledger| {
+            .write_fenced(fence, move |ledger| {
                 ledger.execute(statement, (&id, step, worker))?;
                 Ok(())
             })
             .await
     }
 
-    /// A worker has answered.
-    pub async fn answered(
+    /// Stores the result of a step.
+    pub async fn save_result(
         &self,
         fence: Fence,
         id: String,
@@ -129,7 +134,7 @@ impl Ledger {
         result: String,
     ) -> Result<(), BoxError> {
         self.0
-            .write_as(fence, move |ledger| {
+            .write_fenced(fence, move |ledger| {
                 let statement = "UPDATE steps SET result = ?1 WHERE task = ?2 AND step = ?3";
                 ledger.execute(statement, (result, &id, step))?;
                 Ok(())
@@ -137,11 +142,11 @@ impl Ledger {
             .await
     }
 
-    /// A task is over.
-    pub async fn done(&self, fence: Fence, id: String, outcome: String) -> Result<(), BoxError> {
+    /// Marks a task as ended.
+    pub async fn finish(&self, fence: Fence, id: String, outcome: String) -> Result<(), BoxError> {
         let statement = "UPDATE tasks SET done = ?1, outcome = ?2 WHERE id = ?3";
         self.0
-            .write_as(fence, move |ledger| {
+            .write_fenced(fence, move |ledger| {
                 ledger.execute(statement, (now(), outcome, id))?;
                 Ok(())
             })

@@ -1,17 +1,21 @@
-//! What these programs share: orchestrators of which one leads, workers that do each step once, and a
-//! show that kills them and judges what they have written.
+//! Shared code of the multi-process agent examples in `src/bin`.
 //!
-//! A program says who takes part, what a leader does with a task, and what a worker answers.
+//! `delegation` and `saga` call [`run`]. Its [`scenario`] starts three [`orchestrator`] processes
+//! and some [`worker`] processes, submits tasks, kills processes, and checks the databases
+//! afterwards. The leading orchestrator assigns each step to a worker, and records progress in the
+//! [`ledger`].
+//!
+//! `blackboard` and `cascade` have their own scenarios, and use only the helper modules.
 
 pub mod breaker;
+pub mod client;
 pub mod collector;
-pub mod group;
 pub mod ledger;
 pub mod orchestrator;
 #[path = "../../../tests/support/ports.rs"]
 mod ports;
-pub mod post;
-pub mod show;
+pub mod processes;
+pub mod scenario;
 pub mod store;
 pub mod worker;
 
@@ -23,50 +27,56 @@ use std::process::ExitCode;
 use hustings::BoxError;
 use hustings::agent::Agent;
 
-use orchestrator::Case;
-use show::{Account, Options};
+use orchestrator::TaskRun;
+use scenario::{Options, Summary};
 
-/// Who takes part.
+/// The names of a program's processes, by role.
 #[derive(Debug, Clone, Copy)]
-pub struct Cast {
+pub struct Roles {
     /// The name of the program.
     pub program: &'static str,
-    /// Who may lead.
+    /// The members of the election.
     pub orchestrators: &'static [&'static str],
-    /// Who works.
+    /// The processes that execute steps.
     pub workers: &'static [&'static str],
 }
 
-/// Runs the program: as one of the cast if its name and a folder are given, or else the whole show.
-/// `judge` says what is wrong with what was done, if anything.
+/// Runs the scenario or, with the arguments `NAME DIR`, one of its child processes.
+///
+/// - `run_task` runs on the leader, and takes one task through its steps.
+/// - `handle_step` runs on a worker, and executes one step. It gets the text `STEP for TASK`.
+/// - `verify` runs at the end, and returns a message for each violation that it finds.
+///
+/// The exit code is 1 after a violation, and 2 after any other error.
 pub async fn run<C, A>(
-    cast: Cast,
-    carry: impl Fn(Case) -> C + Copy + Send + Sync + 'static,
-    answer: impl Fn(Agent, String) -> A + Copy + Send + Sync + 'static,
-    judge: impl FnOnce(&Account) -> Vec<String>,
+    roles: Roles,
+    run_task: impl Fn(TaskRun) -> C + Copy + Send + Sync + 'static,
+    handle_step: impl Fn(Agent, String) -> A + Copy + Send + Sync + 'static,
+    verify: impl FnOnce(&Summary) -> Vec<String>,
 ) -> ExitCode
 where
     C: Future<Output = Result<(), BoxError>> + Send + 'static,
     A: Future<Output = worker::Outcome> + Send + 'static,
 {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let done = match &arguments[..] {
-        [name, folder] if cast.orchestrators.contains(&&**name) => {
-            orchestrator::run(name, Path::new(folder), carry).await.map(|()| true)
+    let outcome = match &arguments[..] {
+        [name, dir] if roles.orchestrators.contains(&&**name) => {
+            orchestrator::run(name, Path::new(dir), run_task).await.map(|()| true)
         }
-        [name, folder] if cast.workers.contains(&&**name) => {
-            worker::run(name, Path::new(folder), answer).await.map(|()| true)
+        [name, dir] if roles.workers.contains(&&**name) => {
+            worker::run(name, Path::new(dir), handle_step).await.map(|()| true)
         }
-        options => match Options::parse(cast.program, options) {
-            Ok(options) => show::run(cast, options, judge).await,
+        options => match Options::parse(roles.program, options) {
+            Ok(options) => scenario::run(roles, options, verify).await,
             Err(error) => Err(error),
         },
     };
-    match done {
+
+    match outcome {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            let _ = writeln!(io::stderr(), "{}: {error}", cast.program);
+            let _ = writeln!(io::stderr(), "{}: {error}", roles.program);
             ExitCode::from(2)
         }
     }

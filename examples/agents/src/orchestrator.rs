@@ -1,4 +1,5 @@
-//! An orchestrator: any of them takes requests, and the one that leads has them done.
+//! The orchestrator process. Every orchestrator accepts tasks over HTTP and stores them in the
+//! ledger. The leader runs them, by assigning their steps to workers.
 
 use std::error::Error;
 use std::fmt;
@@ -7,7 +8,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use axum::Router;
-use axum::extract::{Path as At, State};
+use axum::extract::{Path as UrlPath, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::routing::post;
 use hustings::agent::{Agent, Attempt, Backlog, Retry, Sender, Step, StepError, Task};
@@ -16,17 +17,17 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tracing::Instrument;
 
-use crate::group::{self, Plan};
+use crate::client::{HttpClient, Response};
 use crate::ledger::{Award, Ledger};
-use crate::post::{Answer, Post};
-use crate::store::Outdated;
+use crate::processes::{self, Addresses};
+use crate::store::StaleFence;
 
-/// How many tasks a leader has in hand.
-const IN_HAND: usize = 16;
-/// How long it waits before it asks a worker again that is gone, or looks for new tasks.
-const PAUSE: Duration = Duration::from_millis(5);
+/// The number of tasks that the leader runs concurrently.
+const RUNNING_MAX: usize = 16;
+/// The pause between polls for new tasks, and between calls to an unreachable worker.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// A step that a worker answers with an error is tried three times.
-const RETRY: Retry = Retry::times(2).backoff(PAUSE, Duration::from_secs(1));
+const RETRY: Retry = Retry::times(2).backoff(POLL_INTERVAL, Duration::from_secs(1));
 
 /// A step has no retries left.
 #[derive(Debug)]
@@ -35,42 +36,46 @@ struct GaveUp(BoxError);
 #[derive(Debug, Clone)]
 struct Orchestrator {
     name: String,
-    plan: Plan,
+    addresses: Addresses,
     ledger: Ledger,
-    post: Post,
+    client: HttpClient,
 }
 
-/// A task in the hands of a leader.
+/// A task that the current leader is running.
 #[derive(Debug, Clone)]
-pub struct Case {
+pub struct TaskRun {
     /// The task.
     pub task: Task,
     lead: Leadership,
-    me: Orchestrator,
+    orchestrator: Orchestrator,
 }
 
-/// Takes part in the election, takes requests, and has `carry` bring each task to its end as long as
-/// this process leads. A task that another leader has begun is carried from its beginning: what was
-/// done is answered at once.
+/// Runs an orchestrator until shutdown. While it leads, it calls `run_task` for each open task.
+///
+/// A task that an earlier leader began is replayed from its start. Its finished steps return their
+/// stored results.
 pub async fn run<C>(
     name: &str,
-    folder: &Path,
-    carry: impl Fn(Case) -> C + Copy + Send + Sync + 'static,
+    dir: &Path,
+    run_task: impl Fn(TaskRun) -> C + Copy + Send + Sync + 'static,
 ) -> Result<(), BoxError>
 where
     C: Future<Output = Result<(), BoxError>> + Send + 'static,
 {
-    let exporter = group::exporter(&Agent::new(name).role("orchestrator"))?;
-    let (plan, ledger) = (Plan::read(folder)?, Ledger::open(folder)?);
-    let elector = plan.elector(name, folder, exporter.as_ref()).await?;
-    let http = TcpListener::bind(&plan.doors[name]).await?;
-    let pages =
-        Router::new().route("/tasks/{id}", post(submit).get(progress)).with_state(ledger.clone());
-    tokio::spawn(async { axum::serve(http, pages).await });
+    let exporter = processes::exporter(&Agent::new(name).role("orchestrator"))?;
+    let addresses = Addresses::read(dir)?;
+    let ledger = Ledger::open(dir)?;
+    let elector = addresses.elector(name, dir, exporter.as_ref()).await?;
 
-    let me = Orchestrator { name: name.to_owned(), plan, ledger, post: Post::default() };
-    let shutdown = crate::group::shutdown_signal()?;
-    elector.while_leader_until(shutdown, |lead| me.clone().lead(lead, carry)).await?;
+    let listener = TcpListener::bind(&addresses.http[name]).await?;
+    let router =
+        Router::new().route("/tasks/{id}", post(submit).get(progress)).with_state(ledger.clone());
+    tokio::spawn(async { axum::serve(listener, router).await });
+
+    let orchestrator =
+        Orchestrator { name: name.to_owned(), addresses, ledger, client: HttpClient::default() };
+    let shutdown = processes::shutdown_signal()?;
+    elector.while_leader_until(shutdown, |lead| orchestrator.clone().lead(lead, run_task)).await?;
     if let Some(exporter) = exporter {
         exporter.shutdown();
     }
@@ -80,7 +85,7 @@ where
 /// Announces a task in the caller's trace. A repeated submission changes nothing.
 async fn submit(
     State(ledger): State<Ledger>,
-    At(id): At<String>,
+    UrlPath(id): UrlPath<String>,
     headers: HeaderMap,
 ) -> StatusCode {
     let request = tracing::info_span!("POST /tasks");
@@ -89,7 +94,8 @@ async fn submit(
     ledger.submit(&task).await.map_or(StatusCode::SERVICE_UNAVAILABLE, |()| StatusCode::ACCEPTED)
 }
 
-async fn progress(State(ledger): State<Ledger>, At(id): At<String>) -> StatusCode {
+/// Handles `GET /tasks/{id}`: 200 if the task has ended, and 202 while it is open.
+async fn progress(State(ledger): State<Ledger>, UrlPath(id): UrlPath<String>) -> StatusCode {
     match ledger.has_ended(id).await {
         Ok(Some(true)) => StatusCode::OK,
         Ok(Some(false)) => StatusCode::ACCEPTED,
@@ -99,54 +105,56 @@ async fn progress(State(ledger): State<Ledger>, At(id): At<String>) -> StatusCod
 }
 
 impl Orchestrator {
-    /// Has every task done that is open, as long as it leads.
+    /// The leader's work: runs open tasks until it is cancelled or its fence is refused.
     async fn lead<C>(
         self,
         lead: Leadership,
-        carry: impl Fn(Case) -> C + Copy + Send + Sync + 'static,
+        run_task: impl Fn(TaskRun) -> C + Copy + Send + Sync + 'static,
     ) -> Result<(), BoxError>
     where
         C: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
-        self.ledger.lead(lead.fence(), self.name.clone()).await?;
+        self.ledger.register_leader(lead.fence(), self.name.clone()).await?;
+
         let mut tasks = JoinSet::new();
-        let mut in_hand: Vec<String> = Vec::new();
+        let mut running: Vec<String> = Vec::new();
         let mut backlog = Backlog::default();
         loop {
-            if tasks.len() < IN_HAND {
-                let (open, all) = self.ledger.open_tasks(in_hand.clone()).await?;
-                backlog.set(all);
-                for task in open.into_iter().take(IN_HAND - tasks.len()) {
+            if tasks.len() < RUNNING_MAX {
+                let (open, open_count) = self.ledger.open_tasks(running.clone()).await?;
+                backlog.set(open_count);
+                for task in open.into_iter().take(RUNNING_MAX - tasks.len()) {
                     task.take_over(&lead);
-                    in_hand.push(task.id().to_owned());
-                    let case = Case { task, lead: lead.clone(), me: self.clone() };
+                    running.push(task.id().to_owned());
+                    let run = TaskRun { task, lead: lead.clone(), orchestrator: self.clone() };
                     tasks.spawn(async move {
-                        let carried = match carry(case.clone()).await {
-                            Err(error) if error.is::<GaveUp>() => case.report("failed").await,
-                            carried => carried,
+                        let outcome = match run_task(run.clone()).await {
+                            Err(error) if error.is::<GaveUp>() => run.report("failed").await,
+                            outcome => outcome,
                         };
-                        (case.task.id().to_owned(), carried)
+                        (run.task.id().to_owned(), outcome)
                     });
                 }
             }
+
             tokio::select! {
                 Some(ended) = tasks.join_next() => {
-                    let (id, carried) = ended?;
-                    in_hand.retain(|other| *other != id);
-                    match carried {
-                        Err(error) if is_refused(&error) => return Err(error),
-                        // Whatever it was, the task is still open, and comes again.
+                    let (id, outcome) = ended?;
+                    running.retain(|other| *other != id);
+                    match outcome {
+                        Err(error) if is_fence_refused(&error) => return Err(error),
+                        // After any other error the task stays open, and a later poll retries it.
                         _ => {}
                     }
                 }
-                () = tokio::time::sleep(PAUSE) => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
         }
     }
 }
 
-fn is_refused(error: &BoxError) -> bool {
-    error.is::<Outdated>() || error.downcast_ref() == Some(&StepError::FenceRefused)
+fn is_fence_refused(error: &BoxError) -> bool {
+    error.is::<StaleFence>() || error.downcast_ref() == Some(&StepError::FenceRefused)
 }
 
 impl fmt::Display for GaveUp {
@@ -157,96 +165,123 @@ impl fmt::Display for GaveUp {
 
 impl Error for GaveUp {}
 
-impl Case {
-    /// Returns this case for the compensation of a step.
+impl TaskRun {
+    /// Returns a handle whose steps are traced as the compensation of `step`.
     #[must_use]
-    pub fn compensating(&self, step: &str) -> Case {
-        Case { task: self.task.compensating(step), ..self.clone() }
+    pub fn compensating(&self, step: &str) -> TaskRun {
+        TaskRun { task: self.task.compensating(step), ..self.clone() }
     }
 
-    /// Has the cheapest of these workers do a step, once: whoever leads next asks the same one, and
-    /// gets the same answer.
-    pub async fn have_done(&self, step: &str, workers: &[&str]) -> Result<String, BoxError> {
-        let Case { task, lead, me } = self;
-        let (id, step) = (task.id().to_owned(), step.to_owned());
-        let worker = match me.ledger.award_of(id.clone(), step.clone()).await? {
+    /// Runs a step on the least busy of `workers`, and returns its result.
+    ///
+    /// The assignment is stored before the call. A later leader therefore calls the same worker,
+    /// which recognizes the step and does not repeat its side effect.
+    pub async fn run_step(&self, step: &str, workers: &[&str]) -> Result<String, BoxError> {
+        let TaskRun { task, lead, orchestrator } = self;
+        let id = task.id().to_owned();
+        let step = step.to_owned();
+        let worker = match orchestrator.ledger.find_award(id.clone(), step.clone()).await? {
             Some(Award { result: Some(result), .. }) => return Ok(result),
             Some(Award { worker, .. }) => worker,
             None => {
-                let worker = self.cheapest(workers).await;
-                me.ledger.award(lead.fence(), id.clone(), step.clone(), worker.clone()).await?;
+                let worker = self.lowest_bidder(workers).await;
+                orchestrator
+                    .ledger
+                    .award(lead.fence(), id.clone(), step.clone(), worker.clone())
+                    .await?;
                 worker
             }
         };
-        let save = |task| async move { me.ledger.save(lead.fence(), &task).await };
+
+        let save = |task| async move { orchestrator.ledger.save(lead.fence(), &task).await };
         let answer = loop {
-            let ask = |given| self.ask(given, &step, &worker);
-            match task.attempt_stored_on(lead, &step, &worker, RETRY, save, ask).await? {
+            let call = |context| self.call_worker(context, &step, &worker);
+            match task.attempt_stored_on(lead, &step, &worker, RETRY, save, call).await? {
                 Attempt::Done(answer) => break answer,
                 Attempt::GaveUp { error, .. } => return Err(GaveUp(error).into()),
                 Attempt::NotDue { wait, .. } => lead.sleep(wait).await?,
                 _ => {}
             }
         };
-        me.ledger.answered(lead.fence(), id, step, answer.clone()).await?;
+
+        orchestrator.ledger.save_result(lead.fence(), id, step, answer.clone()).await?;
         Ok(answer)
     }
 
-    /// The task is over.
+    /// Ends the task with `outcome`, in the trace and in the ledger.
     pub async fn report(&self, outcome: &str) -> Result<(), BoxError> {
         let span = self.task.report(outcome);
         self.lead.link(&span);
         let id = self.task.id().to_owned();
-        self.me.ledger.done(self.lead.fence(), id, outcome.to_owned()).instrument(span).await
+        self.orchestrator
+            .ledger
+            .finish(self.lead.fence(), id, outcome.to_owned())
+            .instrument(span)
+            .await
     }
 
     /// Asks all workers for a bid, and takes the lowest.
-    async fn cheapest(&self, workers: &[&str]) -> String {
+    async fn lowest_bidder(&self, workers: &[&str]) -> String {
         if let [only] = workers {
             return (*only).to_owned();
         }
+
         loop {
             let mut bids = JoinSet::new();
             for worker in workers {
-                let (post, worker) = (self.me.post.clone(), (*worker).to_owned());
-                let address = self.me.plan.doors[&worker].clone();
+                let client = self.orchestrator.client.clone();
+                let worker = (*worker).to_owned();
+                let address = self.orchestrator.addresses.http[&worker].clone();
                 bids.spawn(async move {
                     let headers = HeaderMap::new();
-                    let bid = post.ask(Method::GET, &address, "/bid", headers, String::new()).await;
+                    let bid =
+                        client.request(Method::GET, &address, "/bid", headers, String::new()).await;
                     let bid = String::from_utf8(bid.ok()?.body.to_vec()).ok()?;
                     Some((bid.parse::<usize>().ok()?, worker))
                 });
             }
+
             if let Some((_, worker)) = bids.join_all().await.into_iter().flatten().min() {
                 return worker;
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Asks a worker again and again until it answers, since only it knows whether it has done the step
-    /// before.
-    async fn ask(&self, given: Step, step: &str, worker: &str) -> Result<String, BoxError> {
-        let Case { task, me, .. } = self;
+    /// Calls `worker` until it answers. No other worker can take over, because only this one knows
+    /// whether it has already executed the step.
+    async fn call_worker(
+        &self,
+        context: Step,
+        step: &str,
+        worker: &str,
+    ) -> Result<String, BoxError> {
+        let TaskRun { task, orchestrator, .. } = self;
         let mut headers = HeaderMap::new();
-        given.inject(&mut headers);
-        let (address, asked) = (&me.plan.doors[worker], SystemTime::now());
+        context.inject(&mut headers);
+        let address = &orchestrator.addresses.http[worker];
+        let first_sent = SystemTime::now();
+
         for attempt in 0.. {
-            let question = format!("{step} for {}", task.id());
-            match me.post.ask(Method::POST, address, "/step", headers.clone(), question).await {
-                Ok(Answer { status: StatusCode::OK, body, .. }) => {
+            let request = format!("{step} for {}", task.id());
+            match orchestrator
+                .client
+                .request(Method::POST, address, "/step", headers.clone(), request)
+                .await
+            {
+                Ok(Response { status: StatusCode::OK, body, .. }) => {
                     if attempt > 0 {
-                        task.waited(worker, asked);
+                        task.waited(worker, first_sent);
                     }
                     return Ok(String::from_utf8(body.to_vec())?);
                 }
-                Ok(Answer { status: StatusCode::CONFLICT, .. }) => {
+                Ok(Response { status: StatusCode::CONFLICT, .. }) => {
                     return Err(StepError::FenceRefused.into());
                 }
-                Ok(Answer { status: StatusCode::UNPROCESSABLE_ENTITY, body, .. }) => {
+                Ok(Response { status: StatusCode::UNPROCESSABLE_ENTITY, body, .. }) => {
                     return Err(String::from_utf8_lossy(&body).into());
                 }
-                _ => tokio::time::sleep(PAUSE).await,
+                _ => tokio::time::sleep(POLL_INTERVAL).await,
             }
         }
         unreachable!("it asks until it has an answer, or leads no more")

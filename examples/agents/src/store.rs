@@ -1,4 +1,4 @@
-//! A database that lets nobody write who leads no more.
+//! A SQLite database with fenced writes: once a leader has written, earlier leaders are refused.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,21 +8,21 @@ use hustings::BoxError;
 use hustings::elector::{FENCE_WAIT_MAX, Fence};
 use rusqlite::{Connection, ErrorCode, Transaction, TransactionBehavior};
 
-/// A database file, open. Clones are the same connection.
+/// An open database. Clones share one connection.
 #[derive(Debug, Clone)]
 pub struct Store(Arc<Mutex<Connection>>);
 
-/// Somebody newer leads. Nothing was written.
+/// A newer leader has entered the fence. Nothing was written.
 #[derive(Debug)]
-pub struct Outdated;
+pub struct StaleFence;
 
-impl std::fmt::Display for Outdated {
+impl std::fmt::Display for StaleFence {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("a newer leader has written")
     }
 }
 
-impl std::error::Error for Outdated {}
+impl std::error::Error for StaleFence {}
 
 /// The database belongs to another cluster or group. Nothing was written.
 #[derive(Debug)]
@@ -37,11 +37,12 @@ impl std::fmt::Display for WrongGroup {
 impl std::error::Error for WrongGroup {}
 
 impl Store {
-    /// Opens a file with these tables, and those of the fences.
+    /// Opens the database, runs the SQL in `tables`, and creates the fence tables.
     pub fn open(path: &Path, tables: &str) -> Result<Store, BoxError> {
         let database = Connection::open(path)?;
         database.busy_timeout(Duration::from_secs(10))?;
-        // If two processes switch a new file at once, SQLite refuses one without waiting.
+
+        // If two processes switch a new file to WAL at once, SQLite refuses one without waiting.
         let began = std::time::Instant::now();
         while let Err(error) = database.pragma_update(None, "journal_mode", "wal") {
             let is_busy = error.sqlite_error_code() == Some(rusqlite::ErrorCode::DatabaseBusy);
@@ -50,9 +51,11 @@ impl Store {
             }
             std::thread::sleep(Duration::from_millis(5));
         }
+
         // A process that is killed loses nothing; a machine that loses power may lose the last
         // writes. For that, take FULL.
         database.pragma_update(None, "synchronous", "normal")?;
+
         database.execute_batch(tables)?;
         database.execute(Fence::TABLE_SQL, ())?;
         database.execute(Fence::GROUP_TABLE_SQL, ())?;
@@ -60,59 +63,59 @@ impl Store {
         Ok(Store(Arc::new(Mutex::new(database))))
     }
 
-    /// Everything that `act` does, or nothing of it.
+    /// Runs `body` in an unfenced write transaction. An error rolls it back.
     pub async fn write<T: Send + 'static>(
         &self,
-        act: impl FnOnce(&Transaction<'_>) -> Result<T, BoxError> + Send + 'static,
+        body: impl FnOnce(&Transaction<'_>) -> Result<T, BoxError> + Send + 'static,
     ) -> Result<T, BoxError> {
-        self.transact(TransactionBehavior::Immediate, act).await
+        self.transact(TransactionBehavior::Immediate, body).await
     }
 
-    /// Looks something up. It waits for nobody who writes.
+    /// Runs `body` in a read transaction, which does not wait for writers.
     pub async fn read<T: Send + 'static>(
         &self,
-        ask: impl FnOnce(&Transaction<'_>) -> Result<T, BoxError> + Send + 'static,
+        body: impl FnOnce(&Transaction<'_>) -> Result<T, BoxError> + Send + 'static,
     ) -> Result<T, BoxError> {
-        self.transact(TransactionBehavior::Deferred, ask).await
+        self.transact(TransactionBehavior::Deferred, body).await
     }
 
     async fn transact<T: Send + 'static>(
         &self,
         behavior: TransactionBehavior,
-        act: impl FnOnce(&Transaction<'_>) -> Result<T, BoxError> + Send + 'static,
+        body: impl FnOnce(&Transaction<'_>) -> Result<T, BoxError> + Send + 'static,
     ) -> Result<T, BoxError> {
         let database = Arc::clone(&self.0);
         let done = tokio::task::spawn_blocking(move || {
             let mut database = database.lock().unwrap_or_else(PoisonError::into_inner);
             let transaction = database.transaction_with_behavior(behavior)?;
-            let told = act(&transaction)?;
+            let value = body(&transaction)?;
             transaction.commit()?;
-            Ok(told)
+            Ok(value)
         });
         done.await?
     }
 
-    /// The same for a leader: its fence is checked in the transaction of the write.
-    pub async fn write_as<T: Send + 'static>(
+    /// Like [`Store::write`], but first checks `fence` in the same transaction.
+    pub async fn write_fenced<T: Send + 'static>(
         &self,
         fence: Fence,
-        act: impl FnOnce(&Transaction<'_>) -> Result<T, BoxError> + Send + 'static,
+        body: impl FnOnce(&Transaction<'_>) -> Result<T, BoxError> + Send + 'static,
     ) -> Result<T, BoxError> {
         self.write(move |transaction| {
             enter(transaction, fence)?;
-            act(transaction)
+            body(transaction)
         })
         .await
     }
 }
 
-/// The first statements of a leader's transaction.
+/// Checks the fence's group and token, and records the token. Call it first in a transaction.
 pub fn enter(transaction: &Transaction<'_>, fence: Fence) -> Result<(), BoxError> {
     if transaction.execute(Fence::BIND_SQL, ("all", fence.group_key()))? == 0 {
         return Err(WrongGroup.into());
     }
     match transaction.execute(Fence::ENTER_SQL, ("all", fence.as_i64()))? {
-        0 => Err(Outdated.into()),
+        0 => Err(StaleFence.into()),
         _ => Ok(()),
     }
 }

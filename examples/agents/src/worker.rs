@@ -1,4 +1,5 @@
-//! A worker: it does each step once, for whoever leads, and remembers what came of it.
+//! The worker process: an HTTP server that executes steps for the leader. It refuses stale fencing
+//! tokens, and stores each answer under the step's idempotency key, so no side effect is repeated.
 
 use std::fmt;
 use std::future::Future;
@@ -19,66 +20,67 @@ use hustings::elector::Fence;
 use rusqlite::OptionalExtension;
 use tracing::Instrument;
 
-use crate::group::{self, Plan};
-use crate::store::{Outdated, Store, enter, is_busy};
+use crate::processes::{self, Addresses};
+use crate::store::{StaleFence, Store, enter, is_busy};
 
-/// What was begun, what was answered, and what was done to the world: here a row. A payment would hand
-/// the key on to whoever pays.
+/// `begun` has a row for each attempt, and `answers` for each finished step. A row in `effects`
+/// stands in for a side effect. A real one, such as a payment, would pass the key to its provider.
 const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS begun (key TEXT NOT NULL);
     CREATE TABLE IF NOT EXISTS answers (
         key TEXT PRIMARY KEY, answer TEXT NOT NULL, tokens INTEGER NOT NULL, took INTEGER NOT NULL);
     CREATE TABLE IF NOT EXISTS effects (key TEXT NOT NULL)";
 
-/// What a worker says.
+/// The result of a successful step.
 #[derive(Debug, Clone)]
 pub struct Answer {
-    /// The answer.
+    /// The text that the leader receives.
     pub text: String,
-    /// Whether something was done to the world with it.
-    pub acts: bool,
-    /// The tokens that it took.
+    /// Whether the step has a side effect.
+    pub has_effect: bool,
+    /// The model tokens that the step used.
     pub tokens: u64,
 }
 
-/// An answer, or the reason why the step has failed. A failure is not remembered.
+/// An answer, or the reason why the step failed. A failure is not stored, so it can be retried.
 pub type Outcome = Result<Answer, &'static str>;
 
-/// What the program makes of a question.
+/// The program's function that executes a step.
 #[derive(Clone)]
-struct Skill(Arc<Answering>);
+struct Handler(Arc<HandlerFn>);
 
-type Answering =
+type HandlerFn =
     dyn Fn(Agent, String) -> Pin<Box<dyn Future<Output = Outcome> + Send>> + Send + Sync;
 
-impl fmt::Debug for Skill {
+impl fmt::Debug for Handler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Skill")
+        f.write_str("Handler")
     }
 }
 
 #[derive(Debug, Clone)]
 struct Worker {
     agent: Agent,
-    skill: Skill,
+    handler: Handler,
     store: Store,
-    /// How many steps are in hand.
-    busy: Arc<AtomicUsize>,
+    running_steps: Arc<AtomicUsize>,
 }
 
-/// Takes orders of whoever leads, and has `answer` answer each once.
+/// Serves `POST /step` and `GET /bid` until shutdown.
 pub async fn run<A>(
     name: &str,
-    folder: &Path,
-    answer: impl Fn(Agent, String) -> A + Send + Sync + 'static,
+    dir: &Path,
+    handle_step: impl Fn(Agent, String) -> A + Send + Sync + 'static,
 ) -> Result<(), BoxError>
 where
     A: Future<Output = Outcome> + Send + 'static,
 {
     let agent = Agent::new(name).role("worker");
-    let exporter = group::exporter(&agent)?;
-    let skill = Skill(Arc::new(move |agent, question| Box::pin(answer(agent, question))));
-    let store = Store::open(&folder.join(format!("{name}.db")), TABLES)?;
+    let exporter = processes::exporter(&agent)?;
+    let handler = Handler(Arc::new(move |agent, request| Box::pin(handle_step(agent, request))));
+    let store = Store::open(&dir.join(format!("{name}.db")), TABLES)?;
+
+    // Start from the stored token, so that a restarted worker still refuses former leaders.
     let newest = store
         .write(|store| {
             Ok(store
@@ -86,47 +88,54 @@ where
                 .optional()?)
         })
         .await?;
-    let worker = Worker { agent, skill, store, busy: Arc::default() };
-    let door = FenceLayer::after(newest.unwrap_or(0).unsigned_abs(), "agents", "main");
-    let pages = Router::new()
+
+    let worker = Worker { agent, handler, store, running_steps: Arc::default() };
+    let fence_layer = FenceLayer::after(newest.unwrap_or(0).unsigned_abs(), "agents", "main");
+    let router = Router::new()
         .route("/step", post(step))
-        .layer(door)
-        // Whoever wants to know may ask.
+        .layer(fence_layer)
+        // Added after the layer, because a bid needs no fencing token.
         .route("/bid", get(bid))
         .with_state(worker);
-    group::serve(pages, &Plan::read(folder)?.doors[name], exporter).await
+    processes::serve(router, &Addresses::read(dir)?.http[name], exporter).await
 }
 
-/// The price of another step: who is busy is dear.
+/// Handles `GET /bid`. The bid is the number of running steps, so the least busy worker wins.
 async fn bid(State(worker): State<Worker>) -> String {
-    worker.busy.load(Ordering::Relaxed).to_string()
+    worker.running_steps.load(Ordering::Relaxed).to_string()
 }
 
+/// Handles `POST /step`: 200 with the answer, 422 if the step failed, and 409 for a stale fence.
 async fn step(
     State(worker): State<Worker>,
     Extension(fence): Extension<Fence>,
     Extension(superseded): Extension<Superseded>,
     headers: HeaderMap,
-    question: String,
+    request: String,
 ) -> Response {
     let Some(key) = headers.get("idempotency-key").and_then(|key| key.to_str().ok()) else {
         return (StatusCode::BAD_REQUEST, "which step is this? Say so by Idempotency-Key\n")
             .into_response();
     };
-    let (span, sender) = (worker.agent.invoke(), Sender::of(&headers));
+
+    // Continue the caller's trace, and link to the election that it won.
+    let span = worker.agent.invoke();
+    let sender = Sender::of(&headers);
     sender.parents(&span);
     sender.authorizes(&span, "agents", "main");
-    worker.busy.fetch_add(1, Ordering::Relaxed);
-    let answer = worker.answer(fence, superseded, key.to_owned(), question);
+
+    worker.running_steps.fetch_add(1, Ordering::Relaxed);
+    let answer = worker.answer(fence, superseded, key.to_owned(), request);
     let answer = answer.instrument(span.clone()).await;
-    worker.busy.fetch_sub(1, Ordering::Relaxed);
+    worker.running_steps.fetch_sub(1, Ordering::Relaxed);
+
     match answer {
         Ok(Ok(answer)) => answer.into_response(),
         Ok(Err(error)) => {
             span.failed(error);
             (StatusCode::UNPROCESSABLE_ENTITY, error).into_response()
         }
-        Err(error) if error.is::<Outdated>() => {
+        Err(error) if error.is::<StaleFence>() => {
             span.failed("outdated_fence");
             (StatusCode::CONFLICT, format!("{error}\n")).into_response()
         }
@@ -143,47 +152,52 @@ async fn step(
 }
 
 impl Worker {
-    /// Answers, and acts on the world, once for each key.
+    /// Returns the stored answer for `key`, or else executes the step and stores its answer.
+    ///
+    /// The inner error is the step's own failure. The outer one comes from the fence or the store.
     async fn answer(
         &self,
         fence: Fence,
         superseded: Superseded,
         key: String,
-        question: String,
+        request: String,
     ) -> Result<Result<String, &'static str>, BoxError> {
-        let asked = key.clone();
-        let known = self.store.write(move |store| {
+        let lookup_key = key.clone();
+        let stored = self.store.write(move |store| {
             enter(store, fence)?;
             let query = "SELECT answer FROM answers WHERE key = ?1";
-            let known = store.query_row(query, [&asked], |row| row.get(0)).optional()?;
-            if known.is_none() {
-                store.execute("INSERT INTO begun VALUES (?1)", [&asked])?;
+            let stored = store.query_row(query, [&lookup_key], |row| row.get(0)).optional()?;
+            if stored.is_none() {
+                store.execute("INSERT INTO begun VALUES (?1)", [&lookup_key])?;
             }
-            Ok(known)
+            Ok(stored)
         });
-        if let Some(known) = known.await? {
-            return Ok(Ok(known));
+        if let Some(stored) = stored.await? {
+            return Ok(Ok(stored));
         }
-        let begun = Instant::now();
+
+        let started = Instant::now();
         let outcome = tokio::select! {
-            answer = (self.skill.0)(self.agent.clone(), question) => answer,
+            answer = (self.handler.0)(self.agent.clone(), request) => answer,
             // Nothing is being written, so the next leader need not wait for the answer.
-            () = superseded.wait() => return Err(Outdated.into()),
+            () = superseded.wait() => return Err(StaleFence.into()),
         };
-        let Answer { text, acts, tokens } = match outcome {
+        let Answer { text, has_effect, tokens } = match outcome {
             Ok(answer) => answer,
             Err(error) => return Ok(Err(error)),
         };
-        let (took, tokens) = (i64::try_from(begun.elapsed().as_nanos())?, i64::try_from(tokens)?);
-        let told = text.clone();
-        // The act and the memory of it are one: whoever is killed has done both, or neither.
+
+        let took = i64::try_from(started.elapsed().as_nanos())?;
+        let tokens = i64::try_from(tokens)?;
+        let stored_text = text.clone();
+        // One transaction stores the answer and the side effect, so a crash leaves both or neither.
         let done = self.store.write(move |store| {
             enter(store, fence)?;
             store.execute(
                 "INSERT INTO answers VALUES (?1, ?2, ?3, ?4)",
-                (&key, told, tokens, took),
+                (&key, stored_text, tokens, took),
             )?;
-            if acts {
+            if has_effect {
                 store.execute("INSERT INTO effects VALUES (?1)", [key])?;
             }
             Ok(())

@@ -1,4 +1,5 @@
-//! What both programs need: somebody who leads twice, so that a call of the first time can come late.
+//! Shared code of the `mcp` and `a2a` examples: a one-member cluster that can resign and be elected
+//! again. That gives them two fencing tokens, to show that a call with the older one is refused.
 
 use std::future::Future;
 use std::path::Path;
@@ -6,35 +7,37 @@ use std::time::Duration;
 
 use hustings::agent::Agent;
 use hustings::{BoxError, Elector, Leadership};
-use hustings_agents::group::{self, Plan};
+use hustings_agents::processes::{self, Addresses};
 
-/// Who leads.
+/// The name of the only member.
 pub const LEADER: &str = "editor";
-/// The cluster and the group of whoever leads here.
-pub const OFFICE: (&str, &str) = ("agents", "main");
+/// The cluster whose fencing tokens the servers accept.
+pub const CLUSTER: &str = "agents";
+/// The election group within that cluster.
+pub const GROUP: &str = "main";
 
-/// Longer than all of it takes.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The limit for a whole example.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Leads alone, as the only member of its cluster, and has `work` done with that. What the work
-/// exports leaves before this returns.
-pub async fn lead<W, F>(plan: &Plan, folder: &Path, work: W) -> Result<(), BoxError>
+/// Starts the member and runs `work` with it. Then shuts it down, and flushes its telemetry.
+pub async fn with_elector<W, F>(addresses: &Addresses, dir: &Path, work: W) -> Result<(), BoxError>
 where
     W: FnOnce(Elector) -> F,
     F: Future<Output = Result<(), BoxError>>,
 {
-    let exporter = group::exporter(&Agent::new(LEADER).role("orchestrator"))?;
-    let elector = plan.elector(LEADER, folder, exporter.as_ref()).await?;
-    let done = tokio::time::timeout(PATIENCE, work(elector.clone())).await;
+    let exporter = processes::exporter(&Agent::new(LEADER).role("orchestrator"))?;
+    let elector = addresses.elector(LEADER, dir, exporter.as_ref()).await?;
+    let outcome = tokio::time::timeout(TIMEOUT, work(elector.clone())).await;
+
     elector.shutdown().await;
     if let Some(exporter) = exporter {
         exporter.shutdown();
     }
-    done?
+    outcome?
 }
 
-/// Gives a leadership up, and wins the next one: with a newer fence.
-pub async fn lead_again(elector: &Elector, lead: Leadership) -> Result<Leadership, BoxError> {
+/// Resigns and wins the next election. The new leadership has a higher fencing token.
+pub async fn reelect(elector: &Elector, lead: Leadership) -> Result<Leadership, BoxError> {
     lead.resign();
     drop(lead);
     Ok(elector.campaign().await?)

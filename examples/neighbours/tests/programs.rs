@@ -1,4 +1,4 @@
-//! The programs as a person runs them, and their traces as a collector gets them.
+//! Runs the example programs, and checks their output and exported traces.
 
 use std::collections::BTreeSet;
 
@@ -9,13 +9,13 @@ use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use opentelemetry_proto::tonic::trace::v1::{Span, status::StatusCode};
 use tokio::process::Command;
 
-/// What a program said, and its spans with their services.
-async fn play(program: &str) -> (String, Vec<(String, Span)>) {
+/// Returns a program's output, and its spans with their service names.
+async fn run_program(program: &str) -> (String, Vec<(String, Span)>) {
     let collector = Collector::start().await.expect("a free port");
     let run = Command::new(program).envs(collector.variables()).output().await.expect("it runs");
-    let told = String::from_utf8(run.stdout).expect("text");
-    assert!(run.status.success(), "{told}\n{}", String::from_utf8_lossy(&run.stderr));
-    (told, collector.spans())
+    let stdout = String::from_utf8(run.stdout).expect("text");
+    assert!(run.status.success(), "{stdout}\n{}", String::from_utf8_lossy(&run.stderr));
+    (stdout, collector.spans())
 }
 
 fn text(attributes: &[KeyValue], key: &str) -> String {
@@ -26,8 +26,8 @@ fn text(attributes: &[KeyValue], key: &str) -> String {
     }
 }
 
-/// The spans of that name and kind, all of one service.
-fn all<'s>(
+/// Returns the spans with this name and kind, and asserts that all come from `service`.
+fn find_spans<'s>(
     spans: &'s [(String, Span)],
     service: &str,
     name: &str,
@@ -39,8 +39,8 @@ fn all<'s>(
     of_name.into_iter().map(|(_, span)| span).collect()
 }
 
-/// Each of these is a child of another one of those.
-fn assert_joined(children: &[&Span], parents: &[&Span]) {
+/// Asserts that each of `children` has a different parent among `parents`.
+fn assert_children_of(children: &[&Span], parents: &[&Span]) {
     let of = |child: &Span| {
         let is_parent = |parent: &&&Span| {
             parent.span_id == child.parent_span_id && parent.trace_id == child.trace_id
@@ -55,21 +55,22 @@ fn has_failed(span: &&&Span) -> bool {
     span.status.as_ref().is_some_and(|status| status.code() == StatusCode::Error)
 }
 
-/// Whether it leads back to the election that allowed it.
+/// Whether the span links to the election that authorized it.
 fn is_authorized(span: &Span) -> bool {
     span.links.iter().any(|link| text(&link.attributes, "raft.link.type") == "authorized_by")
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_mcp_tool_joins_the_leaders_trace_and_refuses_a_stale_leader() {
-    let (told, spans) = play(env!("CARGO_BIN_EXE_mcp")).await;
-    assert_eq!(told.matches("5 words").count(), 2, "{told}");
-    assert!(told.contains("late: refused"), "{told}");
+    let (stdout, spans) = run_program(env!("CARGO_BIN_EXE_mcp")).await;
+    assert_eq!(stdout.matches("5 words").count(), 2, "{stdout}");
+    assert!(stdout.contains("late: refused"), "{stdout}");
+
     let name = "tools/call count_words";
-    let calls = all(&spans, "editor", name, SpanKind::Client);
-    let served = all(&spans, "tools", name, SpanKind::Server);
+    let calls = find_spans(&spans, "editor", name, SpanKind::Client);
+    let served = find_spans(&spans, "tools", name, SpanKind::Server);
     assert_eq!((calls.len(), served.len()), (3, 3));
-    assert_joined(&served, &calls);
+    assert_children_of(&served, &calls);
     assert_eq!(
         (calls.iter().filter(has_failed).count(), served.iter().filter(has_failed).count()),
         (1, 0)
@@ -79,55 +80,62 @@ async fn an_mcp_tool_joins_the_leaders_trace_and_refuses_a_stale_leader() {
             side.iter().filter(|span| text(&span.attributes, "rpc.status_code") == "-32600");
         assert_eq!(refused.count(), 1);
     }
+
     assert!(served.iter().all(|span| is_authorized(span)), "{served:#?}");
     for span in calls.iter().chain(&served) {
         assert_eq!(text(&span.attributes, "mcp.method.name"), "tools/call");
         assert_eq!(text(&span.attributes, "gen_ai.operation.name"), "execute_tool");
         assert_ne!(text(&span.attributes, "jsonrpc.request.id"), "");
     }
-    // And back: who was refused has made no progress.
+
+    // Only the two accepted calls send a progress notification.
     let name = "notifications/progress";
-    let sent = all(&spans, "tools", name, SpanKind::Client);
-    let heard = all(&spans, "editor", name, SpanKind::Server);
-    assert_eq!((sent.len(), heard.len()), (2, 2));
-    assert_joined(&sent, &served);
-    assert_joined(&heard, &sent);
+    let sent = find_spans(&spans, "tools", name, SpanKind::Client);
+    let received = find_spans(&spans, "editor", name, SpanKind::Server);
+    assert_eq!((sent.len(), received.len()), (2, 2));
+    assert_children_of(&sent, &served);
+    assert_children_of(&received, &sent);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_a2a_task_is_found_by_its_id_after_a_change_of_leader() {
-    let (told, spans) = play(env!("CARGO_BIN_EXE_a2a")).await;
-    assert!(told.contains("One leader at a time.") && told.contains("late: 409"), "{told}");
-    let sent = all(&spans, "editor", "SendMessage", SpanKind::Client);
-    let received = all(&spans, "writer", "SendMessage", SpanKind::Server);
+    let (stdout, spans) = run_program(env!("CARGO_BIN_EXE_a2a")).await;
+    assert!(stdout.contains("One leader at a time.") && stdout.contains("late: 409"), "{stdout}");
+
+    let sent = find_spans(&spans, "editor", "SendMessage", SpanKind::Client);
+    let received = find_spans(&spans, "writer", "SendMessage", SpanKind::Server);
     assert_eq!((sent.len(), received.len()), (2, 1), "the second is refused at the door");
     assert_eq!(sent.iter().filter(has_failed).count(), 1);
-    assert_joined(&received, &sent);
-    let asked = all(&spans, "editor", "GetTask", SpanKind::Client);
-    let answered = all(&spans, "writer", "GetTask", SpanKind::Server);
-    assert!(!asked.is_empty() && asked.len() == answered.len());
-    assert_joined(&answered, &asked);
+    assert_children_of(&received, &sent);
+
+    let polls = find_spans(&spans, "editor", "GetTask", SpanKind::Client);
+    let served = find_spans(&spans, "writer", "GetTask", SpanKind::Server);
+    assert!(!polls.is_empty() && polls.len() == served.len());
+    assert_children_of(&served, &polls);
+
     let id = text(&received[0].attributes, "a2a.task.id");
     assert_eq!(id, "task-letter/write");
-    for span in asked.iter().chain(&answered) {
+    for span in polls.iter().chain(&served) {
         assert_eq!(text(&span.attributes, "a2a.task.id"), id);
         assert_ne!(span.trace_id, received[0].trace_id, "another leader has a trace of its own");
     }
-    let of_message =
+    let links_to_message =
         |span: &&Span| span.links.iter().any(|link| link.trace_id == received[0].trace_id);
-    assert!(asked.iter().all(of_message), "{asked:#?}");
-    assert!(received.iter().chain(&answered).all(|span| is_authorized(span)));
-    let states = answered.iter().map(|span| text(&span.attributes, "a2a.task.state"));
+    assert!(polls.iter().all(links_to_message), "{polls:#?}");
+
+    assert!(received.iter().chain(&served).all(|span| is_authorized(span)));
+    let states = served.iter().map(|span| text(&span.attributes, "a2a.task.state"));
     assert_eq!(states.filter(|state| state == "TASK_STATE_COMPLETED").count(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn own_providers_export_the_election_and_the_task_that_links_to_it() {
-    let (logs, spans) = play(env!("CARGO_BIN_EXE_providers")).await;
+    let (logs, spans) = run_program(env!("CARGO_BIN_EXE_providers")).await;
     assert_eq!(logs, "");
-    let one = |name| all(&spans, "planner", name, SpanKind::Internal)[0];
-    let (won, step) = (one("raft.election.won"), one("task.step"));
+    let one = |name| find_spans(&spans, "planner", name, SpanKind::Internal)[0];
+    let won = one("raft.election.won");
+    let step = one("task.step");
     assert!(step.links.iter().any(|link| link.span_id == won.span_id), "{step:#?}");
     assert_eq!(text(&step.attributes, "agent.task.id"), "trip-1");
-    assert_joined(&all(&spans, "planner", "chat small", SpanKind::Client), &[step]);
+    assert_children_of(&find_spans(&spans, "planner", "chat small", SpanKind::Client), &[step]);
 }

@@ -1,19 +1,23 @@
-//! One agent slows down, and others suffer, against the direction of the calls: those that wait for it,
-//! those that wait for them, and in the end customers who never needed it. Two groups of the same agents
-//! get the same load at the same time. In one of them a circuit breaker stands in front of the slow one.
+//! A cascading slowdown, and how traces reveal its origin. One agent, the researcher, slows down.
+//! Its callers fill up with waiting requests, until even requests that do not need it are late. Two
+//! copies of the system run under the same load, one with a circuit breaker before the researcher.
+//! This example uses only agent tracing, and holds no election.
 //!
 //! ```text
 //! cargo run -p hustings-agents --bin cascade
 //! ```
 //!
 //! ```text
-//! customers ─ concierge ┬ planner ─ researcher ─ archivist     a trip
-//!                       └ guide                                a tip
+//! clients ─ concierge ┬ planner ─ researcher ─ archivist     /ask/trip
+//!                     └ guide                                /ask/tip
 //! ```
 //!
-//! In the end the program reads the exported traces, and names who slowed down: the agent whose own time
-//! grew first. `--keep FOLDER` keeps the traces, for `hustings graph FOLDER/without.jsonl`. With a
-//! Prometheus at `OTEL_EXPORTER_OTLP_METRICS_ENDPOINT`, the alert AgentSlow names it while it lasts.
+//! After about 8 s, a table compares the two copies. Its last row names the origin found in the
+//! traces: the agent whose own time, without waits for others, grew first.
+//!
+//! `--keep FOLDER` saves the traces, for `hustings graph FOLDER/without.jsonl`. With Prometheus at
+//! `OTEL_EXPORTER_OTLP_METRICS_ENDPOINT`, the alert AgentSlow names the researcher while it is
+//! slow.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -23,61 +27,64 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use axum::Router;
-use axum::extract::{Path as At, State};
+use axum::extract::{Path as UrlPath, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::routing::post;
 use hustings::BoxError;
 use hustings::agent::{Agent, AgentSpan, Happening, Sender, inject};
 use hustings::trace::agents::{Act, Cascades, Kind};
 use hustings_agents::breaker::Breaker;
+use hustings_agents::client::{HttpClient, Response};
 use hustings_agents::collector::Collector;
-use hustings_agents::group::{self, Group, Plan};
-use hustings_agents::post::{Answer, Post};
+use hustings_agents::processes::{self, Addresses, Processes};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::Instrument;
 
 const AGENTS: &[&str] = &["concierge", "planner", "researcher", "archivist", "guide"];
-const SLOW: &str = "researcher";
-/// Set where a breaker stands in front of it.
-const BREAKER: &str = "CASCADE_BREAKER";
+const SLOW_AGENT: &str = "researcher";
+/// The environment variable that turns the circuit breaker on.
+const BREAKER_VARIABLE: &str = "CASCADE_BREAKER";
 
-/// How long an agent thinks, in milliseconds; and the slow one, while it is slow.
-const USUAL: u64 = 5;
-const TOO_LONG: u64 = 300;
-/// How many requests an agent works on at a time.
+/// An agent's own processing time for a request.
+const NORMAL_DELAY_MS: u64 = 5;
+/// The researcher's processing time during the slowdown.
+const SLOW_DELAY_MS: u64 = 300;
+/// The number of requests that an agent handles concurrently.
 const SLOTS: usize = 4;
-/// How long an agent waits for another.
-const PATIENCE: Duration = Duration::from_millis(500);
-/// What is later is of no use to a customer, nor to the breaker.
-const LATE: Duration = Duration::from_millis(200);
-/// How long the breaker stays open.
-const REST: Duration = Duration::from_millis(500);
+/// The timeout of a call from one agent to another.
+const CALL_TIMEOUT: Duration = Duration::from_millis(500);
+/// A slower response counts as late for a client, and as a failure for the breaker.
+const LATENCY_TARGET: Duration = Duration::from_millis(200);
+/// The time for which the breaker stays open.
+const BREAKER_COOLDOWN: Duration = Duration::from_millis(500);
 
-/// Between two requests, of which every second is for a trip.
-const PACE: Duration = Duration::from_millis(25);
+/// The time between client requests, which alternate between trips and tips.
+const REQUEST_INTERVAL: Duration = Duration::from_millis(25);
 const REQUESTS: usize = 320;
-/// When the slow one slows down, and recovers.
+/// The start and end of the slowdown, measured from the first request.
 const SLOW_FROM: Duration = Duration::from_secs(3);
 const SLOW_UNTIL: Duration = Duration::from_secs(7);
 
-const WHOLE: &str = "whole";
-/// Without what the researcher would have said.
-const IN_PART: &str = "in part";
+const FULL_ANSWER: &str = "whole";
+/// The planner's fallback when the researcher is unavailable.
+const PARTIAL_ANSWER: &str = "in part";
 
 #[tokio::main]
 async fn main() -> ExitCode {
+    // The scenario starts this executable again for each agent, with the arguments `NAME DIR`.
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let done = match &arguments[..] {
-        [name, folder] if AGENTS.contains(&&**name) => {
-            serve(name, Path::new(folder)).await.map(|()| true)
+    let outcome = match &arguments[..] {
+        [name, dir] if AGENTS.contains(&&**name) => {
+            serve(name, Path::new(dir)).await.map(|()| true)
         }
-        [] => show(None).await,
-        [option, folder] if option == "--keep" => show(Some(folder.into())).await,
+        [] => compare(None).await,
+        [option, dir] if option == "--keep" => compare(Some(dir.into())).await,
         _ => Err("usage: cascade [--keep FOLDER]".into()),
     };
-    match done {
+
+    match outcome {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -87,42 +94,46 @@ async fn main() -> ExitCode {
     }
 }
 
-// An agent.
+// The agent processes.
 
+/// The state of one agent's HTTP server.
 #[derive(Debug, Clone)]
-struct Desk {
+struct Server {
     name: Arc<str>,
     agent: Agent,
-    thinks: Arc<AtomicU64>,
+    delay_ms: Arc<AtomicU64>,
     slots: Arc<Semaphore>,
     breaker: Option<Arc<Breaker>>,
-    plan: Plan,
-    post: Post,
+    addresses: Addresses,
+    client: HttpClient,
 }
 
-async fn serve(name: &str, folder: &Path) -> Result<(), BoxError> {
-    let (agent, plan) = (Agent::new(name), Plan::read(folder)?);
-    let exporter = group::exporter(&agent)?;
-    let is_guarded = asks(name, "trip") == Some(SLOW) && std::env::var_os(BREAKER).is_some();
-    let desk = Desk {
+async fn serve(name: &str, dir: &Path) -> Result<(), BoxError> {
+    let agent = Agent::new(name);
+    let addresses = Addresses::read(dir)?;
+    let exporter = processes::exporter(&agent)?;
+    let is_guarded = downstream(name, "trip") == Some(SLOW_AGENT)
+        && std::env::var_os(BREAKER_VARIABLE).is_some();
+    let server = Server {
         name: name.into(),
         agent,
-        thinks: Arc::new(AtomicU64::new(USUAL)),
+        delay_ms: Arc::new(AtomicU64::new(NORMAL_DELAY_MS)),
         slots: Arc::new(Semaphore::new(SLOTS)),
-        breaker: is_guarded.then(|| Arc::new(Breaker::new(3, REST))),
-        plan: plan.clone(),
-        post: Post::default(),
+        breaker: is_guarded.then(|| Arc::new(Breaker::new(3, BREAKER_COOLDOWN))),
+        addresses: addresses.clone(),
+        client: HttpClient::default(),
     };
-    let pages = Router::new()
-        .route("/ask/{wish}", post(ask))
-        .route("/think/{milliseconds}", post(think))
-        .with_state(desk);
-    group::serve(pages, &plan.doors[name], exporter).await
+
+    let router = Router::new()
+        .route("/ask/{topic}", post(handle_request))
+        .route("/think/{milliseconds}", post(handle_set_delay))
+        .with_state(server);
+    processes::serve(router, &addresses.http[name], exporter).await
 }
 
-/// Whom an agent asks.
-fn asks(agent: &str, wish: &str) -> Option<&'static str> {
-    match (agent, wish) {
+/// Returns the agent that `agent` calls for `topic`, as in the diagram above.
+fn downstream(agent: &str, topic: &str) -> Option<&'static str> {
+    match (agent, topic) {
         ("concierge", "trip") => Some("planner"),
         ("concierge", _) => Some("guide"),
         ("planner", _) => Some("researcher"),
@@ -131,21 +142,22 @@ fn asks(agent: &str, wish: &str) -> Option<&'static str> {
     }
 }
 
-/// From now on the agent thinks for so long.
-async fn think(State(desk): State<Desk>, At(milliseconds): At<u64>) {
-    desk.thinks.store(milliseconds, Ordering::Relaxed);
+/// Sets this agent's processing time.
+async fn handle_set_delay(State(server): State<Server>, UrlPath(milliseconds): UrlPath<u64>) {
+    server.delay_ms.store(milliseconds, Ordering::Relaxed);
 }
 
-async fn ask(
-    State(desk): State<Desk>,
-    At(wish): At<String>,
+async fn handle_request(
+    State(server): State<Server>,
+    UrlPath(topic): UrlPath<String>,
     headers: HeaderMap,
 ) -> (StatusCode, String) {
-    let work = desk.agent.invoke();
+    let work = server.agent.invoke();
     Sender::of(&headers).parents(&work);
-    // It does not notice whether anybody still waits for the answer.
+
+    // Spawned, so that the work continues and keeps its slot after the caller has timed out.
     let answer = tokio::spawn(async move {
-        let answer = desk.answer(&wish).instrument(work.clone()).await;
+        let answer = server.answer(&topic).instrument(work.clone()).await;
         answer.inspect_err(|error| work.failed(error))
     });
     match answer.await {
@@ -155,30 +167,37 @@ async fn ask(
     }
 }
 
-impl Desk {
-    async fn answer(&self, wish: &str) -> Result<String, &'static str> {
+impl Server {
+    async fn answer(&self, topic: &str) -> Result<String, &'static str> {
         let slot = self.slots.acquire().instrument(self.agent.wait("slot")).await;
         let _slot = slot.map_err(|_| "closed")?;
-        // In place of a model.
-        sleep(Duration::from_millis(self.thinks.load(Ordering::Relaxed))).await;
-        match asks(&self.name, wish) {
-            None => Ok(WHOLE.to_owned()),
+        // Stands in for a model call.
+        sleep(Duration::from_millis(self.delay_ms.load(Ordering::Relaxed))).await;
+
+        match downstream(&self.name, topic) {
+            None => Ok(FULL_ANSWER.to_owned()),
             // A trip can be planned without research, if need be.
-            Some(SLOW) => Ok(self.guarded(wish).await.unwrap_or_else(|_| IN_PART.to_owned())),
-            Some(other) => self.call(other, wish).await,
+            Some(SLOW_AGENT) => Ok(self
+                .call_through_breaker(topic)
+                .await
+                .unwrap_or_else(|_| PARTIAL_ANSWER.to_owned())),
+            Some(callee) => self.call(callee, topic).await,
         }
     }
 
-    /// Asks the one that may be slow, if the breaker lets it.
-    async fn guarded(&self, wish: &str) -> Result<String, &'static str> {
-        let Some(breaker) = &self.breaker else { return self.call(SLOW, wish).await };
-        let (begun, before) = (Instant::now(), breaker.code());
-        let permit = breaker.permit(begun).ok_or("open")?;
-        let answer = self.call(SLOW, wish).await;
-        match answer.is_ok() && begun.elapsed() < LATE {
+    /// Calls the researcher, unless the breaker is open.
+    async fn call_through_breaker(&self, topic: &str) -> Result<String, &'static str> {
+        let Some(breaker) = &self.breaker else { return self.call(SLOW_AGENT, topic).await };
+        let started = Instant::now();
+        let before = breaker.code();
+        let permit = breaker.permit(started).ok_or("open")?;
+
+        let answer = self.call(SLOW_AGENT, topic).await;
+        match answer.is_ok() && started.elapsed() < LATENCY_TARGET {
             true => permit.succeeded(),
             false => permit.failed(Instant::now()),
         }
+
         if before != breaker.code() {
             let change = Happening::StateChanged { from: before, to: breaker.code() };
             tracing::Span::current().tell(change);
@@ -186,19 +205,24 @@ impl Desk {
         answer
     }
 
-    async fn call(&self, other: &'static str, wish: &str) -> Result<String, &'static str> {
-        let (call, mut headers) = (Agent::new(other).call(), HeaderMap::new());
+    /// Calls another agent in a client span, and propagates the trace context.
+    async fn call(&self, callee: &'static str, topic: &str) -> Result<String, &'static str> {
+        let call = Agent::new(callee).call();
+        let mut headers = HeaderMap::new();
         inject(&call, &mut headers);
-        let (address, path) = (&self.plan.doors[other], format!("/ask/{wish}"));
-        let asked = self.post.ask(Method::POST, address, &path, headers, String::new());
-        let answer = match timeout(PATIENCE, asked.instrument(call.clone())).await {
-            Ok(Ok(Answer { status: StatusCode::OK, body, .. })) => {
+
+        let address = &self.addresses.http[callee];
+        let path = format!("/ask/{topic}");
+        let response = self.client.request(Method::POST, address, &path, headers, String::new());
+        let answer = match timeout(CALL_TIMEOUT, response.instrument(call.clone())).await {
+            Ok(Ok(Response { status: StatusCode::OK, body, .. })) => {
                 Ok(String::from_utf8_lossy(&body).into_owned())
             }
             Ok(Ok(_)) => Err("unavailable"),
             Ok(Err(_)) => Err("connection"),
             Err(_) => Err("timeout"),
         };
+
         if let Err(error) = &answer {
             call.failed(error);
         }
@@ -206,69 +230,88 @@ impl Desk {
     }
 }
 
-// The show.
+// The parent process.
 
-/// What became of the customers' requests.
+/// The clients' requests, counted by outcome. `partial` is a subset of `on_time`.
 #[derive(Debug, Default)]
 struct Tally {
     on_time: usize,
-    in_part: usize,
+    partial: usize,
     late: usize,
     failed: usize,
 }
 
-/// One of the two groups, in the end.
+/// The results of one copy of the system.
 struct Outcome {
     tally: Tally,
+    /// The agents' activities, read from their spans.
     acts: Vec<Act>,
     cascades: Cascades,
 }
 
-async fn show(keep: Option<PathBuf>) -> Result<bool, BoxError> {
+/// Runs both copies. Returns whether both traces name the researcher, and the breaker helped.
+async fn compare(keep: Option<PathBuf>) -> Result<bool, BoxError> {
     let keep = keep.as_deref();
-    let (without, with) = tokio::try_join!(play("without", keep), play("with", keep))?;
-    tell(&without, &with)?;
-    let is_named = |outcome: &Outcome| {
-        outcome.cascades.first_slowdown().is_some_and(|(agent, ..)| *agent == SLOW)
+    let (without, with) =
+        tokio::try_join!(run_scenario("without", keep), run_scenario("with", keep))?;
+    print_comparison(&without, &with)?;
+
+    let finds_origin = |outcome: &Outcome| {
+        outcome.cascades.first_slowdown().is_some_and(|(agent, ..)| *agent == SLOW_AGENT)
     };
     let bad = |outcome: &Outcome| outcome.tally.late + outcome.tally.failed;
-    Ok(is_named(&without) && is_named(&with) && bad(&with) < bad(&without))
+    Ok(finds_origin(&without) && finds_origin(&with) && bad(&with) < bad(&without))
 }
 
-async fn play(name: &str, keep: Option<&Path>) -> Result<Outcome, BoxError> {
-    let (folder, collector) = (tempfile::tempdir()?, Collector::start().await?);
-    let plan = Plan::new(&[], AGENTS);
-    plan.write(folder.path())?;
-    let mut group = Group::new(folder.path())?;
-    collector.trace(&mut group);
+/// Runs one copy of the system. `name` is `with` or `without`, and selects the breaker.
+async fn run_scenario(name: &str, keep: Option<&Path>) -> Result<Outcome, BoxError> {
+    let dir = tempfile::tempdir()?;
+    let collector = Collector::start().await?;
+    let addresses = Addresses::new(&[], AGENTS);
+    addresses.write(dir.path())?;
+
+    let mut processes = Processes::new(dir.path())?;
+    collector.attach(&mut processes);
     if name == "with" {
-        group.set(BREAKER, "yes");
+        processes.set_env(BREAKER_VARIABLE, "yes");
     }
     for name in AGENTS {
-        group.start(name)?;
+        processes.start(name)?;
     }
-    let post = Post::default();
+
+    // Setting the delay also waits until each agent is up.
+    let client = HttpClient::default();
     for agent in AGENTS {
-        have_think(&post, &plan, agent, USUAL).await?;
+        set_delay(&client, &addresses, agent, NORMAL_DELAY_MS).await?;
     }
-    let (tally, changed) = tokio::join!(ask_for_all(&post, &plan), slow_down(&post, &plan));
-    changed?;
-    group.stop().await?;
-    if let Some(folder) = keep {
-        std::fs::create_dir_all(folder)?;
-        collector.keep(&folder.join(format!("{name}.jsonl")))?;
+
+    let (tally, slowdown) =
+        tokio::join!(generate_load(&client, &addresses), slow_down(&client, &addresses));
+    slowdown?;
+    processes.stop().await?;
+
+    if let Some(dir) = keep {
+        std::fs::create_dir_all(dir)?;
+        collector.save(&dir.join(format!("{name}.jsonl")))?;
     }
     let acts = collector.acts()?;
     Ok(Outcome { tally, cascades: Cascades::of(&acts), acts })
 }
 
-/// Tells an agent how long it thinks, as soon as it listens.
-async fn have_think(post: &Post, plan: &Plan, agent: &str, ms: u64) -> Result<(), BoxError> {
-    let (begun, path) = (Instant::now(), format!("/think/{ms}"));
-    while begun.elapsed() < Duration::from_secs(60) {
-        let door = &plan.doors[agent];
-        let told = post.ask(Method::POST, door, &path, HeaderMap::new(), String::new()).await;
-        if told.is_ok_and(|answer| answer.status == StatusCode::OK) {
+/// Sets an agent's processing time, retrying until the agent listens.
+async fn set_delay(
+    client: &HttpClient,
+    addresses: &Addresses,
+    agent: &str,
+    ms: u64,
+) -> Result<(), BoxError> {
+    let started = Instant::now();
+    let path = format!("/think/{ms}");
+    while started.elapsed() < Duration::from_secs(60) {
+        let address = &addresses.http[agent];
+        let response =
+            client.request(Method::POST, address, &path, HeaderMap::new(), String::new()).await;
+        if response.is_ok_and(|answer| answer.status == StatusCode::OK) {
             return Ok(());
         }
         sleep(Duration::from_millis(5)).await;
@@ -276,33 +319,39 @@ async fn have_think(post: &Post, plan: &Plan, agent: &str, ms: u64) -> Result<()
     Err(format!("{agent} does not listen").into())
 }
 
-async fn slow_down(post: &Post, plan: &Plan) -> Result<(), BoxError> {
+async fn slow_down(client: &HttpClient, addresses: &Addresses) -> Result<(), BoxError> {
     sleep(SLOW_FROM).await;
-    have_think(post, plan, SLOW, TOO_LONG).await?;
+    set_delay(client, addresses, SLOW_AGENT, SLOW_DELAY_MS).await?;
     sleep(SLOW_UNTIL - SLOW_FROM).await;
-    have_think(post, plan, SLOW, USUAL).await
+    set_delay(client, addresses, SLOW_AGENT, NORMAL_DELAY_MS).await
 }
 
-/// Customers come at the same pace, whatever becomes of those before them.
-async fn ask_for_all(post: &Post, plan: &Plan) -> Tally {
-    let (mut customers, mut pace) = (JoinSet::new(), tokio::time::interval(PACE));
-    for at in 0..REQUESTS {
-        pace.tick().await;
-        let (post, door) = (post.clone(), plan.doors["concierge"].clone());
-        let path = if at % 2 == 0 { "/ask/trip" } else { "/ask/tip" };
-        customers.spawn(async move {
-            let begun = Instant::now();
-            let asked = post.ask(Method::POST, &door, path, HeaderMap::new(), String::new());
-            (timeout(2 * PATIENCE, asked).await, begun.elapsed())
+/// Sends requests at a fixed rate, without waiting for earlier responses.
+async fn generate_load(client: &HttpClient, addresses: &Addresses) -> Tally {
+    let mut requests = JoinSet::new();
+    let mut ticks = tokio::time::interval(REQUEST_INTERVAL);
+    for index in 0..REQUESTS {
+        ticks.tick().await;
+        let client = client.clone();
+        let address = addresses.http["concierge"].clone();
+        let path = if index % 2 == 0 { "/ask/trip" } else { "/ask/tip" };
+        requests.spawn(async move {
+            let started = Instant::now();
+            let response =
+                client.request(Method::POST, &address, path, HeaderMap::new(), String::new());
+            (timeout(2 * CALL_TIMEOUT, response).await, started.elapsed())
         });
     }
+
     let mut tally = Tally::default();
-    for (answer, took) in customers.join_all().await {
+    for (answer, took) in requests.join_all().await {
         match answer {
-            Ok(Ok(Answer { status: StatusCode::OK, .. })) if took > LATE => tally.late += 1,
-            Ok(Ok(Answer { status: StatusCode::OK, body, .. })) => {
+            Ok(Ok(Response { status: StatusCode::OK, .. })) if took > LATENCY_TARGET => {
+                tally.late += 1
+            }
+            Ok(Ok(Response { status: StatusCode::OK, body, .. })) => {
                 tally.on_time += 1;
-                tally.in_part += usize::from(body == IN_PART);
+                tally.partial += usize::from(body == PARTIAL_ANSWER);
             }
             _ => tally.failed += 1,
         }
@@ -310,34 +359,34 @@ async fn ask_for_all(post: &Post, plan: &Plan) -> Tally {
     tally
 }
 
-fn tell(without: &Outcome, with: &Outcome) -> io::Result<()> {
+fn print_comparison(without: &Outcome, with: &Outcome) -> io::Result<()> {
     let mut out = io::stdout().lock();
     let lasted = (SLOW_UNTIL - SLOW_FROM).as_secs();
     writeln!(
         out,
-        "{REQUESTS} requests in {} s; for {lasted} s the {SLOW} thinks for {TOO_LONG} ms, and not {USUAL}\n",
-        (PACE * u32::try_from(REQUESTS).unwrap_or(u32::MAX)).as_secs()
+        "{REQUESTS} requests in {} s; for {lasted} s the {SLOW_AGENT} thinks for {SLOW_DELAY_MS} ms, and not {NORMAL_DELAY_MS}\n",
+        (REQUEST_INTERVAL * u32::try_from(REQUESTS).unwrap_or(u32::MAX)).as_secs()
     )?;
-    let mut row = |what: &str, of: &dyn Fn(&Outcome) -> String| {
-        writeln!(out, "{what:<32}{:<34}{}", of(without), of(with))
+
+    writeln!(out, "{:<32}{:<34}with a breaker", "", "without a breaker")?;
+    let mut row = |label: &str, cell: &dyn Fn(&Outcome) -> String| {
+        writeln!(out, "{label:<32}{:<34}{}", cell(without), cell(with))
     };
-    row("", &|outcome| {
-        let is_with = std::ptr::eq(outcome, with);
-        if is_with { "with a breaker" } else { "without a breaker" }.to_owned()
-    })?;
     row("on time", &|outcome| outcome.tally.on_time.to_string())?;
-    row("  of these in part", &|outcome| outcome.tally.in_part.to_string())?;
+    row("  of these in part", &|outcome| outcome.tally.partial.to_string())?;
     row("late", &|outcome| outcome.tally.late.to_string())?;
     row("failed", &|outcome| outcome.tally.failed.to_string())?;
+
     for agent in ["researcher", "planner", "concierge"] {
         row(&format!("late or failed at {agent}"), &|outcome| {
             let is_own =
                 |act: &&Act| act.kind == Kind::Worked && act.about.as_deref() == Some(agent);
             let own = outcome.acts.iter().filter(is_own);
-            let bad = own.clone().filter(|act| act.error.is_some() || act.took() > LATE);
+            let bad = own.clone().filter(|act| act.error.is_some() || act.took() > LATENCY_TARGET);
             format!("{} of {}", bad.count(), own.count())
         })?;
     }
+
     row("origin, by the traces", &|outcome| match outcome.cascades.first_slowdown() {
         Some((agent, usual, slow)) => {
             format!("{agent}: {} -> {} ms itself", usual.as_millis(), slow.as_millis())

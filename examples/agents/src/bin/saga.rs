@@ -1,27 +1,29 @@
-//! Trips of three parts, each with a company of its own: a flight, a hotel, a car. Where a part is not
-//! to be had, those that were booked are cancelled, in reverse order. Whoever coordinates is killed on
-//! the way forward and on the way back; the next leader goes on from there. In the end each trip is
-//! booked as a whole, or not at all, and nothing was booked or cancelled twice.
+//! A saga that survives crashes. Each trip books a flight, a hotel and a car, from one worker
+//! process each. If a part is sold out, the earlier bookings are cancelled in reverse order. The
+//! program kills the leading coordinator meanwhile, and the next leader resumes the saga.
 //!
 //! ```text
 //! cargo run -p hustings-agents --bin saga
 //! ```
 //!
-//! In the trace of a trip, `task.award` shows each booking and each cancellation, and `task.report`
-//! how it ended.
+//! It prints a summary, and fails if a trip is partly booked or a side effect happened twice.
+//! `../lib.rs` describes the shared code.
+//!
+//! Set `OTEL_EXPORTER_OTLP_ENDPOINT` to export traces. In a trip's trace, `task.award` shows each
+//! booking and cancellation, and `task.report` the outcome.
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 use hustings::BoxError;
-use hustings::agent::{Agent, AgentSpan, Happening};
-use hustings_agents::Cast;
-use hustings_agents::orchestrator::Case;
-use hustings_agents::show::Account;
+use hustings::agent::{Agent, AgentSpan, Happening, Task};
+use hustings_agents::Roles;
+use hustings_agents::orchestrator::TaskRun;
+use hustings_agents::scenario::Summary;
 use hustings_agents::worker::{Answer, Outcome};
 use tracing::Instrument;
 
-const CAST: Cast = Cast {
+const ROLES: Roles = Roles {
     program: "saga",
     orchestrators: &["coordinator-0", "coordinator-1", "coordinator-2"],
     workers: &["flight", "hotel", "car"],
@@ -30,59 +32,69 @@ const SOLD_OUT: &str = "sold out";
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    hustings_agents::run(CAST, carry, serve, judge).await
+    hustings_agents::run(ROLES, run_task, book_or_cancel, verify).await
 }
 
-/// The same for every leader: what was done before is answered at once, whoever asked for it.
-async fn carry(case: Case) -> Result<(), BoxError> {
+/// Runs on the leader. After a failover it runs again, and finished steps return their stored
+/// results, so every leader takes the same path.
+async fn run_task(run: TaskRun) -> Result<(), BoxError> {
     let mut booked = Vec::new();
-    for company in CAST.workers {
-        if case.have_done(&format!("book {company}"), &[company]).await? != SOLD_OUT {
+    for company in ROLES.workers {
+        if run.run_step(&format!("book {company}"), &[company]).await? != SOLD_OUT {
             booked.push(company);
             continue;
         }
+
         for company in booked.into_iter().rev() {
-            let undo = case.compensating(&format!("book {company}"));
-            undo.have_done(&format!("cancel {company}"), &[company]).await?;
+            let undo = run.compensating(&format!("book {company}"));
+            undo.run_step(&format!("cancel {company}"), &[company]).await?;
         }
-        return case.report("cancelled").await;
+        return run.report("cancelled").await;
     }
-    case.report("booked").await
+    run.report("booked").await
 }
 
-/// A company books and cancels. There is no car for every third trip.
-async fn serve(agent: Agent, question: String) -> Outcome {
-    let desk = agent.tool("desk", &question);
-    tokio::time::sleep(Duration::from_millis(2)).instrument(desk.clone()).await;
-    if question.starts_with("book car") && is_without_car(question.rsplit('-').next()) {
-        desk.tell(Happening::Failed { error: "sold_out" });
-        return Ok(Answer { text: SOLD_OUT.to_owned(), acts: false, tokens: 0 });
+/// Runs on a worker. `request` is a text such as `book car for trip-3`.
+async fn book_or_cancel(agent: Agent, request: String) -> Outcome {
+    let span = agent.tool("desk", &request);
+    tokio::time::sleep(Duration::from_millis(2)).instrument(span.clone()).await;
+
+    let trip = request.rsplit('-').next().and_then(|number| number.parse().ok());
+    if request.starts_with("book car") && trip.is_some_and(is_car_sold_out) {
+        span.tell(Happening::Failed { error: "sold_out" });
+        return Ok(Answer { text: SOLD_OUT.to_owned(), has_effect: false, tokens: 0 });
     }
-    Ok(Answer { text: "done".to_owned(), acts: true, tokens: 0 })
+    Ok(Answer { text: "done".to_owned(), has_effect: true, tokens: 0 })
 }
 
-fn is_without_car(trip: Option<&str>) -> bool {
-    trip.and_then(|trip| trip.parse::<usize>().ok()).is_some_and(|trip| trip % 3 == 0)
+fn is_car_sold_out(trip: usize) -> bool {
+    trip.is_multiple_of(3)
 }
 
-/// Each trip is booked as a whole, or all of it is cancelled.
-fn judge(account: &Account) -> Vec<String> {
-    let mut wrong = Vec::new();
-    for trip in 0..account.tasks {
-        let did = |step: &str, company: &str| {
-            let key = hustings::agent::Task::recall(format!("trip-{trip}"), "");
-            account.acts.contains_key(&key.key(&format!("{step} {company}")))
-        };
-        let is_cancelled = is_without_car(Some(&trip.to_string()));
-        let expected = |company: &&str| match (*company, is_cancelled) {
-            ("car", true) => !did("book", "car") && !did("cancel", "car"),
-            (company, _) => did("book", company) && did("cancel", company) == is_cancelled,
-        };
-        let odd: Vec<&str> =
-            CAST.workers.iter().copied().filter(|company| !expected(company)).collect();
-        if !odd.is_empty() {
-            wrong.push(format!("trip-{trip} is half booked: {}", odd.join(", ")));
+/// Checks that each trip is either fully booked or fully cancelled.
+fn verify(summary: &Summary) -> Vec<String> {
+    let mut violations = Vec::new();
+    for trip in 0..summary.tasks {
+        let mut wrong = ROLES.workers.to_vec();
+        wrong.retain(|company| !has_expected_effects(summary, trip, company));
+        if !wrong.is_empty() {
+            violations.push(format!("trip-{trip} is half booked: {}", wrong.join(", ")));
         }
     }
-    wrong
+    violations
+}
+
+fn has_expected_effects(summary: &Summary, trip: usize, company: &str) -> bool {
+    // The task is rebuilt only to derive the idempotency keys of its steps.
+    let task = Task::recall(format!("trip-{trip}"), "");
+    let booked = summary.effects.contains_key(&task.key(&format!("book {company}")));
+    let cancelled = summary.effects.contains_key(&task.key(&format!("cancel {company}")));
+
+    if !is_car_sold_out(trip) {
+        booked && !cancelled
+    } else if company == "car" {
+        !booked && !cancelled
+    } else {
+        booked && cancelled
+    }
 }

@@ -1,4 +1,4 @@
-//! What the programs export, read back from the real Jaeger, Tempo, collector and Prometheus.
+//! Reads the programs' telemetry back from real Jaeger, Tempo, collector and Prometheus servers.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -11,14 +11,14 @@ use hustings::trace::agents::{Act, Cascades, Kind, Request, requests};
 
 use crate::support::waiting::wait_for;
 
-/// Has a hundred tasks done, while leaders and workers are killed.
+/// Runs 100 tasks while leaders and workers are killed.
 fn delegate(endpoint: &str) {
-    let mut show = Command::new(env!("CARGO_BIN_EXE_delegation"));
-    show.args(["--tasks", "100", "--kills", "4"]);
-    play(show.env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_delegation"));
+    command.args(["--tasks", "100", "--kills", "4"]);
+    run_quietly(command.env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint));
 }
 
-fn play(program: &mut Command) {
+fn run_quietly(program: &mut Command) {
     super::programs::run_alone(program.env("RUST_LOG", "off"));
 }
 
@@ -28,14 +28,14 @@ fn read(answer: &[u8]) -> Vec<Act> {
     reader.take_acts()
 }
 
-/// A request that another leader went on with, and of which nothing is missing.
-fn is_whole_and_resumed(request: &Request) -> bool {
+/// Whether a later leader resumed the request, and its spans from start to end have arrived.
+fn is_complete_and_resumed(request: &Request) -> bool {
     let has = |kind| request.acts.iter().any(|act| act.kind == kind);
     request.resumed > 0 && has(Kind::Announced) && has(Kind::Worked) && has(Kind::Reported)
 }
 
-/// One trace has what two leaders had done, and who waited; and it leads back to their elections.
-fn assert_told(request: &Request) {
+/// Asserts that the request's trace shows work, waiting, its resumption and a link to an election.
+fn assert_shows_failover(request: &Request) {
     let leaders: BTreeSet<_> =
         request.acts.iter().filter_map(|act| act.election.as_ref()).collect();
     assert!(!leaders.is_empty(), "{request}");
@@ -46,25 +46,27 @@ fn assert_told(request: &Request) {
 #[test]
 #[ignore = "needs jaeger"]
 fn jaeger_shows_one_trace_for_a_task_with_two_leaders() {
-    let (_jaeger, page, [endpoint, _]) = servers::jaeger();
+    let (_jaeger, query_address, [endpoint, _]) = servers::jaeger();
     delegate(&endpoint);
     let request = wait_for("a task with two leaders", || {
-        (0..3).find_map(|at| {
+        (0..3).find_map(|index| {
             let search =
-                format!("service=orchestrator-{at}&operation=task.resume&limit=50&lookback=1h");
-            let acts = read(&get(&page, &format!("/api/traces?{search}"))?);
-            requests(&acts).into_iter().find(is_whole_and_resumed)
+                format!("service=orchestrator-{index}&operation=task.resume&limit=50&lookback=1h");
+            let acts = read(&get(&query_address, &format!("/api/traces?{search}"))?);
+            requests(&acts).into_iter().find(is_complete_and_resumed)
         })
     });
-    assert_told(&request);
+    assert_shows_failover(&request);
+
     // A click leads from the task to the election that allowed it.
-    let trace = get_json(&page, &format!("/api/traces/{:032x}", request.trace)).expect("the trace");
+    let trace = get_json(&query_address, &format!("/api/traces/{:032x}", request.trace))
+        .expect("the trace");
     let spans = trace["data"][0]["spans"].as_array().expect("spans");
     let tags = spans.iter().flat_map(|span| span["tags"].as_array().into_iter().flatten());
     let election = tags.into_iter().find(|tag| tag["key"] == "raft.link.authorized_by");
     let election = election.and_then(|tag| tag["value"].as_str()).expect("a link");
     wait_for("the election", || {
-        let found = get(&page, &format!("/api/traces/{election}"))?;
+        let found = get(&query_address, &format!("/api/traces/{election}"))?;
         String::from_utf8_lossy(&found).contains("raft.election.won").then_some(())
     });
 }
@@ -74,16 +76,24 @@ fn jaeger_shows_one_trace_for_a_task_with_two_leaders() {
 #[test]
 #[ignore = "needs jaeger"]
 fn jaeger_has_the_counts_of_the_ledger_and_the_model() {
-    let (_jaeger, page, [endpoint, _]) = servers::jaeger();
-    let mut show = Command::new(env!("CARGO_BIN_EXE_delegation"));
-    play(show.args(["--tasks", "40", "--kills", "0"]).env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint));
+    let (_jaeger, query_address, [endpoint, _]) = servers::jaeger();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_delegation"));
+    run_quietly(
+        command
+            .args(["--tasks", "40", "--kills", "0"])
+            .env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint),
+    );
+
     let count = |acts: &[Act], kind| acts.iter().filter(|act| act.kind == kind).count();
     let acts = wait_for("all spans", || {
-        let search = |at| get(&page, &format!("/api/traces?service=orchestrator-{at}&limit=999"));
+        let search = |index| {
+            get(&query_address, &format!("/api/traces?service=orchestrator-{index}&limit=999"))
+        };
         let acts = read(&(0..3).map(search).collect::<Option<Vec<_>>>()?.join(&b'\n'));
         let counts = [Kind::Announced, Kind::Reported, Kind::Model].map(|kind| count(&acts, kind));
         (counts[0] >= 48 && counts[1] >= 40 && counts[2] >= 88).then_some(acts)
     });
+
     let tasks = requests(&acts);
     assert_eq!(tasks.len(), 40);
     assert_eq!(tasks.iter().map(|task| task.trace).collect::<BTreeSet<_>>().len(), 10);
@@ -96,6 +106,7 @@ fn jaeger_has_the_counts_of_the_ledger_and_the_model() {
         let shares = task.shares();
         assert_eq!(shares.queued + shares.no_leader + shares.working + shares.other, task.lasted);
     }
+
     let origins = Cascades::of(&acts).to_json()["error_origins"].take();
     let errors = origins.as_array().expect("a list").iter().map(|origin| origin["errors"].as_u64());
     assert_eq!(errors.sum::<Option<u64>>(), Some(12), "{origins}");
@@ -104,21 +115,21 @@ fn jaeger_has_the_counts_of_the_ledger_and_the_model() {
 #[test]
 #[ignore = "needs tempo"]
 fn live_tempo_finds_the_requests_that_met_a_change_of_leader() {
-    let (_tempo, page, endpoint) = servers::tempo();
+    let (_tempo, query_address, endpoint) = servers::tempo();
     delegate(&endpoint);
     let request = wait_for("a task with two leaders", || {
         let query = escaped("{ name = \"task.resume\" }");
-        let found = get_json(&page, &format!("/api/search?limit=100&q={query}"))?;
+        let found = get_json(&query_address, &format!("/api/search?limit=100&q={query}"))?;
         found["traces"].as_array()?.iter().find_map(|trace| {
             let id = trace["traceID"].as_str()?;
-            let acts = read(&get(&page, &format!("/api/v2/traces/{id}"))?);
-            requests(&acts).into_iter().find(is_whole_and_resumed)
+            let acts = read(&get(&query_address, &format!("/api/v2/traces/{id}"))?);
+            requests(&acts).into_iter().find(is_complete_and_resumed)
         })
     });
-    assert_told(&request);
+    assert_shows_failover(&request);
 }
 
-/// Of requests that went well a share is kept, here none.
+/// The sampling rate for uneventful requests is set to 0 %.
 #[test]
 #[ignore = "needs otelcol"]
 fn the_collector_keeps_every_request_that_met_a_change_of_leader() {
@@ -131,31 +142,34 @@ fn the_collector_keeps_every_request_that_met_a_change_of_leader() {
         let end = text.iter().rposition(|byte| *byte == b'\n')?;
         let acts = read(&text[..end]);
         let kept = requests(&acts);
-        kept.iter().any(is_whole_and_resumed).then_some(kept)
+        kept.iter().any(is_complete_and_resumed).then_some(kept)
     });
+
     // A killed leader that restarts and wins again resumes its tasks without recording a wait.
     let matches_policy =
         |act: &Act| matches!(act.kind, Kind::Resumed | Kind::Waited) || act.error.is_some();
-    let met = |request: &&Request| request.acts.iter().any(matches_policy);
+    let is_selected = |request: &&Request| request.acts.iter().any(matches_policy);
     // The collector keeps whole traces, and a batch of tasks shares one.
-    let traces: BTreeSet<u128> = kept.iter().filter(met).map(|request| request.trace).collect();
+    let traces: BTreeSet<u128> =
+        kept.iter().filter(is_selected).map(|request| request.trace).collect();
     let others = kept.iter().filter(|request| !traces.contains(&request.trace));
     let others: Vec<String> = others.map(ToString::to_string).collect();
     assert!(others.is_empty(), "{}", others.join("\n"));
 }
 
-/// What leaders and workers say of themselves. Whoever is killed takes its last measurements along.
+/// The bounds are loose, because a killed process loses its last measurements.
 #[test]
 #[ignore = "needs prometheus"]
 fn prometheus_shows_task_waiting_times_and_usage() {
     let prometheus = Prometheus::start(1);
     let mut variables = prometheus.variables();
-    // Agents are measured where nobody wants their traces, too.
+    // Metrics must also work with the trace export off.
     variables.push(("OTEL_TRACES_EXPORTER", "none".to_owned()));
     variables.push(("OTEL_EXPORTER_OTLP_ENDPOINT", "http://127.0.0.1:9".to_owned()));
-    let mut show = Command::new(env!("CARGO_BIN_EXE_delegation"));
-    // So many that the last measurements of who is killed are few of all.
-    play(show.args(["--tasks", "400", "--kills", "4"]).envs(variables));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_delegation"));
+    // Enough tasks that the lost measurements are a small share.
+    run_quietly(command.args(["--tasks", "400", "--kills", "4"]).envs(variables));
+
     let sum = |metric: &str| {
         let query = format!("sum({metric})");
         wait_for(&query, || prometheus.answer(&query))[0]
@@ -171,13 +185,14 @@ fn prometheus_shows_task_waiting_times_and_usage() {
     assert!(coordination > 0.0 && sum("agent_task_time_seconds_total") > coordination);
 }
 
-/// Others take longer as well, since they wait for it.
+/// The slow agent's callers also take longer, but must not trigger the alert.
 #[test]
 #[ignore = "needs prometheus"]
 fn the_alert_names_only_the_slow_agent() {
     let prometheus = Prometheus::start(20);
     let variables = prometheus.variables();
-    play(Command::new(env!("CARGO_BIN_EXE_cascade")).envs(variables));
+    run_quietly(Command::new(env!("CARGO_BIN_EXE_cascade")).envs(variables));
+
     let named = |agent: &str| {
         let of =
             format!("alertname=\"AgentSlow\", gen_ai_agent_name{agent}, alertstate=\"firing\"");

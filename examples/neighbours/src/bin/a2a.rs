@@ -1,11 +1,18 @@
-//! Two agents that speak the Agent2Agent protocol (A2A 1.0, JSON-RPC over HTTP). The editor, who leads,
-//! sends the writer a message, and the writer makes a task of it. The editor loses its leadership, and
-//! whoever leads next asks for the task until it is done: by its id, in traces of its own that link back
-//! to the message. What the former leader sends then is refused.
+//! Trace context and fencing tokens over the Agent2Agent protocol (A2A 1.0, JSON-RPC over HTTP).
+//! The leader, `editor`, calls an A2A server, `writer`, which runs as a child process.
 //!
 //! ```text
 //! cargo run -p hustings-neighbours --bin a2a
 //! ```
+//!
+//! It prints a line for each of three steps:
+//!
+//! 1. The editor sends a message, for which the writer creates a task.
+//! 2. The editor resigns and is elected again, which stands in for a failover. It polls the task
+//!    by its id, in a new trace that links to the message.
+//! 3. A message with the old fencing token is refused with status 409.
+//!
+//! Set `OTEL_EXPORTER_OTLP_ENDPOINT` to export the traces.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -20,18 +27,18 @@ use axum::routing::post;
 use axum::{Json, Router};
 use hustings::agent::{Agent, AgentSpan, FenceLayer, Relation, Sender, Task, inject};
 use hustings::{BoxError, Elector, Leadership};
-use hustings_agents::group::{self, Group, Plan};
-use hustings_agents::post::Post;
-use hustings_neighbours::{LEADER, OFFICE, lead, lead_again};
+use hustings_agents::client::HttpClient;
+use hustings_agents::processes::{self, Addresses, Processes};
+use hustings_neighbours::{CLUSTER, GROUP, LEADER, reelect, with_elector};
 use serde_json::{Value, json};
 use tracing::{Instrument, Span, field};
 
 const WRITER: &str = "writer";
 const VERSION: &str = "1.0";
-/// How long the writer takes.
-const WRITES: Duration = Duration::from_millis(500);
-/// Between two questions for a task.
-const PAUSE: Duration = Duration::from_millis(20);
+/// The time that the writer needs for a task.
+const WRITE_DURATION: Duration = Duration::from_millis(500);
+/// The pause between polls of a task, and between connection attempts.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 const SUBMITTED: &str = "TASK_STATE_SUBMITTED";
 const WORKING: &str = "TASK_STATE_WORKING";
@@ -40,12 +47,13 @@ const COMPLETED: &str = "TASK_STATE_COMPLETED";
 #[tokio::main]
 async fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let done = match &arguments[..] {
-        [] => show().await,
-        [name, folder] if name == WRITER => serve(Path::new(folder)).await,
+    let outcome = match &arguments[..] {
+        [] => run_editor().await,
+        [name, dir] if name == WRITER => run_writer(Path::new(dir)).await,
         _ => Err("usage: a2a".into()),
     };
-    match done {
+
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             let _ = writeln!(io::stderr(), "a2a: {error}");
@@ -54,8 +62,8 @@ async fn main() -> ExitCode {
     }
 }
 
-/// A request as its sender (`client`) or its receiver (`server`) sees it.
-fn request(method: &'static str, kind: &'static str) -> Span {
+/// Creates the span of an A2A request. `kind` is `client` or `server`.
+fn request_span(method: &'static str, kind: &'static str) -> Span {
     tracing::info_span!(
         "a2a",
         otel.name = method,
@@ -68,96 +76,102 @@ fn request(method: &'static str, kind: &'static str) -> Span {
     )
 }
 
-/// Notes which task an answer is about.
-fn note(span: &Span, task: &Value) {
+/// Records a task's id and state on `span`.
+fn record_task(span: &Span, task: &Value) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     span.record("a2a.task.id", text(&task["id"]));
     span.record("a2a.task.state", text(&task["status"]["state"]));
 }
 
-// The writer.
+// The server: the writer.
 
-/// The tasks, by their ids: where each is, and what came of it.
+/// The state of the A2A server.
 #[derive(Debug, Clone)]
-struct Desk {
+struct Writer {
     agent: Agent,
+    /// Each task's A2A state and resulting text, by its id.
     tasks: Arc<Mutex<BTreeMap<String, (&'static str, String)>>>,
 }
 
-/// What the protocol calls an error: its code, and what it says.
-type Failure = (i32, &'static str);
+/// A JSON-RPC error code and message.
+type RpcError = (i32, &'static str);
 
-async fn serve(folder: &Path) -> Result<(), BoxError> {
+async fn run_writer(dir: &Path) -> Result<(), BoxError> {
     let agent = Agent::new(WRITER);
-    let exporter = group::exporter(&agent)?;
-    let desk = Desk { agent, tasks: Arc::default() };
-    let pages = Router::new().route("/", post(answer)).with_state(desk);
-    let pages = pages.layer(FenceLayer::new(OFFICE.0, OFFICE.1));
-    group::serve(pages, &Plan::read(folder)?.doors[WRITER], exporter).await
+    let exporter = processes::exporter(&agent)?;
+    let writer = Writer { agent, tasks: Arc::default() };
+    let router = Router::new().route("/", post(handle_rpc)).with_state(writer);
+    // The layer refuses a stale fencing token before the handler runs.
+    let router = router.layer(FenceLayer::new(CLUSTER, GROUP));
+    processes::serve(router, &Addresses::read(dir)?.http[WRITER], exporter).await
 }
 
-async fn answer(
-    State(desk): State<Desk>,
+async fn handle_rpc(
+    State(writer): State<Writer>,
     headers: HeaderMap,
-    Json(asked): Json<Value>,
+    Json(request): Json<Value>,
 ) -> Json<Value> {
-    let params = &asked["params"];
-    let answer = match asked["method"].as_str() {
+    let params = &request["params"];
+    let response = match request["method"].as_str() {
         Some("SendMessage") => {
-            let span = desk.receive("SendMessage", &headers);
+            let span = writer.server_span("SendMessage", &headers);
             let message = params["message"]["messageId"].as_str();
-            let task = message.map(|message| span.in_scope(|| desk.take(message)));
+            let task = message.map(|message| span.in_scope(|| writer.submit(message)));
             let task = task.ok_or((-32602, "a message has a messageId"));
-            told(&span, task).map(|task| json!({ "task": task }))
+            record_outcome(&span, task).map(|task| json!({ "task": task }))
         }
         Some("GetTask") => {
-            let span = desk.receive("GetTask", &headers);
-            let task = params["id"].as_str().and_then(|id| desk.task(id));
-            told(&span, task.ok_or((-32001, "Task not found")))
+            let span = writer.server_span("GetTask", &headers);
+            let task = params["id"].as_str().and_then(|id| writer.task(id));
+            record_outcome(&span, task.ok_or((-32001, "Task not found")))
         }
         _ => Err((-32601, "Method not found")),
     };
-    Json(match answer {
-        Ok(result) => json!({ "jsonrpc": "2.0", "id": asked["id"], "result": result }),
+
+    Json(match response {
+        Ok(result) => json!({ "jsonrpc": "2.0", "id": request["id"], "result": result }),
         Err((code, message)) => {
             let error = json!({ "code": code, "message": message });
-            json!({ "jsonrpc": "2.0", "id": asked["id"], "error": error })
+            json!({ "jsonrpc": "2.0", "id": request["id"], "error": error })
         }
     })
 }
 
-fn told(span: &Span, task: Result<Value, Failure>) -> Result<Value, Failure> {
+fn record_outcome(span: &Span, task: Result<Value, RpcError>) -> Result<Value, RpcError> {
     match &task {
-        Ok(task) => note(span, task),
+        Ok(task) => record_task(span, task),
         Err((code, _)) => span.failed(&code.to_string()),
     }
     task
 }
 
-impl Desk {
-    fn receive(&self, method: &'static str, headers: &HeaderMap) -> Span {
-        let (span, sender) = (request(method, "server"), Sender::of(headers));
+impl Writer {
+    /// Creates a span that continues the caller's trace, and links to the election that it won.
+    fn server_span(&self, method: &'static str, headers: &HeaderMap) -> Span {
+        let span = request_span(method, "server");
+        let sender = Sender::of(headers);
         sender.parents(&span);
-        sender.authorizes(&span, OFFICE.0, OFFICE.1);
+        sender.authorizes(&span, CLUSTER, GROUP);
         span
     }
 
-    /// Makes a task of a message, once however often that comes.
-    fn take(&self, message: &str) -> Value {
+    /// Starts a task for a message id, and returns it. A repeated message returns the same task.
+    fn submit(&self, message: &str) -> Value {
         let id = format!("task-{message}");
         let is_new = !self.tasks().contains_key(&id);
         if is_new {
             self.tasks().insert(id.clone(), (SUBMITTED, String::new()));
-            let (desk, id) = (self.clone(), id.clone());
-            tokio::spawn(async move { desk.write(id).await }.instrument(self.agent.invoke()));
+            let writer = self.clone();
+            let id = id.clone();
+            tokio::spawn(async move { writer.write(id).await }.instrument(self.agent.invoke()));
         }
         self.task(&id).unwrap_or_default()
     }
 
     async fn write(self, id: String) {
         self.tasks().insert(id.clone(), (WORKING, String::new()));
-        // In place of a model.
-        tokio::time::sleep(WRITES).await;
+        // Stands in for a model call.
+        tokio::time::sleep(WRITE_DURATION).await;
         self.tasks().insert(id, (COMPLETED, "One leader at a time.".to_owned()));
     }
 
@@ -176,82 +190,91 @@ impl Desk {
     }
 }
 
-// The editor.
+// The client: the editor.
 
-async fn show() -> Result<(), BoxError> {
-    let folder = tempfile::tempdir()?;
-    let plan = Plan::new(&[LEADER], &[WRITER]);
-    plan.write(folder.path())?;
-    let mut group = Group::new(folder.path())?;
-    group.start(WRITER)?;
-    let door = plan.doors[WRITER].clone();
-    let edited = lead(&plan, folder.path(), |elector| edit(elector, door)).await;
-    group.stop().await?;
-    edited
+async fn run_editor() -> Result<(), BoxError> {
+    let dir = tempfile::tempdir()?;
+    let addresses = Addresses::new(&[LEADER], &[WRITER]);
+    addresses.write(dir.path())?;
+    let mut processes = Processes::new(dir.path())?;
+    processes.start(WRITER)?;
+
+    let address = addresses.http[WRITER].clone();
+    let outcome =
+        with_elector(&addresses, dir.path(), |elector| request_letter(elector, address)).await;
+    processes.stop().await?;
+    outcome
 }
 
-async fn edit(elector: Elector, door: String) -> Result<(), BoxError> {
-    let (letter, writer) = (Task::announce("letter"), Neighbour { post: Post::default(), door });
+/// Runs the three steps that the header lists.
+async fn request_letter(elector: Elector, address: String) -> Result<(), BoxError> {
+    let letter = Task::announce("letter");
+    let writer = WriterClient { client: HttpClient::default(), address };
+
     let first = elector.campaign().await?;
-    let prepared = order(&first);
-    let (sent, task) = writer.send(&letter, "write", order(&first)).await?;
+    let stale_headers = fence_headers(&first);
+    let (sent, task) = writer.send(&letter, "write", fence_headers(&first)).await?;
     let id = task["id"].as_str().ok_or("a task has an id")?.to_owned();
-    tell(&format!(
+    print_line(&format!(
         "leader {} sends a message: {id} is {}",
         first.fence(),
         task["status"]["state"]
     ))?;
 
-    let second = lead_again(&elector, first).await?;
-    let (done, asked) = writer.wait_for(&id, &sent, &second).await?;
+    let second = reelect(&elector, first).await?;
+    let (done, polls) = writer.wait_for(&id, &sent, &second).await?;
     let text = &done["artifacts"][0]["parts"][0]["text"];
-    tell(&format!("leader {} asks {asked} times: {text}", second.fence()))?;
-    match writer.send(&letter, "rewrite", prepared).await {
+    print_line(&format!("leader {} asks {polls} times: {text}", second.fence()))?;
+
+    match writer.send(&letter, "rewrite", stale_headers).await {
         Ok(_) => Err("a former leader was served".into()),
-        Err(error) => tell(&format!("a former leader's message, late: {error}")),
+        Err(error) => print_line(&format!("a former leader's message, late: {error}")),
     }
 }
 
-fn tell(what: &str) -> Result<(), BoxError> {
+fn print_line(what: &str) -> Result<(), BoxError> {
     Ok(writeln!(io::stdout(), "{what}")?)
 }
 
-/// What a leader adds to its messages.
-fn order(lead: &Leadership) -> HeaderMap {
+/// Returns headers with the leader's fencing token and its election's trace context.
+fn fence_headers(lead: &Leadership) -> HeaderMap {
     let mut headers = HeaderMap::new();
     lead.inject(&mut headers);
     headers
 }
 
-struct Neighbour {
-    post: Post,
-    door: String,
+struct WriterClient {
+    client: HttpClient,
+    address: String,
 }
 
-impl Neighbour {
-    /// Sends a step of a task as a message, and gives the context of that with the answer.
+impl WriterClient {
+    /// Sends a step as an A2A message. Returns the request's trace context and the writer's task.
     async fn send(
         &self,
         task: &Task,
         step: &str,
         headers: HeaderMap,
     ) -> Result<(Sender, Value), BoxError> {
-        let (work, message) = (Agent::new(LEADER).invoke(), task.key(step));
-        let span = work.in_scope(|| request("SendMessage", "client"));
+        let work = Agent::new(LEADER).invoke();
+        let message = task.key(step);
+        let span = work.in_scope(|| request_span("SendMessage", "client"));
         span.record("a2a.message.id", &message);
+
         let text = json!([{ "text": format!("{step} a letter") }]);
         let params = json!({
             "message": { "messageId": message, "role": "ROLE_USER", "parts": text },
             "configuration": { "returnImmediately": true },
         });
+
         let mut sent = HeaderMap::new();
         inject(&span, &mut sent);
-        let answer = self.ask("SendMessage", params, headers, &span).await?;
-        note(&span, &answer["task"]);
-        Ok((Sender::of(&sent), answer["task"].clone()))
+        let response = self.call("SendMessage", params, headers, &span).await?;
+        record_task(&span, &response["task"]);
+        Ok((Sender::of(&sent), response["task"].clone()))
     }
 
-    /// Asks for a task until it is done, and says how often that took.
+    /// Polls a task until it completes. Returns the task and the number of polls.
     async fn wait_for(
         &self,
         id: &str,
@@ -259,23 +282,25 @@ impl Neighbour {
         lead: &Leadership,
     ) -> Result<(Value, usize), BoxError> {
         let work = Agent::new(LEADER).invoke();
-        for asked in 1.. {
-            let span = work.in_scope(|| request("GetTask", "client"));
-            // Another leader has sent the message, in a trace that ended with it.
+        for polls in 1.. {
+            let span = work.in_scope(|| request_span("GetTask", "client"));
+            // The previous leader sent the message in another trace, so link to that.
             span.relate(Relation::TriggeredBy, sent.context());
-            let task = self.ask("GetTask", json!({ "id": id }), order(lead), &span).await?;
-            note(&span, &task);
+            let task =
+                self.call("GetTask", json!({ "id": id }), fence_headers(lead), &span).await?;
+            record_task(&span, &task);
             if task["status"]["state"] == COMPLETED {
-                return Ok((task, asked));
+                return Ok((task, polls));
             }
             drop(span);
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         unreachable!("it asks until the task is done")
     }
 
-    /// Asks again while the writer does not listen yet.
-    async fn ask(
+    /// Makes a JSON-RPC call. Retries after transport errors, since the writer may still be
+    /// starting.
+    async fn call(
         &self,
         method: &str,
         params: Value,
@@ -286,24 +311,31 @@ impl Neighbour {
         headers.insert("content-type", HeaderValue::from_static("application/json"));
         headers.insert("a2a-version", HeaderValue::from_static(VERSION));
         let body = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
-        let answer = loop {
-            let asked =
-                self.post.ask(Method::POST, &self.door, "/", headers.clone(), body.to_string());
-            match asked.instrument(span.clone()).await {
-                Ok(answer) => break answer,
-                Err(_) => tokio::time::sleep(PAUSE).await,
+
+        let response = loop {
+            let sending = self.client.request(
+                Method::POST,
+                &self.address,
+                "/",
+                headers.clone(),
+                body.to_string(),
+            );
+            match sending.instrument(span.clone()).await {
+                Ok(response) => break response,
+                Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
         };
-        if answer.status != StatusCode::OK {
-            span.failed(answer.status.as_str());
-            let said = String::from_utf8_lossy(&answer.body).trim().to_owned();
-            return Err(format!("{}: {said}", answer.status).into());
+
+        if response.status != StatusCode::OK {
+            span.failed(response.status.as_str());
+            let reason = String::from_utf8_lossy(&response.body).trim().to_owned();
+            return Err(format!("{}: {reason}", response.status).into());
         }
-        let mut answer: Value = serde_json::from_slice(&answer.body)?;
-        if let Some(code) = answer["error"]["code"].as_i64() {
+        let mut response: Value = serde_json::from_slice(&response.body)?;
+        if let Some(code) = response["error"]["code"].as_i64() {
             span.failed(&code.to_string());
-            return Err(format!("{code}: {}", answer["error"]["message"]).into());
+            return Err(format!("{code}: {}", response["error"]["message"]).into());
         }
-        Ok(answer["result"].take())
+        Ok(response["result"].take())
     }
 }

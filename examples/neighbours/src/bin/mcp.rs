@@ -1,12 +1,15 @@
-//! A tool behind the Model Context Protocol, and a leader that calls it. The tool is a process of its
-//! own: the two speak over its standard input and output, by the official SDK.
+//! Trace context and fencing tokens over the Model Context Protocol (MCP), with the official SDK.
+//! The leader calls the tool `count_words` of a child process, over standard input and output.
 //!
 //! ```text
 //! cargo run -p hustings-neighbours --bin mcp
 //! ```
 //!
-//! The trace and the fence travel in `params._meta`: with each call, and back with the progress that the
-//! tool reports. A call that a former leader has prepared comes late, and is refused.
+//! It prints three results. The first call succeeds. The leader then resigns and is elected again,
+//! and a call with its new token succeeds too. A third call, with the old token, is refused.
+//!
+//! Each call carries the token and the trace context in `params._meta`. Progress notifications
+//! carry the trace context back. Set `OTEL_EXPORTER_OTLP_ENDPOINT` to export the traces.
 
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -14,8 +17,8 @@ use std::process::ExitCode;
 use hustings::agent::{Agent, AgentSpan, Sender, inject};
 use hustings::elector::{Fence, FenceGate};
 use hustings::{BoxError, Elector, Leadership};
-use hustings_agents::group::{self, Plan};
-use hustings_neighbours::{LEADER, OFFICE, lead, lead_again};
+use hustings_agents::processes::{self, Addresses};
+use hustings_neighbours::{CLUSTER, GROUP, LEADER, reelect, with_elector};
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, ClientRequest, ContentBlock,
     ErrorData, JsonObject, ListToolsResult, MetaObject, NotificationMetaObject,
@@ -28,19 +31,20 @@ use rmcp::{ClientHandler, RoleClient, RoleServer, ServerHandler, ServiceExt};
 use tokio::process::Command;
 use tracing::{Instrument, Span, field};
 
-/// The process that has the tool, and the tool.
-const TOOLS: &str = "tools";
-const COUNT: &str = "count_words";
+/// The server's service name, and the argument that makes this executable run as the server.
+const SERVER_NAME: &str = "tools";
+const TOOL_NAME: &str = "count_words";
 
 #[tokio::main]
 async fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let done = match &arguments[..] {
-        [] => show().await,
-        [name] if name == TOOLS => serve().await,
+    let outcome = match &arguments[..] {
+        [] => run_client().await,
+        [name] if name == SERVER_NAME => run_server().await,
         _ => Err("usage: mcp".into()),
     };
-    match done {
+
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             let _ = writeln!(io::stderr(), "mcp: {error}");
@@ -49,11 +53,12 @@ async fn main() -> ExitCode {
     }
 }
 
-/// A message as its sender (`client`) or its receiver (`server`) sees it.
-fn message(method: &'static str, about: &str, kind: &'static str) -> Span {
+/// Creates the span of an MCP message. `kind` is `client` for the sender, `server` for the
+/// receiver.
+fn message_span(method: &'static str, target: &str, kind: &'static str) -> Span {
     tracing::info_span!(
         "mcp",
-        otel.name = format!("{method} {about}").trim_end(),
+        otel.name = format!("{method} {target}").trim_end(),
         otel.kind = kind,
         mcp.method.name = method,
         mcp.protocol.version = field::Empty,
@@ -65,27 +70,27 @@ fn message(method: &'static str, about: &str, kind: &'static str) -> Span {
     )
 }
 
-fn call_of(tool: &str, kind: &'static str) -> Span {
-    let span = message("tools/call", tool, kind);
+fn tool_call_span(tool: &str, kind: &'static str) -> Span {
+    let span = message_span("tools/call", tool, kind);
     span.record("gen_ai.operation.name", "execute_tool").record("gen_ai.tool.name", tool);
     span
 }
 
-// The tool.
+// The server.
 
-/// They obey the newest leader only.
-struct Tools(FenceGate<()>);
+/// The MCP server. Its gate refuses fencing tokens older than the newest that it has seen.
+struct ToolServer(FenceGate<()>);
 
-async fn serve() -> Result<(), BoxError> {
-    let exporter = group::exporter(&Agent::new(TOOLS))?;
-    Tools(FenceGate::new(())).serve(stdio()).await?.waiting().await?;
+async fn run_server() -> Result<(), BoxError> {
+    let exporter = processes::exporter(&Agent::new(SERVER_NAME))?;
+    ToolServer(FenceGate::new(())).serve(stdio()).await?.waiting().await?;
     if let Some(exporter) = exporter {
         exporter.shutdown();
     }
     Ok(())
 }
 
-impl ServerHandler for Tools {
+impl ServerHandler for ToolServer {
     fn get_info(&self) -> ServerConfig {
         ServerConfig::new(ServerCapabilities::builder().enable_tools().build())
     }
@@ -98,7 +103,7 @@ impl ServerHandler for Tools {
         let text = serde_json::json!({ "type": "string" });
         let schema = serde_json::json!({ "type": "object", "properties": { "text": text } });
         let schema = schema.as_object().cloned().unwrap_or_default();
-        let tool = Tool::new(COUNT, "Counts the words of a text.", schema);
+        let tool = Tool::new(TOOL_NAME, "Counts the words of a text.", schema);
         Ok(ListToolsResult::with_all_items(vec![tool]))
     }
 
@@ -107,25 +112,31 @@ impl ServerHandler for Tools {
         request: CallToolRequestParams,
         context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
-        if request.name != COUNT {
+        if request.name != TOOL_NAME {
             return Err(ErrorData::invalid_params(format!("no tool {}", request.name), None));
         }
-        let (span, sender) = (call_of(COUNT, "server"), Sender::of(&**context.meta));
+
+        // Continue the caller's trace, and link to the election that it won.
+        let span = tool_call_span(TOOL_NAME, "server");
+        let sender = Sender::of(&**context.meta);
         sender.parents(&span);
-        sender.authorizes(&span, OFFICE.0, OFFICE.1);
+        sender.authorizes(&span, CLUSTER, GROUP);
         span.record("jsonrpc.request.id", context.id.to_string());
         if let Some(version) = context.protocol_version() {
             span.record("mcp.protocol.version", version.to_string());
         }
+
         let counted = self.count(request, &context).instrument(span.clone()).await;
-        // Every error here is the caller's, which the conventions do not count as the server's failure.
+        // These are all client errors, for which OpenTelemetry's conventions do not fail a server
+        // span.
         counted.inspect_err(|error| {
             span.record("rpc.status_code", error.code.0.to_string());
         })
     }
 }
 
-impl Tools {
+impl ToolServer {
+    /// Checks the caller's fencing token, and counts the words while holding the gate.
     async fn count(
         &self,
         request: CallToolRequestParams,
@@ -134,19 +145,20 @@ impl Tools {
         let refused =
             |error: &dyn std::error::Error| ErrorData::invalid_request(error.to_string(), None);
         let baggage = [("baggage", context.meta.get_baggage().unwrap_or_default())];
-        let fence = Fence::from_carrier(OFFICE.0, OFFICE.1, baggage);
+        let fence = Fence::from_carrier(CLUSTER, GROUP, baggage);
         let fence = fence.map_err(|error| refused(&error))?;
-        let _passing = self.0.share(fence).await.map_err(|error| refused(&error))?;
-        let text = request.arguments.as_ref().and_then(|given| given.get("text")?.as_str());
+        let _guard = self.0.share(fence).await.map_err(|error| refused(&error))?;
+
+        let text = request.arguments.as_ref().and_then(|arguments| arguments.get("text")?.as_str());
         let words = text.unwrap_or_default().split_whitespace().count();
-        self.report(context).await;
+        self.report_progress(context).await;
         Ok(CallToolResult::success(vec![ContentBlock::text(words.to_string())]).into())
     }
 
-    /// Tells the caller how far it is, if it wants to know.
-    async fn report(&self, context: &RequestContext<RoleServer>) {
+    /// Sends a progress notification, if the caller asked for them.
+    async fn report_progress(&self, context: &RequestContext<RoleServer>) {
         let Some(token) = context.meta.get_progress_token() else { return };
-        let span = message("notifications/progress", "", "client");
+        let span = message_span("notifications/progress", "", "client");
         let mut meta = JsonObject::new();
         inject(&span, &mut meta);
         let mut progress = ProgressNotificationParam::new(token, 1.0);
@@ -157,76 +169,88 @@ impl Tools {
     }
 }
 
-// Its caller.
+// The client.
 
-/// Hears how far a call is.
-struct Caller;
+/// The MCP client. It records a span for each progress notification.
+struct ToolClient;
 
-impl ClientHandler for Caller {
+impl ClientHandler for ToolClient {
     async fn on_progress(
         &self,
         _: ProgressNotificationParam,
         context: NotificationContext<RoleClient>,
     ) {
-        // rmcp 3.16 takes the extensions out first, and then looks for `meta` in what is left.
+        // rmcp 3.16 leaves a notification's `_meta` in `extensions` instead of `context.meta`.
         let meta = context.extensions.get().unwrap_or(&context.meta);
-        Sender::of(&***meta).parents(&message("notifications/progress", "", "server"));
+        Sender::of(&***meta).parents(&message_span("notifications/progress", "", "server"));
     }
 }
 
-async fn show() -> Result<(), BoxError> {
-    let folder = tempfile::tempdir()?;
-    lead(&Plan::new(&[LEADER], &[]), folder.path(), use_tools).await
+async fn run_client() -> Result<(), BoxError> {
+    let dir = tempfile::tempdir()?;
+    with_elector(&Addresses::new(&[LEADER], &[]), dir.path(), use_tools).await
 }
 
+/// Starts the server, and makes the three calls that the header describes.
 async fn use_tools(elector: Elector) -> Result<(), BoxError> {
     let mut process = Command::new(std::env::current_exe()?);
-    process.arg(TOOLS).env("OTEL_BSP_SCHEDULE_DELAY", "20");
-    let tools = Caller.serve(TokioChildProcess::new(process)?).await?;
+    process.arg(SERVER_NAME).env("OTEL_BSP_SCHEDULE_DELAY", "20");
+    let tools = ToolClient.serve(TokioChildProcess::new(process)?).await?;
 
     let first = elector.campaign().await?;
-    let prepared = order(&first);
-    tell(&format!("leader {}", first.fence()), count(&tools, order(&first)).await?)?;
-    let second = lead_again(&elector, first).await?;
-    tell(&format!("leader {}", second.fence()), count(&tools, order(&second)).await?)?;
-    let late = count(&tools, prepared).await;
+    let stale_meta = fence_meta(&first);
+    print_result(
+        &format!("leader {}", first.fence()),
+        call_count_words(&tools, fence_meta(&first)).await?,
+    )?;
+
+    let second = reelect(&elector, first).await?;
+    print_result(
+        &format!("leader {}", second.fence()),
+        call_count_words(&tools, fence_meta(&second)).await?,
+    )?;
+
+    let late = call_count_words(&tools, stale_meta).await;
     tools.cancel().await?;
     match late {
         Ok(answer) => Err(format!("a former leader was served: {answer}").into()),
-        Err(error) => tell("a former leader's call, late", format!("refused: {error}")),
+        Err(error) => print_result("a former leader's call, late", format!("refused: {error}")),
     }
 }
 
-fn tell(who: &str, what: String) -> Result<(), BoxError> {
-    Ok(writeln!(io::stdout(), "{who}: {what}")?)
+fn print_result(caller: &str, result: String) -> Result<(), BoxError> {
+    Ok(writeln!(io::stdout(), "{caller}: {result}")?)
 }
 
-/// What a leader adds to its messages.
-fn order(lead: &Leadership) -> JsonObject {
+/// Returns a `_meta` object with the leader's fencing token and its election's trace context.
+fn fence_meta(lead: &Leadership) -> JsonObject {
     let mut meta = JsonObject::new();
     lead.inject(&mut meta);
     meta
 }
 
-async fn count(
-    tools: &RunningService<RoleClient, Caller>,
+/// Calls the tool in a client span, whose context it adds to `meta`.
+async fn call_count_words(
+    tools: &RunningService<RoleClient, ToolClient>,
     mut meta: JsonObject,
 ) -> Result<String, BoxError> {
     let work = Agent::new(LEADER).invoke();
-    let span = work.in_scope(|| call_of(COUNT, "client"));
+    let span = work.in_scope(|| tool_call_span(TOOL_NAME, "client"));
     inject(&span, &mut meta);
+
     let text = serde_json::json!({ "text": "one leader at a time" });
-    let mut request = CallToolRequestParams::new(COUNT)
+    let mut request = CallToolRequestParams::new(TOOL_NAME)
         .with_arguments(text.as_object().cloned().unwrap_or_default());
     request.meta = Some(RequestMetaObject(MetaObject(meta)));
     let request = ClientRequest::CallToolRequest(Request::new(request));
-    let asked = async {
+
+    let response = async {
         let call = tools.send_cancellable_request(request, PeerRequestOptions::no_options());
         let call = call.await?;
         span.record("jsonrpc.request.id", call.id.to_string());
         call.await_response().await
     };
-    match asked.instrument(span.clone()).await {
+    match response.instrument(span.clone()).await {
         Ok(ServerResult::CallToolResult(result)) => {
             let text = result.content.first().and_then(|content| content.as_text());
             Ok(text.map(|text| format!("{} words", text.text)).unwrap_or_default())

@@ -1,8 +1,12 @@
-//! An application with its own OpenTelemetry providers. It leads alone, and runs one task.
+//! An application that sets up its own OpenTelemetry providers instead of calling
+//! `hustings::telemetry::init`. It elects itself in a one-member cluster, runs one task and exits.
 //!
 //! ```text
 //! OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318 cargo run -p hustings-neighbours --bin providers
 //! ```
+//!
+//! It prints nothing. The collector receives two traces of the service `planner`: the election, and
+//! the task `trip-1`, which links to it.
 
 use std::time::Duration;
 
@@ -67,11 +71,13 @@ async fn run() -> Result<(), BoxError> {
         .tolerate_pauses(std::time::Duration::from_secs(2))
         .start()
         .await?;
+
     elector.while_leader(work).await?;
     elector.shutdown().await;
     Ok(())
 }
 
+/// Runs a task with one step: a mock model call that records its token usage.
 async fn work(lead: Leadership) -> Result<(), BoxError> {
     let task = Task::announce("trip-1");
     let ask_model = async |_| {
@@ -80,6 +86,7 @@ async fn work(lead: Leadership) -> Result<(), BoxError> {
         chat.used(Usage { input_tokens: 900, output_tokens: 120, ..Usage::default() });
         Ok(())
     };
+
     task.run(&lead, "write", ask_model).await?;
     lead.link(&task.report("done"));
     Ok(())

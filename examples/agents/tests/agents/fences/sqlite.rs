@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use hustings::BoxError;
 use hustings::elector::Fence;
-use hustings_agents::store::{Outdated, Store, WrongGroup};
+use hustings_agents::store::{StaleFence, Store, WrongGroup};
 use rusqlite::Connection;
 
 use super::{EXISTING, fence, wrong_fences_lock_nobody_out};
@@ -32,7 +32,7 @@ impl Database {
     }
 
     fn try_write(&self, fence: Fence) -> Result<usize, BoxError> {
-        let write = self.store.write_as(fence, move |transaction| {
+        let write = self.store.write_fenced(fence, move |transaction| {
             Ok(transaction.execute("INSERT INTO orders VALUES (?1)", [fence.as_i64()])?)
         });
         tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(write)
@@ -41,7 +41,7 @@ impl Database {
     fn write(&self, fence: Fence) -> bool {
         match self.try_write(fence) {
             Ok(_) => true,
-            Err(error) if error.is::<Outdated>() || error.is::<WrongGroup>() => false,
+            Err(error) if error.is::<StaleFence>() || error.is::<WrongGroup>() => false,
             Err(error) => panic!("{error}"),
         }
     }

@@ -1,4 +1,5 @@
-//! Processes on this machine that are killed, and come back.
+//! Starts, kills and stops an example's child processes. Also has the set-up that the children
+//! share: addresses, elector, exporter and HTTP server.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,39 +17,39 @@ use tokio::signal;
 
 use crate::ports;
 
-/// Who is where: a file that every process reads.
+/// The addresses of all processes, by name. The parent writes them to a file for its children.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Plan {
-    /// The members of the election, where they listen for each other.
+pub struct Addresses {
+    /// The Raft address of each member.
     pub members: BTreeMap<String, String>,
-    /// Where each process listens for requests, workers included.
-    pub doors: BTreeMap<String, String>,
+    /// The HTTP address of each member and worker.
+    pub http: BTreeMap<String, String>,
 }
 
-impl Plan {
-    /// For these members and workers, on ports that are free now.
+impl Addresses {
+    /// Assigns free loopback ports.
     #[must_use]
-    pub fn new(members: &[&str], workers: &[&str]) -> Plan {
+    pub fn new(members: &[&str], workers: &[&str]) -> Addresses {
         let address = |name: &&str| ((*name).to_owned(), ports::free());
-        let doors = members.iter().chain(workers).map(address).collect();
-        Plan { members: members.iter().map(address).collect(), doors }
+        let http = members.iter().chain(workers).map(address).collect();
+        Addresses { members: members.iter().map(address).collect(), http }
     }
 
-    /// Writes it for the processes that work in that folder.
-    pub fn write(&self, folder: &Path) -> Result<(), BoxError> {
-        Ok(std::fs::write(folder.join("plan.json"), serde_json::to_vec_pretty(self)?)?)
+    /// Writes the addresses to `plan.json` in `dir`.
+    pub fn write(&self, dir: &Path) -> Result<(), BoxError> {
+        Ok(std::fs::write(dir.join("plan.json"), serde_json::to_vec_pretty(self)?)?)
     }
 
-    /// The plan of that folder.
-    pub fn read(folder: &Path) -> Result<Plan, BoxError> {
-        Ok(serde_json::from_slice(&std::fs::read(folder.join("plan.json"))?)?)
+    /// Reads the addresses from `plan.json` in `dir`.
+    pub fn read(dir: &Path) -> Result<Addresses, BoxError> {
+        Ok(serde_json::from_slice(&std::fs::read(dir.join("plan.json"))?)?)
     }
 
-    /// Starts that member, with its data in the folder.
+    /// Starts the member `name`, with its data directory under `dir`.
     pub async fn elector(
         &self,
         name: &str,
-        folder: &Path,
+        dir: &Path,
         exporter: Option<&Exporter>,
     ) -> Result<Elector, BoxError> {
         let mut elector = Elector::builder()
@@ -59,7 +60,7 @@ impl Plan {
             // These programs kill leaders in quick succession, and need the fastest failover.
             // A service should set `.tolerate_pauses(Duration::from_secs(2))` instead.
             .fastest_heartbeat(std::time::Duration::from_millis(10))
-            .data_dir(folder.join(name));
+            .data_dir(dir.join(name));
         if let Some(exporter) = exporter {
             elector = elector.telemetry(exporter.spans_for("agents", name).build());
         }
@@ -67,11 +68,12 @@ impl Plan {
     }
 }
 
-/// Exports what this process does, where `OTEL_EXPORTER_OTLP_ENDPOINT` says so.
+/// Starts an OTLP exporter for `agent`, if `OTEL_EXPORTER_OTLP_ENDPOINT` is set.
 pub fn exporter(agent: &Agent) -> Result<Option<Exporter>, BoxError> {
     if std::env::var_os("OTEL_EXPORTER_OTLP_ENDPOINT").is_none() {
         return Ok(None);
     }
+
     let attributes: Vec<_> = agent.resource().collect();
     let service = attributes.first().map_or("agent", |(_, name)| name).to_owned();
     let init = attributes
@@ -89,52 +91,54 @@ pub fn shutdown_signal() -> std::io::Result<impl Future<Output = Option<()>>> {
     Ok(async move { shutdown.recv().await })
 }
 
-/// Serves there until the process is asked to leave, and exports what is left.
+/// Serves `router` until the shutdown signal, and then flushes the exporter.
 pub async fn serve(
-    pages: Router,
+    router: Router,
     address: &str,
     exporter: Option<Exporter>,
 ) -> Result<(), BoxError> {
-    let http = TcpListener::bind(address).await?;
+    let listener = TcpListener::bind(address).await?;
     let shutdown = shutdown_signal()?;
     tokio::select! {
-        ended = async { axum::serve(http, pages).await } => ended?,
+        ended = async { axum::serve(listener, router).await } => ended?,
         _ = shutdown => {}
     }
+
     if let Some(exporter) = exporter {
         exporter.shutdown();
     }
     Ok(())
 }
 
-/// This program again, as each of the processes.
+/// The child processes. Each runs the current executable, and takes its role from its name.
 #[derive(Debug)]
-pub struct Group {
+pub struct Processes {
     program: PathBuf,
-    folder: PathBuf,
+    dir: PathBuf,
     variables: Vec<(&'static str, String)>,
     running: BTreeMap<String, Child>,
 }
 
-impl Group {
-    /// A group that works in that folder, with nobody in it.
-    pub fn new(folder: &Path) -> Result<Group, BoxError> {
-        let (program, folder) = (std::env::current_exe()?, folder.to_owned());
-        Ok(Group { program, folder, variables: Vec::new(), running: BTreeMap::new() })
+impl Processes {
+    /// Returns an empty set of processes that will share `dir`.
+    pub fn new(dir: &Path) -> Result<Processes, BoxError> {
+        let program = std::env::current_exe()?;
+        let dir = dir.to_owned();
+        Ok(Processes { program, dir, variables: Vec::new(), running: BTreeMap::new() })
     }
 
-    /// Sets a variable for whoever is started from now on.
-    pub fn set(&mut self, name: &'static str, value: impl Into<String>) {
+    /// Sets an environment variable for processes that start from now on.
+    pub fn set_env(&mut self, name: &'static str, value: impl Into<String>) {
         self.variables.push((name, value.into()));
     }
 
-    /// Starts a process: `PROGRAM NAME FOLDER`. It ends with this one.
+    /// Starts `PROGRAM NAME DIR`. The child is killed when `self` is dropped.
     pub fn start(&mut self, name: &str) -> Result<(), BoxError> {
         let mut command = Command::new(&self.program);
-        // Who is killed takes with it what has not left yet.
+        // Export every 20 ms, because a killed process loses its buffered spans.
         command.env("OTEL_BSP_SCHEDULE_DELAY", "20");
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
-        let child = command.arg(name).arg(&self.folder).kill_on_drop(true).spawn()?;
+        let child = command.arg(name).arg(&self.dir).kill_on_drop(true).spawn()?;
         self.running.insert(name.to_owned(), child);
         Ok(())
     }
@@ -147,7 +151,7 @@ impl Group {
         }
     }
 
-    /// Asks all to leave, and waits until they have. Windows has no SIGTERM: there they are killed.
+    /// Sends SIGTERM to all children, and waits for them to exit. On Windows it kills them.
     pub async fn stop(mut self) -> Result<(), BoxError> {
         for child in self.running.values_mut() {
             #[cfg(windows)]
@@ -157,6 +161,7 @@ impl Group {
                 kill_process(process, Signal::TERM)?;
             }
         }
+
         for child in self.running.values_mut() {
             child.wait().await?;
         }

@@ -1,4 +1,4 @@
-//! Requests over HTTP, with a limit on how long they may take.
+//! A small HTTP client with a timeout.
 
 use std::time::Duration;
 
@@ -9,51 +9,51 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 
-/// Longer than any answer takes.
-const LIMIT: Duration = Duration::from_secs(10);
+/// The limit for a whole request, including the response's body.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 type Bytes = axum::body::Bytes;
 
-/// Asks others. Clones share their connections.
+/// An HTTP client. Clones share a connection pool.
 #[derive(Debug, Clone)]
-pub struct Post(Client<HttpConnector, Full<Bytes>>);
+pub struct HttpClient(Client<HttpConnector, Full<Bytes>>);
 
-/// What they say.
+/// A response whose body has been read.
 #[derive(Debug)]
-pub struct Answer {
-    /// How it went.
+pub struct Response {
     pub status: StatusCode,
-    /// About the answer.
     pub headers: HeaderMap,
-    /// The answer.
     pub body: Bytes,
 }
 
-impl Default for Post {
-    fn default() -> Post {
-        Post(Client::builder(TokioExecutor::new()).build_http())
+impl Default for HttpClient {
+    fn default() -> HttpClient {
+        HttpClient(Client::builder(TokioExecutor::new()).build_http())
     }
 }
 
-impl Post {
-    /// Asks; `address` is `host:port`. An error means that nobody knows whether it was heard.
-    pub async fn ask(
+impl HttpClient {
+    /// Sends a request to `address` (`host:port`). After an error, the server may or may not have
+    /// processed it.
+    pub async fn request(
         &self,
         method: Method,
         address: &str,
         path: &str,
         headers: HeaderMap,
         body: String,
-    ) -> Result<Answer, BoxError> {
+    ) -> Result<Response, BoxError> {
         let mut request = Request::new(Full::from(body));
         *request.method_mut() = method;
         *request.uri_mut() = format!("http://{address}{path}").parse()?;
         *request.headers_mut() = headers;
-        tokio::time::timeout(LIMIT, async {
+
+        tokio::time::timeout(TIMEOUT, async {
             let response = self.0.request(request).await?;
-            let (status, headers) = (response.status(), response.headers().clone());
+            let status = response.status();
+            let headers = response.headers().clone();
             let body = response.into_body().collect().await?.to_bytes();
-            Ok(Answer { status, headers, body })
+            Ok(Response { status, headers, body })
         })
         .await?
     }
