@@ -1,5 +1,5 @@
-//! A cluster of bare cores in one thread: instant disks, instant messages, virtual time. What is
-//! measured on it is the core and nothing else.
+//! A cluster of `Node` state machines on one thread, with virtual time and no I/O. Writes and
+//! messages complete at once, so a benchmark measures only the election core.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -12,26 +12,28 @@ use hustings::node::{Input, Node, Output};
 use hustings::record::HardState;
 use hustings::types::{ClusterId, DiskId, Incarnation, NodeId, Time, TraceContext};
 
-/// Who sees every step of a member, as the driver does.
+/// Hooks around each step of a member, like those through which the driver records telemetry.
 pub trait Watch: Debug {
     /// Before a step.
     fn before(&mut self, now: Time, node: &Node, input: &Input);
-    /// After it. The requests get their contexts, in order.
+    /// After a step. Pushes a trace context to `contexts` for each request in `out`, in order.
     fn after(&mut self, now: Time, node: &Node, out: &Output, contexts: &mut Vec<TraceContext>);
 }
 
-/// Members that reach each other without delay. Its own work allocates nothing once it is warm.
+/// The members and their message queue. After a warm-up, the harness itself allocates nothing.
 #[derive(Debug)]
 pub struct Cluster {
     now: Time,
     names: Vec<NodeId>,
     nodes: Vec<Node>,
+    /// The member that gets no ticks and no messages.
     down: Option<usize>,
     calls: u64,
+    /// The number of leaders that have been established so far.
     established: u64,
-    flying: VecDeque<(NodeId, Message, TraceContext)>,
+    in_flight: VecDeque<(NodeId, Message, TraceContext)>,
     out: Output,
-    /// By member; none where the core runs alone.
+    /// One for each member, or empty.
     watches: Vec<Box<dyn Watch>>,
     contexts: Vec<TraceContext>,
 }
@@ -39,11 +41,11 @@ pub struct Cluster {
 impl Cluster {
     /// A fresh cluster of `members` that has elected its first leader.
     #[must_use]
-    pub fn led(members: usize) -> Cluster {
+    pub fn with_leader(members: usize) -> Cluster {
         Cluster::elected(members, Vec::new())
     }
 
-    /// The same with somebody who watches each member as the driver has it watched.
+    /// Like [`Cluster::with_leader`], with one member for each of `watches`.
     #[must_use]
     pub fn watched<W: Watch + 'static>(watches: impl IntoIterator<Item = W>) -> Cluster {
         let watches: Vec<_> =
@@ -53,7 +55,7 @@ impl Cluster {
 
     fn elected(members: usize, watches: Vec<Box<dyn Watch>>) -> Cluster {
         let names: Vec<NodeId> =
-            (0..members).map(|at| NodeId::new(format!("n{at}")).expect("a name")).collect();
+            (0..members).map(|index| NodeId::new(format!("n{index}")).expect("a name")).collect();
         let mut cluster = Cluster {
             now: Time(1_000_000_000),
             names: names.clone(),
@@ -61,82 +63,88 @@ impl Cluster {
             down: None,
             calls: 0,
             established: 0,
-            flying: VecDeque::new(),
+            in_flight: VecDeque::new(),
             out: Output::default(),
             watches,
             contexts: Vec::new(),
         };
-        for (at, name) in names.iter().enumerate() {
+
+        for (index, name) in names.iter().enumerate() {
             let config =
                 Config::new(ClusterId::new("bench").expect("a name"), name.clone(), names.clone());
-            let mut state = HardState::new(DiskId(at as u128 + 1), config.timing.promise_max);
+            let mut state = HardState::new(DiskId(index as u128 + 1), config.timing.promise_max);
             state.incarnation = Incarnation(1);
-            let node = Node::new(config, state, at as u64, cluster.now, &mut cluster.out);
+            let node = Node::new(config, state, index as u64, cluster.now, &mut cluster.out);
             cluster.nodes.push(node);
-            cluster.route(at);
+            cluster.handle_output(index);
         }
-        cluster.settle();
+
+        cluster.deliver_all();
         cluster.elect();
         cluster
     }
 
-    /// The leader falls silent, and the others elect another.
+    /// Silences the leader, and runs until the others have elected a successor.
     pub fn replace_leader(&mut self) {
         self.down = self.leader();
         self.elect();
     }
 
-    /// The leader sends heartbeats at this interval from now on, and everybody goes by it.
+    /// Changes the leader's heartbeat interval, and runs until all members have adopted it.
     pub fn change_pace(&mut self, heartbeat: Duration) {
         let leader = self.leader().expect("a leader");
         self.step(leader, Input::Pace(heartbeat));
-        self.settle();
+        self.deliver_all();
         let follows = |node: &Node| node.timing().heartbeat == heartbeat;
         assert!(self.nodes.iter().all(follows), "the pace has changed");
     }
 
-    /// A round of heartbeats: the leader's tick, each follower's answer, the leader's taking of
-    /// them.
+    /// Runs one round: the leader sends heartbeats, and receives each follower's reply.
     pub fn heartbeat_round(&mut self) {
         let leader = self.leader().expect("a leader");
         self.now = self.now + self.nodes[leader].timing().heartbeat;
         self.step(leader, Input::Heartbeat);
-        self.settle();
+        self.deliver_all();
     }
 
-    /// The leader's next heartbeat to a follower, and that follower, for measuring one step alone.
+    /// Returns the time, a heartbeat and the follower that it is for, to measure that step alone.
     #[must_use]
     pub fn heartbeat(&mut self) -> (Time, Request, &mut Node) {
         let leader = self.leader().expect("a leader");
         self.step(leader, Input::Heartbeat);
         let (heartbeat, _) = self.take_heartbeat();
-        let follower = self.at(&heartbeat.to);
+        let follower = self.index_of(&heartbeat.to);
         (self.now, heartbeat, &mut self.nodes[follower])
     }
 
-    /// The leader's next heartbeat to a follower, to be given to that follower as often as one
-    /// likes.
-    pub fn sample(&mut self) -> impl FnMut() + '_ {
-        // The first of a leadership is always looked at.
+    /// Returns a closure that delivers the same heartbeat to a follower, including its hooks.
+    pub fn heartbeat_replayer(&mut self) -> impl FnMut() + '_ {
+        // Skip the first round of the leadership, which is always traced.
         (0..3).for_each(|_| self.heartbeat_round());
+
         let leader = self.leader().expect("a leader");
         self.step(leader, Input::Heartbeat);
         let (heartbeat, context) = self.take_heartbeat();
-        let follower = self.at(&heartbeat.to);
+        let follower = self.index_of(&heartbeat.to);
+
         move || {
-            let (call, request) = (CallId(1), heartbeat.clone());
+            let call = CallId(1);
+            let request = heartbeat.clone();
             self.step(follower, Input::Request { call, request, context, peer: None });
-            assert!(self.flying.pop_back().is_some(), "it is answered");
+            assert!(self.in_flight.pop_back().is_some(), "it is answered");
         }
     }
 
-    /// A follower's answer to the newest heartbeat, and the leader, for measuring one step alone.
+    /// Returns the time, a heartbeat's reply and the leader, to measure that step alone.
     #[must_use]
     pub fn acknowledgement(&mut self) -> (Time, Reply, &mut Node) {
-        // Until the leader is exclusive, and remembers as many rounds as it ever will.
+        // Warm up until the leader is exclusive and its history of rounds is full.
         (0..20).for_each(|_| self.heartbeat_round());
+
         let (now, request, follower) = self.heartbeat();
-        let (call, context, mut out) = (CallId(1), TraceContext::NONE, Output::default());
+        let call = CallId(1);
+        let context = TraceContext::NONE;
+        let mut out = Output::default();
         follower.step(now, Input::Request { call, request, context, peer: None }, &mut out);
         let (_, reply) = out.replies.pop().expect("an answer");
         assert!(reply.verdict.is_granted(), "it is acknowledged");
@@ -144,7 +152,7 @@ impl Cluster {
     }
 
     fn take_heartbeat(&mut self) -> (Request, TraceContext) {
-        let heartbeat = self.flying.drain(..).find_map(|(_, message, context)| match message {
+        let heartbeat = self.in_flight.drain(..).find_map(|(_, message, context)| match message {
             Message::Request(request)
                 if matches!(request.body, RequestBody::AppendEntries { .. }) =>
             {
@@ -155,7 +163,7 @@ impl Cluster {
         heartbeat.expect("a heartbeat")
     }
 
-    /// The leader, with the time: nothing is due, so that a tick is only a look at the clock.
+    /// Returns the time and the leader. No deadline is due, so a tick has nothing to do.
     #[must_use]
     pub fn idle_leader(&mut self) -> (Time, &mut Node) {
         let leader = self.leader().expect("a leader");
@@ -163,24 +171,26 @@ impl Cluster {
     }
 
     fn leader(&self) -> Option<usize> {
-        let leads = |at: &usize| self.down != Some(*at) && self.nodes[*at].role() == Role::Leader;
+        let leads =
+            |index: &usize| self.down != Some(*index) && self.nodes[*index].role() == Role::Leader;
         (0..self.nodes.len()).find(leads)
     }
 
+    /// Advances from deadline to deadline until a new leader is established.
     fn elect(&mut self) {
         let before = self.established;
         while self.established == before {
-            let up = (0..self.nodes.len()).filter(|at| self.down != Some(*at));
-            let next = up.min_by_key(|at| self.nodes[*at].deadline()).expect("a member");
+            let up = (0..self.nodes.len()).filter(|index| self.down != Some(*index));
+            let next = up.min_by_key(|index| self.nodes[*index].deadline()).expect("a member");
             self.now = self.now.max(self.nodes[next].deadline());
             self.step(next, Input::Tick);
-            self.settle();
+            self.deliver_all();
         }
     }
 
-    fn settle(&mut self) {
-        while let Some((to, message, context)) = self.flying.pop_front() {
-            let to = self.at(&to);
+    fn deliver_all(&mut self) {
+        while let Some((to, message, context)) = self.in_flight.pop_front() {
+            let to = self.index_of(&to);
             if self.down == Some(to) {
                 continue;
             }
@@ -195,40 +205,45 @@ impl Cluster {
         }
     }
 
-    fn step(&mut self, at: usize, input: Input) {
-        if let Some(watch) = self.watches.get_mut(at) {
-            watch.before(self.now, &self.nodes[at], &input);
+    fn step(&mut self, index: usize, input: Input) {
+        if let Some(watch) = self.watches.get_mut(index) {
+            watch.before(self.now, &self.nodes[index], &input);
         }
-        self.nodes[at].step(self.now, input, &mut self.out);
-        self.route(at);
+        self.nodes[index].step(self.now, input, &mut self.out);
+        self.handle_output(index);
     }
 
-    fn route(&mut self, at: usize) {
+    /// Completes a member's writes, calls its hook, and queues its messages.
+    fn handle_output(&mut self, index: usize) {
         while let Some(persist) = self.out.persist.take() {
-            self.nodes[at].step(self.now, Input::Persisted(persist.write), &mut self.out);
+            self.nodes[index].step(self.now, Input::Persisted(persist.write), &mut self.out);
         }
+
         let established = |kind: &EventKind| matches!(kind, EventKind::Established { .. });
         self.established +=
             self.out.events.iter().filter(|event| established(&event.kind)).count() as u64;
+
         self.contexts.clear();
-        if let Some(watch) = self.watches.get_mut(at) {
-            watch.after(self.now, &self.nodes[at], &self.out, &mut self.contexts);
+        if let Some(watch) = self.watches.get_mut(index) {
+            watch.after(self.now, &self.nodes[index], &self.out, &mut self.contexts);
         }
+
         let contexts = self.contexts.iter().copied().chain(std::iter::repeat(TraceContext::NONE));
         let requests = self.out.requests.drain(..).zip(contexts);
         let requests = requests
             .map(|(request, context)| (request.to.clone(), Message::Request(request), context));
-        self.flying.extend(requests);
+        self.in_flight.extend(requests);
+
         let replies = self
             .out
             .replies
             .drain(..)
             .map(|(_, reply)| (reply.to.node.clone(), Message::Reply(reply)));
-        self.flying.extend(replies.map(|(to, reply)| (to, reply, TraceContext::NONE)));
+        self.in_flight.extend(replies.map(|(to, reply)| (to, reply, TraceContext::NONE)));
         self.out.clear();
     }
 
-    fn at(&self, name: &NodeId) -> usize {
+    fn index_of(&self, name: &NodeId) -> usize {
         self.names.iter().position(|known| known == name).expect("a member")
     }
 }

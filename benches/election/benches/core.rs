@@ -1,4 +1,6 @@
-//! `cargo bench -p hustings-benches`: what the core costs, without clocks, disks and networks.
+//! Measures the CPU time of the state machine alone: a step, a heartbeat round and an election.
+//!
+//! `cargo bench -p hustings-benches --bench core`
 
 use std::hint::black_box;
 
@@ -11,7 +13,7 @@ use hustings_bare::Cluster;
 fn steps(c: &mut Criterion) {
     let mut out = Output::default();
 
-    let mut cluster = Cluster::led(3);
+    let mut cluster = Cluster::with_leader(3);
     let (now, node) = cluster.idle_leader();
     c.bench_function("step: tick of a leader, nothing due", |b| {
         b.iter(|| {
@@ -22,7 +24,8 @@ fn steps(c: &mut Criterion) {
 
     let (now, request, node) = cluster.heartbeat();
     let heartbeat = || {
-        let (call, request) = (CallId(1), request.clone());
+        let call = CallId(1);
+        let request = request.clone();
         Input::Request { call, request, context: TraceContext::NONE, peer: None }
     };
     c.bench_function("step: heartbeat at a follower", |b| {
@@ -39,20 +42,19 @@ fn steps(c: &mut Criterion) {
 
 fn rounds(c: &mut Criterion) {
     for members in [3, 5] {
-        let mut cluster = Cluster::led(members);
+        let mut cluster = Cluster::with_leader(members);
         c.bench_function(&format!("a round of heartbeats, {members} members"), |b| {
             b.iter(|| cluster.heartbeat_round())
         });
     }
 }
 
-/// From the silence of the leader to the established successor: the work alone, the waiting is
-/// virtual.
+/// Measures from the leader's silence to an established successor. Timeouts pass in virtual time.
 fn elections(c: &mut Criterion) {
     for members in [3, 5] {
         c.bench_function(&format!("an election, {members} members"), |b| {
             b.iter_batched(
-                || Cluster::led(members),
+                || Cluster::with_leader(members),
                 |mut cluster| cluster.replace_leader(),
                 BatchSize::SmallInput,
             );

@@ -1,9 +1,9 @@
-//! What this machine takes for the things that a failover and a heartbeat are made of, without any of
-//! this library: blocking sockets, a file, a sleep.
+//! Measures this machine's lower bounds for the parts of a failover and a heartbeat: a round trip,
+//! a disk sync, a timer, and the closing of a killed process's socket. It does not use hustings.
 //!
 //! `cargo bench -p hustings-benches --bench floors -- [TRIALS]`
 //!
-//! Each is measured after a pause, as it happens in a member: caches are cold then, and cores asleep.
+//! Each operation follows a pause, as in a real member, so caches are cold and cores are idle.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -13,13 +13,13 @@ use std::process::{Child, Command};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use hustings_benches::processes::{Failure, spread};
+use hustings_benches::processes::{Failure, format_percentiles};
 use hustings_benches::usage::Usage;
 
-/// Has this program be an [`Echo`].
+/// The argument that makes this program run as an [`Echo`] process.
 const ECHO: &str = "--echo";
 const PAUSE: Duration = Duration::from_millis(10);
-/// As long as a heartbeat.
+/// A message of the size of a heartbeat.
 const MESSAGE: [u8; 23] = [0; 23];
 
 fn main() -> Result<(), Failure> {
@@ -28,26 +28,32 @@ fn main() -> Result<(), Failure> {
     {
         return echo(address, resident.parse()?);
     }
+
     let trials = hustings_benches::arguments("2").first().map_or(Ok(100), |text| text.parse())?;
     println!("| | ms, p50 / p99 of {trials} |\n|---|---|");
-    let measure = |what: &str, once: &mut dyn FnMut() -> Result<Duration, Failure>| {
+    let measure = |label: &str, once: &mut dyn FnMut() -> Result<Duration, Failure>| {
         let times = (0..trials).map(|_| once()).collect::<Result<Vec<_>, _>>();
-        times.map(|times| println!("| {what} | {} |", spread(times)))
+        times.map(|times| println!("| {label} | {} |", format_percentiles(times)))
     };
+
     let mut peer = Echo::start(0)?;
-    measure("a round trip", &mut || timed(|| peer.ask().and_then(|()| peer.hear())))?;
+    measure("a round trip", &mut || timed(|| peer.send().and_then(|()| peer.receive())))?;
+
     let file = tempfile::tempfile()?;
     save(&file)?;
     measure("a write and its `fdatasync`", &mut || timed(|| save(&file)))?;
+
     measure("a timer is late", &mut || {
         let began = Instant::now();
         sleep(PAUSE);
         Ok(began.elapsed() - PAUSE)
     })?;
+
     for resident in [0, 256] {
-        let what = format!("`kill -9` until the connection ends, {resident} MiB resident");
-        measure(&what, &mut || Echo::start(resident)?.kill())?;
+        let label = format!("`kill -9` until the connection ends, {resident} MiB resident");
+        measure(&label, &mut || Echo::start(resident)?.kill())?;
     }
+
     println!(
         "\n| a message to two processes, and their answers | % of a core | wake-ups a second |"
     );
@@ -55,10 +61,10 @@ fn main() -> Result<(), Failure> {
     [50, 15, 10].into_iter().try_for_each(|interval| heartbeats(interval, trials * 100 / interval))
 }
 
-fn timed(what: impl FnOnce() -> std::io::Result<()>) -> Result<Duration, Failure> {
+fn timed(operation: impl FnOnce() -> std::io::Result<()>) -> Result<Duration, Failure> {
     sleep(PAUSE);
     let began = Instant::now();
-    what()?;
+    operation()?;
     Ok(began.elapsed())
 }
 
@@ -73,15 +79,16 @@ fn heartbeats(interval: u64, rounds: u64) -> Result<(), Failure> {
     let before = Usage::of(processes);
     for _ in 0..rounds {
         sleep(Duration::from_millis(interval));
-        peers.iter_mut().try_for_each(Echo::ask)?;
-        peers.iter_mut().try_for_each(Echo::hear)?;
+        peers.iter_mut().try_for_each(Echo::send)?;
+        peers.iter_mut().try_for_each(Echo::receive)?;
     }
+
     let (cpu, wake_ups) = Usage::of(processes).since(&before);
     println!("| every {interval} ms | {cpu:.2} | {wake_ups:.0} |");
     Ok(())
 }
 
-/// A process that answers each message, and ends with its connection.
+/// A child process that echoes each message, and exits when its connection closes.
 struct Echo {
     process: Child,
     stream: TcpStream,
@@ -97,11 +104,11 @@ impl Echo {
         Ok(Echo { process, stream })
     }
 
-    fn ask(&mut self) -> std::io::Result<()> {
+    fn send(&mut self) -> std::io::Result<()> {
         self.stream.write_all(&MESSAGE)
     }
 
-    fn hear(&mut self) -> std::io::Result<()> {
+    fn receive(&mut self) -> std::io::Result<()> {
         self.stream.read_exact(&mut [0; MESSAGE.len()])
     }
 

@@ -1,5 +1,6 @@
-//! The time from a killed child to its successor's start: `hustings run` with default settings, and
-//! `etcdctl lock` against three etcd members, by turns. Also the resident memory of each (Linux).
+//! Measures the time from a killed child to its successor's start, and resident memory (Linux).
+//! Trials alternate between `hustings run` with default settings and `etcdctl lock` on three etcd
+//! members.
 //!
 //! ```sh
 //! cargo build --release --features cli --bin hustings
@@ -27,18 +28,18 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use hustings_benches::processes::{Failure, percentile, spread};
+use hustings_benches::processes::{Failure, format_percentiles, percentile};
 use rustix::process::{Pid, Signal, kill_process};
 
 const ETCDCTL: &str = "etcdctl lock";
 const NAMES: [&str; 3] = ["a", "b", "c"];
-/// How long a child runs at least.
-const RUN: Duration = Duration::from_millis(5500);
+/// The minimum time for which a child runs before it is killed.
+const CHILD_RUN_MIN: Duration = Duration::from_millis(5500);
 /// Trials are spread over the default interval between heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(250);
-const PATIENCE: Duration = Duration::from_secs(60);
-/// `cargo test --benches` runs it too, and then only to see that it runs.
-const TRIED: &str = "2 no-etcd";
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// A short run, for `cargo test --benches`.
+const SMOKE_TEST_ARGUMENTS: &str = "2 no-etcd";
 
 /// Three contenders for one job.
 struct System {
@@ -52,10 +53,11 @@ struct System {
     times: Vec<Duration>,
     /// Trials in which the same contender started the next child. They count in `times`.
     not_handed_over: usize,
-    /// The largest seen, in kB: of the contender that runs the child, and of its other processes.
+    /// Peak resident kB of the contender that runs the child, and of its guard processes.
     resident_kb: [Option<u64>; 2],
 }
 
+/// A child's connection to the benchmark, which marks its start.
 struct Start {
     at: Instant,
     contender: usize,
@@ -70,9 +72,13 @@ struct Running(Child);
 fn main() -> ExitCode {
     let result = match &env::args().collect::<Vec<_>>()[..] {
         [_, word, socket, contender] if word == "child" => child(socket, contender),
-        _ => measure(&hustings_benches::arguments(TRIED)),
+        _ => measure(&hustings_benches::arguments(SMOKE_TEST_ARGUMENTS)),
     };
-    result.inspect_err(|error| eprintln!("error: {error}")).map_or(ExitCode::FAILURE, |()| 0.into())
+    if let Err(error) = result {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
 }
 
 fn child(socket: &str, contender: &str) -> Result<(), Failure> {
@@ -83,7 +89,8 @@ fn child(socket: &str, contender: &str) -> Result<(), Failure> {
 }
 
 fn measure(words: &[String]) -> Result<(), Failure> {
-    let (mut trials, mut with_etcd) = (100_u32, true);
+    let mut trials = 100_u32;
+    let mut with_etcd = true;
     for word in words {
         match word.parse() {
             Ok(number @ 1..) => trials = number,
@@ -91,13 +98,15 @@ fn measure(words: &[String]) -> Result<(), Failure> {
             _ => return Err(format!("{word:?} is neither a number of trials nor no-etcd").into()),
         }
     }
-    let (program, folder) = (program()?, tempfile::tempdir()?);
-    let folder = folder.path();
-    let etcd = with_etcd.then(|| etcd(folder)).transpose()?;
-    let mut systems = vec![System::start("hustings run", supervisors(&program, folder), folder)?];
+
+    let program = program()?;
+    let dir = tempfile::tempdir()?;
+    let dir = dir.path();
+    let etcd = if with_etcd { Some(etcd(dir)?) } else { None };
+    let mut systems = vec![System::start("hustings run", supervisors(&program, dir), dir)?];
     if let Some(released) = env::var_os("HUSTINGS_RELEASED") {
-        let members = supervisors(&Path::new(&released).join("hustings"), &folder.join("released"));
-        systems.push(System::start("released hustings run", members, folder)?);
+        let members = supervisors(&Path::new(&released).join("hustings"), &dir.join("released"));
+        systems.push(System::start("released hustings run", members, dir)?);
     }
     if let Some((_, endpoints)) = &etcd {
         let lock = |_| {
@@ -105,11 +114,12 @@ fn measure(words: &[String]) -> Result<(), Failure> {
             command.args(["lock", "job"]);
             command
         };
-        systems.push(System::start(ETCDCTL, NAMES.map(lock), folder)?);
+        systems.push(System::start(ETCDCTL, NAMES.map(lock), dir)?);
     }
+
     for trial in 0..trials {
-        // Each waits as long, so that neither runs on a machine that the other has just woken.
-        let pause = (RUN + HEARTBEAT * trial / trials) / u32::try_from(systems.len())?;
+        // Pause equally before each system, so that none profits from a CPU that another just woke.
+        let pause = (CHILD_RUN_MIN + HEARTBEAT * trial / trials) / u32::try_from(systems.len())?;
         for system in &mut systems {
             thread::sleep(pause);
             system.trial()?;
@@ -125,12 +135,14 @@ fn report(program: &Path, systems: &[System]) {
     println!("| | kill to start, ms, p50 / p99 | p50 ratio | resident MB | its guard, MB |");
     println!("|---|---|---|---|---|");
     for system in systems {
-        let (name, times) = (system.name, spread(system.times.clone()));
+        let name = system.name;
+        let times = format_percentiles(system.times.clone());
         let ratio = median(system).div_duration_f64(median(&systems[0]));
         let megabytes = |kb: u64| format!("{:.1}", kb as f64 * 1024.0 / 1e6);
         let [own, guard] = system.resident_kb.map(|kb| kb.map_or("-".to_owned(), megabytes));
         println!("| {name} | {times} | {ratio:.2} | {own} | {guard} |");
     }
+
     for System { name, not_handed_over, .. } in systems.iter().filter(|it| it.not_handed_over > 0) {
         println!("\nIn {not_handed_over} trials the same {name} started the next child.");
     }
@@ -140,10 +152,11 @@ fn report(program: &Path, systems: &[System]) {
 }
 
 impl System {
-    fn start(name: &'static str, commands: [Command; 3], folder: &Path) -> Result<System, Failure> {
-        let socket = folder.join(name.replace(' ', "-"));
+    fn start(name: &'static str, commands: [Command; 3], dir: &Path) -> Result<System, Failure> {
+        let socket = dir.join(name.replace(' ', "-"));
         let log = socket.with_extension("log");
         let starts = listen(&socket)?;
+
         let mut commands = Vec::from(commands);
         for (contender, command) in commands.iter_mut().enumerate() {
             command.arg("--").arg(env::current_exe()?).arg("child").arg(&socket);
@@ -151,17 +164,17 @@ impl System {
             command.stderr(File::options().create(true).append(true).open(&log)?);
         }
         let contenders = commands.iter_mut().map(Running::start).collect::<Result<_, _>>()?;
-        let (current, times, resident_kb) = (None, Vec::new(), [None; 2]);
+
         let mut system = System {
             name,
             commands,
             contenders,
             starts,
             log,
-            current,
-            times,
+            current: None,
+            times: Vec::new(),
             not_handed_over: 0,
-            resident_kb,
+            resident_kb: [None; 2],
         };
         system.current = Some(system.next_start()?);
         Ok(system)
@@ -173,7 +186,7 @@ impl System {
         let parent = self.contenders[old.contender].0.id();
         let guards = descendants(parent).into_iter().filter(|process| *process != old.child);
         let seen = [resident_kb(parent), guards.filter_map(resident_kb).reduce(|a, b| a + b)];
-        self.resident_kb = [0, 1].map(|at| self.resident_kb[at].max(seen[at]));
+        self.resident_kb = [0, 1].map(|index| self.resident_kb[index].max(seen[index]));
 
         let killed = Instant::now();
         kill_process(Pid::from_raw(old.child.try_into()?).ok_or("no process")?, Signal::KILL)?;
@@ -191,22 +204,24 @@ impl System {
     }
 
     fn next_start(&self) -> Result<Start, Failure> {
-        self.starts.recv_timeout(PATIENCE).map_err(|_| {
+        self.starts.recv_timeout(TIMEOUT).map_err(|_| {
             let log = fs::read_to_string(&self.log).unwrap_or_default();
-            format!("{} started no child in {PATIENCE:?}:\n{log}", self.name).into()
+            format!("{} started no child in {TIMEOUT:?}:\n{log}", self.name).into()
         })
     }
 }
 
 fn listen(socket: &Path) -> Result<Receiver<Start>, Failure> {
-    let (listener, (sender, starts)) = (UnixListener::bind(socket)?, channel());
+    let listener = UnixListener::bind(socket)?;
+    let (sender, starts) = channel();
     thread::spawn(move || -> Option<()> {
         loop {
             let (connection, _) = listener.accept().ok()?;
             let at = Instant::now();
             let line = BufReader::new(&connection).lines().next()?.ok()?;
             let (contender, child) = line.split_once(' ')?;
-            let (contender, child) = (contender.parse().ok()?, child.parse().ok()?);
+            let contender = contender.parse().ok()?;
+            let child = child.parse().ok()?;
             sender.send(Start { at, contender, child, _connection: connection }).ok()?;
         }
     });
@@ -231,7 +246,7 @@ fn not_started(command: &Command, error: &std::io::Error) -> Failure {
     format!("cannot start {program}: {error}. Put etcd and etcdctl on PATH, or pass no-etcd").into()
 }
 
-/// This benchmark is in `target/PROFILE/deps`, and the tool in `target/PROFILE`.
+/// Finds the `hustings` binary: this benchmark is in `target/PROFILE/deps`, and it is one level up.
 fn program() -> Result<PathBuf, Failure> {
     let benchmark = env::current_exe()?;
     let beside = benchmark.ancestors().nth(2).unwrap_or(&benchmark).join("hustings");
@@ -239,40 +254,44 @@ fn program() -> Result<PathBuf, Failure> {
     if program.is_file() {
         return Ok(program);
     }
+
     let release = if cfg!(debug_assertions) { "" } else { " --release" };
     let build = format!("cargo build{release} --features cli --bin hustings");
     let remedy = format!("run `{build}`, or set HUSTINGS_PROGRAM to its absolute path");
     Err(format!("{} is missing: {remedy}", program.display()).into())
 }
 
-fn supervisors(program: &Path, folder: &Path) -> [Command; 3] {
+fn supervisors(program: &Path, dir: &Path) -> [Command; 3] {
     let addresses = NAMES.map(|_| ports::free());
-    [0, 1, 2].map(|at| {
-        let mut command = clean(program);
-        command.args(["run", "--id", NAMES[at], "--listen", &addresses[at], "--data"]);
-        command.arg(folder.join(NAMES[at]));
-        for peer in (0..3).filter(|peer| *peer != at) {
+    [0, 1, 2].map(|index| {
+        let mut command = clean_command(program);
+        command.args(["run", "--id", NAMES[index], "--listen", &addresses[index], "--data"]);
+        command.arg(dir.join(NAMES[index]));
+        for peer in (0..3).filter(|peer| *peer != index) {
             command.arg("--peer").arg(format!("{}={}", NAMES[peer], addresses[peer]));
         }
         command
     })
 }
 
-/// Three members with default settings, and their client URLs once all are healthy.
-fn etcd(folder: &Path) -> Result<(Vec<Running>, String), Failure> {
+/// Starts three etcd members. Returns them and their client URLs once all are healthy.
+fn etcd(dir: &Path) -> Result<(Vec<Running>, String), Failure> {
     let [peers, clients] = [(); 2].map(|()| NAMES.map(|_| format!("http://{}", ports::free())));
-    let cluster = [0, 1, 2].map(|at| format!("{}={}", NAMES[at], peers[at])).join(",");
-    let start = |at: usize| {
-        let (peer, client) = (&peers[at], &clients[at]);
-        let mut command = clean("etcd");
-        command.args(["--name", NAMES[at], "--initial-cluster", &cluster, "--data-dir"]);
-        command.arg(folder.join(format!("etcd-{at}"))).stderr(Stdio::null());
+    let cluster = [0, 1, 2].map(|index| format!("{}={}", NAMES[index], peers[index])).join(",");
+    let start = |index: usize| {
+        let peer = &peers[index];
+        let client = &clients[index];
+        let mut command = clean_command("etcd");
+        command.args(["--name", NAMES[index], "--initial-cluster", &cluster, "--data-dir"]);
+        command.arg(dir.join(format!("etcd-{index}"))).stderr(Stdio::null());
         command.args(["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]);
         command.args(["--listen-client-urls", client, "--advertise-client-urls", client]);
         Running::start(&mut command)
     };
     let members = (0..3).map(start).collect::<Result<_, _>>()?;
-    let (endpoints, began) = (clients.join(","), Instant::now());
+
+    let endpoints = clients.join(",");
+    let began = Instant::now();
     let mut health = etcdctl(&endpoints);
     health.args(["endpoint", "health"]);
     loop {
@@ -280,21 +299,21 @@ fn etcd(folder: &Path) -> Result<(Vec<Running>, String), Failure> {
         if output.status.success() {
             return Ok((members, endpoints));
         }
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             let why = String::from_utf8_lossy(&output.stderr);
-            return Err(format!("etcd is not healthy after {PATIENCE:?}: {why}").into());
+            return Err(format!("etcd is not healthy after {TIMEOUT:?}: {why}").into());
         }
     }
 }
 
 fn etcdctl(endpoints: &str) -> Command {
-    let mut command = clean("etcdctl");
+    let mut command = clean_command("etcdctl");
     command.args(["--endpoints", endpoints]);
     command
 }
 
-/// Without variables, which would change the default settings.
-fn clean(program: impl AsRef<Path>) -> Command {
+/// Returns a command that inherits only PATH, since other variables could change its settings.
+fn clean_command(program: impl AsRef<Path>) -> Command {
     let mut command = Command::new(program.as_ref());
     command.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
     command

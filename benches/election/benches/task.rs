@@ -1,10 +1,11 @@
-//! `cargo bench -p hustings-benches --bench task`: what it adds to a task to link it to the election
-//! that allowed it, and to send the fencing token along. The task itself is a span, and headers with
-//! its context.
+//! Measures the cost of linking a task to its leader's election and propagating the fencing token.
+//! The baseline task creates a span, and injects its context into headers.
+//!
+//! `cargo bench -p hustings-benches --bench task`
 
-#![expect(clippy::print_stdout, reason = "the figures are what was asked for")]
+#![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 
-mod end;
+mod discard;
 
 use std::collections::HashMap;
 use std::hint::black_box;
@@ -19,7 +20,7 @@ use opentelemetry::trace::TracerProvider;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use tracing_subscriber::layer::SubscriberExt;
 
-use end::End;
+use discard::DiscardSpans;
 
 async fn lead(provider: SdkTracerProvider) -> Leadership {
     let node = NodeId::new("a").expect("a name");
@@ -27,14 +28,16 @@ async fn lead(provider: SdkTracerProvider) -> Leadership {
     let spans = Spans::builder().provider(provider).without_metrics().build();
     let member = member.transport(MemoryNetwork::new(1).transport(&node)).telemetry(spans);
     let elector = member.start().await.expect("it starts");
+
     let lead = elector.campaign().await.expect("it leads");
-    // It leads as long as this program runs.
+    // Keep the member, and thus its leadership, alive until the process exits.
     std::mem::forget(elector);
     lead
 }
 
 fn task(agent: &Agent, lead: Option<&Leadership>) {
-    let (span, mut headers) = (agent.invoke(), HashMap::new());
+    let span = agent.invoke();
+    let mut headers = HashMap::new();
     if let Some(lead) = lead {
         assert!(lead.link(&span).is_linked());
     }
@@ -46,10 +49,11 @@ fn task(agent: &Agent, lead: Option<&Leadership>) {
 }
 
 fn tasks(c: &mut Criterion) {
-    let provider = SdkTracerProvider::builder().with_span_processor(End).build();
+    let provider = SdkTracerProvider::builder().with_span_processor(DiscardSpans).build();
     let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("application"));
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let lead = runtime.block_on(lead(provider));
+
     tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), || {
         let agent = Agent::new("writer");
         for (name, lead) in [("plain", None), ("linked and fenced", Some(&lead))] {

@@ -1,48 +1,57 @@
-//! `cargo bench -p hustings-benches --bench telemetry`: what telemetry adds to a step, up to the
-//! exporter's queue. P9.
+//! Measures the cost that telemetry adds to a step, up to the exporter's queue.
 //!
-//! *core* is the machine alone; *off* what the driver does without telemetry: it counts; *sampled
-//! out* with spans, for a heartbeat that was not picked; *sampled* with spans for each.
+//! `cargo bench -p hustings-benches --bench telemetry`
+//!
+//! - `core`: the state machine alone.
+//! - `off`: with the counters that the driver keeps even without telemetry.
+//! - `on, sampled out`: with spans, but heartbeats are not sampled.
+//! - `on, sampled`: with spans for every heartbeat.
 
-mod end;
+mod discard;
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use hustings::internals::Watch;
 use hustings::telemetry::{ElectionSampler, Spans};
 use hustings_bare::Cluster;
-use hustings_benches::watch::three;
+use hustings_benches::watch::watched_cluster;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
-use end::End;
+use discard::DiscardSpans;
 
-fn traced(every: u64) -> Watch {
+fn traced(heartbeats_per_trace: u64) -> Watch {
     let sampler = ElectionSampler::new(Sampler::AlwaysOn);
-    let provider =
-        SdkTracerProvider::builder().with_sampler(sampler).with_span_processor(End).build();
-    // No limit: in a loop of elections all but the first hundred would be left out.
-    Watch::with(Spans::builder().provider(provider).elections_per_minute(0).build(), every)
+    let provider = SdkTracerProvider::builder()
+        .with_sampler(sampler)
+        .with_span_processor(DiscardSpans)
+        .build();
+    // Zero lifts the rate limit, which would drop the spans of most elections in this loop.
+    Watch::with(
+        Spans::builder().provider(provider).elections_per_minute(0).build(),
+        heartbeats_per_trace,
+    )
 }
 
-/// A cluster, and how it is watched.
-type Kind = (&'static str, fn() -> Cluster);
+/// The name of a telemetry configuration, and a function that builds a cluster with it.
+type Variant = (&'static str, fn() -> Cluster);
 
-fn clusters() -> [Kind; 4] {
+fn clusters() -> [Variant; 4] {
     [
-        ("core", || Cluster::led(3)),
-        ("off", || three(Watch::counting)),
-        ("on, sampled out", || three(|| traced(u64::MAX))),
-        ("on, sampled", || three(|| traced(1))),
+        ("core", || Cluster::with_leader(3)),
+        ("off", || watched_cluster(Watch::counting)),
+        ("on, sampled out", || watched_cluster(|| traced(u64::MAX))),
+        ("on, sampled", || watched_cluster(|| traced(1))),
     ]
 }
 
 fn heartbeats(c: &mut Criterion) {
     for (name, cluster) in clusters() {
         let mut cluster = cluster();
-        let mut sample = cluster.sample();
+        let mut replay = cluster.heartbeat_replayer();
         c.bench_function(&format!("a heartbeat at a follower, telemetry: {name}"), |b| {
-            b.iter(&mut sample)
+            b.iter(&mut replay)
         });
     }
+
     for (name, cluster) in clusters() {
         let mut cluster = cluster();
         c.bench_function(&format!("a round of heartbeats, 3 members, telemetry: {name}"), |b| {

@@ -1,10 +1,11 @@
-//! `cargo bench -p hustings-benches --bench trace`: how many events a second are read from journals, judged,
-//! explained and drawn on one core, and how much memory that takes.
+//! Measures the throughput and peak memory of reading, checking, explaining and rendering journals.
 //!
-//! Each is measured in a process of its own, by its time on the processor, so that a busy machine
-//! shows the same. Linux only.
+//! `cargo bench -p hustings-benches --bench trace`
+//!
+//! Each stage runs in its own process and is measured in CPU time, to exclude other load. Linux
+//! only.
 
-#![expect(clippy::print_stdout, reason = "the figures are what was asked for")]
+#![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -16,19 +17,20 @@ use hustings::trace::render::{Part, Timeline};
 use hustings::trace::{Checker, Reader, Record};
 
 #[path = "../../../tests/support/samples.rs"]
-#[allow(dead_code, reason = "what only tests need")]
+#[allow(dead_code, reason = "shared with the tests")]
 mod samples;
 
-/// The stage that a process runs.
+/// The environment variable that tells a child process which stage to run.
 const STAGE: &str = "HUSTINGS_STAGE";
 
 fn main() {
-    let place = |name| Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let files: Vec<PathBuf> = samples::JOURNALS.iter().map(place).collect();
+    let temp_path = |name| Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    let files: Vec<PathBuf> = samples::JOURNALS.iter().map(temp_path).collect();
     if let Ok(stage) = std::env::var(STAGE) {
         return measure(&stage, &files);
     }
-    // `cargo test --benches` runs it too, and then only to see that it runs.
+
+    // `cargo test --benches` only checks that the benchmark runs.
     let quick = !std::env::args().any(|arg| arg == "--bench");
     let lengths: &[u64] = if quick { &[2] } else { &[500, 2000] };
     for copies in lengths {
@@ -36,8 +38,8 @@ fn main() {
             write_journal(&samples::plain(name), *copies, file);
         }
         for stage in ["read", "check", "explain", "render"] {
-            let me = std::env::current_exe().expect("this program");
-            let status = Command::new(me).env(STAGE, stage).status().expect("it starts");
+            let program = std::env::current_exe().expect("this program");
+            let status = Command::new(program).env(STAGE, stage).status().expect("it starts");
             assert!(status.success(), "{stage} failed");
         }
     }
@@ -46,62 +48,66 @@ fn main() {
 
 fn measure(stage: &str, files: &[PathBuf]) {
     let mut events = 0_u64;
-    let mut each = |take: &mut dyn FnMut(Record)| {
+    let mut for_each_record = |consume: &mut dyn FnMut(Record)| {
         let mut reader = Reader::new();
         for file in files {
             reader.read_file(file, &mut |read| {
                 events += 1;
-                take(read.expect("a record"));
+                consume(read.expect("a record"));
             });
         }
     };
+
     match stage {
-        "read" => each(&mut |record| drop(record)),
+        "read" => for_each_record(&mut |record| drop(record)),
         "check" => {
             let mut checker = Checker::new();
-            each(&mut |record| checker.add(&record));
+            for_each_record(&mut |record| checker.add(&record));
             assert!(checker.finish()[0].leaderships > 0);
         }
         "explain" => {
             let mut histories = Histories::default();
-            each(&mut |record| histories.add(record));
+            for_each_record(&mut |record| histories.add(record));
             explain(&histories.finish()[0], Wanted::Newest).expect("an incident");
         }
         _ => {
             let mut timeline = Timeline::new(Part::All);
-            each(&mut |record| timeline.add(record));
+            for_each_record(&mut |record| timeline.add(record));
             assert!(timeline.finish().expect("elections").html().len() > 1000);
         }
     }
-    let (seconds, rate) = (on_the_processor(), events as f64 / on_the_processor() / 1e6);
+
+    let seconds = cpu_seconds();
+    let rate = events as f64 / cpu_seconds() / 1e6;
     println!(
         "{stage}: {events} events in {seconds:.2} s, {rate:.2} million a second, {} MB at most",
-        memory_peak()
+        peak_memory_mb()
     );
 }
 
-/// For how many seconds this process has run.
-fn on_the_processor() -> f64 {
+/// Returns the CPU time of this process so far.
+fn cpu_seconds() -> f64 {
     let text = fs::read_to_string("/proc/self/schedstat").expect("Linux");
     let nanos = text.split(' ').next().and_then(|nanos| nanos.parse::<f64>().ok());
     nanos.expect("a number") / 1e9
 }
 
-fn memory_peak() -> u64 {
+fn peak_memory_mb() -> u64 {
     let text = fs::read_to_string("/proc/self/status").expect("Linux");
     let peak = text.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kilobytes = peak.and_then(|peak| peak.trim().trim_end_matches(" kB").parse::<u64>().ok());
     kilobytes.expect("a number") / 1024
 }
 
-/// Writes the elections of a journal again and again, each time in later terms.
+/// Builds a long journal by repeating a sample, with later terms and times in each copy.
 fn write_journal(journal: &str, copies: u64, file: &Path) {
-    // Only the first start of a member does not know its cluster yet.
+    // The cluster hash is 0 only at a member's first start, so later copies need the real one.
     let hash = journal.split("\"cluster_hash\":").find(|rest| !rest.starts_with(['0', '{']));
     let hash = hash.and_then(|rest| rest.split(',').next()).expect("a founded cluster");
     let later = journal.replace("\"cluster_hash\":0,", &format!("\"cluster_hash\":{hash},"));
     let lines: Vec<Line<'_>> = journal.lines().map(Line::of).collect();
     let later: Vec<Line<'_>> = later.lines().map(Line::of).collect();
+
     let mut out = BufWriter::new(File::create(file).expect("a file"));
     for copy in 0..copies {
         let lines = if copy == 0 { &lines } else { &later };
@@ -110,22 +116,25 @@ fn write_journal(journal: &str, copies: u64, file: &Path) {
     out.flush().expect("room");
 }
 
-/// A line whose numbers rise from copy to copy.
+/// A journal line, split at the numbers that increase from copy to copy.
 struct Line<'a> {
-    /// What stands before a number, the number, and by how much it rises.
+    /// For each number: the text before it, its value, and its increment.
     numbers: Vec<(&'a str, u64, u64)>,
     rest: &'a str,
 }
 
 impl Line<'_> {
     fn of(line: &str) -> Line<'_> {
-        let (mut numbers, mut done) = (Vec::new(), 0);
+        let mut numbers = Vec::new();
+        let mut done = 0;
         for (at, colon) in line.match_indices("\":") {
             let start = at + colon.len();
             let key = line[..at].rsplit('"').next().unwrap_or_default();
             let digits = line[start..].bytes().take_while(u8::is_ascii_digit).count();
-            if let (Ok(number), Some(step)) = (line[start..start + digits].parse(), step(key)) {
-                numbers.push((&line[done..start], number, step));
+            if let (Ok(number), Some(increment)) =
+                (line[start..start + digits].parse(), increment(key))
+            {
+                numbers.push((&line[done..start], number, increment));
                 done = start + digits;
             }
         }
@@ -133,15 +142,15 @@ impl Line<'_> {
     }
 
     fn write(&self, copy: u64, out: &mut impl Write) {
-        for (before, number, step) in &self.numbers {
-            write!(out, "{before}{}", number + copy * step).expect("room");
+        for (before, number, increment) in &self.numbers {
+            write!(out, "{before}{}", number + copy * increment).expect("room");
         }
         writeln!(out, "{}", self.rest).expect("room");
     }
 }
 
-/// By how much a field differs between two copies: more than the samples have of it.
-fn step(key: &str) -> Option<u64> {
+/// Returns a field's increment per copy. It exceeds the field's range in the samples.
+fn increment(key: &str) -> Option<u64> {
     Some(match key {
         "term" | "asked_term" | "reply_term" | "leader_term" | "resigned_term" | "work_term"
         | "from" => 4,

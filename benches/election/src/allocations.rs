@@ -12,13 +12,13 @@ use hustings::{Elector, Timing};
 use hustings_bare::Cluster;
 
 use crate::ports;
-use crate::watch::three;
+use crate::watch::watched_cluster;
 
 const ROUNDS: u64 = 1000;
 
 #[test]
 fn a_heartbeat_allocates_nothing_at_a_follower() {
-    let mut cluster = Cluster::led(3);
+    let mut cluster = Cluster::with_leader(3);
     let (now, request, node) = cluster.heartbeat();
     let mut out = Output::default();
     let mut step = |call| {
@@ -32,8 +32,10 @@ fn a_heartbeat_allocates_nothing_at_a_follower() {
         out.clear();
         answers
     };
+
     let mut answers: usize = (0..10).map(&mut step).sum();
     assert_eq!(answers, 10, "warm");
+
     let spent = measure(|| answers = (10..10 + ROUNDS).map(&mut step).sum());
     println!("heartbeat at a follower: {} allocations in {ROUNDS} steps", spent.count_total);
     assert_eq!(answers as u64, ROUNDS, "every heartbeat was answered");
@@ -42,7 +44,7 @@ fn a_heartbeat_allocates_nothing_at_a_follower() {
 
 #[test]
 fn a_round_of_heartbeats_allocates_nothing_at_the_leader_either() {
-    let mut cluster = Cluster::led(3);
+    let mut cluster = Cluster::with_leader(3);
     (0..10).for_each(|_| cluster.heartbeat_round());
     let spent = measure(|| (0..ROUNDS).for_each(|_| cluster.heartbeat_round()));
     println!(
@@ -55,7 +57,7 @@ fn a_round_of_heartbeats_allocates_nothing_at_the_leader_either() {
 /// Each of these heartbeats carries the timing.
 #[test]
 fn a_round_at_a_changed_pace_allocates_nothing() {
-    let mut cluster = Cluster::led(3);
+    let mut cluster = Cluster::with_leader(3);
     cluster.change_pace(Duration::from_millis(15));
     (0..10).for_each(|_| cluster.heartbeat_round());
     let spent = measure(|| (0..ROUNDS).for_each(|_| cluster.heartbeat_round()));
@@ -64,7 +66,7 @@ fn a_round_at_a_changed_pace_allocates_nothing() {
 
 #[test]
 fn an_election_allocates_little() {
-    let mut cluster = Cluster::led(3);
+    let mut cluster = Cluster::with_leader(3);
     let spent = measure(|| cluster.replace_leader());
     println!(
         "an election, 3 members: {} allocations, {} bytes",
@@ -73,24 +75,26 @@ fn an_election_allocates_little() {
     assert!(spent.count_total > 0, "the counter counts");
 }
 
-/// What the driver adds without telemetry, and with telemetry for the rounds that are not picked:
-/// nothing.
+/// Covers the driver's hooks both without telemetry and with it.
 #[test]
-fn nobody_who_watches_allocates_for_a_round_that_is_not_picked() {
+fn telemetry_allocates_nothing_for_an_unsampled_round() {
     let watched: [fn() -> Watch; 2] =
         [Watch::counting, || Watch::with(Spans::builder().build(), u64::MAX)];
     for watch in watched {
-        let mut cluster = three(watch);
+        let mut cluster = watched_cluster(watch);
         (0..10).for_each(|_| cluster.heartbeat_round());
         let spent = measure(|| (0..ROUNDS).for_each(|_| cluster.heartbeat_round()));
         assert_eq!(spent.count_total, 0);
     }
 }
 
-/// Three whole members on this thread, with real sockets. Elections, changes of the heartbeat
-/// interval and sampled rounds do allocate, so the interval is long and fixed, and sampling is off.
-/// So does the sign of life of each member, once in five seconds. Once in four, the followers' answers
-/// carry their wall clocks: those and the next are not sent in the short form.
+/// Runs three complete members on this thread, with real sockets. Elections, changes of the
+/// heartbeat interval and sampled rounds do allocate, so the interval is long and fixed, and
+/// sampling is off.
+///
+/// Two periodic allocations remain, and are allowed for. Each member emits a sign of life every 5
+/// s. Every 4 s the followers' replies carry their wall clocks, so that round and the next cannot
+/// use the short wire format.
 #[test]
 fn heartbeats_allocate_nothing_from_socket_to_socket() {
     let runtime =
@@ -103,11 +107,13 @@ fn heartbeats_allocate_nothing_from_socket_to_socket() {
         let builder = builder.timing(Timing::of(heartbeat)).fastest_heartbeat(heartbeat);
         runtime.block_on(builder.heartbeats_per_trace(u32::MAX).start()).expect("it starts")
     });
+
     let [a, b, c] = members.each_ref().map(Elector::campaign);
     let first = async {
         tokio::select! { it = a => it, it = b => it, it = c => it }
     };
     let leadership = runtime.block_on(first).expect("one leads");
+
     let renew = async |rounds: u32| {
         let until = leadership.valid_until() + heartbeat * rounds;
         while leadership.valid_until() < until {
@@ -117,10 +123,12 @@ fn heartbeats_allocate_nothing_from_socket_to_socket() {
     };
     // A tokio channel allocates a second block after 32 messages, and reuses both from then on.
     runtime.block_on(renew(40));
+
     // Each `block_on` allocates a list for tasks that yield.
     let allocates = |_: &u32| measure(|| runtime.block_on(renew(1))).count_total > 1;
     let began = Instant::now();
     let allocating = (0..32).filter(allocates).count() as u64;
+
     let signs_of_life = 3 * (began.elapsed().as_secs() / 5 + 1);
     let clocks = 2 * (began.elapsed().as_secs() / 4 + 1);
     assert!(allocating <= (signs_of_life + clocks).min(16), "{allocating} of 32 rounds allocate");

@@ -1,4 +1,6 @@
-//! Real processes to kill, and the driver's part of a step for what is measured without one.
+//! Shared code of the benchmarks: clusters of real [`processes`] for each of the compared
+//! [`systems`], their exported [`spans`] and resource [`usage`], and the [`watch`] hooks that add
+//! the driver's telemetry to an in-memory cluster.
 
 #[cfg(test)]
 mod allocations;
@@ -10,11 +12,12 @@ pub mod systems;
 pub mod usage;
 pub mod watch;
 
-/// The arguments of a benchmark, or the words of `tried` where `cargo test --benches` runs it.
+/// Returns the benchmark's arguments. Under `cargo test --benches`, which only checks that it runs,
+/// returns the words of `smoke_test` instead.
 #[must_use]
-pub fn arguments(tried: &str) -> Vec<String> {
+pub fn arguments(smoke_test: &str) -> Vec<String> {
     match std::env::args().any(|argument| argument == "--bench") {
         true => std::env::args().skip(1).filter(|argument| argument != "--bench").collect(),
-        false => tried.split_whitespace().map(str::to_owned).collect(),
+        false => smoke_test.split_whitespace().map(str::to_owned).collect(),
     }
 }

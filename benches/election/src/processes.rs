@@ -1,7 +1,7 @@
-//! Three real processes on loopback, and how long they are without a leader.
+//! Runs a cluster of three processes on loopback, removes its leader, and times the failover.
 //!
-//! Counts from just before the signal until the times that the members name, all on the one clock of
-//! the machine. With several groups each figure is that of the last one.
+//! Times run from just before the signal to the timestamps that the members print, all on the
+//! machine's monotonic clock. With several groups, the slowest group counts.
 
 pub mod pauses;
 mod system;
@@ -19,129 +19,131 @@ use hustings::clock::{self, Anchor};
 use hustings::types::Time;
 use rustix::process::{Pid, Signal, kill_process};
 
-use self::pauses::{Cost, evenly};
-pub use self::system::{Said, System};
+use self::pauses::{Cost, golden_fraction};
+pub use self::system::{Report, System};
 use crate::ports;
 use crate::spans::EXPORTED_WITHIN;
 use crate::usage::Usage;
 
-/// What went wrong, for a person.
+/// The error type of the benchmarks.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// The members.
+/// The members' names. Elsewhere a member is identified by its index in this array.
 pub const NAMES: [&str; 3] = ["a", "b", "c"];
 
-/// How many lines are kept, to be shown when nobody leads.
-const TOLD_MAX: usize = 40;
-/// And how much of each.
-const SHOWN_MAX: usize = 160;
-/// Trials are spread over that, or over an interval between two heartbeats if that is longer.
-const PHASE: Duration = Duration::from_millis(100);
-/// A leader that has not found its pace by then goes on without.
-const PACE_LIMIT: Duration = Duration::from_secs(22);
-/// Longer than anything here takes: then the measurement has failed.
-const LIMIT: Duration = Duration::from_secs(120);
+/// The number of output lines that are kept for a failure's report.
+const RECENT_LINES_MAX: usize = 40;
+/// The number of characters that are kept of each line.
+const LINE_WIDTH_MAX: usize = 160;
+/// The starts of trials are spread over this time, or over the heartbeat interval if that is
+/// longer.
+const PHASE_WINDOW: Duration = Duration::from_millis(100);
+/// The longest wait for a leader to adapt its heartbeat interval. The trial then starts anyway.
+const ADAPTATION_TIMEOUT: Duration = Duration::from_secs(22);
+/// The limit for any other wait, after which the measurement fails.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How a leader is lost.
+/// A way to remove the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Loss {
+pub enum Fault {
     /// `kill -9`.
     Kill,
     /// SIGSTOP: it is silent, and its connections stay open.
     Stop,
     /// SIGTERM.
     Terminate,
-    /// It is told to hand over, and stays.
+    /// A requested handover, after which the process keeps running.
     Transfer,
 }
 
-/// The times of a [`Trial`], and what ends each.
-pub const FIGURES: [(&str, Said); 6] = [
-    ("noticed", Said::Campaigns),
-    ("elected", Said::Leads),
-    ("known", Said::Follows),
-    ("exclusive", Said::IsExclusive),
-    ("work", Said::Wrote),
-    ("returned", Said::Returned),
+/// The points of a failover that are timed: each column's name, and the report that marks it.
+pub const MILESTONES: [(&str, Report); 6] = [
+    ("noticed", Report::Campaigns),
+    ("elected", Report::Leads),
+    ("known", Report::Follows),
+    ("exclusive", Report::IsExclusive),
+    ("work", Report::Wrote),
+    ("returned", Report::TransferReturned),
 ];
 
-/// One loss of a leader.
+/// The measurements of one failover.
 #[derive(Debug, Clone)]
 pub struct Trial {
     /// Just before the signal.
     pub began: Anchor,
-    /// The [`FIGURES`] that the system tells.
-    pub times: [Option<Duration>; FIGURES.len()],
-    /// By how much the term rose, if the system tells it.
+    /// The time to each of the [`MILESTONES`], if the system reports it.
+    pub times: [Option<Duration>; MILESTONES.len()],
+    /// The increase of the term, if the system reports terms.
     pub terms: Option<u64>,
     /// The interval between the heartbeats of the lost leader.
     pub heartbeat: Option<Duration>,
-    /// How often the busier survivor synced its disk until the last of those times.
+    /// The number of disk syncs up to the last milestone, on the survivor that made more.
     pub syncs: usize,
     /// The longest of the syncs that a survivor began before another leader was elected.
     pub disk: Option<Duration>,
 }
 
 impl Trial {
-    /// Until another leader was elected.
+    /// Returns the time until another leader was elected.
     #[must_use]
     pub fn elected(&self) -> Option<Duration> {
-        self.until(Said::Leads)
+        self.until(Report::Leads)
     }
 
-    /// Until that was said.
+    /// Returns the time until the milestone that `report` marks.
     #[must_use]
-    pub fn until(&self, said: Said) -> Option<Duration> {
-        self.times[figure(said)?]
+    pub fn until(&self, report: Report) -> Option<Duration> {
+        self.times[milestone_index(report)?]
     }
 }
 
-fn figure(said: Said) -> Option<usize> {
-    FIGURES.iter().position(|(_, ends)| *ends == said)
+fn milestone_index(report: Report) -> Option<usize> {
+    MILESTONES.iter().position(|(_, ends)| *ends == report)
 }
 
-/// What one member has said.
-struct Heard {
+/// A parsed line of a member's output.
+struct Observation {
     member: usize,
     at: Time,
     group: usize,
-    said: Said,
+    report: Report,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct Doing {
+struct Activity {
     leads: bool,
     works: bool,
 }
 
-/// A cluster, whose members are killed when it is dropped; its folder is removed.
+/// Three member processes. Dropping the cluster kills them and removes their data.
 pub struct Cluster {
     system: Box<dyn System>,
-    folder: PathBuf,
+    dir: PathBuf,
     addresses: Vec<String>,
     members: Vec<Child>,
-    /// Who was elected last in each group, and when.
+    /// For each group, the time and the winner of its latest election.
     leaders: Vec<(Time, usize)>,
-    /// The interval between heartbeats that leaders begin with, and that this one has gone to.
-    timing: Option<Duration>,
-    pace: Option<Duration>,
-    /// The newest term that was led in the first group, if the system tells it.
+    /// The heartbeat interval with which leaders start.
+    configured_heartbeat: Option<Duration>,
+    /// The current leader's interval, once it has changed it.
+    adapted_heartbeat: Option<Duration>,
+    /// The latest leader's term in the first group, if the system reports terms.
     term: Option<u64>,
-    /// What each member does in the first group.
-    doing: [Doing; NAMES.len()],
-    /// From then on every member may vote, and longer promises are over.
-    calm_at: Time,
+    /// Each member's activity in the first group.
+    activity: [Activity; NAMES.len()],
+    /// The time by which restart quarantines and promises from an earlier timing have expired.
+    settled_at: Time,
     cost: Cost,
-    /// How many losses and pauses there were.
+    /// The number of faults and pauses so far.
     trials: u32,
-    told: VecDeque<String>,
+    recent_lines: VecDeque<String>,
     sender: Sender<(usize, String)>,
     lines: Receiver<(usize, String)>,
 }
 
 impl std::fmt::Debug for Cluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Cluster").field("folder", &self.folder).finish_non_exhaustive()
+        f.debug_struct("Cluster").field("folder", &self.dir).finish_non_exhaustive()
     }
 }
 
@@ -149,57 +151,61 @@ impl Cluster {
     /// Starts three members, and waits until one leads.
     ///
     /// # Errors
-    /// They cannot be started, or nobody leads.
+    /// A process cannot be started, or no leader is elected.
     pub fn start(system: impl System + 'static) -> Result<Cluster, Failure> {
         static STARTED: AtomicU32 = AtomicU32::new(0);
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
-        let folder = format!("hustings-benches-{}-{number}", std::process::id());
-        let folder = std::env::temp_dir().join(folder);
-        std::fs::create_dir_all(&folder)?;
+        let dir = format!("hustings-benches-{}-{number}", std::process::id());
+        let dir = std::env::temp_dir().join(dir);
+        std::fs::create_dir_all(&dir)?;
+
         let (sender, lines) = channel();
         let mut cluster = Cluster {
-            folder,
+            dir,
             leaders: vec![(Time::ZERO, 0); system.groups()],
             system: Box::new(system),
             addresses: NAMES.iter().map(|_| ports::free()).collect(),
             members: Vec::new(),
-            timing: None,
-            pace: None,
+            configured_heartbeat: None,
+            adapted_heartbeat: None,
             term: None,
-            doing: Default::default(),
-            calm_at: Time::ZERO,
+            activity: Default::default(),
+            settled_at: Time::ZERO,
             cost: Cost::default(),
             trials: 0,
-            told: VecDeque::new(),
+            recent_lines: VecDeque::new(),
             sender,
             lines,
         };
-        cluster.system.prepare(&cluster.folder)?;
-        for at in 0..NAMES.len() {
-            let child = cluster.spawn(at)?;
+
+        cluster.system.prepare(&cluster.dir)?;
+        for index in 0..NAMES.len() {
+            let child = cluster.spawn(index)?;
             cluster.members.push(child);
         }
-        cluster.wait("nobody leads", |heard| heard.said == Said::Leads)?;
+        cluster.wait("nobody leads", |observation| observation.report == Report::Leads)?;
         Ok(cluster)
     }
 
-    fn spawn(&self, at: usize) -> Result<Child, Failure> {
-        let mut command = self.system.command(at, &self.addresses, &self.folder);
+    /// Starts a member, and a thread that forwards its output lines.
+    fn spawn(&self, index: usize) -> Result<Child, Failure> {
+        let mut command = self.system.command(index, &self.addresses, &self.dir);
         let program = command.get_program().to_string_lossy().into_owned();
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let child = command.spawn().map_err(|error| format!("{program} does not start: {error}"));
         let mut child = child?;
+
         let output = child.stdout.take().ok_or("no output")?;
         let sender = self.sender.clone();
         std::thread::spawn(move || {
             let mut output = BufReader::new(output);
             for line in (&mut output).lines().map_while(Result::ok) {
-                if sender.send((at, line)).is_err() {
+                if sender.send((index, line)).is_err() {
                     return;
                 }
             }
-            // To end now would take a tenth of a millisecond from the election.
-            std::thread::sleep(PHASE);
+            // Ending this thread now would delay the election by about 0.1 ms.
+            std::thread::sleep(PHASE_WINDOW);
         });
         Ok(child)
     }
@@ -210,198 +216,230 @@ impl Cluster {
             member.kill()?;
             member.wait()?;
         }
-        for at in members {
-            self.members[at] = self.spawn(at)?;
-            self.doing[at] = Doing::default();
+
+        for index in members {
+            self.members[index] = self.spawn(index)?;
+            self.activity[index] = Activity::default();
         }
         Ok(())
     }
 
-    /// Makes the members forget how they have stumbled.
+    /// Restarts all members, so that earlier delays no longer affect their adaptive heartbeat.
     fn restart_all(&mut self) -> Result<(), Failure> {
         self.restart(0..NAMES.len())?;
-        self.wait("nobody leads", |heard| heard.said == Said::Leads)
+        self.wait("nobody leads", |observation| observation.report == Report::Leads)
     }
 
-    /// The next line that says something.
-    fn hear(&mut self, until: Instant) -> Option<Heard> {
+    /// Records and returns the next line that parses, or `None` at the deadline.
+    fn next_observation(&mut self, deadline: Instant) -> Option<Observation> {
         loop {
-            let left = until.saturating_duration_since(Instant::now());
+            let left = deadline.saturating_duration_since(Instant::now());
             let (member, line) = self.lines.recv_timeout(left).ok()?;
-            self.told.push_back(format!("{} | {line:.SHOWN_MAX$}", NAMES[member]));
-            if self.told.len() > TOLD_MAX {
-                self.told.pop_front();
+            self.recent_lines.push_back(format!("{} | {line:.LINE_WIDTH_MAX$}", NAMES[member]));
+            if self.recent_lines.len() > RECENT_LINES_MAX {
+                self.recent_lines.pop_front();
             }
-            let Some((at, group, said)) = self.system.read(&line) else { continue };
-            let heard = Heard { member, at, group, said };
-            self.record(&heard);
-            return Some(heard);
+
+            let Some((at, group, report)) = self.system.parse_line(&line) else { continue };
+            let observation = Observation { member, at, group, report };
+            self.record(&observation);
+            return Some(observation);
         }
     }
 
-    fn record(&mut self, &Heard { member, at, group, said }: &Heard) {
-        let mut of_another_group = Doing::default();
-        let doing = if group == 0 { &mut self.doing[member] } else { &mut of_another_group };
-        match said {
-            Said::Leads => {
+    fn record(&mut self, &Observation { member, at, group, report }: &Observation) {
+        let mut of_another_group = Activity::default();
+        let activity = if group == 0 { &mut self.activity[member] } else { &mut of_another_group };
+        match report {
+            Report::Leads => {
                 self.leaders[group] = self.leaders[group].max((at, member));
-                (self.pace, doing.leads) = (None, true);
+                self.adapted_heartbeat = None;
+                activity.leads = true;
                 self.cost.elections += 1;
             }
-            Said::StepsDown => {
-                self.cost.step_downs += usize::from(std::mem::take(&mut doing.leads))
+            Report::StepsDown => {
+                self.cost.step_downs += usize::from(std::mem::take(&mut activity.leads))
             }
-            Said::Wrote => doing.works = true,
-            Said::Cancelled => {
-                doing.works = false;
+            Report::Wrote => activity.works = true,
+            Report::WorkCancelled => {
+                activity.works = false;
                 self.cost.lost_work += 1;
             }
-            Said::Term(term) if group == 0 => self.term = self.term.max(Some(term)),
-            Said::Timing(heartbeat) => self.timing = self.timing.or(Some(heartbeat)),
-            Said::Pace(heartbeat) => self.pace = Some(heartbeat),
+            Report::Term(term) if group == 0 => self.term = self.term.max(Some(term)),
+            Report::Timing(heartbeat) => {
+                self.configured_heartbeat = self.configured_heartbeat.or(Some(heartbeat))
+            }
+            Report::Pace(heartbeat) => self.adapted_heartbeat = Some(heartbeat),
             _ => {}
         }
-        let heartbeat = self.timing.unwrap_or(Duration::from_millis(50));
-        let restless = match said {
-            Said::Leads | Said::Follows | Said::Pace(_) => heartbeat * 8,
-            // The next heartbeat gives it a rank.
-            Said::Quarantine(length) => length + heartbeat,
+
+        let heartbeat = self.configured_heartbeat.unwrap_or(Duration::from_millis(50));
+        let settling_time = match report {
+            Report::Leads | Report::Follows | Report::Pace(_) => heartbeat * 8,
+            // A restarted member also needs one heartbeat, to learn its rank as a successor.
+            Report::Quarantine(length) => length + heartbeat,
             _ => return,
         };
-        self.calm_at = self.calm_at.max(at + restless);
+        self.settled_at = self.settled_at.max(at + settling_time);
     }
 
-    fn listen(&mut self, length: Duration) {
-        let until = Instant::now() + length;
-        while self.hear(until).is_some() {}
+    /// Processes the members' output for this long. Zero processes only what has already arrived.
+    fn read_for(&mut self, length: Duration) {
+        let deadline = Instant::now() + length;
+        while self.next_observation(deadline).is_some() {}
     }
 
     fn failure(&self, what: &str) -> Failure {
-        let told: String = self.told.iter().map(|line| format!("\n{line}")).collect();
-        eprintln!("the last that was said:{told}");
+        let recent_lines: String =
+            self.recent_lines.iter().map(|line| format!("\n{line}")).collect();
+        eprintln!("the last that was said:{recent_lines}");
         what.into()
     }
 
-    /// Waits until what is awaited was said of every group, and fails with `failure` if it is not.
-    fn wait(&mut self, failure: &str, is_awaited: impl Fn(&Heard) -> bool) -> Result<(), Failure> {
-        let until = Instant::now() + LIMIT;
+    /// Waits until every group has a matching observation. `failure` is the message on a timeout.
+    fn wait(
+        &mut self,
+        failure: &str,
+        is_awaited: impl Fn(&Observation) -> bool,
+    ) -> Result<(), Failure> {
+        let deadline = Instant::now() + TIMEOUT;
         let mut missing: BTreeSet<usize> = (0..self.leaders.len()).collect();
         while !missing.is_empty() {
-            let heard = self.hear(until).ok_or_else(|| self.failure(failure))?;
-            if is_awaited(&heard) {
-                missing.remove(&heard.group);
+            let observation =
+                self.next_observation(deadline).ok_or_else(|| self.failure(failure))?;
+            if is_awaited(&observation) {
+                missing.remove(&observation.group);
             }
         }
         Ok(())
     }
 
-    /// What was lost so far, with the first election.
+    /// Returns the disruption so far, including the first election.
     pub fn cost(&mut self) -> Cost {
-        self.listen(Duration::ZERO);
+        self.read_for(Duration::ZERO);
         self.cost
     }
 
     /// The interval between the heartbeats of the leader, if that is known.
     #[must_use]
     pub fn heartbeat(&self) -> Option<Duration> {
-        self.pace.or(self.timing)
+        self.adapted_heartbeat.or(self.configured_heartbeat)
     }
 
-    /// What the members have used.
+    /// Returns the members' CPU and memory usage so far.
     #[must_use]
     pub fn usage(&self) -> Usage {
         Usage::of(self.members.iter().map(Child::id))
     }
 
-    /// Waits until the leader has found its pace, and quarantines and longer promises are over. On a
-    /// machine that is too busy it finds no pace, and goes on as it is.
+    /// Waits for the steady state: the leader has adapted its heartbeat interval, and quarantines
+    /// and earlier promises have expired. On a busy machine the interval may stay as it is.
     pub fn settle(&mut self) {
-        let until = Instant::now() + PACE_LIMIT;
-        self.listen(Duration::ZERO);
-        while self.system.finds_pace() && self.pace.is_none() && self.hear(until).is_some() {}
-        self.listen(self.calm_at.since(clock::now()));
+        let deadline = Instant::now() + ADAPTATION_TIMEOUT;
+        self.read_for(Duration::ZERO);
+        while self.system.adapts_heartbeat()
+            && self.adapted_heartbeat.is_none()
+            && self.next_observation(deadline).is_some()
+        {}
+        self.read_for(self.settled_at.since(clock::now()));
     }
 
     /// Waits until a member leads the first group, and works if the system has work.
-    fn recover(&mut self) -> Result<(), Failure> {
-        let until = Instant::now() + LIMIT;
-        self.listen(Duration::ZERO);
+    fn wait_for_work(&mut self) -> Result<(), Failure> {
+        let deadline = Instant::now() + TIMEOUT;
+        self.read_for(Duration::ZERO);
         loop {
-            let Doing { leads, works } = self.doing[self.leaders[0].1];
+            let Activity { leads, works } = self.activity[self.leaders[0].1];
             if leads && (works || !self.system.is_hustings()) {
                 return Ok(());
             }
-            self.hear(until).ok_or_else(|| self.failure("nobody leads and works"))?;
+            self.next_observation(deadline)
+                .ok_or_else(|| self.failure("nobody leads and works"))?;
         }
     }
 
-    /// What was promised last is the older the later a trial begins between two heartbeats: that is
-    /// spread evenly, or every trial would meet the same moment.
+    /// Waits for a different fraction of the heartbeat interval before each trial. The failover
+    /// time depends on the age of the last heartbeat, so trials must cover the whole interval.
     fn shift_phase(&mut self) {
         self.trials += 1;
-        self.listen(PHASE.max(self.heartbeat().unwrap_or_default()).mul_f64(evenly(self.trials)));
+        self.read_for(
+            PHASE_WINDOW
+                .max(self.heartbeat().unwrap_or_default())
+                .mul_f64(golden_fraction(self.trials)),
+        );
     }
 
-    /// The one member that leads every group, once the others have handed over to it.
-    fn only_leader(&mut self) -> Result<usize, Failure> {
-        let until = Instant::now() + LIMIT;
-        while Instant::now() < until {
+    /// Transfers all groups to the leader of the first, and returns that member.
+    fn gather_leaderships(&mut self) -> Result<usize, Failure> {
+        let deadline = Instant::now() + TIMEOUT;
+        while Instant::now() < deadline {
             let (_, leader) = self.leaders[0];
             if self.leaders.iter().all(|(_, other)| *other == leader) {
                 return Ok(leader);
             }
+
             for other in (0..NAMES.len()).filter(|other| *other != leader) {
-                self.order_transfer(other, leader)?;
+                self.request_transfer(other, leader)?;
             }
-            self.listen(self.timing.unwrap_or(PHASE) * 8);
+            self.read_for(self.configured_heartbeat.unwrap_or(PHASE_WINDOW) * 8);
             self.settle();
         }
         Err(self.failure("no member keeps all groups"))
     }
 
-    fn order_transfer(&mut self, from: usize, to: usize) -> Result<(), Failure> {
+    fn request_transfer(&mut self, from: usize, to: usize) -> Result<(), Failure> {
         let input = self.members[from].stdin.as_mut().ok_or("no input")?;
         Ok(input.write_all(format!("{}\n", NAMES[to]).as_bytes())?)
     }
 
-    /// Whether its leader can be lost like that.
+    /// Whether the system supports this fault.
     #[must_use]
-    pub fn knows(&self, loss: Loss) -> bool {
-        loss != Loss::Transfer || self.system.is_hustings()
+    pub fn supports(&self, fault: Fault) -> bool {
+        fault != Fault::Transfer || self.system.is_hustings()
     }
 
-    /// Takes the leader away, and brings it back once another one leads.
+    /// Injects `fault` at the leader, measures the failover, and restores the cluster.
     ///
     /// # Errors
-    /// Nobody was elected, or the lost one does not come back.
-    pub fn lose_leader(&mut self, loss: Loss) -> Result<Trial, Failure> {
+    /// No successor is elected, or the former leader does not rejoin.
+    pub fn run_trial(&mut self, fault: Fault) -> Result<Trial, Failure> {
         self.settle();
-        self.recover()?;
+        self.wait_for_work()?;
         self.shift_phase();
-        let leader = self.only_leader()?;
-        let (process, began) = (Pid::from_child(&self.members[leader]), Anchor::now());
-        match loss {
-            Loss::Kill => kill_process(process, Signal::KILL)?,
-            Loss::Stop => kill_process(process, Signal::STOP)?,
-            Loss::Terminate => kill_process(process, Signal::TERM)?,
-            Loss::Transfer => self.order_transfer(leader, (leader + 1) % NAMES.len())?,
+        let leader = self.gather_leaderships()?;
+
+        let process = Pid::from_child(&self.members[leader]);
+        let began = Anchor::now();
+        match fault {
+            Fault::Kill => kill_process(process, Signal::KILL)?,
+            Fault::Stop => kill_process(process, Signal::STOP)?,
+            Fault::Terminate => kill_process(process, Signal::TERM)?,
+            Fault::Transfer => self.request_transfer(leader, (leader + 1) % NAMES.len())?,
         }
-        let trial = self.succession(leader, loss, began)?;
-        if loss == Loss::Stop && self.system.finds_pace() {
-            // A silence is a stumble to the others, after which they stay slow for longer and longer.
-            self.listen(EXPORTED_WITHIN);
+        let trial = self.measure_failover(leader, fault, began)?;
+
+        if fault == Fault::Stop && self.system.adapts_heartbeat() {
+            // Each silent leader would keep the survivors on the slow heartbeat for longer. Let
+            // them export their spans, and then reset them.
+            self.read_for(EXPORTED_WITHIN);
             self.restart_all()?;
-        } else if loss != Loss::Transfer {
+        } else if fault != Fault::Transfer {
             self.restart(leader..leader + 1)?;
-            self.wait("the lost leader does not come back", |heard| {
-                heard.member == leader && matches!(heard.said, Said::Follows | Said::Leads)
+            self.wait("the lost leader does not come back", |observation| {
+                observation.member == leader
+                    && matches!(observation.report, Report::Follows | Report::Leads)
             })?;
         }
         Ok(trial)
     }
 
-    /// What the others say from then on.
-    fn succession(&mut self, lost: usize, loss: Loss, began: Anchor) -> Result<Trial, Failure> {
+    /// Reads reports until every group has reached all milestones that the system reports.
+    fn measure_failover(
+        &mut self,
+        lost: usize,
+        fault: Fault,
+        began: Anchor,
+    ) -> Result<Trial, Failure> {
         let mut trial = Trial {
             began,
             times: Default::default(),
@@ -411,31 +449,42 @@ impl Cluster {
             disk: None,
         };
         let term = self.term;
-        let is_told = |figure: &usize| match FIGURES[*figure].1 {
-            Said::Leads | Said::Follows => true,
-            Said::Returned => loss == Loss::Transfer,
-            Said::IsExclusive if self.system.works_when_elected() => false,
+
+        let is_expected = |milestone: &usize| match MILESTONES[*milestone].1 {
+            Report::Leads | Report::Follows => true,
+            Report::TransferReturned => fault == Fault::Transfer,
+            Report::IsExclusive if self.system.works_when_elected() => false,
             _ => self.system.is_hustings(),
         };
-        let of_each_group = |figure| (0..self.leaders.len()).map(move |group| (figure, group));
+        let of_each_group =
+            |milestone| (0..self.leaders.len()).map(move |group| (milestone, group));
         let mut missing: BTreeSet<_> =
-            (0..FIGURES.len()).filter(is_told).flat_map(of_each_group).collect();
-        let (until, mut syncs) = (Instant::now() + LIMIT, NAMES.map(|_| Vec::new()));
+            (0..MILESTONES.len()).filter(is_expected).flat_map(of_each_group).collect();
+
+        let deadline = Instant::now() + TIMEOUT;
+        let mut syncs = NAMES.map(|_| Vec::new());
         while !missing.is_empty() {
-            let Heard { member, at, group, said } =
-                self.hear(until).ok_or_else(|| self.failure("nobody leads"))?;
+            let Observation { member, at, group, report } =
+                self.next_observation(deadline).ok_or_else(|| self.failure("nobody leads"))?;
             let after = Some(at.since(began.at));
-            // Some leaders say that they follow themselves.
-            let is_own = said == Said::Follows && member == self.leaders[group].1;
-            if at < began.at || is_own || (member == lost) != (said == Said::Returned) {
+
+            // Some systems report that the leader follows itself.
+            let follows_itself = report == Report::Follows && member == self.leaders[group].1;
+            // The former leader reports the end of its transfer call, and the survivors all else.
+            let is_from_expected_member = (member == lost) == (report == Report::TransferReturned);
+            if at < began.at || follows_itself || !is_from_expected_member {
                 continue;
             }
-            if let Said::Syncs(took) = said {
+
+            if let Report::Syncs(took) = report {
                 syncs[member].push((after, took));
-            } else if let Some(figure) = figure(said).filter(|it| missing.remove(&(*it, group))) {
-                trial.times[figure] = trial.times[figure].max(after);
+            } else if let Some(milestone) = milestone_index(report)
+                && missing.remove(&(milestone, group))
+            {
+                trial.times[milestone] = trial.times[milestone].max(after);
             }
         }
+
         trial.terms = self.term.zip(term).map(|(now, before)| now - before);
         let last = trial.times.into_iter().max().flatten();
         let votes = syncs.iter().flatten().filter(|(after, _)| *after < trial.elected());
@@ -451,22 +500,23 @@ impl Drop for Cluster {
             let _ = child.kill();
             let _ = child.wait();
         }
-        let _ = std::fs::remove_dir_all(&self.folder);
+        let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
-/// Does it while other threads want every core.
+/// Runs `work` while one thread per core spins.
 pub fn saturated<T>(work: impl FnOnce() -> T) -> T {
-    /// Also ends them where `work` panics.
-    struct Ends<'a>(&'a AtomicBool);
-    impl Drop for Ends<'_> {
+    /// Stops the spinning threads, even if `work` panics.
+    struct StopOnDrop<'a>(&'a AtomicBool);
+    impl Drop for StopOnDrop<'_> {
         fn drop(&mut self) {
             self.0.store(true, Ordering::Relaxed);
         }
     }
+
     let is_over = AtomicBool::new(false);
     scope(|scope| {
-        let _ends = Ends(&is_over);
+        let _stop = StopOnDrop(&is_over);
         for _ in 0..available_parallelism().map_or(1, usize::from) {
             scope.spawn(|| {
                 while !is_over.load(Ordering::Relaxed) {
@@ -478,15 +528,15 @@ pub fn saturated<T>(work: impl FnOnce() -> T) -> T {
     })
 }
 
-/// The value below which so many per cent of them lie.
+/// Returns a percentile (below 100) of `values`, or `None` if there are none.
 pub fn percentile<T: Ord + Copy>(values: impl IntoIterator<Item = T>, percent: usize) -> Option<T> {
     let mut values: Vec<T> = values.into_iter().collect();
     values.sort_unstable();
     values.get(values.len() * percent / 100).copied()
 }
 
-/// `p50 / p99` in milliseconds; nothing of none.
-pub fn spread(times: impl IntoIterator<Item = Duration> + Clone) -> String {
+/// Formats `p50 / p99` in milliseconds. Without times, the result is empty.
+pub fn format_percentiles(times: impl IntoIterator<Item = Duration> + Clone) -> String {
     let shown = [50, 99].into_iter().filter_map(|percent| {
         let ms = percentile(times.clone(), percent)?.as_secs_f64() * 1e3;
         let decimals = usize::from(ms < 100.0) + usize::from(ms < 10.0);

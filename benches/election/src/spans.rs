@@ -1,4 +1,4 @@
-//! Where the time of a failover goes, by the spans that its members have exported over OTLP.
+//! Breaks the time of a failover down into phases, from the spans that the members export.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,19 +19,19 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
-use crate::processes::{Failure, Said, Trial, percentile, spread};
+use crate::processes::{Failure, Report, Trial, format_percentiles, percentile};
 
-/// Longer than the exporter's delay: what was told is here by then.
+/// The wait for finished spans to arrive. It is longer than the exporter's batch delay.
 pub(crate) const EXPORTED_WITHIN: Duration = Duration::from_millis(600);
 
 const WON: &str = "raft.election.won";
-/// The phases around an election.
-const AROUND: [&str; 3] = ["raft.detect", "raft.transfer", "raft.lease_wait"];
+/// Name prefixes of the phases before and after the election's own span.
+const OUTER_PHASES: [&str; 3] = ["raft.detect", "raft.transfer", "raft.lease_wait"];
 
-/// Takes spans, for as long as it is not dropped.
+/// An OTLP/gRPC server that keeps spans in memory. It stops when dropped.
 #[derive(Debug)]
 pub struct Collector {
-    /// Where.
+    /// The server's URL.
     pub endpoint: String,
     spans: Arc<Mutex<Vec<Span>>>,
     _runtime: Runtime,
@@ -41,37 +41,49 @@ impl Collector {
     /// Listens on a free port.
     ///
     /// # Errors
-    /// There is none, or no thread.
+    /// The port cannot be bound, or the runtime cannot start.
     pub fn start() -> Result<Collector, Failure> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let _entered = runtime.enter();
         let incoming = TcpIncoming::bind("127.0.0.1:0".parse()?)?;
-        let (endpoint, spans) = (format!("http://{}", incoming.local_addr()?), Arc::default());
+        let endpoint = format!("http://{}", incoming.local_addr()?);
+        let spans = Arc::default();
         let service = TraceServiceServer::new(Receiver(Arc::clone(&spans)));
         runtime.spawn(Server::builder().serve_with_incoming(service, incoming));
         Ok(Collector { endpoint, spans, _runtime: runtime })
     }
 
-    /// Prints how much of the time from the signal until *exclusive* lies in each phase, and in any.
+    /// Prints each phase's duration, and the share of the failover that the phases cover. A
+    /// failover lasts from the signal until the new leader is exclusive.
     ///
     /// # Errors
     /// None of these elections has arrived.
-    pub fn print_phases(&self, how: &str, trials: &[Trial]) -> Result<(), Failure> {
+    pub fn print_phases(&self, fault_name: &str, trials: &[Trial]) -> Result<(), Failure> {
         std::thread::sleep(EXPORTED_WITHIN);
         let spans = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
         let failovers: Vec<_> = trials.iter().filter_map(|it| Failover::of(it, &spans)).collect();
+
         let mut phases = BTreeMap::<&str, Vec<&Range<u64>>>::new();
-        for (name, during) in failovers.iter().flat_map(|failover| &failover.phases) {
-            phases.entry(name).or_default().push(during);
+        for (name, interval) in failovers.iter().flat_map(|failover| &failover.phases) {
+            phases.entry(name).or_default().push(interval);
         }
         let mut phases: Vec<_> = phases.into_iter().collect();
-        phases.sort_by_key(|(_, all)| percentile(all.iter().map(|during| during.start), 50));
-        println!("\n| {how}: span | ms, p50 / p99 | times, in {} failovers |", failovers.len());
+        phases.sort_by_key(|(_, intervals)| {
+            percentile(intervals.iter().map(|interval| interval.start), 50)
+        });
+
+        println!(
+            "\n| {fault_name}: span | ms, p50 / p99 | times, in {} failovers |",
+            failovers.len()
+        );
         println!("|---|---|---|");
-        for (name, all) in phases {
-            let lengths = all.iter().map(|during| Duration::from_nanos(during.end - during.start));
-            println!("| `{name}` | {} | {} |", spread(lengths), all.len());
+        for (name, intervals) in phases {
+            let lengths = intervals
+                .iter()
+                .map(|interval| Duration::from_nanos(interval.end - interval.start));
+            println!("| `{name}` | {} | {} |", format_percentiles(lengths), intervals.len());
         }
+
         let size = percentile(failovers.iter().map(|failover| failover.size), 50);
         let (count, bytes) = size.ok_or("no election was exported")?;
         let [least, median] = [0, 50].map(|percent| {
@@ -86,7 +98,7 @@ impl Collector {
 /// The spans of a trial. Times are nanoseconds after its signal.
 struct Failover<'a> {
     length: u64,
-    /// As far as they lie within that, by their begin.
+    /// Each phase's name and interval, clipped to the failover and sorted by start.
     phases: Vec<(&'a str, Range<u64>)>,
     /// Spans and bytes of the election's trace.
     size: (usize, usize),
@@ -95,18 +107,21 @@ struct Failover<'a> {
 impl Failover<'_> {
     fn of<'a>(trial: &Trial, spans: &'a [Span]) -> Option<Failover<'a>> {
         let signal = nanos(trial.began.wall.duration_since(SystemTime::UNIX_EPOCH).ok()?);
-        let length = nanos(trial.until(Said::IsExclusive)?);
-        let within = |time: u64| time.saturating_sub(signal).min(length);
-        let during =
-            |span: &Span| within(span.start_time_unix_nano)..within(span.end_time_unix_nano);
-        let meanwhile = || spans.iter().filter(|span| !during(span).is_empty());
-        let won = meanwhile().find(|span| span.name == WON)?;
+        let length = nanos(trial.until(Report::IsExclusive)?);
+        let offset = |time: u64| time.saturating_sub(signal).min(length);
+        let interval =
+            |span: &Span| offset(span.start_time_unix_nano)..offset(span.end_time_unix_nano);
+        let overlapping = || spans.iter().filter(|span| !interval(span).is_empty());
+
+        let won = overlapping().find(|span| span.name == WON)?;
         let is_phase = |span: &&Span| {
-            span.parent_span_id == won.span_id || AROUND.iter().any(|it| span.name.starts_with(it))
+            span.parent_span_id == won.span_id
+                || OUTER_PHASES.iter().any(|it| span.name.starts_with(it))
         };
         let mut phases: Vec<_> =
-            meanwhile().filter(is_phase).map(|it| (&*it.name, during(it))).collect();
-        phases.sort_by_key(|(_, during)| during.start);
+            overlapping().filter(is_phase).map(|it| (&*it.name, interval(it))).collect();
+        phases.sort_by_key(|(_, interval)| interval.start);
+
         let trace = || spans.iter().filter(|span| span.trace_id == won.trace_id);
         Some(Failover {
             length,
@@ -115,12 +130,13 @@ impl Failover<'_> {
         })
     }
 
-    /// How much of it lies in any phase, of 10,000.
+    /// Returns the share of the failover that lies in at least one phase, in units of 0.01 %.
     fn covered(&self) -> u64 {
-        let (mut covered, mut end) = (0, 0);
-        for (_, during) in &self.phases {
-            covered += during.end.saturating_sub(during.start.max(end));
-            end = end.max(during.end);
+        let mut covered = 0;
+        let mut end = 0;
+        for (_, interval) in &self.phases {
+            covered += interval.end.saturating_sub(interval.start.max(end));
+            end = end.max(interval.end);
         }
         covered * 10_000 / self.length
     }

@@ -1,4 +1,4 @@
-//! The systems that can be measured, and what their members say.
+//! The systems under test: hustings, etcd and hashicorp/raft.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -9,30 +9,30 @@ use hustings::types::Time;
 use serde_json::Value;
 
 use crate::ports;
-use crate::processes::{Failure, NAMES, Said, System};
+use crate::processes::{Failure, NAMES, Report, System};
 
-/// This library, by the program `member`.
+/// hustings, run as the program `member`.
 ///
 /// | setting | |
 /// |---|---|
 /// | `heartbeat=MS`, `fastest=MS` | the configured interval between heartbeats, and the shortest one |
 /// | `tolerate=MS` | pauses of that length are tolerated |
 /// | `elected` | work begins when its leader is elected, and does not wait until that is exclusive |
-/// | `groups=N` | so many groups, all led by the member that is lost |
-/// | `resident=MIB` | so much more memory in use |
+/// | `groups=N` | N groups, all led by the member that gets the fault |
+/// | `resident=MIB` | extra resident memory in each process |
 /// | `refused` | a refused connection counts as the death of a leader |
-/// | `tls` | mutual TLS, by certificates that `openssl` makes |
+/// | `tls` | mutual TLS, with certificates from `openssl` |
 /// | `off` | telemetry is turned off; by default it is on, and finds no provider |
 /// | `traced` | every span is exported |
 /// | `journal=FOLDER` | each member appends its events to a file there, for `hustings why` |
 /// | `program=PATH` | another build of `member`, to compare two versions in one run |
 #[derive(Debug, Clone)]
 pub struct Hustings {
-    /// Where `member` is.
+    /// The path of `member`.
     pub program: &'static str,
-    /// What differs from the defaults.
+    /// Settings from the table above.
     pub settings: Vec<String>,
-    /// Where spans go.
+    /// The OTLP endpoint for spans.
     pub collector: String,
 }
 
@@ -44,45 +44,47 @@ impl Hustings {
 }
 
 impl System for Hustings {
-    fn prepare(&self, folder: &Path) -> Result<(), Failure> {
+    fn prepare(&self, dir: &Path) -> Result<(), Failure> {
         let uses_tls = self.settings.iter().any(|setting| setting == "tls");
-        if uses_tls { make_certificates(&folder.join("tls")) } else { Ok(()) }
+        if uses_tls { make_certificates(&dir.join("tls")) } else { Ok(()) }
     }
 
-    fn command(&self, at: usize, addresses: &[String], folder: &Path) -> Command {
+    fn command(&self, index: usize, addresses: &[String], dir: &Path) -> Command {
         let program = self.settings.iter().find_map(|setting| setting.strip_prefix("program="));
         let settings = self.settings.iter().filter(|setting| !setting.starts_with("program="));
 
         let mut command = Command::new(program.unwrap_or(self.program));
-        command.arg(NAMES[at]).arg(folder).arg(listed(addresses)).args(settings);
+        command.arg(NAMES[index]).arg(dir).arg(peer_list(addresses)).args(settings);
         command.env("OTEL_EXPORTER_OTLP_ENDPOINT", &self.collector);
-        // Not every 5 s, so that who is killed has sent its part of the failover before.
+        // With the default of 5 s, a member could be killed before it exports the previous
+        // failover.
         command.env("OTEL_BSP_SCHEDULE_DELAY", "200");
         command.env("OTEL_METRICS_EXPORTER", "none").env("RUST_LOG", "error");
         command
     }
 
-    fn read(&self, line: &str) -> Option<(Time, usize, Said)> {
+    fn parse_line(&self, line: &str) -> Option<(Time, usize, Report)> {
         let [at, group, what, number] = line.split(' ').collect::<Vec<_>>()[..] else {
             return None;
         };
-        let said = match what {
-            "campaigns" => Said::Campaigns,
-            "leads" => Said::Leads,
-            "term" => Said::Term(number.parse().ok()?),
-            "steps-down" => Said::StepsDown,
-            "follows" => Said::Follows,
-            "exclusive" => Said::IsExclusive,
-            "wrote" => Said::Wrote,
-            "cancelled" => Said::Cancelled,
-            "returned" => Said::Returned,
-            "syncs" => Said::Syncs(Duration::from_nanos(number.parse().ok()?)),
-            "timing" => Said::Timing(Duration::from_nanos(number.parse().ok()?)),
-            "quarantine" => Said::Quarantine(Duration::from_nanos(number.parse().ok()?)),
-            "pace" => Said::Pace(Duration::from_nanos(number.parse().ok()?)),
+
+        let report = match what {
+            "campaigns" => Report::Campaigns,
+            "leads" => Report::Leads,
+            "term" => Report::Term(number.parse().ok()?),
+            "steps-down" => Report::StepsDown,
+            "follows" => Report::Follows,
+            "exclusive" => Report::IsExclusive,
+            "wrote" => Report::Wrote,
+            "cancelled" => Report::WorkCancelled,
+            "returned" => Report::TransferReturned,
+            "syncs" => Report::Syncs(Duration::from_nanos(number.parse().ok()?)),
+            "timing" => Report::Timing(Duration::from_nanos(number.parse().ok()?)),
+            "quarantine" => Report::Quarantine(Duration::from_nanos(number.parse().ok()?)),
+            "pace" => Report::Pace(Duration::from_nanos(number.parse().ok()?)),
             _ => return None,
         };
-        Some((Time(at.parse().ok()?), group.parse().unwrap_or(0), said))
+        Some((Time(at.parse().ok()?), group.parse().unwrap_or(0), report))
     }
 
     fn groups(&self) -> usize {
@@ -97,23 +99,24 @@ impl System for Hustings {
         self.settings.iter().any(|setting| setting == "elected")
     }
 
-    fn finds_pace(&self) -> bool {
-        // A timing that is given is kept, unless a shortest interval is given too.
-        let is_given = self.number::<u64>("heartbeat").or(self.number("tolerate")).is_some();
-        let fastest = self.number("fastest").or((!is_given).then_some(10));
+    fn adapts_heartbeat(&self) -> bool {
+        // A configured timing is fixed, unless `fastest` is also set. 10 ms and 50 ms are the
+        // library's defaults.
+        let is_configured = self.number::<u64>("heartbeat").or(self.number("tolerate")).is_some();
+        let default_fastest = if is_configured { None } else { Some(10) };
+        let fastest = self.number("fastest").or(default_fastest);
         let heartbeat = self.number("heartbeat").unwrap_or(50);
         self.groups() == 1 && fastest.is_some_and(|fastest: u64| fastest < heartbeat)
     }
 }
 
 /// `a=ADDRESS,b=ADDRESS,..`
-fn listed(addresses: &[String]) -> String {
+fn peer_list(addresses: &[String]) -> String {
     let members = NAMES.iter().zip(addresses).map(|(name, address)| format!("{name}={address}"));
     members.collect::<Vec<_>>().join(",")
 }
 
-/// A directory for each member, with its certificate, its key and the authority, by the commands of
-/// the guide.
+/// Creates a directory for each member, with its certificate, its key and the CA's certificate.
 fn make_certificates(directory: &Path) -> Result<(), Failure> {
     const SCRIPT: &str = r#"set -e
 curve="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
@@ -124,17 +127,20 @@ for node in "$@"; do
   openssl x509 -req -in $node/tls.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 2 -copy_extensions copy -out $node/tls.crt
   cp ca.crt $node
 done"#;
+
     std::fs::create_dir_all(directory)?;
     let mut shell = Command::new("sh");
     shell.args(["-c", SCRIPT, "sh"]).args(NAMES).current_dir(directory);
-    let made = shell.stdout(Stdio::null()).output()?;
-    match made.status.success() {
+    let output = shell.stdout(Stdio::null()).output()?;
+    match output.status.success() {
         true => Ok(()),
-        false => Err(format!("no certificates: {}", String::from_utf8_lossy(&made.stderr)).into()),
+        false => {
+            Err(format!("no certificates: {}", String::from_utf8_lossy(&output.stderr)).into())
+        }
     }
 }
 
-/// etcd, by the program `etcd` on PATH.
+/// etcd, run as the program `etcd` on PATH.
 #[derive(Debug, Clone, Copy)]
 pub struct Etcd {
     /// The election timeout in milliseconds, with heartbeats five times as often; else the defaults,
@@ -143,16 +149,20 @@ pub struct Etcd {
 }
 
 impl System for Etcd {
-    fn command(&self, at: usize, addresses: &[String], folder: &Path) -> Command {
+    fn command(&self, index: usize, addresses: &[String], dir: &Path) -> Command {
         let mut command = Command::new("etcd");
         let url = |address: &String| format!("http://{address}");
-        let (peers, clients) = (url(&addresses[at]), url(&ports::free()));
-        command.args(["--log-outputs", "stdout", "--name", NAMES[at]]);
-        command.arg("--data-dir").arg(folder.join(NAMES[at]));
+        let peers = url(&addresses[index]);
+        let clients = url(&ports::free());
+
+        command.args(["--log-outputs", "stdout", "--name", NAMES[index]]);
+        command.arg("--data-dir").arg(dir.join(NAMES[index]));
         command.args(["--listen-peer-urls", &peers, "--initial-advertise-peer-urls", &peers]);
         command.args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients]);
-        let members = NAMES.iter().zip(addresses).map(|(name, at)| format!("{name}={}", url(at)));
+        let members =
+            NAMES.iter().zip(addresses).map(|(name, address)| format!("{name}={}", url(address)));
         command.args(["--initial-cluster", &members.collect::<Vec<_>>().join(",")]);
+
         if let Some(timeout) = self.timeout {
             command.args(["--election-timeout", &timeout.to_string()]);
             command.args(["--heartbeat-interval", &(timeout / 5).max(1).to_string()]);
@@ -160,24 +170,30 @@ impl System for Etcd {
         command
     }
 
-    fn read(&self, line: &str) -> Option<(Time, usize, Said)> {
-        let said = match () {
-            () if line.contains(" became leader at term ") => Said::Leads,
-            () if line.contains(" became follower at term ") => Said::StepsDown,
-            () if line.contains(" elected leader ") => Said::Follows,
-            () if line.contains(" changed leader ") => Said::Follows,
-            () => return None,
+    fn parse_line(&self, line: &str) -> Option<(Time, usize, Report)> {
+        let report = if line.contains(" became leader at term ") {
+            Report::Leads
+        } else if line.contains(" became follower at term ") {
+            Report::StepsDown
+        } else if line.contains(" elected leader ") || line.contains(" changed leader ") {
+            Report::Follows
+        } else {
+            return None;
         };
-        // Of the wall clock, and less than a minute old where it matters.
+
+        // etcd logs wall-clock time. The lines that are timed are less than a minute old, so the
+        // timestamp's seconds suffice to compute their age and convert it to monotonic time.
         let line: Value = serde_json::from_str(line).ok()?;
         let second: f64 = line["ts"].as_str()?.get(17..26)?.parse().ok()?;
         let Anchor { wall, at } = Anchor::now();
         let now = wall.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs_f64();
-        Some((at.before(Duration::from_secs_f64((now - second).rem_euclid(60.0))), 0, said))
+        let age = Duration::from_secs_f64((now - second).rem_euclid(60.0));
+        Some((at.before(age), 0, report))
     }
 }
 
-/// hashicorp/raft, by a program `hashicorp-node` on PATH. That takes the flags below, and prints a
+/// hashicorp/raft, run as a program `hashicorp-node` on PATH. It takes the flags below, and prints
+/// a
 /// line of JSON whenever its member sees another leader, or none (`""`):
 /// `{"boottime_ns":1173422291708,"is_leader":false,"leader":"a"}`.
 #[derive(Debug, Clone, Copy)]
@@ -187,11 +203,11 @@ pub struct Hashicorp {
 }
 
 impl System for Hashicorp {
-    fn command(&self, at: usize, addresses: &[String], folder: &Path) -> Command {
+    fn command(&self, index: usize, addresses: &[String], dir: &Path) -> Command {
         let mut command = Command::new("hashicorp-node");
-        command.args(["--id", NAMES[at], "--listen", &addresses[at]]);
-        command.args(["--peers", &listed(addresses)]);
-        command.arg("--data").arg(folder.join(NAMES[at]));
+        command.args(["--id", NAMES[index], "--listen", &addresses[index]]);
+        command.args(["--peers", &peer_list(addresses)]);
+        command.arg("--data").arg(dir.join(NAMES[index]));
         if let Some(timeout) = self.timeout {
             command.args(["--heartbeat-timeout", &format!("{timeout}ms")]);
         }
@@ -199,13 +215,15 @@ impl System for Hashicorp {
         command
     }
 
-    fn read(&self, line: &str) -> Option<(Time, usize, Said)> {
+    fn parse_line(&self, line: &str) -> Option<(Time, usize, Report)> {
         let line: Value = serde_json::from_str(line).ok()?;
-        let said = match () {
-            () if line["leader"] == "" => Said::StepsDown,
-            () if line["is_leader"] == true => Said::Leads,
-            () => Said::Follows,
+        let report = if line["leader"] == "" {
+            Report::StepsDown
+        } else if line["is_leader"] == true {
+            Report::Leads
+        } else {
+            Report::Follows
         };
-        Some((Time(line["boottime_ns"].as_u64()?), 0, said))
+        Some((Time(line["boottime_ns"].as_u64()?), 0, report))
     }
 }

@@ -1,13 +1,13 @@
-//! Attaches the driver's bookkeeping to a cluster of bare cores.
+//! Attaches the driver's telemetry hooks to an in-memory cluster of state machines.
 
 use hustings::internals::Watch;
 use hustings::node::{Input, Node, Output};
 use hustings::types::{Time, TraceContext};
 use hustings_bare::Cluster;
 
-/// A cluster of three with a leader, each member with its own `watch()`.
+/// Returns three members with a leader. `watch` creates each member's hooks.
 #[must_use]
-pub fn three(watch: impl Fn() -> Watch) -> Cluster {
+pub fn watched_cluster(watch: impl Fn() -> Watch) -> Cluster {
     Cluster::watched((0..3).map(|_| Attached(watch())))
 }
 

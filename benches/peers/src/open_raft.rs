@@ -1,5 +1,5 @@
-//! openraft has no public core. It runs with its tasks and channels, on one thread whose clock is
-//! paused: what is measured includes a driver, as that of the others does not.
+//! The adapter for openraft, which has no public state machine. It runs with its tasks and channels
+//! on one thread with a paused clock. Unlike the others' figures, its figures include a driver.
 
 mod network;
 mod store;
@@ -16,7 +16,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::system::{
-    Failover, LINK_DELAY, PATIENCE, Settings, System, TIMEOUT, bytes_of_replica, cpu_ns, phase,
+    ELECTION_LIMIT, Failover, LINK_DELAY, Settings, System, TIMEOUT, bytes_per_replica, cpu_ns,
+    random_phase,
 };
 use network::Network;
 use store::{Log, Machine};
@@ -31,9 +32,11 @@ impl System for OpenRaft {
     fn heartbeat_ns(&self, settings: Settings) -> f64 {
         const TIMES: u32 = 3000;
         let runtime = runtime();
-        let (network, leader) = runtime.block_on(led(settings, 3, Duration::ZERO));
+        let (network, leader) = runtime.block_on(with_stable_leader(settings, 3, Duration::ZERO));
         let follower = network.node((leader.id + 1) % 3).clone();
-        let (vote, last) = (leader.vote, leader.last_applied);
+        let vote = leader.vote;
+        let last = leader.last_applied;
+
         let steps = async move {
             for _ in 0..TIMES {
                 let heartbeat = AppendEntriesRequest {
@@ -52,8 +55,10 @@ impl System for OpenRaft {
     fn round_ns(&self, settings: Settings) -> f64 {
         const TIMES: u32 = 500;
         let runtime = runtime();
-        let (network, leader) = runtime.block_on(led(settings, 3, Duration::ZERO));
-        let (before, time) = (network.acknowledged(), interval(&config(settings)) * TIMES);
+        let (network, leader) = runtime.block_on(with_stable_leader(settings, 3, Duration::ZERO));
+
+        let before = network.acknowledged();
+        let time = interval(&config(settings)) * TIMES;
         let spent = cpu_ns_of(&runtime, async move { sleep(time).await });
         let rounds = (network.acknowledged() - before) / 2;
         assert!(rounds.abs_diff(TIMES) <= 1, "all are asked, and answer: {rounds} rounds");
@@ -64,20 +69,25 @@ impl System for OpenRaft {
     fn change_ns(&self, settings: Settings) -> f64 {
         const TIMES: u32 = 200;
         let runtime = runtime();
-        let (network, mut leader) = runtime.block_on(led(settings, 3, Duration::ZERO));
+        let (network, mut leader) =
+            runtime.block_on(with_stable_leader(settings, 3, Duration::ZERO));
         network.running().for_each(|node| node.runtime_config().tick(false));
         let lease = Duration::from_millis(config(settings).election_timeout_max + 1);
+
         let mut spent = 0.0;
         for _ in 0..TIMES {
-            // Nobody votes before the lease is over. That wait is not counted.
+            // Members refuse to vote until the lease has expired. That wait is not measured.
             runtime.block_on(async { sleep(lease).await });
+
             let next = (leader.id + 1) % 3;
             let node = network.node(next).clone();
             spent += cpu_ns_of(&runtime, async move {
                 node.trigger().elect().await.expect("it runs");
-                // The clock moves only when all tasks rest.
+                // The paused clock advances only when all tasks are idle, so this awaits the
+                // election.
                 sleep(Duration::from_millis(1)).await;
             });
+
             let former =
                 std::mem::replace(&mut leader, network.node(next).metrics().borrow().clone());
             assert!(
@@ -90,9 +100,9 @@ impl System for OpenRaft {
 
     fn replica_bytes(&self, settings: Settings) -> f64 {
         let runtime = runtime();
-        bytes_of_replica(|| {
-            let (network, _) = runtime.block_on(led(settings, 3, Duration::ZERO));
-            // Or each group would work through the time that all later ones take.
+        bytes_per_replica(|| {
+            let (network, _) = runtime.block_on(with_stable_leader(settings, 3, Duration::ZERO));
+            // Stop the ticks, or this group would keep running while all later ones are set up.
             network.running().for_each(|node| node.runtime_config().tick(false));
             network
         })
@@ -100,7 +110,7 @@ impl System for OpenRaft {
 
     fn failover(&self, settings: Settings, members: usize) -> Failover {
         runtime().block_on(async {
-            let (network, leader) = led(settings, members as u64, LINK_DELAY).await;
+            let (network, leader) = with_stable_leader(settings, members as u64, LINK_DELAY).await;
             let silent_since = Instant::now();
             network.silence(leader.id);
             let terms = elected(&network).await.current_term - leader.current_term;
@@ -113,7 +123,7 @@ fn runtime() -> Runtime {
     Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime")
 }
 
-/// As a task, since a task is quicker to wake than what a runtime blocks on.
+/// Measures `work` as a spawned task, which is cheaper to wake than the future in `block_on`.
 fn cpu_ns_of(runtime: &Runtime, work: impl Future<Output = ()> + Send + 'static) -> f64 {
     cpu_ns(|| runtime.block_on(runtime.spawn(work)).expect("it has happened"))
 }
@@ -133,31 +143,37 @@ fn config(settings: Settings) -> Config {
     config.validate().expect("a sound configuration")
 }
 
-/// Heartbeats and campaigns wait for a tick, which is half as long again as the configured interval.
+/// Returns the real heartbeat interval: openraft acts on ticks of 1.5 times the configured one.
 fn interval(config: &Config) -> Duration {
     Duration::from_millis(config.heartbeat_interval * 3 / 2)
 }
 
-/// At a random moment of a leadership that has lasted.
-async fn led(settings: Settings, members: u64, delay: Duration) -> (Network, Metrics) {
-    let (config, network) = (Arc::new(config(settings)), Network::new(delay));
+/// Elects a leader, and runs for ten timeouts plus a random part of a heartbeat interval.
+async fn with_stable_leader(
+    settings: Settings,
+    members: u64,
+    delay: Duration,
+) -> (Network, Metrics) {
+    let config = Arc::new(config(settings));
+    let network = Network::new(delay);
     let mut nodes = Vec::new();
     for id in 0..members {
-        sleep(phase(interval(&config))).await;
+        sleep(random_phase(interval(&config))).await;
         let node = Raft::new(id, config.clone(), network.port(id), Log::default(), Machine);
         nodes.push(node.await.expect("it starts"));
     }
+
     network.connect(nodes);
     network.node(0).initialize(BTreeSet::from_iter(0..members)).await.expect("a new cluster");
-    sleep(TIMEOUT * 10 + phase(interval(&config))).await;
+    sleep(TIMEOUT * 10 + random_phase(interval(&config))).await;
     let leader = elected(&network).await;
     (network, leader)
 }
 
-/// Waits until somebody leads who is not silent.
+/// Waits for an established leader among the members that are not silenced.
 async fn elected(network: &Network) -> Metrics {
     let mut waits = JoinSet::new();
-    for wait in network.running().map(|node| node.wait(Some(PATIENCE))) {
+    for wait in network.running().map(|node| node.wait(Some(ELECTION_LIMIT))) {
         waits.spawn(async move { wait.metrics(leads, "it leads").await.ok() });
     }
     waits.join_next().await.and_then(Result::ok).flatten().expect("somebody is elected")

@@ -1,4 +1,4 @@
-//! What is asked of every system, and the conditions that are the same for all.
+//! The measurements that each system implements, and the conditions that they share.
 
 use std::time::Duration;
 
@@ -6,14 +6,14 @@ use rustix::time::{ClockId, clock_gettime};
 
 /// T, the shortest election timeout.
 pub const TIMEOUT: Duration = Duration::from_millis(150);
-/// One way. The timers of tokio know nothing shorter.
+/// The one-way delay of a message. tokio's timers have no finer resolution.
 pub const LINK_DELAY: Duration = Duration::from_millis(1);
-/// A cluster that has no leader after so long gets none.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+/// The virtual time after which a cluster without a leader fails the benchmark.
+pub const ELECTION_LIMIT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Settings {
-    /// As it comes, with what it calls its election timeout at T.
+    /// The library's defaults, with its election timeout set to T.
     Defaults,
     /// For the least CPU and memory.
     Cheapest,
@@ -21,22 +21,28 @@ pub enum Settings {
     Quickest,
 }
 
-/// From the silence of a leader until another is established.
+/// The time and the terms from a leader's silence until its successor is established.
 pub struct Failover {
     pub took: Duration,
     pub terms: u64,
 }
 
-/// Each measurement begins with a fresh cluster, and panics unless the thing has happened.
+/// A library under test. Each measurement uses a fresh cluster, and asserts that the measured
+/// operation really happened.
 pub trait System {
+    /// CPU time for a follower to handle one heartbeat.
     fn heartbeat_ns(&self, settings: Settings) -> f64;
+    /// CPU time of one heartbeat interval in a cluster of three.
     fn round_ns(&self, settings: Settings) -> f64;
+    /// CPU time of a requested change of leader.
     fn change_ns(&self, settings: Settings) -> f64;
+    /// Resident memory of one replica.
     fn replica_bytes(&self, settings: Settings) -> f64;
+    /// Silences the leader, and measures the failover in virtual time.
     fn failover(&self, settings: Settings, members: usize) -> Failover;
 }
 
-/// How long this thread computes for that.
+/// Returns the CPU time that this thread spends on `work`.
 pub fn cpu_ns(work: impl FnOnce()) -> f64 {
     let before = clock_gettime(ClockId::ThreadCPUTime);
     work();
@@ -44,8 +50,8 @@ pub fn cpu_ns(work: impl FnOnce()) -> f64 {
     spent.tv_sec as f64 * 1e9 + spent.tv_nsec as f64
 }
 
-/// What each replica of such groups of three adds to the resident memory.
-pub fn bytes_of_replica<G>(mut group: impl FnMut() -> G) -> f64 {
+/// Returns the resident memory per replica. `group` creates a cluster of three.
+pub fn bytes_per_replica<G>(mut group: impl FnMut() -> G) -> f64 {
     const GROUPS: usize = 300;
     let _first = group();
     let before = resident_bytes();
@@ -59,7 +65,7 @@ fn resident_bytes() -> f64 {
     1024.0 * kibibytes.and_then(|word| word.parse::<f64>().ok()).expect("a number")
 }
 
-/// A random moment of such a period.
-pub fn phase(period: Duration) -> Duration {
+/// Returns a random offset within `period`.
+pub fn random_phase(period: Duration) -> Duration {
     period.mul_f64(rand::random())
 }

@@ -1,5 +1,5 @@
-//! How many instructions the core takes for what it does all the time. Times depend on the machine and
-//! on its neighbours; these do not.
+//! Counts the instructions of the core's most frequent operations. Unlike times, the counts do not
+//! depend on the machine's load.
 //!
 //! `cargo run --profile bench -p hustings-bare --bin instructions` counts them with `valgrind`, and
 //! fails if one differs from `instructions.txt` by more than 5 %. With `HUSTINGS_REWRITE=1` it
@@ -17,11 +17,11 @@ use hustings::types::TraceContext;
 use hustings_bare::Cluster;
 
 type Failure = Box<dyn std::error::Error>;
-/// Does one thing so many times.
+/// Repeats one operation the given number of times.
 type Repeat = fn(u64);
 
 const COUNTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/instructions.txt");
-const REPEATED: [(&str, Repeat); 7] = [
+const CASES: [(&str, Repeat); 7] = [
     ("a tick of a leader, nothing due", tick),
     ("a heartbeat at a follower", heartbeat),
     ("an acknowledgement at the leader", acknowledgement),
@@ -31,28 +31,33 @@ const REPEATED: [(&str, Repeat); 7] = [
     ("an election, 3 members", election),
 ];
 const TIMES: u64 = 500;
-const TOLERATED: f64 = 0.05;
-/// And so many in any case: the compiler inlines a little differently where the sources lie elsewhere.
-const TOLERATED_MIN: f64 = 50.0;
+const TOLERANCE: f64 = 0.05;
+/// The tolerance in instructions for small counts: inlining varies slightly with the source path.
+const TOLERANCE_MIN: f64 = 50.0;
 
 fn main() -> Result<ExitCode, Failure> {
+    // Under valgrind, this program runs itself with the arguments `CASE TIMES`.
     let mut arguments = std::env::args().skip(1);
-    if let (Some(which), Some(times)) = (arguments.next(), arguments.next()) {
-        let (_, repeat) = REPEATED.get(which.parse::<usize>()?).ok_or("there is no such thing")?;
+    if let (Some(case), Some(times)) = (arguments.next(), arguments.next()) {
+        let (_, repeat) = CASES.get(case.parse::<usize>()?).ok_or("there is no such thing")?;
         repeat(times.parse()?);
         return Ok(ExitCode::SUCCESS);
     }
+
     let mut out = io::stdout().lock();
     let mut counts = format!("{}\n", compiler()?);
-    for (at, (name, _)) in REPEATED.iter().enumerate() {
-        let [once, twice] = [count(at, TIMES)?, count(at, 2 * TIMES)?];
+    for (case, (name, _)) in CASES.iter().enumerate() {
+        // The difference between two runs cancels the cost of the set-up.
+        let [once, twice] = [count(case, TIMES)?, count(case, 2 * TIMES)?];
         writeln!(counts, "{:7}  {name}", (twice - once) / TIMES)?;
     }
     write!(out, "{counts}")?;
+
     if std::env::var_os("HUSTINGS_REWRITE").is_some() {
         std::fs::write(COUNTS, counts)?;
         return Ok(ExitCode::SUCCESS);
     }
+
     let before = std::fs::read_to_string(COUNTS)?;
     if before.lines().next() != counts.lines().next() {
         let recorded = before.lines().next().unwrap_or_default();
@@ -62,6 +67,7 @@ fn main() -> Result<ExitCode, Failure> {
         )?;
         return Ok(ExitCode::FAILURE);
     }
+
     let changed = changed(&before, &counts)?;
     if changed.is_empty() {
         return Ok(ExitCode::SUCCESS);
@@ -71,7 +77,8 @@ fn main() -> Result<ExitCode, Failure> {
 }
 
 fn tick(times: u64) {
-    let (mut cluster, mut out) = (Cluster::led(3), Output::default());
+    let mut cluster = Cluster::with_leader(3);
+    let mut out = Output::default();
     let (now, node) = cluster.idle_leader();
     for _ in 0..times {
         node.step(black_box(now), Input::Tick, &mut out);
@@ -80,10 +87,12 @@ fn tick(times: u64) {
 }
 
 fn heartbeat(times: u64) {
-    let (mut cluster, mut out) = (Cluster::led(3), Output::default());
+    let mut cluster = Cluster::with_leader(3);
+    let mut out = Output::default();
     let (now, request, node) = cluster.heartbeat();
     for call in 0..times {
-        let (call, request) = (CallId(call), request.clone());
+        let call = CallId(call);
+        let request = request.clone();
         let input = Input::Request { call, request, context: TraceContext::NONE, peer: None };
         node.step(black_box(now), input, &mut out);
         out.clear();
@@ -91,7 +100,8 @@ fn heartbeat(times: u64) {
 }
 
 fn acknowledgement(times: u64) {
-    let (mut cluster, mut out) = (Cluster::led(3), Output::default());
+    let mut cluster = Cluster::with_leader(3);
+    let mut out = Output::default();
     let (now, reply, node) = cluster.acknowledgement();
     for _ in 0..times {
         node.step(black_box(now), Input::Reply(reply.clone()), &mut out);
@@ -100,7 +110,7 @@ fn acknowledgement(times: u64) {
 }
 
 fn views(times: u64) {
-    let mut cluster = Cluster::led(3);
+    let mut cluster = Cluster::with_leader(3);
     let (_, node) = cluster.idle_leader();
     for _ in 0..times {
         let node = black_box(&*node);
@@ -109,56 +119,58 @@ fn views(times: u64) {
 }
 
 fn round(times: u64) {
-    let mut cluster = Cluster::led(3);
+    let mut cluster = Cluster::with_leader(3);
     (0..times).for_each(|_| cluster.heartbeat_round());
 }
 
 fn paced_round(times: u64) {
-    let mut cluster = Cluster::led(3);
+    let mut cluster = Cluster::with_leader(3);
     cluster.change_pace(Duration::from_millis(15));
     (0..times).for_each(|_| cluster.heartbeat_round());
 }
 
 fn election(times: u64) {
-    let mut cluster = Cluster::led(3);
+    let mut cluster = Cluster::with_leader(3);
     (0..times).for_each(|_| cluster.replace_leader());
 }
 
-/// The instructions of this program when it repeats that.
-fn count(which: usize, times: u64) -> Result<u64, Failure> {
+/// Returns the instruction count of a process that repeats `CASES[case]`.
+fn count(case: usize, times: u64) -> Result<u64, Failure> {
     let mut valgrind = Command::new("valgrind");
     valgrind.args(["--tool=cachegrind", "--cache-sim=no", "--cachegrind-out-file=/dev/null"]);
-    valgrind.arg(std::env::current_exe()?).args([which.to_string(), times.to_string()]);
+    valgrind.arg(std::env::current_exe()?).args([case.to_string(), times.to_string()]);
     let output = match valgrind.output() {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             return Err("valgrind is not on PATH: install it".into());
         }
         output => output?,
     };
-    let said = String::from_utf8_lossy(&output.stderr);
-    let count = said.lines().find_map(|line| line.split_once(" refs:")).map(|(_, count)| count);
+
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let count = stderr.lines().find_map(|line| line.split_once(" refs:")).map(|(_, count)| count);
     let digits = count.map(|count| count.chars().filter(char::is_ascii_digit).collect::<String>());
-    match digits.filter(|_| output.status.success()) {
-        Some(digits) => Ok(digits.parse()?),
-        None => Err(format!("valgrind does not count: {said}").into()),
+    match digits {
+        Some(digits) if output.status.success() => Ok(digits.parse()?),
+        _ => Err(format!("valgrind does not count: {stderr}").into()),
     }
 }
 
-/// What the counts depend on besides the code.
+/// Returns the compiler's version and the architecture, on which the counts depend.
 fn compiler() -> Result<String, Failure> {
     let compiler = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let version = Command::new(compiler).arg("--version").output()?.stdout;
     Ok(format!("{} for {}", String::from_utf8(version)?.trim(), std::env::consts::ARCH))
 }
 
-/// A line for each count that is not what it was.
+/// Returns a line for each count that has changed by more than the tolerance.
 fn changed(before: &str, after: &str) -> Result<String, Failure> {
     let mut changed = String::new();
     for (before, after) in before.lines().zip(after.lines()).skip(1) {
         let [old, new] = [before, after].map(|line| line.trim().split_once(' '));
         let ((old, _), (new, name)) = old.zip(new).ok_or("a line has no count")?;
-        let (more, old) = (new.parse::<f64>()? - old.parse::<f64>()?, old.parse::<f64>()?);
-        if more.abs() > (old * TOLERATED).max(TOLERATED_MIN) {
+        let difference = new.parse::<f64>()? - old.parse::<f64>()?;
+        let old = old.parse::<f64>()?;
+        if difference.abs() > (old * TOLERANCE).max(TOLERANCE_MIN) {
             writeln!(changed, "{}: {new} instructions instead of {old}", name.trim())?;
         }
     }

@@ -1,4 +1,5 @@
-//! The tables of what pauses cost. The clusters are mostly idle, and so all are measured at once.
+//! Runs the pause scenarios and prints their tables. The clusters are mostly idle, so all are
+//! measured in parallel.
 
 use std::time::Duration;
 
@@ -7,19 +8,20 @@ use hustings_benches::processes::{Cluster, Failure};
 
 const COSTS: &str = "elections | step-downs | work cancelled";
 
-pub(crate) fn borne(
+pub(crate) fn print_tolerance(
     systems: &[String],
     clusters: &mut [Cluster],
     tries: usize,
 ) -> Result<(), Failure> {
-    let measured = at_once(clusters, |cluster| cluster.longest_pause(tries))?;
+    let measured = in_parallel(clusters, |cluster| cluster.longest_pause(tries))?;
+
     println!(
         "| pauses of the leader, {tries} of each length | longest borne | first not borne | its heartbeat | {COSTS} |"
     );
     println!("|---|---|---|---|---|---|---|");
-    for (system, borne) in systems.iter().zip(measured) {
-        let length = borne.length.map_or("none".to_owned(), milliseconds);
-        let lost = borne.not_borne.map_or("none | | | |".to_owned(), |pause| {
+    for (system, tolerance) in systems.iter().zip(measured) {
+        let length = tolerance.length.map_or("none".to_owned(), milliseconds);
+        let lost = tolerance.first_disruptive.map_or("none | | | |".to_owned(), |pause| {
             let heartbeat = pause.heartbeat.map(milliseconds).unwrap_or_default();
             format!("{} | {heartbeat} | {}", milliseconds(pause.took), cells(system, &[pause.cost]))
         });
@@ -29,13 +31,14 @@ pub(crate) fn borne(
     Ok(())
 }
 
-pub(crate) fn many(
+pub(crate) fn print_pause_costs(
     systems: &[String],
     clusters: &mut [Cluster],
     count: u32,
     longest: Duration,
 ) -> Result<(), Failure> {
-    let measured = at_once(clusters, |cluster| cluster.pauses(count, longest))?;
+    let measured = in_parallel(clusters, |cluster| cluster.pauses(count, longest))?;
+
     println!(
         "| {count} pauses of up to {longest:?} | longest | not borne: of the leader | of a follower | of all | {COSTS} |"
     );
@@ -43,8 +46,12 @@ pub(crate) fn many(
     for (system, pauses) in systems.iter().zip(measured) {
         let longest = milliseconds(pauses.iter().map(|it| it.took).max().unwrap_or_default());
         let lost = Paused::EACH.map(|paused| {
-            let of = || pauses.iter().filter(|pause| pause.paused == paused);
-            format!("{} of {}", of().filter(|pause| !pause.cost.is_nothing()).count(), of().count())
+            let of_target = || pauses.iter().filter(|pause| pause.paused == paused);
+            format!(
+                "{} of {}",
+                of_target().filter(|pause| !pause.cost.is_zero()).count(),
+                of_target().count()
+            )
         });
         let costs: Vec<_> = pauses.iter().map(|Pause { cost, .. }| *cost).collect();
         println!("| `{system}` | {longest} | {} | {} |", lost.join(" | "), cells(system, &costs));
@@ -53,12 +60,13 @@ pub(crate) fn many(
     Ok(())
 }
 
-pub(crate) fn throttle(
+pub(crate) fn print_throttle_costs(
     systems: &[String],
     clusters: &mut [Cluster],
     length: Duration,
 ) -> Result<(), Failure> {
-    let measured = at_once(clusters, |cluster| cluster.throttle(length))?;
+    let measured = in_parallel(clusters, |cluster| cluster.throttle(length))?;
+
     println!("| the leader runs 25 ms in each 100, for {length:?} | {COSTS} |");
     println!("|---|---|---|---|");
     for (system, cost) in systems.iter().zip(measured) {
@@ -68,7 +76,7 @@ pub(crate) fn throttle(
     Ok(())
 }
 
-fn at_once<T: Send>(
+fn in_parallel<T: Send>(
     clusters: &mut [Cluster],
     measure: impl Fn(&mut Cluster) -> Result<T, Failure> + Sync,
 ) -> Result<Vec<T>, Failure> {
@@ -78,11 +86,12 @@ fn at_once<T: Send>(
     })
 }
 
-/// The sums under [`COSTS`]. The other systems run no work.
+/// Formats the sums for the columns in [`COSTS`]. Only hustings runs work.
 fn cells(system: &str, costs: &[Cost]) -> String {
-    let sum = |of: fn(&Cost) -> usize| costs.iter().map(of).sum::<usize>();
+    let sum = |field: fn(&Cost) -> usize| costs.iter().map(field).sum::<usize>();
     let work = system.starts_with("hustings").then(|| sum(|cost| cost.lost_work).to_string());
-    let (elections, step_downs) = (sum(|cost| cost.elections), sum(|cost| cost.step_downs));
+    let elections = sum(|cost| cost.elections);
+    let step_downs = sum(|cost| cost.step_downs);
     format!("{elections} | {step_downs} | {}", work.unwrap_or_default())
 }
 

@@ -1,8 +1,9 @@
-//! How often a leader is replaced although nobody died: hours of several networks and of a machine
-//! that is short of time, in simulation.
+//! Counts needless elections: simulates hours without a crash, on several kinds of network and on
+//! an overloaded machine, and prints a line for each.
 //!
-//! `cargo run --release -p hustings-benches --bin endure -- [HOURS [FASTEST..]]`, with the shortest
-//! intervals that leaders may go to in milliseconds.
+//! `cargo run --release -p hustings-benches --bin endure -- [HOURS [FASTEST..]]`
+//!
+//! Each FASTEST is a lower limit for the adaptive heartbeat interval, in milliseconds.
 
 use std::io::{self, Write};
 use std::thread::available_parallelism;
@@ -20,9 +21,10 @@ fn main() -> Result<(), BoxError> {
     let hours = numbers.next().unwrap_or(Ok(24))?;
     let mut fastest: Vec<u64> = numbers.collect::<Result<_, _>>()?;
     if fastest.is_empty() {
-        // The first is none of their own finding.
+        // `u64::MAX` is capped to the configured interval below, which turns adaptation off.
         fastest = vec![u64::MAX, 10];
     }
+
     let mut out = io::stdout().lock();
     writeln!(
         out,
@@ -36,6 +38,7 @@ fn main() -> Result<(), BoxError> {
             if let Some(violation) = cost.violation {
                 return Err(format!("{surroundings:?}, {fastest:?}: {violation:?}").into());
             }
+
             writeln!(
                 out,
                 "{:>10} {:>4.0?} to {:>4.0?}  {:5} {:5}  {:6.1?}",
@@ -52,7 +55,7 @@ fn main() -> Result<(), BoxError> {
     Ok(())
 }
 
-/// The defaults, or what the library advises for such a round trip.
+/// Returns the default timing, or the recommended one for a network with long round trips.
 fn timing(surroundings: Surroundings) -> Timing {
     match surroundings {
         Surroundings::Continent | Surroundings::Changing => Timing::of(Duration::from_millis(200)),
@@ -60,7 +63,8 @@ fn timing(surroundings: Surroundings) -> Timing {
     }
 }
 
-/// Each hour is a run of its own.
+/// Simulates each hour with its own seed, sums the counts and averages the heartbeat interval.
+/// `pace` is the configured timing and the shortest interval.
 fn cost(surroundings: Surroundings, pace: (&Timing, Duration), hours: u64) -> Endurance {
     let mut sum =
         Endurance { elections: 0, interruptions: 0, heartbeat: Duration::ZERO, violation: None };
@@ -72,6 +76,7 @@ fn cost(surroundings: Surroundings, pace: (&Timing, Duration), hours: u64) -> En
         sum.violation = sum.violation.take().or(hour.violation);
         sum.violation.is_none()
     });
+
     sum.heartbeat /= u32::try_from(hours).unwrap_or(1).max(1);
     sum
 }

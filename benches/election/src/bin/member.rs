@@ -1,12 +1,13 @@
-//! One member for the benchmarks, with the library's defaults but for what is said.
+//! The hustings member that the failover benchmark starts as a process.
 //!
 //! `member NAME FOLDER PEER=ADDRESS,.. [SETTING[=NUMBER]..]`: the settings are those of
 //! [`hustings_benches::systems::Hustings`].
 //!
-//! It prints `TIME GROUP WHAT [NUMBER]` for what happens, with the time of the machine's clock. The lines
-//! are printed a while later, so that neither they nor their reader take the CPU from an election.
-//! A line with a member's name on its standard input hands all groups over to that one; it ends with
-//! that input.
+//! It prints a line `TIME GROUP KIND NUMBER` for each event, with the machine's monotonic time.
+//! Printing is delayed, so that neither it nor the reader takes CPU time from an election.
+//!
+//! A member's name on standard input transfers all groups to that member. The process exits when
+//! standard input closes.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -31,32 +32,37 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 const CLUSTER: &str = "benches";
-const PRINTED_AFTER: Duration = Duration::from_millis(100);
+const PRINT_DELAY: Duration = Duration::from_millis(100);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), BoxError> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let [name, folder, peers, settings @ ..] = &arguments[..] else {
+    let [name, dir, peers, settings @ ..] = &arguments[..] else {
         return Err("usage: member NAME FOLDER PEER=ADDRESS,.. [SETTING[=NUMBER]..]".into());
     };
-    let (folder, teller) = (Path::new(folder), Teller::start());
-    let mut builder = builder(name, folder, peers, &teller)?;
-    let (mut groups, mut _ballast, mut _exporter) = (1, Vec::new(), None);
+
+    let dir = Path::new(dir);
+    let reporter = Reporter::start();
+    let mut builder = builder(name, dir, peers, &reporter)?;
+    let mut groups = 1;
+    // These two only need to stay alive until the process exits.
+    let mut _ballast = Vec::new();
+    let mut _exporter = None;
     for setting in settings {
-        let (what, number) = setting.split_once('=').unwrap_or((setting, ""));
-        let milliseconds = || number.parse().map(Duration::from_millis);
-        match what {
-            "groups" => groups = number.parse()?,
+        let (key, value) = setting.split_once('=').unwrap_or((setting, ""));
+        let milliseconds = || value.parse().map(Duration::from_millis);
+        match key {
+            "groups" => groups = value.parse()?,
             "resident" => {
-                _ballast = std::hint::black_box(vec![1_u8; number.parse::<usize>()? << 20])
+                _ballast = std::hint::black_box(vec![1_u8; value.parse::<usize>()? << 20])
             }
             "heartbeat" => builder = builder.timing(Timing::of(milliseconds()?)),
             "fastest" => builder = builder.fastest_heartbeat(milliseconds()?),
             "tolerate" => builder = builder.tolerate_pauses(milliseconds()?),
             "elected" => builder = builder.start_when(StartWhen::Elected),
-            "journal" => builder = builder.journal(Path::new(number).join(format!("{name}.jsonl"))),
+            "journal" => builder = builder.journal(Path::new(value).join(format!("{name}.jsonl"))),
             "refused" => builder = builder.trust_connection_refused(),
-            "tls" => builder = builder.tls(Tls::from_directory(folder.join("tls").join(name))?),
+            "tls" => builder = builder.tls(Tls::from_directory(dir.join("tls").join(name))?),
             "off" => builder = builder.without_telemetry(),
             "traced" => {
                 let exporter = _exporter.insert(hustings::telemetry::init("member")?);
@@ -65,43 +71,57 @@ async fn main() -> Result<(), BoxError> {
             _ => return Err(format!("{setting:?} is no setting").into()),
         }
     }
+
     let electors = match groups {
         1 => vec![builder.group("0").start().await?],
         _ => builder.start_groups((0..groups).map(|group: usize| group.to_string())).await?,
     };
     let state = electors[0].collective_state().await.ok_or("the member has stopped")?;
-    teller.tell(state.at, &state.who.group, "timing", nanos(state.heartbeat));
-    take_orders(electors.clone(), teller.clone());
-    serve(electors, File::create(folder.join("resource"))?, &teller).await
+    reporter.report(state.at, &state.who.group, "timing", nanos(state.heartbeat));
+
+    read_transfer_requests(electors.clone(), reporter.clone());
+    serve(electors, File::create(dir.join("resource"))?, &reporter).await
 }
 
 fn builder(
     name: &str,
-    folder: &Path,
+    dir: &Path,
     peers: &str,
-    teller: &Teller,
+    reporter: &Reporter,
 ) -> Result<ElectorBuilder, BoxError> {
     let peers: BTreeMap<_, _> = peers.split(',').filter_map(|peer| peer.split_once('=')).collect();
     let address = *peers.get(name).ok_or("this member is not among the peers")?;
-    let storage = FileStorage::open(folder.join(name), &CLUSTER.parse()?, &name.parse()?)?;
-    let (storage, teller) = (Told(storage, teller.clone()), teller.clone());
+    let storage = FileStorage::open(dir.join(name), &CLUSTER.parse()?, &name.parse()?)?;
+    let storage = TimedStorage(storage, reporter.clone());
+    let reporter = reporter.clone();
+
     let builder = Elector::builder().cluster(CLUSTER).node(name).listen(address).peers(peers);
-    Ok(builder.storage(storage).observer(move |event: &Event| teller.observe(event)))
+    Ok(builder.storage(storage).observer(move |event: &Event| reporter.observe(event)))
 }
 
-/// Works wherever it leads, until SIGTERM. The work is one guarded write.
-async fn serve(electors: Vec<Elector>, resource: File, teller: &Teller) -> Result<(), BoxError> {
-    let (resource, (stop, stopped)) = (Arc::new(resource), watch::channel(()));
+/// Runs the work of each group that this member leads, until SIGTERM. The work checks its lease,
+/// and writes its fencing token to `resource` once.
+async fn serve(
+    electors: Vec<Elector>,
+    resource: File,
+    reporter: &Reporter,
+) -> Result<(), BoxError> {
+    let resource = Arc::new(resource);
+    let (stop, stopped) = watch::channel(());
     let mut groups = JoinSet::new();
     for elector in electors {
-        let (resource, teller, mut stopped) = (resource.clone(), teller.clone(), stopped.clone());
+        let resource = resource.clone();
+        let reporter = reporter.clone();
+        let mut stopped = stopped.clone();
         groups.spawn(async move {
-            let (resource, teller, group) = (&resource, &teller, elector.group());
+            let resource = &resource;
+            let reporter = &reporter;
+            let group = elector.group();
             let work = |lead: Leadership| async move {
-                let _working = Working(teller, group);
+                let _guard = WorkGuard(reporter, group);
                 if lead.is_valid() {
                     resource.write_all_at(&lead.fence().get().to_be_bytes(), 0)?;
-                    teller.tell(clock::now(), group, "wrote", 0);
+                    reporter.report(clock::now(), group, "wrote", 0);
                 }
                 lead.lost().await;
                 Ok(())
@@ -109,29 +129,33 @@ async fn serve(electors: Vec<Elector>, resource: File, teller: &Teller) -> Resul
             elector.while_leader_until(stopped.changed(), work).await
         });
     }
+
     signal(SignalKind::terminate())?.recv().await;
     drop(stop);
     Ok(groups.join_all().await.into_iter().collect::<Result<(), _>>()?)
 }
 
-/// Tells when work ends. After a long pause it is dropped, and never sees that it was cancelled.
-struct Working<'a>(&'a Teller, &'a GroupId);
+/// Reports the end of work on drop. After a long pause, the work's future is dropped without ever
+/// seeing `lost()` complete.
+struct WorkGuard<'a>(&'a Reporter, &'a GroupId);
 
-impl Drop for Working<'_> {
+impl Drop for WorkGuard<'_> {
     fn drop(&mut self) {
-        self.0.tell(clock::now(), self.1, "cancelled", 0);
+        self.0.report(clock::now(), self.1, "cancelled", 0);
     }
 }
 
-fn take_orders(electors: Vec<Elector>, teller: Teller) {
+fn read_transfer_requests(electors: Vec<Elector>, reporter: Reporter) {
     let runtime = Handle::current();
     std::thread::spawn(move || {
         for to in io::stdin().lines().map_while(|line| NodeId::new(line.ok()?).ok()) {
             for elector in &electors {
-                let (elector, teller, to) = (elector.clone(), teller.clone(), to.clone());
+                let elector = elector.clone();
+                let reporter = reporter.clone();
+                let to = to.clone();
                 runtime.spawn(async move {
                     if elector.transfer_to(Some(to)).await.is_ok() {
-                        teller.tell(clock::now(), elector.group(), "returned", 0);
+                        reporter.report(clock::now(), elector.group(), "returned", 0);
                     }
                 });
             }
@@ -140,36 +164,39 @@ fn take_orders(electors: Vec<Elector>, teller: Teller) {
     });
 }
 
+/// Queues events for a thread that prints them in batches, after [`PRINT_DELAY`].
 #[derive(Clone)]
-struct Teller(mpsc::Sender<(Time, GroupId, &'static str, u64)>);
+struct Reporter(mpsc::Sender<(Time, GroupId, &'static str, u64)>);
 
-impl Teller {
-    fn start() -> Teller {
-        let (lines, told) = mpsc::channel();
+impl Reporter {
+    fn start() -> Reporter {
+        let (sender, receiver) = mpsc::channel();
         std::thread::spawn(move || {
             let mut out = BufWriter::new(io::stdout());
-            for first in &told {
-                std::thread::sleep(PRINTED_AFTER);
-                for (Time(at), group, what, number) in [first].into_iter().chain(told.try_iter()) {
-                    writeln!(out, "{at} {group} {what} {number}")?;
+            for first in &receiver {
+                std::thread::sleep(PRINT_DELAY);
+                for (Time(at), group, kind, number) in
+                    [first].into_iter().chain(receiver.try_iter())
+                {
+                    writeln!(out, "{at} {group} {kind} {number}")?;
                 }
                 out.flush()?;
             }
             io::Result::Ok(())
         });
-        Teller(lines)
+        Reporter(sender)
     }
 
-    fn tell(&self, at: Time, group: &GroupId, what: &'static str, number: u64) {
-        let _ = self.0.send((at, group.clone(), what, number));
+    fn report(&self, at: Time, group: &GroupId, kind: &'static str, number: u64) {
+        let _ = self.0.send((at, group.clone(), kind, number));
     }
 
     fn observe(&self, event: &Event) {
-        let (what, number) = match &event.kind {
+        let (kind, number) = match &event.kind {
             EventKind::ElectionStarted { .. } => ("campaigns", 0),
             EventKind::Started { quarantine, .. } => ("quarantine", nanos(*quarantine)),
             EventKind::Elected { .. } => {
-                self.tell(event.at, &event.who.group, "term", event.term.0);
+                self.report(event.at, &event.who.group, "term", event.term.0);
                 ("leads", 0)
             }
             EventKind::RoleChanged { from: Role::Leader } => ("steps-down", 0),
@@ -178,32 +205,33 @@ impl Teller {
             EventKind::PaceChanged { heartbeat, .. } => ("pace", nanos(*heartbeat)),
             _ => return,
         };
-        self.tell(event.at, &event.who.group, what, number);
+        self.report(event.at, &event.who.group, kind, number);
     }
 }
 
-/// Tells of each write and of each copy: those of one group are a sync each, and so are those of many.
-struct Told(FileStorage, Teller);
+/// File storage that reports the duration of each `save` and `settle`. Each call is one disk sync,
+/// however many groups it covers.
+struct TimedStorage(FileStorage, Reporter);
 
-impl Told {
-    fn synced<T>(&mut self, write: impl FnOnce(&mut FileStorage) -> T) -> T {
+impl TimedStorage {
+    fn timed<T>(&mut self, write: impl FnOnce(&mut FileStorage) -> T) -> T {
         let begun = clock::now();
         let outcome = write(&mut self.0);
-        self.1.tell(begun, &GroupId::default(), "syncs", nanos(clock::now().since(begun)));
+        self.1.report(begun, &GroupId::default(), "syncs", nanos(clock::now().since(begun)));
         outcome
     }
 }
 
-impl Storage for Told {
+impl Storage for TimedStorage {
     fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
         self.0.load(group)
     }
 
     fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
-        self.synced(|storage| storage.save(states))
+        self.timed(|storage| storage.save(states))
     }
 
     fn settle(&mut self) -> Result<(), StorageError> {
-        self.synced(FileStorage::settle)
+        self.timed(FileStorage::settle)
     }
 }

@@ -1,4 +1,4 @@
-//! What a cluster needs to know of the system that it runs.
+//! The interface between the benchmark's cluster and a system under test.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,29 +8,30 @@ use hustings::types::Time;
 
 use super::Failure;
 
-/// What is measured.
+/// A leader election system: how to start its members and parse their output.
 pub trait System: Send {
-    /// Makes what the members need in the folder of the cluster.
+    /// Creates the files that the members need in the cluster's directory.
     ///
     /// # Errors
-    /// It cannot be made.
-    fn prepare(&self, _folder: &Path) -> Result<(), Failure> {
+    /// A file cannot be created.
+    fn prepare(&self, _dir: &Path) -> Result<(), Failure> {
         Ok(())
     }
 
-    /// What starts the member `at` this place of [`NAMES`](super::NAMES), also for another time. Only its standard
-    /// output is read, since each line costs the machine a moment that an election may need.
-    fn command(&self, at: usize, addresses: &[String], folder: &Path) -> Command;
+    /// Returns the command that starts or restarts the member at `index` of
+    /// [`NAMES`](super::NAMES). Only its standard output is read, because reading takes CPU time
+    /// from the election.
+    fn command(&self, index: usize, addresses: &[String], dir: &Path) -> Command;
 
-    /// What a line of a member's output says, of when, and of which group.
-    fn read(&self, line: &str) -> Option<(Time, usize, Said)>;
+    /// Parses a line of a member's output into its time, group number and report.
+    fn parse_line(&self, line: &str) -> Option<(Time, usize, Report)>;
 
-    /// How many groups each member has.
+    /// Returns the number of election groups on each member.
     fn groups(&self) -> usize {
         1
     }
 
-    /// Whether members say more than who leads, and hand over when they are told to.
+    /// Whether this is hustings, which reports all milestones and accepts transfer requests.
     fn is_hustings(&self) -> bool {
         false
     }
@@ -40,39 +41,39 @@ pub trait System: Send {
         false
     }
 
-    /// Whether leaders find their own interval between heartbeats, and say so.
-    fn finds_pace(&self) -> bool {
+    /// Whether leaders adapt their heartbeat interval, and report that with [`Report::Pace`].
+    fn adapts_heartbeat(&self) -> bool {
         false
     }
 }
 
-/// What a member says.
+/// An event that a member prints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Said {
-    /// It has decided to campaign.
+pub enum Report {
+    /// The member has started a campaign.
     Campaigns,
-    /// It was elected.
+    /// The member was elected.
     Leads,
-    /// It does not lead, or not any more.
+    /// The member is not, or no longer, the leader.
     StepsDown,
-    /// It knows who leads.
+    /// The member has learned of a leader.
     Follows,
-    /// It leads, and no former leader can act any more.
+    /// The member leads, and every former leader's lease has ended.
     IsExclusive,
-    /// Its work has made a first guarded write.
+    /// The leader's work has made its first write.
     Wrote,
-    /// Its work was cancelled.
-    Cancelled,
-    /// Its call that hands over has returned.
-    Returned,
-    /// It syncs its disk, which takes so long.
+    /// The leader's work was cancelled.
+    WorkCancelled,
+    /// The former leader's call of `transfer_to` has returned.
+    TransferReturned,
+    /// A disk sync, with its duration.
     Syncs(Duration),
-    /// It leads this term.
+    /// The term in which the member was elected.
     Term(u64),
-    /// It has started, with this interval between heartbeats.
+    /// The heartbeat interval with which the member started.
     Timing(Duration),
-    /// It has started, and refuses votes for so long.
+    /// The time for which the member refuses votes after its start.
     Quarantine(Duration),
-    /// It leads, and has gone to this interval between heartbeats.
+    /// The leader's new heartbeat interval.
     Pace(Duration),
 }

@@ -1,4 +1,5 @@
-//! `omnipaxos::OmniPaxos` on its own `MemoryStorage`. A tick is a round, in which all ask all.
+//! The adapter for `omnipaxos::OmniPaxos`, on its own `MemoryStorage`. On each tick, every member
+//! sends a heartbeat request to every other.
 
 use std::time::Duration;
 
@@ -9,38 +10,39 @@ use omnipaxos::{ClusterConfig, ServerConfig};
 use omnipaxos_storage::memory_storage::MemoryStorage;
 
 use super::{Core, Wire};
-use crate::system::{Settings, TIMEOUT, phase};
+use crate::system::{Settings, TIMEOUT, random_phase};
 
 pub struct OmniPaxos {
-    node: omnipaxos::OmniPaxos<Nothing, MemoryStorage<Nothing>>,
+    node: omnipaxos::OmniPaxos<EmptyEntry, MemoryStorage<EmptyEntry>>,
     tick: Duration,
     next_tick: Duration,
 }
 
 #[derive(Debug, Clone)]
-pub struct Nothing;
+pub struct EmptyEntry;
 
-impl Entry for Nothing {
+impl Entry for EmptyEntry {
     type Snapshot = NoSnapshot;
 }
 
 impl Core for OmniPaxos {
-    type Message = Message<Nothing>;
-    type Buffer = Vec<Message<Nothing>>;
-    const ROUND: u32 = 12;
+    type Message = Message<EmptyEntry>;
+    type Buffer = Vec<Message<EmptyEntry>>;
+    const MESSAGES_PER_ROUND: u32 = 12;
 
-    fn new(at: usize, members: usize, settings: Settings, wire: &mut Wire<Self>) -> Self {
-        let defaults = ServerConfig { pid: at as u64 + 1, ..ServerConfig::default() };
+    fn new(index: usize, members: usize, settings: Settings, wire: &mut Wire<Self>) -> Self {
+        let defaults = ServerConfig { pid: index as u64 + 1, ..ServerConfig::default() };
         let (server, tick) = match settings {
             Settings::Defaults => (defaults, TIMEOUT),
-            // It takes over three rounds after the leader's last answer.
+            // A successor takes over three rounds after the leader's last reply.
             _ => (ServerConfig { buffer_size: 4, ..defaults }, TIMEOUT / 3),
         };
+
         let nodes = (1..=members as u64).collect();
         let cluster = ClusterConfig { configuration_id: 1, nodes, flexible_quorum: None };
         let node = cluster.build_for_server(server, MemoryStorage::default());
         let node = node.expect("a sound configuration");
-        let mut node = OmniPaxos { node, tick, next_tick: tick + phase(tick) };
+        let mut node = OmniPaxos { node, tick, next_tick: tick + random_phase(tick) };
         node.flush(wire);
         node
     }
@@ -69,7 +71,7 @@ impl Core for OmniPaxos {
         nodes[to].flush(wire);
     }
 
-    fn leads(&self) -> Option<u64> {
+    fn leader_term(&self) -> Option<u64> {
         let accepts = self.node.get_current_leader() == Some((self.node.get_pid(), true));
         accepts.then(|| self.node.get_promise().n.into())
     }
@@ -83,7 +85,7 @@ impl OmniPaxos {
     fn flush(&mut self, wire: &mut Wire<Self>) {
         self.node.take_outgoing_messages(&mut wire.buffer);
         for message in wire.buffer.drain(..) {
-            wire.flying.push_back((wire.arrival, message.get_receiver() as usize - 1, message));
+            wire.in_flight.push_back((wire.arrival, message.get_receiver() as usize - 1, message));
         }
     }
 }

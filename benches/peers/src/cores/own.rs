@@ -1,4 +1,4 @@
-//! `hustings::node::Node`, as it is.
+//! The adapter for `hustings::node::Node`, which always runs with its default settings.
 
 use std::time::Duration;
 
@@ -17,14 +17,15 @@ pub struct Hustings(Node);
 impl Core for Hustings {
     type Message = Message;
     type Buffer = Output;
-    const ROUND: u32 = 4;
+    const MESSAGES_PER_ROUND: u32 = 4;
 
-    fn new(at: usize, members: usize, _: Settings, wire: &mut Wire<Self>) -> Self {
-        let name = |at| NodeId::new(format!("n{at}")).expect("a name");
+    fn new(index: usize, members: usize, _: Settings, wire: &mut Wire<Self>) -> Self {
+        let name = |index| NodeId::new(format!("n{index}")).expect("a name");
         let cluster = ClusterId::new("bench").expect("a name");
-        let config = Config::new(cluster, name(at), (0..members).map(name).collect());
+        let config = Config::new(cluster, name(index), (0..members).map(name).collect());
         assert_eq!(config.timing.election_timeout_min, TIMEOUT, "T is the default");
-        let mut state = HardState::new(DiskId(at as u128 + 1), config.timing.promise_max);
+
+        let mut state = HardState::new(DiskId(index as u128 + 1), config.timing.promise_max);
         state.incarnation = Incarnation(1);
         let node = Node::new(config, state, rand::random(), Time::ZERO, &mut wire.buffer);
         let mut node = Hustings(node);
@@ -45,7 +46,8 @@ impl Core for Hustings {
     }
 
     fn receive(&mut self, message: Message, wire: &mut Wire<Self>) {
-        let (call, context) = (CallId(1), TraceContext::NONE);
+        let call = CallId(1);
+        let context = TraceContext::NONE;
         let input = match message {
             Message::Request(request) => Input::Request { call, request, context, peer: None },
             Message::Reply(reply) => Input::Reply(reply),
@@ -58,7 +60,7 @@ impl Core for Hustings {
         nodes[from].step(Input::Transfer(Some(to)), wire);
     }
 
-    fn leads(&self) -> Option<u64> {
+    fn leader_term(&self) -> Option<u64> {
         (self.0.lease()?.committed_at < Time::NEVER).then(|| self.0.term().0)
     }
 
@@ -69,17 +71,27 @@ impl Core for Hustings {
 
 impl Hustings {
     fn step(&mut self, input: Input, wire: &mut Wire<Self>) {
-        let (now, out) = (Time::ZERO + wire.now, &mut wire.buffer);
+        let now = Time::ZERO + wire.now;
+        let out = &mut wire.buffer;
         self.0.step(now, input, out);
         while let Some(persist) = out.persist.take() {
             self.0.step(now, Input::Persisted(persist.write), out);
         }
-        let at = |name: &NodeId| usize::from(name.as_str().as_bytes()[1] - b'0');
+
+        let index_of = |name: &NodeId| usize::from(name.as_str().as_bytes()[1] - b'0');
         for request in out.requests.drain(..) {
-            wire.flying.push_back((wire.arrival, at(&request.to), Message::Request(request)));
+            wire.in_flight.push_back((
+                wire.arrival,
+                index_of(&request.to),
+                Message::Request(request),
+            ));
         }
         for (_, reply) in out.replies.drain(..) {
-            wire.flying.push_back((wire.arrival, at(&reply.to.node), Message::Reply(reply)));
+            wire.in_flight.push_back((
+                wire.arrival,
+                index_of(&reply.to.node),
+                Message::Reply(reply),
+            ));
         }
         out.clear();
     }

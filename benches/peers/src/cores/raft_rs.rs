@@ -1,4 +1,4 @@
-//! `raft::RawNode` on its own `MemStorage`, with a logger that discards.
+//! The adapter for `raft::RawNode`, on its own `MemStorage` and without logging.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use raft::prelude::{Config, HardState, Message, MessageType, RawNode};
 use raft::{StateRole, storage::MemStorage};
 
 use super::{Core, Wire};
-use crate::system::{Settings, TIMEOUT, phase};
+use crate::system::{Settings, TIMEOUT, random_phase};
 
 pub struct RaftRs {
     node: RawNode<MemStorage>,
@@ -19,10 +19,10 @@ pub struct RaftRs {
 impl Core for RaftRs {
     type Message = Message;
     type Buffer = ();
-    const ROUND: u32 = 4;
+    const MESSAGES_PER_ROUND: u32 = 4;
 
-    fn new(at: usize, members: usize, settings: Settings, _: &mut Wire<Self>) -> Self {
-        let defaults = Config::new(at as u64 + 1);
+    fn new(index: usize, members: usize, settings: Settings, _: &mut Wire<Self>) -> Self {
+        let defaults = Config::new(index as u64 + 1);
         let config = match settings {
             Settings::Defaults => defaults,
             Settings::Cheapest => Config {
@@ -32,20 +32,21 @@ impl Core for RaftRs {
                 skip_bcast_commit: true,
                 ..defaults
             },
-            // Each member has a timeout of its own, more than a tick and a link from the next.
+            // Stagger the members' timeouts by more than one tick plus one link delay.
             Settings::Quickest => Config {
                 heartbeat_tick: 50,
                 election_tick: 150,
-                min_election_tick: 150 + 3 * at,
-                max_election_tick: 151 + 3 * at,
+                min_election_tick: 150 + 3 * index,
+                max_election_tick: 151 + 3 * index,
                 ..defaults
             },
         };
+
         let storage = MemStorage::new_with_conf_state((1..=members as u64, []));
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let node = RawNode::new(&config, storage, &logger).expect("a sound configuration");
         let tick = TIMEOUT / config.election_tick as u32;
-        RaftRs { node, settings, stored: HardState::default(), tick, next_tick: phase(tick) }
+        RaftRs { node, settings, stored: HardState::default(), tick, next_tick: random_phase(tick) }
     }
 
     fn interval(&self) -> Duration {
@@ -73,7 +74,7 @@ impl Core for RaftRs {
         nodes[to].flush(wire);
     }
 
-    fn leads(&self) -> Option<u64> {
+    fn leader_term(&self) -> Option<u64> {
         let raft = &self.node.raft;
         (raft.state == StateRole::Leader && raft.commit_to_current_term()).then_some(raft.term)
     }
@@ -85,13 +86,15 @@ impl Core for RaftRs {
 
 impl RaftRs {
     fn flush(&mut self, wire: &mut Wire<Self>) {
-        // `Ready` costs more than a heartbeat does, and who has nothing to store can go round it.
+        // `Ready` costs more than the heartbeat itself, so bypass it when there is nothing to
+        // store.
         if self.settings == Settings::Cheapest && self.is_stored() {
             return send(self.node.raft.msgs.drain(..), wire);
         }
         if !self.node.has_ready() {
             return;
         }
+
         let mut ready = self.node.ready();
         send(ready.take_messages(), wire);
         if !ready.entries().is_empty() {
@@ -101,6 +104,7 @@ impl RaftRs {
             self.stored = state.clone();
         }
         send(ready.take_persisted_messages(), wire);
+
         let mut rest = self.node.advance(ready);
         self.stored.commit = rest.commit_index().unwrap_or(self.stored.commit);
         send(rest.take_messages(), wire);
@@ -108,7 +112,8 @@ impl RaftRs {
     }
 
     fn is_stored(&self) -> bool {
-        let (raft, stored) = (&self.node.raft, &self.stored);
+        let raft = &self.node.raft;
+        let stored = &self.stored;
         (raft.term, raft.vote, raft.raft_log.committed) == (stored.term, stored.vote, stored.commit)
             && raft.raft_log.unstable_entries().is_empty()
     }
@@ -116,6 +121,6 @@ impl RaftRs {
 
 fn send(messages: impl IntoIterator<Item = Message>, wire: &mut Wire<RaftRs>) {
     for message in messages {
-        wire.flying.push_back((wire.arrival, message.to as usize - 1, message));
+        wire.in_flight.push_back((wire.arrival, message.to as usize - 1, message));
     }
 }

@@ -1,4 +1,4 @@
-//! Calls in memory. One from or to a silent member is never answered.
+//! An in-memory network for openraft. A call from or to a silenced member never completes.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -27,7 +27,7 @@ struct Shared {
     acknowledged: AtomicU32,
 }
 
-/// Where the links of one member begin.
+/// One member's access to the network, which creates its links to the others.
 pub(super) struct Port {
     network: Network,
     from: u64,
@@ -64,7 +64,7 @@ impl Network {
         (0..).zip(self.nodes()).filter(|(id, _)| !self.is_silent(*id)).map(|(_, node)| node)
     }
 
-    /// How many `AppendEntries` have succeeded.
+    /// Returns the number of successful `AppendEntries` calls.
     pub(super) fn acknowledged(&self) -> u32 {
         self.0.acknowledged.load(Ordering::Relaxed)
     }

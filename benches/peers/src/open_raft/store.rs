@@ -1,4 +1,4 @@
-//! The least that openraft needs of a store that is new, and never makes a snapshot.
+//! A minimal in-memory store for openraft. It starts empty, and never takes a snapshot.
 
 use std::io::Cursor;
 use std::ops::RangeBounds;
@@ -21,7 +21,7 @@ pub(super) struct Log {
     entries: Arc<Mutex<Entries>>,
 }
 
-/// It has no state, and is asked for that only at its start.
+/// An empty state machine. openraft asks for its applied state only at start.
 pub(super) struct Machine;
 
 impl Log {

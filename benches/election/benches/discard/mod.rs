@@ -1,4 +1,4 @@
-//! A provider whose spans go nowhere.
+//! A span processor for measuring the cost of spans without that of their export.
 
 use std::time::Duration;
 
@@ -6,11 +6,11 @@ use opentelemetry::Context;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{Span, SpanData, SpanProcessor};
 
-/// Where an exporter's queue would begin.
+/// Drops each span at the point where an exporter would queue it.
 #[derive(Debug)]
-pub(crate) struct End;
+pub(crate) struct DiscardSpans;
 
-impl SpanProcessor for End {
+impl SpanProcessor for DiscardSpans {
     fn on_start(&self, _: &mut Span, _: &Context) {}
     fn on_end(&self, span: SpanData) {
         drop(span);
