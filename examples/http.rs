@@ -5,7 +5,7 @@
 //! curl -L 127.0.0.1:7330/count
 //! ```
 //!
-//! Ports 7330 to 7332 all answer with a line such as `1 under fence 1000000`. After a failover the
+//! Ports 7330 to 7332 all answer with a line such as `1 under fence 1`. After a failover the
 //! fencing token is higher. The count is kept in memory, so the new leader does not inherit it.
 
 use std::sync::Arc;

@@ -177,23 +177,23 @@ impl TaskRun {
     /// The assignment is stored before the call. A later leader therefore calls the same worker,
     /// which recognizes the step and does not repeat its side effect.
     pub async fn run_step(&self, step: &str, workers: &[&str]) -> Result<String, BoxError> {
-        let TaskRun { task, lead, orchestrator } = self;
+        let TaskRun { task, lead, .. } = self;
+        let ledger = &self.orchestrator.ledger;
         let id = task.id().to_owned();
         let step = step.to_owned();
-        let worker = match orchestrator.ledger.find_award(id.clone(), step.clone()).await? {
+
+        let worker = match ledger.find_award(id.clone(), step.clone()).await? {
             Some(Award { result: Some(result), .. }) => return Ok(result),
             Some(Award { worker, .. }) => worker,
             None => {
                 let worker = self.lowest_bidder(workers).await;
-                orchestrator
-                    .ledger
-                    .award(lead.fence(), id.clone(), step.clone(), worker.clone())
-                    .await?;
+                ledger.award(lead.fence(), id.clone(), step.clone(), worker.clone()).await?;
                 worker
             }
         };
 
-        let save = |task| async move { orchestrator.ledger.save(lead.fence(), &task).await };
+        // `save` stores the attempt count, so that the retry limit holds across leaders.
+        let save = |task| async move { ledger.save(lead.fence(), &task).await };
         let answer = loop {
             let call = |context| self.call_worker(context, &step, &worker);
             match task.attempt_stored_on(lead, &step, &worker, RETRY, save, call).await? {
@@ -204,7 +204,7 @@ impl TaskRun {
             }
         };
 
-        orchestrator.ledger.save_result(lead.fence(), id, step, answer.clone()).await?;
+        ledger.save_result(lead.fence(), id, step, answer.clone()).await?;
         Ok(answer)
     }
 
@@ -212,12 +212,10 @@ impl TaskRun {
     pub async fn report(&self, outcome: &str) -> Result<(), BoxError> {
         let span = self.task.report(outcome);
         self.lead.link(&span);
+
         let id = self.task.id().to_owned();
-        self.orchestrator
-            .ledger
-            .finish(self.lead.fence(), id, outcome.to_owned())
-            .instrument(span)
-            .await
+        let ledger = &self.orchestrator.ledger;
+        ledger.finish(self.lead.fence(), id, outcome.to_owned()).instrument(span).await
     }
 
     /// Asks all workers for a bid, and takes the lowest.
@@ -256,20 +254,18 @@ impl TaskRun {
         step: &str,
         worker: &str,
     ) -> Result<String, BoxError> {
-        let TaskRun { task, orchestrator, .. } = self;
+        let task = &self.task;
+        let Orchestrator { addresses, client, .. } = &self.orchestrator;
         let mut headers = HeaderMap::new();
         context.inject(&mut headers);
-        let address = &orchestrator.addresses.http[worker];
+        let address = &addresses.http[worker];
         let first_sent = SystemTime::now();
 
         for attempt in 0.. {
             let request = format!("{step} for {}", task.id());
-            match orchestrator
-                .client
-                .request(Method::POST, address, "/step", headers.clone(), request)
-                .await
-            {
+            match client.request(Method::POST, address, "/step", headers.clone(), request).await {
                 Ok(Response { status: StatusCode::OK, body, .. }) => {
+                    // Show in the trace for how long the worker was unavailable.
                     if attempt > 0 {
                         task.waited(worker, first_sent);
                     }

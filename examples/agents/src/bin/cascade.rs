@@ -112,6 +112,8 @@ async fn serve(name: &str, dir: &Path) -> Result<(), BoxError> {
     let agent = Agent::new(name);
     let addresses = Addresses::read(dir)?;
     let exporter = processes::exporter(&agent)?;
+
+    // Only the researcher's direct caller, the planner, gets the breaker.
     let is_guarded = downstream(name, "trip") == Some(SLOW_AGENT)
         && std::env::var_os(BREAKER_VARIABLE).is_some();
     let server = Server {
@@ -177,10 +179,10 @@ impl Server {
         match downstream(&self.name, topic) {
             None => Ok(FULL_ANSWER.to_owned()),
             // A trip can be planned without research, if need be.
-            Some(SLOW_AGENT) => Ok(self
-                .call_through_breaker(topic)
-                .await
-                .unwrap_or_else(|_| PARTIAL_ANSWER.to_owned())),
+            Some(SLOW_AGENT) => {
+                let answer = self.call_through_breaker(topic).await;
+                Ok(answer.unwrap_or_else(|_| PARTIAL_ANSWER.to_owned()))
+            }
             Some(callee) => self.call(callee, topic).await,
         }
     }
@@ -193,11 +195,13 @@ impl Server {
         let permit = breaker.permit(started).ok_or("open")?;
 
         let answer = self.call(SLOW_AGENT, topic).await;
-        match answer.is_ok() && started.elapsed() < LATENCY_TARGET {
-            true => permit.succeeded(),
-            false => permit.failed(Instant::now()),
+        if answer.is_ok() && started.elapsed() < LATENCY_TARGET {
+            permit.succeeded();
+        } else {
+            permit.failed(Instant::now());
         }
 
+        // Record a change of the breaker's state in the trace.
         if before != breaker.code() {
             let change = Happening::StateChanged { from: before, to: breaker.code() };
             tracing::Span::current().tell(change);

@@ -1,4 +1,4 @@
-//! The statements that keep outdated leaders out of a database, with each database that they are for.
+//! Tests the manual's fencing SQL against SQLite and PostgreSQL. This file has the shared parts.
 
 #[cfg(unix)]
 mod postgres;
@@ -13,15 +13,15 @@ const RESET_FENCE: &str = "UPDATE raft_fence SET newest = 7 WHERE resource = 'or
 const RESET_GROUP: &str = "DELETE FROM raft_fence_group WHERE resource = 'orders'";
 
 /// A database as the first release left it.
-const EXISTING: &str = "CREATE TABLE raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL); \
+const LEGACY_SCHEMA: &str = "CREATE TABLE raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL); \
     INSERT INTO raft_fence VALUES ('orders', 5)";
 
-/// What happens to the old leader's process in the middle of a write.
+/// A fault of the old leader's process in the middle of a write.
 #[cfg(unix)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
     Killed,
-    /// It closes its connection. One that is cut off silently looks frozen to the database.
+    /// The process closes its connection. A silent partition looks like `Frozen` to the database.
     Disconnected,
     Frozen,
 }
@@ -43,12 +43,13 @@ fn fence_of(group: &str, number: u64) -> Fence {
     Fence::from_carrier("planner", group, [("baggage", baggage)]).expect("a fence")
 }
 
-fn words(text: &str) -> String {
+fn collapse_whitespace(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// `write` follows the recipe on empty tables, and says whether it could; `run` runs a statement.
-fn wrong_fences_lock_nobody_out(mut write: impl FnMut(Fence) -> bool, run: impl Fn(&str)) {
+/// Checks that an implausible token or another group's fence is refused, and that the manual's
+/// resets work. `write` tries a fenced write, at first on empty tables. `run` executes a statement.
+fn check_wrong_fences(mut write: impl FnMut(Fence) -> bool, run: impl Fn(&str)) {
     for wrong in [u64::MAX, 1_800_000_000_000, FENCE_JUMP_MAX + 1] {
         assert!(!write(fence_of("search", wrong)), "{wrong} at a new row");
     }
@@ -69,7 +70,7 @@ fn wrong_fences_lock_nobody_out(mut write: impl FnMut(Fence) -> bool, run: impl 
 
 #[test]
 fn the_guide_shows_the_statements_that_are_tested() {
-    let guide = words(GUIDE);
+    let guide = collapse_whitespace(GUIDE);
     let mut rest = &*guide;
     for statement in [
         Fence::POSTGRES_TABLES_SQL,
@@ -81,9 +82,10 @@ fn the_guide_shows_the_statements_that_are_tested() {
         RESET_FENCE,
         RESET_GROUP,
     ] {
-        let found = rest.split_once(&format!("{};", words(statement)));
+        let found = rest.split_once(&format!("{};", collapse_whitespace(statement)));
         rest = found.unwrap_or_else(|| panic!("missing or out of order: {statement}")).1;
     }
+
     let lock = Fence::postgres_lock_sql(FENCE_WAIT_MAX);
     for statement in [&lock, Fence::BIND_SQL, Fence::ENTER_SQL] {
         let parameters: String = statement.split('$').skip(1).map(|rest| &rest[..1]).collect();

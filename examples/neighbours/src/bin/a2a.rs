@@ -232,8 +232,8 @@ async fn request_letter(elector: Elector, address: String) -> Result<(), BoxErro
     }
 }
 
-fn print_line(what: &str) -> Result<(), BoxError> {
-    Ok(writeln!(io::stdout(), "{what}")?)
+fn print_line(line: &str) -> Result<(), BoxError> {
+    Ok(writeln!(io::stdout(), "{line}")?)
 }
 
 /// Returns headers with the leader's fencing token and its election's trace context.
@@ -267,6 +267,7 @@ impl WriterClient {
             "configuration": { "returnImmediately": true },
         });
 
+        // Keep this request's trace context, so that later polls can link to it.
         let mut sent = HeaderMap::new();
         inject(&span, &mut sent);
         let response = self.call("SendMessage", params, headers, &span).await?;

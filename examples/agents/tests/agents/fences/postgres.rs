@@ -1,4 +1,4 @@
-//! The guide's recipe in a real PostgreSQL.
+//! Tests the manual's recipe for a fenced transaction against a real PostgreSQL server.
 
 mod drivers;
 mod server;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use hustings::elector::{FENCE_WAIT_MAX, Fence};
 use rustix::process::Signal;
 
-use super::{EXISTING, FAULTS, Fault, fence, signal, wrong_fences_lock_nobody_out};
+use super::{FAULTS, Fault, LEGACY_SCHEMA, check_wrong_fences, fence, signal};
 use crate::support::waiting::{PATIENCE, wait_for};
 use server::{Server, Session};
 
@@ -18,13 +18,14 @@ const WRITTEN: &str = "00000 1";
 const REFUSED: &str = "00000 0";
 const TIMED_OUT: &str = "57014 0";
 
-/// How many steps of a write it takes to be past `ENTER_SQL`, and to have committed.
+/// The number of [`steps`] after which a write has entered the fence, and has committed.
 const ENTERED: usize = 5;
 const COMMITTED: usize = 7;
 
 /// The recipe as a script for `psql`.
 fn steps(fence: Fence, wait_max: Duration) -> [String; COMMITTED] {
-    let (number, group_key) = (fence.as_i64(), fence.group_key());
+    let number = fence.as_i64();
+    let group_key = fence.group_key();
     let if_changed = |statement| format!("\\if :ROW_COUNT\n{statement};\n\\endif");
     [
         "BEGIN;".to_owned(),
@@ -53,9 +54,10 @@ fn write(leader: &mut Session, fence: Fence) -> String {
     leader.ask(&script(&steps(fence, FENCE_WAIT_MAX)))
 }
 
-fn server_after(before: &str) -> Server {
+/// Starts a server, runs `setup_sql`, and creates the tables and the unprivileged role `app`.
+fn server_with(setup_sql: &str) -> Server {
     let server = Server::start();
-    server.query(&format!("{before}; CREATE TABLE orders (id SERIAL, fence BIGINT)"));
+    server.query(&format!("{setup_sql}; CREATE TABLE orders (id SERIAL, fence BIGINT)"));
     server.query(Fence::POSTGRES_TABLES_SQL);
     server.query(
         "CREATE ROLE app LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC; \
@@ -81,6 +83,7 @@ fn prepared(mut session: Session) -> Session {
     session
 }
 
+/// Returns the tokens of all committed writes, in order.
 fn written(server: &Server) -> String {
     server.query("SELECT string_agg(fence::text, ' ' ORDER BY id) FROM orders")
 }
@@ -94,24 +97,27 @@ fn wait_for_session(server: &Server, condition: &str) {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn no_leader_gets_past_an_open_write_of_a_newer_one() {
-    let server = server_after("");
-    let (mut old, mut new) = (connect(&server), connect(&server));
+    let server = server_with("");
+    let mut old = connect(&server);
+    let mut new = connect(&server);
     let enter =
         |number| format!("EXECUTE enter ('orders', {number});\n\\echo :SQLSTATE :ROW_COUNT");
     assert_eq!(old.ask(&enter(1)), WRITTEN);
-    new.say("BEGIN;");
+
+    new.send("BEGIN;");
     assert_eq!(new.ask(&enter(2)), WRITTEN);
-    old.say(&enter(1));
+    old.send(&enter(1));
     wait_for_session(&server, "wait_event_type = 'Lock'");
-    new.say("COMMIT;");
-    assert_eq!(old.hear(), REFUSED);
+
+    new.send("COMMIT;");
+    assert_eq!(old.read_line(), REFUSED);
     assert_eq!(new.ask(&enter(2)), WRITTEN);
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn the_successor_writes_wherever_the_old_leader_stops() {
-    let server = server_after("");
+    let server = server_with("");
     let mut new = connect(&server);
     let old_steps = steps(fence(1), FENCE_WAIT_MAX);
     for (done, fault) in (0..=COMMITTED).flat_map(|done| FAULTS.map(|fault| (done, fault))) {
@@ -124,10 +130,12 @@ fn the_successor_writes_wherever_the_old_leader_stops() {
             Fault::Disconnected => drop(old.process.stdin.take()),
             Fault::Frozen => signal(&old.process, Signal::STOP),
         }
+
         let began = Instant::now();
-        // Its own statements time out after `FENCE_WAIT_MAX`.
+        // The successor's statements time out after `FENCE_WAIT_MAX`, which bounds this wait.
         assert_eq!(write(&mut new, fence(2)), WRITTEN, "{case}");
         println!("{case}: the successor wrote after {:.0?}", began.elapsed());
+
         if fault == Fault::Frozen {
             signal(&old.process, Signal::CONT);
             let outcome = old.ask(&script(&old_steps[done..]));
@@ -140,16 +148,17 @@ fn the_successor_writes_wherever_the_old_leader_stops() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_long_statement_and_queued_connections_cost_the_successor_at_most_one_retry() {
-    let server = server_after("");
+    let server = server_with("");
     let mut new = connect(&server);
     let entered = steps(fence(1), FENCE_WAIT_MAX)[..ENTERED].join("\n");
     for first_does in ["", "SELECT pg_sleep(600);"] {
         server.query("TRUNCATE orders, raft_fence, raft_fence_group");
         let mut pool = [(); 8].map(|()| connect(&server));
         assert_eq!(pool[0].ask(&format!("{entered}\n\\echo here\n{first_does}")), "here");
-        pool[1..].iter_mut().for_each(|queued| queued.say(&entered));
+        pool[1..].iter_mut().for_each(|queued| queued.send(&entered));
         wait_for_session(&server, "wait_event_type = 'Lock'");
         pool.iter().for_each(|old| signal(&old.process, Signal::STOP));
+
         let began = Instant::now();
         let mut outcome = write(&mut new, fence(2));
         if outcome == TIMED_OUT {
@@ -163,22 +172,25 @@ fn a_long_statement_and_queued_connections_cost_the_successor_at_most_one_retry(
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn behind_a_session_that_ignores_the_recipe_the_successor_times_out_until_it_is_terminated() {
-    let server = server_after("");
-    let (mut old, mut new) = (connect(&server), connect(&server));
+    let server = server_with("");
+    let mut old = connect(&server);
+    let mut new = connect(&server);
     assert_eq!(old.ask("BEGIN; EXECUTE enter ('orders', 1);\n\\echo here"), "here");
     assert_eq!(write(&mut new, fence(2)), TIMED_OUT);
-    new.say(&script(&steps(fence(2), PATIENCE)));
+
+    new.send(&script(&steps(fence(2), PATIENCE)));
     wait_for_session(&server, "cardinality(pg_blocking_pids(pid)) > 0");
     server
         .query("SELECT pg_terminate_backend(unnest(pg_blocking_pids(pid))) FROM pg_stat_activity");
-    assert_eq!(new.hear(), WRITTEN);
+    assert_eq!(new.read_line(), WRITTEN);
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_snapshot_from_before_the_successor_does_not_pass_the_fence() {
-    let server = server_after("");
-    let (mut old, mut new) = (connect(&server), connect(&server));
+    let server = server_with("");
+    let mut old = connect(&server);
+    let mut new = connect(&server);
 
     for (level, outcome) in
         [("READ COMMITTED", REFUSED), ("REPEATABLE READ", "40001 0"), ("SERIALIZABLE", "40001 0")]
@@ -197,13 +209,14 @@ fn a_snapshot_from_before_the_successor_does_not_pass_the_fence() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn concurrent_writes_of_one_leader_queue() {
-    let server = server_after("");
+    let server = server_with("");
     let mut pool = [(); 8].map(|()| connect(&server));
     let writes = vec![script(&steps(fence(1), PATIENCE)); 25];
-    pool.iter_mut().for_each(|session| session.say(&writes.join("\n")));
+    pool.iter_mut().for_each(|session| session.send(&writes.join("\n")));
     for session in &mut pool {
-        writes.iter().for_each(|_| assert_eq!(session.hear(), WRITTEN));
+        writes.iter().for_each(|_| assert_eq!(session.read_line(), WRITTEN));
     }
+
     let limits = "SELECT current_setting('statement_timeout') AS kept \\gset\n\\echo :kept";
     assert_eq!(pool[0].ask(limits), "0", "the limits end with the transaction");
 }
@@ -214,25 +227,28 @@ fn members_can_create_the_tables_at_the_same_time() {
     let server = Server::start();
     let [mut first, mut second] = [(); 2].map(|()| server.session("test", "postgres"));
     let create = format!("{};\n\\echo :SQLSTATE", Fence::POSTGRES_TABLES_SQL);
-    first.say("BEGIN;");
+
+    first.send("BEGIN;");
     assert_eq!(first.ask(&create), "00000");
-    second.say(&create);
+    second.send(&create);
     wait_for_session(&server, "wait_event_type = 'Lock'");
-    first.say("COMMIT;");
-    assert_eq!(second.hear(), "00000");
+    first.send("COMMIT;");
+    assert_eq!(second.read_line(), "00000");
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn only_missing_tables_need_the_privilege_to_create() {
-    let server = server_after("");
+    let server = server_with("");
     let mut member = connect(&server);
     let create = format!("{};\n\\echo :SQLSTATE", Fence::POSTGRES_TABLES_SQL);
     assert_eq!(member.ask(&create), "00000");
+
     server.query("CREATE SCHEMA app AUTHORIZATION app");
     assert_eq!(member.ask(&create), "00000");
     let own = server.query("SELECT count(*) FROM pg_tables WHERE schemaname = 'app'");
     assert_eq!(own, "0", "new tables would hide those later in the search path");
+
     server.query("DROP SCHEMA app CASCADE; DROP TABLE raft_fence_group");
     assert_eq!(member.ask(&create), "42501");
 }
@@ -240,7 +256,7 @@ fn only_missing_tables_need_the_privilege_to_create() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn an_existing_table_keeps_its_fences() {
-    let server = server_after(EXISTING);
+    let server = server_with(LEGACY_SCHEMA);
     let mut leader = connect(&server);
     let outcomes = [4, 5, 6, 5].map(|number| write(&mut leader, fence(number)));
     assert_eq!(outcomes, [REFUSED, WRITTEN, WRITTEN, REFUSED]);
@@ -249,12 +265,12 @@ fn an_existing_table_keeps_its_fences() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_wrong_fence_is_refused_or_can_be_reset() {
-    let server = server_after("");
+    let server = server_with("");
     let mut leader = connect(&server);
     let can_write = |fence| match &*write(&mut leader, fence) {
         WRITTEN => true,
         REFUSED => false,
         error => panic!("{error}"),
     };
-    wrong_fences_lock_nobody_out(can_write, |statement| drop(server.query(statement)));
+    check_wrong_fences(can_write, |statement| drop(server.query(statement)));
 }

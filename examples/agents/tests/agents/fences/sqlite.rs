@@ -1,4 +1,4 @@
-//! SQLite, through the store of the example programs.
+//! Tests fenced writes in SQLite, through the example programs' `Store`.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,7 @@ use hustings::elector::Fence;
 use hustings_agents::store::{StaleFence, Store, WrongGroup};
 use rusqlite::Connection;
 
-use super::{EXISTING, fence, wrong_fences_lock_nobody_out};
+use super::{LEGACY_SCHEMA, check_wrong_fences, fence};
 
 struct Database {
     file: PathBuf,
@@ -16,11 +16,11 @@ struct Database {
 }
 
 impl Database {
-    /// Opens a file in which `before` has run.
-    fn after(before: &str) -> Database {
+    /// Creates a database, runs `setup_sql` in it, and opens it as a store.
+    fn with(setup_sql: &str) -> Database {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("orders.db");
-        Connection::open(&file).unwrap().execute_batch(before).unwrap();
+        Connection::open(&file).unwrap().execute_batch(setup_sql).unwrap();
         let store = Store::open(&file, "CREATE TABLE orders (fence)").unwrap();
         Database { file, store, _folder: folder }
     }
@@ -64,15 +64,15 @@ fn each_resource_has_a_fence_of_its_own() {
 
 #[test]
 fn an_existing_table_keeps_its_fences() {
-    let database = Database::after(&EXISTING.replace("'orders'", "'all'"));
+    let database = Database::with(&LEGACY_SCHEMA.replace("'orders'", "'all'"));
     assert_eq!([4, 5, 6, 5].map(|n| database.write(fence(n))), [false, true, true, false]);
     assert_eq!(written(&database.file), [5, 6]);
 }
 
 #[test]
 fn a_wrong_fence_is_refused_or_can_be_reset() {
-    let database = Database::after("");
-    wrong_fences_lock_nobody_out(|fence| database.write(fence), |sql| database.run(sql));
+    let database = Database::with("");
+    check_wrong_fences(|fence| database.write(fence), |sql| database.run(sql));
 }
 
 #[cfg(unix)]
@@ -106,23 +106,27 @@ mod faults {
 
     fn stop_after(steps: usize, fault: Fault, mut old: Command) {
         let case = format!("{fault:?} after {steps} steps");
-        let database = Database::after("");
+        let database = Database::with("");
         old.env("DATABASE", &database.file).env("STEPS", steps.to_string());
         let mut old = old.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let mut said = BufReader::new(old.stdout.take().unwrap()).lines();
-        assert!(said.any(|line| line.unwrap().ends_with("waiting")), "{case}");
+        let mut lines = BufReader::new(old.stdout.take().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().ends_with("waiting")), "{case}");
+
         match fault {
             Fault::Killed => old.kill().unwrap(),
             Fault::Disconnected => drop(old.stdin.take()),
             Fault::Frozen => signal(&old, Signal::STOP),
         }
+
         let began = Instant::now();
-        let (first_try, waited) = (database.try_write(fence(2)), began.elapsed());
+        let first_try = database.try_write(fence(2));
+        let waited = began.elapsed();
         if fault == Fault::Frozen {
             signal(&old, Signal::CONT);
             writeln!(old.stdin.take().unwrap()).unwrap();
         }
         assert_eq!(old.wait().unwrap().success(), fault != Fault::Killed, "{case}");
+
         // Nothing can take SQLite's lock from a process that is frozen in a transaction.
         let holds_the_lock = fault == Fault::Frozen && (1..STEPS).contains(&steps);
         if holds_the_lock {
@@ -132,12 +136,14 @@ mod faults {
         } else {
             first_try.expect(&case);
         }
+
         assert!(!database.write(fence(1)), "{case}");
         let expected: &[i64] = if holds_the_lock || steps == STEPS { &[1, 2] } else { &[2] };
         assert_eq!(written(&database.file), expected, "{case}");
     }
 
-    /// Waits for a line after so many steps of a write. At the end of its input, it disconnects.
+    /// The child process: runs `$STEPS` steps of a write, and the rest after a line of input. If
+    /// its input closes instead, it disconnects.
     fn old_leader() {
         let connection = Connection::open(std::env::var("DATABASE").unwrap()).unwrap();
         let steps: usize = std::env::var("STEPS").unwrap().parse().unwrap();
@@ -148,6 +154,7 @@ mod faults {
             3 => connection.execute("INSERT INTO orders VALUES (1)", ()) == Ok(1),
             _ => connection.execute("COMMIT", ()).is_ok(),
         };
+
         assert!((0..steps).all(step));
         println!("waiting");
         if std::io::stdin().lines().next().is_some() {

@@ -1,4 +1,5 @@
-//! The recipe with real drivers, whose processes are frozen. Python uses `hustings.fence`.
+//! Tests fenced transactions through real PostgreSQL drivers, while freezing their processes. The
+//! Python clients use `hustings.fence`.
 //!
 //! A client connects, prints `ready` and waits for a line. After `stall`, it enters the fence, prints
 //! `stalled` and waits in the transaction. Otherwise it reads the next job, prints `read`, waits for
@@ -17,8 +18,8 @@ use hustings::elector::{FENCE_WAIT_MAX, Fence};
 use rustix::process::Signal;
 
 use super::server::{DIRECT, POOLED, Server, Session};
-use super::server_after;
-use crate::fences::{fence, fence_of, signal, words};
+use super::server_with;
+use crate::fences::{collapse_whitespace, fence, fence_of, signal};
 use crate::support::process::{child_running, current_test, find, this_binary};
 use crate::support::waiting::poll;
 
@@ -40,7 +41,8 @@ const INSERT: &str = "INSERT INTO jobs VALUES ($1, $2, $3) RETURNING job";
 #[test]
 #[ignore = "needs worker-python"]
 fn the_python_package_has_the_same_statements_and_group_keys() {
-    let mut same = vec![
+    // Pairs of a Python expression and its expected value.
+    let mut expected = vec![
         ("TABLE".to_owned(), Fence::TABLE_SQL.to_owned()),
         ("GROUP_TABLE".to_owned(), Fence::GROUP_TABLE_SQL.to_owned()),
         ("POSTGRES_TABLES".to_owned(), Fence::POSTGRES_TABLES_SQL.to_owned()),
@@ -53,14 +55,15 @@ fn the_python_package_has_the_same_statements_and_group_keys() {
     ];
     for wait_max in [FENCE_WAIT_MAX, Duration::from_millis(7501)] {
         let claim = format!("Claim('orders', None, {})", wait_max.as_secs_f64());
-        same.push((format!("{claim}._timed(LIMITS, 1)"), Fence::postgres_limits_sql(wait_max)));
-        same.push((format!("{claim}._timed(LOCK, 1)"), Fence::postgres_lock_sql(wait_max)));
+        expected.push((format!("{claim}._timed(LIMITS, 1)"), Fence::postgres_limits_sql(wait_max)));
+        expected.push((format!("{claim}._timed(LOCK, 1)"), Fence::postgres_lock_sql(wait_max)));
     }
     let keys = ["main", "search", "a", "b"].map(|group| (group, fence_of(group, 1).group_key()));
     assert!(keys.iter().any(|(_, key)| *key < 0) && keys.iter().any(|(_, key)| *key > 0));
     for (group, key) in keys {
-        same.push((format!("group_key('planner', '{group}')"), key.to_string()));
+        expected.push((format!("group_key('planner', '{group}')"), key.to_string()));
     }
+
     let script = "import sys\n\
         from hustings.fence import transaction\n\
         from hustings._fence.claim import Claim, group_key\n\
@@ -68,13 +71,14 @@ fn the_python_package_has_the_same_statements_and_group_keys() {
         for expression in sys.argv[1:]: print(eval(expression), end='\\0')";
     let output = python(script)
         .env("HUSTINGS_FENCE", "1")
-        .args(same.iter().map(|it| &it.0))
+        .args(expected.iter().map(|it| &it.0))
         .output()
         .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+
     let printed = String::from_utf8(output.stdout).unwrap();
-    let in_python: Vec<String> = printed.split_terminator('\0').map(words).collect();
-    assert_eq!(in_python, same.iter().map(|it| words(&it.1)).collect::<Vec<_>>());
+    let in_python: Vec<String> = printed.split_terminator('\0').map(collapse_whitespace).collect();
+    assert_eq!(in_python, expected.iter().map(|it| collapse_whitespace(&it.1)).collect::<Vec<_>>());
 }
 
 fn python(script: &str) -> Command {
@@ -104,9 +108,11 @@ fn freeze_with_each_driver(freezes: u64) {
     if crate::support::process::is_child() {
         return client::lead().unwrap();
     }
-    let mut server = server_after(JOBS);
+
+    let mut server = server_with(JOBS);
     server.start_pooler();
-    let (server, test) = (&server, &*current_test());
+    let server = &server;
+    let test = &*current_test();
     thread::scope(|scope| {
         for driver in DRIVERS {
             for port in [DIRECT, POOLED] {
@@ -131,15 +137,19 @@ impl<'a> Leaders<'a> {
         Leaders { server, test, driver, port, resource }
     }
 
-    /// The first leader stalls at the worst moment, and `freezes` more at random moments.
+    /// Stalls the first leader inside its transaction, and then freezes `freezes` more at random
+    /// times.
     fn freeze(&self, freezes: u64) {
-        let (mut stalled, mut leader) = (self.start(1), self.start(2));
+        let mut stalled = self.start(1);
+        let mut leader = self.start(2);
         assert_eq!(stalled.ask("stall"), "stalled");
         let mut waits = vec![self.take_over(&mut leader, || ())];
+
         for token in 3..3 + freezes {
             let mut old = std::mem::replace(&mut leader, self.start(token));
             thread::sleep(Duration::from_micros(RandomState::new().hash_one(token) % 20_000));
             signal(&old.process, Signal::STOP);
+
             // The old leader resumes between its successor's read and write, or after both.
             let resumes_early = token % 2 == 1;
             waits.push(self.take_over(&mut leader, || {
@@ -150,20 +160,29 @@ impl<'a> Leaders<'a> {
             if !resumes_early {
                 self.resume(&mut old, token - 1);
             }
-            assert_eq!(self.of_jobs("count(*) - count(DISTINCT job)"), "0", "{}", self.resource);
+
+            assert_eq!(
+                self.aggregate_jobs("count(*) - count(DISTINCT job)"),
+                "0",
+                "{}",
+                self.resource
+            );
             assert!(old.process.try_wait().unwrap().is_some_and(|status| status.success()));
         }
+
         // Writers in either language bind the resource to the same group.
         let bound =
             format!("SELECT group_key FROM raft_fence_group WHERE resource = '{}'", self.resource);
         assert_eq!(self.server.query(&bound), fence(1).group_key().to_string());
+
         waits.sort();
-        let (median, longest) = (waits[waits.len() / 2], waits[waits.len() - 1]);
+        let median = waits[waits.len() / 2];
+        let longest = waits[waits.len() - 1];
         println!("{}: median {median:.2?}, longest {longest:.2?}", self.resource);
         assert!(longest < FAILOVER_MAX, "{}: {waits:.2?}", self.resource);
     }
 
-    /// Has a new leader do its first job, and returns how long that took apart from `after_read`.
+    /// Runs a new leader's first job, and returns its duration without that of `after_read`.
     fn take_over(&self, leader: &mut Session, after_read: impl FnOnce()) -> Duration {
         let began = Instant::now();
         assert_eq!(leader.ask("work"), "read", "{}", self.resource);
@@ -175,7 +194,7 @@ impl<'a> Leaders<'a> {
     }
 
     fn resume(&self, old: &mut Session, token: u64) {
-        let done = || self.of_jobs(&format!("count(*) FILTER (WHERE token = {token})"));
+        let done = || self.aggregate_jobs(&format!("count(*) FILTER (WHERE token = {token})"));
         let before = done();
         signal(&old.process, Signal::CONT);
         poll("the old leader exits or commits a job", || {
@@ -183,7 +202,7 @@ impl<'a> Leaders<'a> {
         });
     }
 
-    fn of_jobs(&self, aggregate: &str) -> String {
+    fn aggregate_jobs(&self, aggregate: &str) -> String {
         let resource = &self.resource;
         self.server.query(&format!("SELECT {aggregate} FROM jobs WHERE resource = '{resource}'"))
     }
@@ -196,6 +215,7 @@ impl<'a> Leaders<'a> {
             python.arg(self.driver);
             python
         };
+
         // The Python drivers send other messages once they have cached a statement.
         let prepares = self.port == DIRECT && token.is_multiple_of(3);
         client.env("PGHOST", self.server.sockets()).envs([
@@ -210,9 +230,10 @@ impl<'a> Leaders<'a> {
             ("NEXT", NEXT),
             ("INSERT", INSERT),
         ]);
+
         let mut session = Session::start(&mut client);
         // The test harness prints a few lines first.
-        assert!((0..5).any(|_| session.hear() == "ready"), "{} did not start", self.resource);
+        assert!((0..5).any(|_| session.read_line() == "ready"), "{} did not start", self.resource);
         session
     }
 }

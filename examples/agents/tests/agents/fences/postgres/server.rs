@@ -9,7 +9,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use crate::support::process::find;
 use crate::support::waiting::wait_for;
 
-/// PostgreSQL refuses to run as root. This one is `nobody`.
+/// The id of the user `nobody`, for when the tests run as root, which PostgreSQL refuses.
 const NOBODY: u32 = 65534;
 
 /// The ports of the server and of the pooler. They only name Unix sockets in the server's folder.
@@ -33,6 +33,7 @@ impl Server {
             || debian.max().unwrap_or_else(|| find("initdb")).with_file_name(""),
             PathBuf::from,
         );
+
         let folder = tempfile::tempdir().unwrap();
         let is_root = rustix::process::geteuid().is_root();
         if is_root {
@@ -46,12 +47,14 @@ impl Server {
             }
             command
         };
+
         let data = folder.path().join("data");
-        let made = run("initdb")
+        let status = run("initdb")
             .args(["--username=test", "--auth=trust", "--no-sync", "-D"])
             .arg(&data)
             .status();
-        assert!(made.unwrap().success());
+        assert!(status.unwrap().success());
+
         let mut server = run("postgres");
         server.args(["-p", DIRECT]);
         server.arg("-D").arg(&data).args(["-c", "listen_addresses=", "-c", "fsync=off", "-k"]);
@@ -63,13 +66,15 @@ impl Server {
 
     /// Starts PgBouncer in transaction mode at [`POOLED`], for the role `app`.
     pub(super) fn start_pooler(&mut self) {
-        let (folder, file) = (self.sockets().display(), self.sockets().join("pgbouncer.ini"));
+        let folder = self.sockets().display();
+        let file = self.sockets().join("pgbouncer.ini");
         let settings = format!(
             "[databases]\npostgres = host={folder} port={DIRECT} user=app\n[pgbouncer]\n\
              unix_socket_dir = {folder}\nlisten_port = {POOLED}\n\
              auth_type = any\npool_mode = transaction\n"
         );
         std::fs::write(&file, settings).unwrap();
+
         let mut pooler = Command::new(find("pgbouncer"));
         if rustix::process::geteuid().is_root() {
             pooler.args(["--user", "nobody"]);
@@ -123,6 +128,7 @@ impl Drop for Server {
     }
 }
 
+/// A client process that is driven line by line through its standard input and output.
 pub(super) struct Session {
     pub(super) process: Child,
     output: BufReader<ChildStdout>,
@@ -135,21 +141,21 @@ impl Session {
         Session { process, output }
     }
 
-    pub(super) fn say(&mut self, script: &str) {
+    pub(super) fn send(&mut self, script: &str) {
         let input = self.process.stdin.as_mut().unwrap();
         input.write_all(format!("{script}\n").as_bytes()).unwrap();
     }
 
     /// The next `\echo`; empty if the server has ended the session.
-    pub(super) fn hear(&mut self) -> String {
+    pub(super) fn read_line(&mut self) -> String {
         let mut line = String::new();
         self.output.read_line(&mut line).unwrap();
         line.trim().to_owned()
     }
 
     pub(super) fn ask(&mut self, script: &str) -> String {
-        self.say(script);
-        self.hear()
+        self.send(script);
+        self.read_line()
     }
 }
 

@@ -1,11 +1,11 @@
-//! Which sessions `postgres_lock_sql` ends, and which it leaves alone.
+//! Tests which sessions `postgres_lock_sql` terminates, and which it leaves alone.
 
 use std::time::Duration;
 
 use hustings::elector::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence};
 
 use super::server::{Server, Session};
-use super::{ENTERED, TIMED_OUT, WRITTEN, connect, lock, prepared, script, server_after, steps};
+use super::{ENTERED, TIMED_OUT, WRITTEN, connect, lock, prepared, script, server_with, steps};
 use super::{wait_for_session, write, written};
 use crate::fences::{fence, fence_of};
 use crate::support::waiting::{PATIENCE, wait_for};
@@ -37,8 +37,9 @@ fn try_write(leader: &mut Session, fence: Fence, wait_max: Duration) -> String {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn only_a_plausible_higher_token_of_the_group_ends_the_holder() {
-    let server = server_after("");
-    let (mut holder, mut other) = (connect(&server), connect(&server));
+    let server = server_with("");
+    let mut holder = connect(&server);
+    let mut other = connect(&server);
     hold(&mut holder, fence(5));
     wait_out_the_grace_period(&server);
     for (case, fence, wait_max) in [
@@ -52,7 +53,7 @@ fn only_a_plausible_higher_token_of_the_group_ends_the_holder() {
         assert!(is_alive(&mut holder), "{case}");
     }
     // No timeout of the holder ends a session that waits for the data of a `COPY`.
-    holder.say("COPY orders (fence) FROM STDIN;");
+    holder.send("COPY orders (fence) FROM STDIN;");
     wait_for_session(&server, "query LIKE 'COPY%'");
     assert_eq!(write(&mut other, fence(6)), WRITTEN);
     assert_eq!(written(&server), "6");
@@ -61,7 +62,7 @@ fn only_a_plausible_higher_token_of_the_group_ends_the_holder() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn the_successor_ends_no_session_but_the_holder() {
-    let server = server_after("");
+    let server = server_with("");
     // The tables of a copy have the same OIDs, so the locks have the same keys.
     server.query("CREATE DATABASE copy TEMPLATE postgres");
     server.query("CREATE SCHEMA tenant AUTHORIZATION app");
@@ -69,7 +70,7 @@ fn the_successor_ends_no_session_but_the_holder() {
     hold(&mut database, fence(1));
     let [mut schema, mut resource, mut moved_on, mut holder, mut queued, mut new] =
         [(); 6].map(|()| connect(&server));
-    schema.say(&format!("SET search_path = tenant; {};", Fence::POSTGRES_TABLES_SQL));
+    schema.send(&format!("SET search_path = tenant; {};", Fence::POSTGRES_TABLES_SQL));
     hold(&mut schema, fence(1));
     let begin = format!("BEGIN; {};\n\\echo :SQLSTATE", lock(fence(1), PATIENCE));
     assert_eq!(resource.ask(&begin.replace("'orders'", "'invoices'")), "00000");
@@ -79,13 +80,13 @@ fn the_successor_ends_no_session_but_the_holder() {
     // That client's own advisory lock happens to have the key that stands for a lower token.
     let own_lock = begin.replace("pg_advisory_xact_lock(key),", "");
     assert_eq!(moved_on.ask(&own_lock), "00000");
-    queued.say(&script(&steps(fence(2), PATIENCE)));
+    queued.send(&script(&steps(fence(2), PATIENCE)));
     wait_for_session(&server, "wait_event_type = 'Lock'");
     wait_out_the_grace_period(&server);
 
     assert_eq!(write(&mut new, fence(3)), WRITTEN);
     assert!(!is_alive(&mut holder));
-    assert!(queued.hear().starts_with("00000"));
+    assert!(queued.read_line().starts_with("00000"));
     let others = [database, schema, resource, moved_on, queued];
     assert_eq!(others.map(|mut session| is_alive(&mut session)), [true; 5]);
 }
@@ -93,8 +94,9 @@ fn the_successor_ends_no_session_but_the_holder() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_successor_of_another_role_needs_the_documented_privileges() {
-    let server = server_after("CREATE ROLE other LOGIN");
-    let (mut old, mut new) = (connect(&server), prepared(server.session("other", "postgres")));
+    let server = server_with("CREATE ROLE other LOGIN");
+    let mut old = connect(&server);
+    let mut new = prepared(server.session("other", "postgres"));
     hold(&mut old, fence(1));
     wait_out_the_grace_period(&server);
     assert_eq!(try_write(&mut new, fence(2), FENCE_WAIT_MAX), TIMED_OUT);
@@ -107,8 +109,9 @@ fn a_successor_of_another_role_needs_the_documented_privileges() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn the_transaction_has_a_timeout_where_the_server_knows_one() {
-    let server = server_after("");
-    let (mut finished, mut open) = (connect(&server), connect(&server));
+    let server = server_with("");
+    let mut finished = connect(&server);
+    let mut open = connect(&server);
     assert_eq!(write(&mut finished, fence(1)), WRITTEN);
     let begin = format!("BEGIN; {};\n\\echo :SQLSTATE", lock(fence(1), FENCE_WAIT_MAX));
     assert_eq!(open.ask(&begin), "00000");

@@ -1,4 +1,4 @@
-//! A leader on tokio-postgres.
+//! The tokio-postgres client of the freeze test. The parent module describes its line protocol.
 
 use std::env;
 
@@ -14,7 +14,8 @@ use crate::fences::fence;
 
 #[tokio::main(flavor = "current_thread")]
 pub(super) async fn lead() -> Result<(), BoxError> {
-    let (resource, fence) = (env::var("RESOURCE")?, fence(env::var("HUSTINGS_FENCE")?.parse()?));
+    let resource = env::var("RESOURCE")?;
+    let fence = fence(env::var("HUSTINGS_FENCE")?.parse()?);
     let run = async |db: &mut Client, statement: &str, parameters: &[&(dyn ToSql + Sync)]| {
         let transaction = enter(db, &resource, fence).await?;
         let job: i64 = transaction.query_one(statement, parameters).await?.get(0);
@@ -30,16 +31,19 @@ pub(super) async fn lead() -> Result<(), BoxError> {
         }
         run(db, statement, parameters).await
     };
+
     let mut db = connect().await?;
     db.batch_execute(Fence::POSTGRES_TABLES_SQL).await?;
     if ask("ready")? == "stall" {
         let _open = enter(&mut db, &resource, fence).await?;
         return ask("stalled").map(drop);
     }
+
     let job = retrying(&mut db, NEXT, &[&resource]).await?;
     ask("read")?;
     retrying(&mut db, INSERT, &[&resource, &job, &fence.as_i64()]).await?;
     println!("wrote");
+
     loop {
         let next_job = async {
             let job = retrying(&mut db, NEXT, &[&resource]).await?;
@@ -58,7 +62,8 @@ async fn enter<'a>(
     resource: &str,
     fence: Fence,
 ) -> Result<Transaction<'a>, BoxError> {
-    let (group_key, token) = (fence.group_key(), fence.as_i64());
+    let group_key = fence.group_key();
+    let token = fence.as_i64();
     let write = db.transaction().await?;
     write.execute(&Fence::postgres_limits_sql(FENCE_WAIT_MAX), &[]).await?;
     let lock = Fence::postgres_lock_sql(FENCE_WAIT_MAX);
@@ -84,6 +89,7 @@ async fn connect() -> Result<Client, BoxError> {
     Ok(client)
 }
 
+/// Prints `state`, and waits for the test's next command.
 fn ask(state: &str) -> Result<String, BoxError> {
     println!("{state}");
     Ok(std::io::stdin().lines().next().ok_or("the test has ended")??)
