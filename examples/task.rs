@@ -5,8 +5,7 @@
 //! nothing is repeated. Two prefixes of a task's name inject failures:
 //!
 //! - `bad`: the first step fails three times, and the task ends as failed.
-//! - `fatal`: the step aborts three leaders, which you have to restart, and the task ends as
-//!   failed.
+//! - `fatal`: the step aborts three leaders, which you have to restart, and then the task fails.
 //!
 //! Start three replicas in one directory, each in its own terminal. Further arguments are new tasks:
 //!

@@ -140,7 +140,7 @@ impl Member {
                 }
             }
             EventKind::ReplyReceived { id, verdict, .. } => {
-                self.record_answer(*id, answer(verdict))
+                self.record_answer(*id, answer(verdict));
             }
             EventKind::CallFailed { id, error: CallError::Timeout, .. } => {
                 self.record_answer(*id, "timed out".to_owned());

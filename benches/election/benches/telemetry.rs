@@ -25,10 +25,8 @@ fn traced(heartbeats_per_trace: u64) -> Watch {
         .with_span_processor(DiscardSpans)
         .build();
     // Zero lifts the rate limit, which would drop the spans of most elections in this loop.
-    Watch::with(
-        Spans::builder().provider(provider).elections_per_minute(0).build(),
-        heartbeats_per_trace,
-    )
+    let spans = Spans::builder().provider(provider).elections_per_minute(0).build();
+    Watch::with(spans, heartbeats_per_trace)
 }
 
 /// The name of a telemetry configuration, and a function that builds a cluster with it.

@@ -337,10 +337,11 @@ impl Cluster {
     pub fn settle(&mut self) {
         let deadline = Instant::now() + ADAPTATION_TIMEOUT;
         self.read_for(Duration::ZERO);
-        while self.system.adapts_heartbeat()
-            && self.adapted_heartbeat.is_none()
-            && self.next_observation(deadline).is_some()
-        {}
+        while self.system.adapts_heartbeat() && self.adapted_heartbeat.is_none() {
+            if self.next_observation(deadline).is_none() {
+                break;
+            }
+        }
         self.read_for(self.settled_at.since(clock::now()));
     }
 
@@ -362,11 +363,8 @@ impl Cluster {
     /// time depends on the age of the last heartbeat, so trials must cover the whole interval.
     fn shift_phase(&mut self) {
         self.trials += 1;
-        self.read_for(
-            PHASE_WINDOW
-                .max(self.heartbeat().unwrap_or_default())
-                .mul_f64(golden_fraction(self.trials)),
-        );
+        let window = PHASE_WINDOW.max(self.heartbeat().unwrap_or_default());
+        self.read_for(window.mul_f64(golden_fraction(self.trials)));
     }
 
     /// Transfers all groups to the leader of the first, and returns that member.

@@ -277,7 +277,7 @@ impl Summary {
             ledger.rows("SELECT id FROM tasks WHERE outcome = 'failed'", |_| Ok(()))?.len();
         let mut summary = Summary { tasks, lost, failed, latencies, ..Summary::default() };
 
-        let mut save_result = BTreeSet::new();
+        let mut answered = BTreeSet::new();
         for worker in roles.workers {
             let store = Database::open(&dir.join(format!("{worker}.db")))?;
             for key in store.rows("SELECT key FROM effects", |row| row.get(0))? {
@@ -287,7 +287,7 @@ impl Summary {
                 Ok((row.get::<_, String>(0)?, row.get::<_, i64>(1)?, row.get(2).map(nanos)?))
             })?;
             for (key, tokens, took) in answers {
-                summary.awarded_twice += usize::from(!save_result.insert(key));
+                summary.awarded_twice += usize::from(!answered.insert(key));
                 summary.tokens += tokens;
                 summary.work_time += took;
             }
@@ -295,7 +295,7 @@ impl Summary {
         }
 
         // Subtract the first start of each answered step, and of each failed task's last step.
-        summary.begun_again = summary.begun_again.saturating_sub(save_result.len() + failed);
+        summary.begun_again = summary.begun_again.saturating_sub(answered.len() + failed);
         Ok(summary)
     }
 

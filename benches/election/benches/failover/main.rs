@@ -240,11 +240,9 @@ fn failovers(
                 }
                 let trial = cluster.run_trial(*fault)?;
                 if let Some(lines) = &mut lines {
-                    writeln!(
-                        lines,
-                        "{}",
-                        json(&options.systems[index], fault_name, options.is_saturated, &trial)
-                    )?;
+                    let line =
+                        json(&options.systems[index], fault_name, options.is_saturated, &trial);
+                    writeln!(lines, "{line}")?;
                 }
                 measured[index].push(trial);
             }

@@ -80,18 +80,12 @@ impl Hustings {
 
         let index_of = |name: &NodeId| usize::from(name.as_str().as_bytes()[1] - b'0');
         for request in out.requests.drain(..) {
-            wire.in_flight.push_back((
-                wire.arrival,
-                index_of(&request.to),
-                Message::Request(request),
-            ));
+            let to = index_of(&request.to);
+            wire.in_flight.push_back((wire.arrival, to, Message::Request(request)));
         }
         for (_, reply) in out.replies.drain(..) {
-            wire.in_flight.push_back((
-                wire.arrival,
-                index_of(&reply.to.node),
-                Message::Reply(reply),
-            ));
+            let to = index_of(&reply.to.node);
+            wire.in_flight.push_back((wire.arrival, to, Message::Reply(reply)));
         }
         out.clear();
     }

@@ -199,16 +199,12 @@ async fn use_tools(elector: Elector) -> Result<(), BoxError> {
 
     let first = elector.campaign().await?;
     let stale_meta = fence_meta(&first);
-    print_result(
-        &format!("leader {}", first.fence()),
-        call_count_words(&tools, fence_meta(&first)).await?,
-    )?;
+    let result = call_count_words(&tools, fence_meta(&first)).await?;
+    print_result(&format!("leader {}", first.fence()), result)?;
 
     let second = reelect(&elector, first).await?;
-    print_result(
-        &format!("leader {}", second.fence()),
-        call_count_words(&tools, fence_meta(&second)).await?,
-    )?;
+    let result = call_count_words(&tools, fence_meta(&second)).await?;
+    print_result(&format!("leader {}", second.fence()), result)?;
 
     let late = call_count_words(&tools, stale_meta).await;
     tools.cancel().await?;
