@@ -3,21 +3,23 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
+use super::control::{address_flags, signal};
 use super::node;
 use crate::support::backends::prometheus::Prometheus;
 use crate::support::ports;
+use crate::support::process::ChildProcess;
 pub(crate) use crate::support::waiting::poll as wait_for;
 
 type Lines = Arc<Mutex<Vec<String>>>;
 
 struct Member {
-    child: Child,
+    child: ChildProcess,
     lines: Lines,
 }
 
@@ -90,14 +92,13 @@ impl Cluster {
 
     fn arguments(&self, id: &str, options: &[&str]) -> Vec<String> {
         let data = self.data.path().join(id).display().to_string();
-        let own = ["--id", id, "--listen", self.address(id), "--data", &data];
+        let own = ["--id", id, "--data", &data];
         let timing = if self.is_steady { &["--heartbeat", "150"][..] } else { &[] };
-        let peers = self.addresses.iter().filter(|(peer, _)| *peer != id);
-        let peers =
-            peers.flat_map(|(peer, address)| ["--peer".to_owned(), format!("{peer}={address}")]);
-        peers
-            .chain(own.iter().chain(timing).chain(options).map(|word| (*word).to_owned()))
-            .collect()
+
+        let members = self.addresses.iter().map(|(name, address)| (name.as_str(), address));
+        let mut arguments = address_flags(id, members);
+        arguments.extend(own.iter().chain(timing).chain(options).map(|word| (*word).to_owned()));
+        arguments
     }
 
     fn spawn(&mut self, id: &str, command: &mut Command) {
@@ -112,7 +113,7 @@ impl Cluster {
                 .env("OTEL_BSP_SCHEDULE_DELAY", "50");
         }
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
-        let child = command.spawn().expect("the example `node` starts");
+        let child = ChildProcess::spawn(command);
         let lines = Lines::default();
         let sink = lines.clone();
         std::thread::spawn(move || {
@@ -143,9 +144,7 @@ impl Cluster {
 
     /// SIGKILL.
     pub(crate) fn kill(&mut self, id: &str) {
-        let member = self.members.get_mut(id).expect("a member");
-        member.child.kill().expect("it runs");
-        member.child.wait().expect("it was killed");
+        self.members.get_mut(id).expect("a member").child.kill().expect("it runs");
     }
 
     /// SIGTERM.
@@ -179,15 +178,14 @@ impl Cluster {
         began.elapsed()
     }
 
-    fn signal(&self, ids: &[&str], signal: Signal) {
+    fn signal(&self, ids: &[&str], sent: Signal) {
         for id in ids {
-            kill_process(Pid::from_child(&self.members[*id].child), signal).expect("it exists");
+            signal(self.members[*id].child.pid(), sent);
         }
     }
 
     pub(crate) fn wait_for_exit(&mut self, id: &str) -> ExitStatus {
-        let child = &mut self.members.get_mut(id).expect("a member").child;
-        wait_for("a member to leave", || child.try_wait().expect("it was started here"))
+        self.members.get_mut(id).expect("a member").child.wait_for_exit()
     }
 }
 
@@ -201,7 +199,6 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         for (id, member) in &mut self.members {
             let _ = member.child.kill();
-            let _ = member.child.wait();
             if std::thread::panicking() {
                 let told: String =
                     member.lines().iter().map(|line| format!("{id} | {line}\n")).collect();

@@ -1,10 +1,11 @@
 //! The example `task` as three processes, with its leader killed or stopped in the middle of a step.
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::collector::{Collector, Seen};
+use crate::support::process::ChildProcess;
 use crate::support::waiting::wait_for;
 use crate::support::{ports, process};
 
@@ -14,16 +15,6 @@ mod example;
 
 /// In a child: its number, and all addresses.
 const REPLICA: &str = "HUSTINGS_TEST_REPLICA";
-
-struct Replicas(Vec<Child>);
-
-impl Drop for Replicas {
-    fn drop(&mut self) {
-        for child in &mut self.0 {
-            let _ = (child.kill(), child.wait());
-        }
-    }
-}
 
 struct Run {
     spans: Vec<Seen>,
@@ -53,11 +44,11 @@ fn serve(tasks: &[&str]) {
     tokio::runtime::Runtime::new().unwrap().block_on(serving).unwrap();
 }
 
-fn start(replica: usize, addresses: &str, folder: &Path, collector: &Collector) -> Child {
+fn start(replica: usize, addresses: &str, folder: &Path, collector: &Collector) -> ChildProcess {
     let mut child = process::child();
     child.env(REPLICA, format!("{replica} {addresses}")).current_dir(folder);
     child.env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.endpoint());
-    child.env("OTEL_METRICS_EXPORTER", "none").stdout(Stdio::null()).spawn().unwrap()
+    ChildProcess::spawn(child.env("OTEL_METRICS_EXPORTER", "none").stdout(Stdio::null()))
 }
 
 /// Signals the leader 1.5 s into the second step. `None` in a child.
@@ -69,7 +60,7 @@ fn run(signal: &str) -> Option<Run> {
     let (collector, folder) = (Collector::start(), tempfile::tempdir().unwrap());
     let addresses = [(); 3].map(|()| ports::free()).join(" ");
     let start = |replica| start(replica, &addresses, folder.path(), &collector);
-    let replicas = Replicas((0..3).map(start).collect());
+    let replicas: Vec<_> = (0..3).map(start).collect();
     let find =
         |key, value| collector.spans().into_iter().find(|span| span.text(key) == Some(value));
     let begun = wait_for("the second step begins", || find("agent.task.step", "write"));
@@ -80,7 +71,7 @@ fn run(signal: &str) -> Option<Run> {
     let fence = || db.query_row("SELECT newest FROM raft_fence", (), |row| row.get::<_, i64>(0));
     let old_fence = fence().unwrap();
     let signalled = UNIX_EPOCH.elapsed().unwrap().as_nanos().try_into().unwrap();
-    let kill = format!("kill -{signal} {}", replicas.0[leader].id());
+    let kill = format!("kill -{signal} {}", replicas[leader].pid());
     assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
     wait_for("a successor", || collector.spans().iter().any(|span| span.name == "task.resume"));
     assert!(fence().unwrap() > old_fence, "it enters the fence before it reads the task");
@@ -131,12 +122,12 @@ fn a_step_that_aborts_its_process_gives_up_and_the_queue_goes_on() {
     let folder = tempfile::tempdir().unwrap();
     let addresses = [(); 3].map(|()| ports::free()).join(" ");
     let start = |replica| start(replica, &addresses, folder.path(), &collector);
-    let mut replicas = Replicas((0..3).map(start).collect());
+    let mut replicas: Vec<_> = (0..3).map(start).collect();
 
     let mut aborts = 0;
     let report = wait_for("a task fails", || {
-        for (replica, child) in replicas.0.iter_mut().enumerate() {
-            if child.try_wait().unwrap().is_some() {
+        for (replica, child) in replicas.iter_mut().enumerate() {
+            if child.exit_status().is_some() {
                 aborts += 1;
                 *child = start(replica);
             }

@@ -2,10 +2,47 @@
 
 use std::env;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command, ExitStatus};
+
+use super::waiting::wait_for;
 
 /// Set in a child, to the name of the test that it runs.
 const CHILD: &str = "HUSTINGS_TEST_CHILD";
+
+/// A child process that is killed when dropped, so that a failed test leaves none behind.
+pub(crate) struct ChildProcess(Child);
+
+impl ChildProcess {
+    pub(crate) fn spawn(command: &mut Command) -> ChildProcess {
+        let child = command.spawn();
+        ChildProcess(child.unwrap_or_else(|error| panic!("{command:?} does not start: {error}")))
+    }
+
+    pub(crate) fn pid(&self) -> i32 {
+        self.0.id().cast_signed()
+    }
+
+    /// Returns `None` while the process runs.
+    pub(crate) fn exit_status(&mut self) -> Option<ExitStatus> {
+        self.0.try_wait().expect("a child of this process")
+    }
+
+    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
+        wait_for("a child process to exit", || self.exit_status())
+    }
+
+    /// Kills the process if it still runs, and waits for it.
+    pub(crate) fn kill(&mut self) -> std::io::Result<ExitStatus> {
+        self.0.kill()?;
+        self.0.wait()
+    }
+}
+
+impl Drop for ChildProcess {
+    fn drop(&mut self) {
+        let _ = self.kill();
+    }
+}
 
 /// The path of an outside program. Fails the test if it is missing.
 pub(crate) fn find(name: &str) -> PathBuf {
@@ -17,7 +54,10 @@ pub(crate) fn find_any(names: &[&str]) -> PathBuf {
     let path = env::var_os("PATH").unwrap_or_default();
     let find = |name| env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file());
     names.iter().find_map(find).unwrap_or_else(|| {
-        panic!("{} is not on PATH: install it (see docs/internals/contributing.md)", names.join(" or "))
+        panic!(
+            "{} is not on PATH: install it (see docs/internals/contributing.md)",
+            names.join(" or ")
+        )
     })
 }
 

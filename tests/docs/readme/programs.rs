@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use super::README;
-use crate::support::process;
+use crate::support::process::{self, ChildProcess};
 use crate::support::waiting::wait_for;
 
 // Each runs as a child of this binary, because cargo builds no examples for a filtered test run.
@@ -83,7 +83,7 @@ fn watch_prints_single_requests_when_asked() {
 
 /// The three replicas of the README's service.
 struct Service {
-    replicas: Vec<Child>,
+    replicas: Vec<ChildProcess>,
     folder: tempfile::TempDir,
     /// The ports are the README's: one run at a time on this machine.
     _turn: TcpListener,
@@ -106,18 +106,9 @@ impl Service {
             );
             program.current_dir(service.folder.path()).stdout(Stdio::null());
             prepare(&mut program);
-            service.replicas.push(program.spawn().expect("it starts"));
+            service.replicas.push(ChildProcess::spawn(&mut program));
         }
         service
-    }
-}
-
-impl Drop for Service {
-    fn drop(&mut self) {
-        for replica in &mut self.replicas {
-            let _ = replica.kill();
-            let _ = replica.wait();
-        }
     }
 }
 
@@ -164,10 +155,9 @@ fn the_readmes_service_exports_its_trace_and_hands_over() {
         exported.try_iter().any(|body| String::from_utf8_lossy(&body).contains("raft.election.won"))
     });
 
-    let id = service.replicas[leader].id().to_string();
+    let id = service.replicas[leader].pid().to_string();
     assert!(Command::new("kill").args(["-TERM", &id]).status().expect("kill runs").success());
-    let exit =
-        wait_for("the leader ends", || service.replicas[leader].try_wait().expect("a child"));
+    let exit = service.replicas[leader].wait_for_exit();
     assert!(exit.success(), "at SIGTERM it ends with {exit}");
     wait_for("another replica to work", working);
     let journal = service.folder.path().join(format!("data/planner-{leader}.journal"));

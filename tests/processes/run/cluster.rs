@@ -5,12 +5,14 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+use crate::processes::control::address_flags;
+pub(super) use crate::processes::control::signal;
 use crate::support::ports;
+use crate::support::process::ChildProcess;
 use crate::support::waiting::wait_for;
 
 pub(super) const HUSTINGS: &str = env!("CARGO_BIN_EXE_hustings");
@@ -36,7 +38,7 @@ pub(super) struct Note {
 pub(super) struct Cluster {
     directory: TempDir,
     addresses: Vec<(&'static str, String)>,
-    running: Vec<(String, Child)>,
+    running: Vec<(String, ChildProcess)>,
     /// How many notes were taken before the cluster had settled.
     skipped: Cell<usize>,
 }
@@ -86,12 +88,9 @@ impl Cluster {
         command.current_dir(self.path("")).stdin(Stdio::null());
         if self.addresses.is_empty() {
             command.arg("--single");
-        }
-        for (name, address) in &self.addresses {
-            match *name == node {
-                true => command.args(["--listen", address, "--data", node]),
-                false => command.args(["--peer", &format!("{name}={address}")]),
-            };
+        } else {
+            let members = self.addresses.iter().map(|(name, address)| (*name, address));
+            command.args(address_flags(node, members)).args(["--data", node]);
         }
         command
     }
@@ -102,7 +101,7 @@ impl Cluster {
     }
 
     pub(super) fn spawn_as_is(&mut self, name: &str, command: &mut Command) {
-        self.running.push((name.to_owned(), command.spawn().expect("it starts")));
+        self.running.push((name.to_owned(), ChildProcess::spawn(command)));
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -135,12 +134,12 @@ impl Cluster {
 
     pub(super) fn pid(&self, node: &str) -> i32 {
         let (_, child) = self.running.iter().rfind(|(name, _)| name == node).expect("started");
-        Pid::from_child(child).as_raw_pid()
+        child.pid()
     }
 
     pub(super) fn exit_code(&mut self, node: &str) -> Option<i32> {
         let (_, child) = self.running.iter_mut().rfind(|(name, _)| name == node).expect("started");
-        wait_for("the member exits", || child.try_wait().expect("a status")).code()
+        child.wait_for_exit().code()
     }
 
     /// The notes whose text begins so. Fails if two commands have overlapped.
@@ -224,7 +223,6 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         for (_, child) in &mut self.running {
             let _ = child.kill();
-            let _ = child.wait();
         }
         if std::thread::panicking() {
             let logs = self.running.iter().map(|(name, _)| format!("{name}:\n{}", self.log(name)));
@@ -245,10 +243,6 @@ pub(super) fn with_signals(option: &str) -> Command {
 
 pub(super) fn with_script<'a>(command: &'a mut Command, script: &str) -> &'a mut Command {
     command.args(["--", "sh", "-c", &format!("{PRELUDE}{script}")])
-}
-
-pub(super) fn signal(pid: i32, signal: Signal) {
-    kill_process(Pid::from_raw(pid).expect("a process"), signal).expect("it exists");
 }
 
 /// Whether it exists, even as a zombie.

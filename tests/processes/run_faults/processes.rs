@@ -4,18 +4,19 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
-use crate::support::waiting::wait_for;
+use crate::processes::control::{address_flags, try_signal};
+use crate::support::process::ChildProcess;
 
 pub(crate) const NODES: [&str; 3] = ["a", "b", "c"];
 
 /// One `hustings run`, in its own process group. Dropping it kills it and all below it.
 pub(crate) struct Supervisor {
-    child: Child,
+    child: ChildProcess,
     pub(crate) process: Process,
     log: PathBuf,
 }
@@ -25,11 +26,8 @@ impl Supervisor {
     pub(crate) fn command(member: usize, addresses: &[String; 3], folder: &Path) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_hustings"));
         command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-        command.args(["run", "--id", NODES[member], "--listen", &addresses[member]]);
-        command.arg("--data").arg(folder.join(NODES[member]));
-        for peer in (0..3).filter(|peer| *peer != member) {
-            command.arg("--peer").arg(format!("{}={}", NODES[peer], addresses[peer]));
-        }
+        command.args(["run", "--id", NODES[member], "--data"]).arg(folder.join(NODES[member]));
+        command.args(address_flags(NODES[member], NODES.into_iter().zip(addresses)));
         command
     }
 
@@ -37,13 +35,13 @@ impl Supervisor {
         let log = folder.join(NODES[member]).with_extension("log");
         let file = File::options().create(true).append(true).open(&log).unwrap();
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(file).process_group(0);
-        let child = command.spawn().expect("hustings starts");
-        let (process, _) = stat(child.id()).expect("it has not been reaped");
+        let child = ChildProcess::spawn(command);
+        let (process, _) = stat(child.pid().cast_unsigned()).expect("it has not been reaped");
         Supervisor { child, process, log }
     }
 
     pub(crate) fn wait(&mut self) -> ExitStatus {
-        wait_for("the supervisor to exit", || self.child.try_wait().unwrap())
+        self.child.wait_for_exit()
     }
 
     /// The standard error of this member and its children, across restarts.
@@ -57,7 +55,7 @@ impl Drop for Supervisor {
         for process in self.process.family() {
             process.signal(Signal::KILL);
         }
-        let _ = self.child.wait();
+        let _ = self.child.kill();
         if std::thread::panicking() {
             let log = self.log();
             let lines: Vec<_> = log.lines().collect();
@@ -100,8 +98,7 @@ impl Process {
 
     /// Returns whether it was alive to receive the signal.
     pub(crate) fn signal(self, signal: Signal) -> bool {
-        let id = Pid::from_raw(self.id.cast_signed()).unwrap();
-        self.is_alive() && kill_process(id, signal).is_ok()
+        self.is_alive() && try_signal(self.id.cast_signed(), signal).is_ok()
     }
 
     /// This process and its descendants, parents first. Empty if it has ended.

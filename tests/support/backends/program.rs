@@ -5,18 +5,19 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::support::ports;
+use crate::support::process::ChildProcess;
 use crate::support::waiting::poll;
 
 /// A program that runs until this is dropped.
 pub(crate) struct Program {
     name: &'static str,
-    child: Child,
+    child: ChildProcess,
     folder: tempfile::TempDir,
 }
 
@@ -54,9 +55,7 @@ impl Program {
         command.current_dir(root()).stdin(Stdio::null());
         command.stdout(log.try_clone().expect("a second handle")).stderr(log);
         arrange(&mut command, folder.path());
-        let child =
-            command.spawn().unwrap_or_else(|error| panic!("{name} does not start: {error}"));
-        Program { name, child, folder }
+        Program { name, child: ChildProcess::spawn(&mut command), folder }
     }
 
     pub(crate) fn folder(&self) -> &Path {
@@ -67,7 +66,7 @@ impl Program {
     pub(crate) fn ready(&mut self, address: &str, path: &str) {
         let name = self.name;
         poll(&format!("{name} to be ready"), || {
-            if let Some(status) = self.child.try_wait().expect("it was started here") {
+            if let Some(status) = self.child.exit_status() {
                 panic!("{name} has ended ({status}): {}", self.log());
             }
             get(address, path).map(|_| ())
@@ -82,7 +81,6 @@ impl Program {
 impl Drop for Program {
     fn drop(&mut self) {
         let _ = self.child.kill();
-        let _ = self.child.wait();
         if std::thread::panicking() {
             let log = self.log();
             let tail: Vec<&str> = log.lines().rev().take(20).collect();
