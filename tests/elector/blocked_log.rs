@@ -38,7 +38,7 @@ async fn a_blocked_log_does_not_end_the_lease() {
     until_told("a line blocks the writer", async || {
         let request = strangers.next().expect("there is no last");
         drop(cluster.electors[at].handle(request, TraceContext::NONE, None).await);
-        brake.stands()
+        brake.is_blocking()
     })
     .await;
     let lost = tokio::time::timeout(calm().promise * 5, lead.lost()).await;
@@ -72,7 +72,7 @@ async fn a_blocked_log_stops_neither_admin_commands_nor_restarts_nor_the_shutdow
         let resigned = status::order(&address, None, &Security::Loopback, &Order::Resign, PATIENCE);
         resigned.await.expect("it resigns");
         assert_eq!(starts.recv().await, Some(3));
-        assert!(brake.stands() && elector.health().is_serving());
+        assert!(brake.is_blocking() && elector.health().is_serving());
     };
     let served = tokio::time::timeout(PATIENCE, elector.while_leader_until(operator, work)).await;
     served.expect("it leaves").expect("in order");

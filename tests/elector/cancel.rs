@@ -125,7 +125,7 @@ async fn every_call_returns_after_a_driver_stall() {
             brake.set(true);
             let elector = electors[0].clone();
             let write = tokio::spawn(async move { elector.proclaim("y").await });
-            until("the driver stands", || brake.stands()).await;
+            until("the driver stands", || brake.is_blocking()).await;
             let mut pending = Box::pin(call(what, &electors[0], &lead));
             let answered =
                 tokio::time::timeout(Duration::from_millis(800), &mut pending).await.is_ok();

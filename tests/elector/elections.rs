@@ -600,7 +600,7 @@ async fn a_stalled_leader_resumes_as_a_follower_without_campaigning() {
     .await;
     let (old, lead) = first_to_lead(&cluster.electors).await;
     brakes[old].set(true);
-    until("it stands still", || brakes[old].stands()).await;
+    until("it stands still", || brakes[old].is_blocking()).await;
     let elector = cluster.electors[old].clone();
     let proclaimed = tokio::spawn(async move { elector.proclaim("late").await });
     let (new, successor) = first_to_lead_among(&cluster.electors, &cluster.others(old)).await;
@@ -794,7 +794,7 @@ async fn assert_waits_after_a_stall(meanwhile: impl FnOnce(&Elector)) {
     // No heartbeat reaches it any more, so only the wait can delay its campaign.
     network.cut(&node(leader), &node(still));
     brakes[still].set(true);
-    until("it stalls", || brakes[still].stands()).await;
+    until("it stalls", || brakes[still].is_blocking()).await;
     meanwhile(&cluster.electors[still]);
     let began = hustings::clock::now();
     let resumed = until("its deadline passes", || {

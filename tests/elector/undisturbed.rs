@@ -128,7 +128,7 @@ async fn one_name_cannot_fill_the_queue() {
     })
     .await;
     brake.set(true);
-    until("it stands still", || brake.stands()).await;
+    until("it stands still", || brake.is_blocking()).await;
     let turned_away =
         (0..2 * LANE_LEN).filter_map(|_| ask(&electors[0], request("test", "n1", 0))).count();
     assert!(turned_away > LANE_LEN);
@@ -285,7 +285,7 @@ async fn blocked_observers_do_not_end_the_lease_and_miss_no_event() {
         slow.brake.set(true);
     }
     patiently(electors[leader].proclaim("x")).await.expect("it leads");
-    until("they stand still", || slow[leader].brake.stands()).await;
+    until("they stand still", || slow[leader].brake.is_blocking()).await;
     assert_keeps_lease(&lead, &electors).await;
     patiently(electors[leader].proclaim("y")).await.expect("it leads");
     let missed = slow[leader].gauges().driver_gauges().observers().contexts_missed();

@@ -132,7 +132,7 @@ async fn work_ends_with_its_lease_while_the_driver_is_blocked() {
     let elector = electors[old].clone();
     let write = tokio::spawn(async move { elector.proclaim("x").await });
     acts.ended_before_the_successor_began(old).await;
-    assert!(brakes[old].stands(), "the driver did not stand");
+    assert!(brakes[old].is_blocking(), "the driver did not stand");
     brakes[old].set(false);
     let _ = patiently(write).await;
     works.iter().for_each(tokio::task::JoinHandle::abort);
@@ -236,7 +236,7 @@ async fn the_token_is_cancelled_while_driver_and_runtime_are_blocked() {
     tokio::task::yield_now().await;
     let token = lead.token();
     wait_for("the token is cancelled while the runtime is blocked", || token.is_cancelled());
-    assert!(!lead.is_valid() && brake.stands());
+    assert!(!lead.is_valid() && brake.is_blocking());
     assert_eq!(patiently(lead.lost()).await, LossCause::LeaseLapsed);
     brake.set(false);
     let _ = patiently(write).await;

@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status};
 
 /// A span as it was received. Attribute values carry their type in front: `int 3`, `text ok`.
 #[derive(Debug, Clone)]
-pub(crate) struct Seen {
+pub(crate) struct ReceivedSpan {
     pub(crate) service: String,
     pub(crate) name: String,
     pub(crate) kind: &'static str,
@@ -32,11 +32,11 @@ pub(crate) struct Seen {
     pub(crate) is_error: bool,
     pub(crate) attributes: Vec<(String, String)>,
     pub(crate) events: Vec<(String, Vec<(String, String)>)>,
-    /// The other trace, and `raft.link.type`.
+    /// The trace id and `raft.link.type` of each link.
     pub(crate) links: Vec<(String, String)>,
 }
 
-impl Seen {
+impl ReceivedSpan {
     pub(crate) fn attribute(&self, key: &str) -> Option<&str> {
         self.attributes.iter().find(|(k, _)| k == key).map(|(_, value)| value.as_str())
     }
@@ -50,7 +50,7 @@ impl Seen {
     }
 }
 
-type Store = Arc<Mutex<Vec<Seen>>>;
+type Store = Arc<Mutex<Vec<ReceivedSpan>>>;
 
 pub(crate) struct Collector {
     address: SocketAddr,
@@ -65,6 +65,7 @@ impl Collector {
             .enable_all()
             .build()
             .expect("a runtime");
+
         let store = Store::default();
         let service = TraceServiceServer::new(Receiver { store: store.clone() });
         let (sender, address) = mpsc::channel();
@@ -74,6 +75,7 @@ impl Collector {
             sender.send(incoming.local_addr().expect("bound")).expect("the test waits");
             Server::builder().serve_with_incoming(service, incoming).await
         });
+
         let address = address.recv().expect("the receiver listens");
         Collector { address, store, _runtime: runtime }
     }
@@ -82,7 +84,7 @@ impl Collector {
         format!("http://{}", self.address)
     }
 
-    pub(crate) fn spans(&self) -> Vec<Seen> {
+    pub(crate) fn spans(&self) -> Vec<ReceivedSpan> {
         self.store.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -108,15 +110,16 @@ impl TraceService for Receiver {
             let service = name
                 .and_then(|name| name.strip_prefix("text demo/").map(str::to_owned))
                 .unwrap_or_default();
+
             for span in resource.scope_spans.into_iter().flat_map(|scope| scope.spans) {
-                store.push(seen(&service, &span));
+                store.push(convert_span(&service, &span));
             }
         }
         Ok(Response::new(ExportTraceServiceResponse::default()))
     }
 }
 
-fn seen(service: &str, span: &Span) -> Seen {
+fn convert_span(service: &str, span: &Span) -> ReceivedSpan {
     let kind = match span.kind() {
         SpanKind::Client => "client",
         SpanKind::Server => "server",
@@ -128,7 +131,8 @@ fn seen(service: &str, span: &Span) -> Seen {
             .and_then(|(_, value)| value.strip_prefix("text ").map(str::to_owned))
             .unwrap_or_default()
     };
-    Seen {
+
+    ReceivedSpan {
         service: service.to_owned(),
         name: span.name.clone(),
         kind,

@@ -3,20 +3,20 @@
 
 use std::collections::BTreeSet;
 
-use super::collector::{Collector, Seen};
+use super::collector::{Collector, ReceivedSpan};
 use super::member::{Cluster, wait_for};
 
 /// An election that was won, by the service that won it.
-fn won<'a>(spans: &'a [Seen], not: &BTreeSet<String>) -> Option<&'a Seen> {
+fn won<'a>(spans: &'a [ReceivedSpan], not: &BTreeSet<String>) -> Option<&'a ReceivedSpan> {
     spans.iter().find(|span| span.name == "raft.election.won" && !not.contains(&span.trace_id))
 }
 
 /// What voters of the trace said: who, the span's name, and the reason.
-fn verdicts(spans: &[Seen], trace: &str) -> BTreeSet<(String, String, String)> {
+fn verdicts(spans: &[ReceivedSpan], trace: &str) -> BTreeSet<(String, String, String)> {
     let voters = spans.iter().filter(|span| span.trace_id == trace && span.kind == "server");
     let votes =
         voters.filter(|span| span.name == "raft.vote.grant" || span.name == "raft.vote.deny");
-    let reason = |span: &Seen| span.text("raft.vote.reason").unwrap_or("").to_owned();
+    let reason = |span: &ReceivedSpan| span.text("raft.vote.reason").unwrap_or("").to_owned();
     votes.map(|span| (span.service.clone(), span.name.clone(), reason(span))).collect()
 }
 
@@ -93,13 +93,13 @@ fn three_processes_elect_survive_a_kill_and_every_election_is_one_trace() {
     });
     assert_eq!(second.service, second_leader);
     let spans = collector.spans();
-    let to_the_dead = |span: &&Seen| {
+    let to_the_dead = |span: &&ReceivedSpan| {
         span.trace_id == second.trace_id
             && span.kind == "client"
             && span.text("raft.peer.id") == Some(first_leader.as_str())
             && (span.name == "raft.pre_vote.request" || span.name == "raft.vote.request")
     };
-    let unheard: Vec<&Seen> = spans.iter().filter(to_the_dead).collect();
+    let unheard: Vec<&ReceivedSpan> = spans.iter().filter(to_the_dead).collect();
     assert!(!unheard.is_empty(), "the dead peer was asked");
     for span in &unheard {
         let failed = span.attribute("error.type").is_some();
@@ -117,7 +117,7 @@ fn three_processes_elect_survive_a_kill_and_every_election_is_one_trace() {
     let term = second.int("raft.term").expect("a term");
     cluster.start(&first_leader);
     wait_for("the killed node to follow", || {
-        cluster.says(&first_leader, &format!("leader {second_leader} of T")).then_some(())
+        cluster.has_printed(&first_leader, &format!("leader {second_leader} of T")).then_some(())
     });
     assert_eq!(cluster.leader(&[&first_leader]), Some(second_leader.clone()));
 
@@ -167,9 +167,10 @@ fn when_every_vote_is_denied_the_trace_says_why() {
             .iter()
             .filter(|span| span.name == "raft.election.pre_vote_refused" && span.service == odd);
         roots.into_iter().find_map(|root| {
-            let in_trace =
-                |span: &&Seen| span.trace_id == root.trace_id && span.name == "raft.pre_vote.deny";
-            let denied: Vec<Seen> = spans.iter().filter(in_trace).cloned().collect();
+            let in_trace = |span: &&ReceivedSpan| {
+                span.trace_id == root.trace_id && span.name == "raft.pre_vote.deny"
+            };
+            let denied: Vec<ReceivedSpan> = spans.iter().filter(in_trace).cloned().collect();
             (denied.len() == 2).then(|| (root.clone(), denied))
         })
     });

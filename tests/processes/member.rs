@@ -1,4 +1,4 @@
-//! Members as processes: the example `node`, with what it prints.
+//! Runs members as processes of the example `node`, and captures their output.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -29,17 +29,20 @@ pub(crate) struct Cluster {
     collector: Option<String>,
     variables: Vec<(String, String)>,
     members: BTreeMap<String, Member>,
-    is_steady: bool,
+    /// Whether members get a slow heartbeat. If not, their log is captured too: see
+    /// [`Cluster::plain`].
+    has_slow_heartbeat: bool,
 }
 
 impl Cluster {
+    /// Returns a cluster that exports its spans to `collector`. No member runs yet.
     pub(crate) fn new(ids: &[&str], collector: &str) -> Cluster {
         let mut cluster = Cluster::untraced(ids);
         cluster.collector = Some(collector.to_owned());
         cluster
     }
 
-    /// Without telemetry.
+    /// Returns a cluster that exports no spans.
     pub(crate) fn untraced(ids: &[&str]) -> Cluster {
         let addresses = ids.iter().map(|id| ((*id).to_owned(), ports::free())).collect();
         let data = tempfile::tempdir().expect("a temporary folder");
@@ -49,14 +52,15 @@ impl Cluster {
             collector: None,
             variables: Vec::new(),
             members: BTreeMap::new(),
-            is_steady: true,
+            has_slow_heartbeat: true,
         }
     }
 
-    /// Members get no timing but what their options say, and their log is among their lines.
+    /// Returns an untraced cluster with the default timing. The captured output includes standard
+    /// error.
     pub(crate) fn plain(ids: &[&str]) -> Cluster {
         let mut cluster = Cluster::untraced(ids);
-        cluster.is_steady = false;
+        cluster.has_slow_heartbeat = false;
         cluster
     }
 
@@ -65,7 +69,7 @@ impl Cluster {
         self.variables.push((name.to_owned(), value.into()));
     }
 
-    /// Members that start from now on send their metrics there.
+    /// Makes members that start from now on report their metrics to `prometheus`.
     pub(crate) fn report_to(&mut self, prometheus: &Prometheus) {
         prometheus.variables().into_iter().for_each(|(name, value)| self.set(name, value));
     }
@@ -80,7 +84,7 @@ impl Cluster {
         self.start_with(id, &[]);
     }
 
-    /// The last value of an option counts.
+    /// Starts a member with extra options, which override those of the harness.
     pub(crate) fn start_with(&mut self, id: &str, options: &[&str]) {
         self.spawn(id, &mut node::command(&self.arguments(id, options)));
     }
@@ -93,7 +97,7 @@ impl Cluster {
     fn arguments(&self, id: &str, options: &[&str]) -> Vec<String> {
         let data = self.data.path().join(id).display().to_string();
         let own = ["--id", id, "--data", &data];
-        let timing = if self.is_steady { &["--heartbeat", "150"][..] } else { &[] };
+        let timing = if self.has_slow_heartbeat { &["--heartbeat", "150"][..] } else { &[] };
 
         let members = self.addresses.iter().map(|(name, address)| (name.as_str(), address));
         let mut arguments = address_flags(id, members);
@@ -103,10 +107,11 @@ impl Cluster {
 
     fn spawn(&mut self, id: &str, command: &mut Command) {
         let (output, input) = std::io::pipe().expect("a pipe");
-        if !self.is_steady {
+        if !self.has_slow_heartbeat {
             command.stderr(input.try_clone().expect("a descriptor"));
         }
         command.stdin(Stdio::null()).stdout(input);
+
         if let Some(collector) = &self.collector {
             command
                 .env("OTEL_EXPORTER_OTLP_ENDPOINT", collector)
@@ -114,6 +119,7 @@ impl Cluster {
         }
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
         let child = ChildProcess::spawn(command);
+
         let lines = Lines::default();
         let sink = lines.clone();
         std::thread::spawn(move || {
@@ -121,55 +127,52 @@ impl Cluster {
                 sink.lock().unwrap_or_else(PoisonError::into_inner).push(line);
             }
         });
+
         self.members.insert(id.to_owned(), Member { child, lines });
     }
 
-    /// Who says that it leads alone and has not said since that it no longer does, `but` for these.
-    pub(crate) fn leader(&self, but: &[&str]) -> Option<String> {
-        let leads = |lines: &[String]| {
-            let newest = lines
-                .iter()
-                .rev()
-                .find(|line| line.contains("leading alone") || line.contains("no longer leading"));
-            newest.is_some_and(|line| line.contains("leading alone"))
-        };
-        let mut candidates = self.members.iter().filter(|(id, _)| !but.contains(&id.as_str()));
-        candidates.find(|(_, member)| leads(&member.lines())).map(|(id, _)| id.clone())
+    /// Returns a member whose output shows that it is the exclusive leader.
+    ///
+    /// A killed or suspended leader cannot print that it lost leadership: pass it in `excluded`.
+    pub(crate) fn leader(&self, excluded: &[&str]) -> Option<String> {
+        let mut candidates = self.members.iter().filter(|(id, _)| !excluded.contains(&id.as_str()));
+        candidates.find(|(_, member)| member.claims_leadership()).map(|(id, _)| id.clone())
     }
 
-    /// Whether that member's present process printed a line with the text.
-    pub(crate) fn says(&self, id: &str, text: &str) -> bool {
+    /// Whether the member has printed a line that contains `text` since its last start.
+    pub(crate) fn has_printed(&self, id: &str, text: &str) -> bool {
         self.members[id].lines().iter().any(|line| line.contains(text))
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL and waits for the exit.
     pub(crate) fn kill(&mut self, id: &str) {
         self.members.get_mut(id).expect("a member").child.kill().expect("it runs");
     }
 
-    /// SIGTERM.
+    /// Sends SIGTERM.
     pub(crate) fn terminate(&self, id: &str) {
         self.signal(&[id], Signal::TERM);
     }
 
-    /// SIGSTOP: the process stands still, and its sockets stay open. Returns how many lines it had
-    /// printed.
+    /// Sends SIGSTOP, which leaves the member's sockets open. Returns the number of lines printed
+    /// so far.
     pub(crate) fn suspend(&self, id: &str) -> usize {
         self.signal(&[id], Signal::STOP);
         self.members[id].lines().len()
     }
 
-    /// SIGCONT.
+    /// Sends SIGCONT.
     pub(crate) fn resume(&self, id: &str) {
         self.signal(&[id], Signal::CONT);
     }
 
-    /// What it printed after so many lines.
-    pub(crate) fn told(&self, id: &str, after: usize) -> Vec<String> {
+    /// Returns the member's output without its first `after` lines.
+    pub(crate) fn lines_after(&self, id: &str, after: usize) -> Vec<String> {
         self.members[id].lines().split_off(after)
     }
 
-    /// Suspends these members together for at least `length`, and returns how long it was at most.
+    /// Suspends these members together for at least `length`. Returns an upper bound of the actual
+    /// pause.
     pub(crate) fn pause(&self, ids: &[&str], length: Duration) -> Duration {
         let began = Instant::now();
         self.signal(ids, Signal::STOP);
@@ -190,6 +193,15 @@ impl Cluster {
 }
 
 impl Member {
+    /// Whether the last line about this member's leadership announces its start.
+    fn claims_leadership(&self) -> bool {
+        let lines = self.lines();
+        let newest = lines
+            .iter()
+            .rfind(|line| line.contains("leading alone") || line.contains("no longer leading"));
+        newest.is_some_and(|line| line.contains("leading alone"))
+    }
+
     fn lines(&self) -> Vec<String> {
         self.lines.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -200,9 +212,9 @@ impl Drop for Cluster {
         for (id, member) in &mut self.members {
             let _ = member.child.kill();
             if std::thread::panicking() {
-                let told: String =
+                let output: String =
                     member.lines().iter().map(|line| format!("{id} | {line}\n")).collect();
-                let _ = std::io::stderr().write_all(told.as_bytes());
+                let _ = std::io::stderr().write_all(output.as_bytes());
             }
         }
     }

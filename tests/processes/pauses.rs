@@ -19,7 +19,7 @@ fn led(options: &[&str]) -> (Cluster, String) {
 }
 
 fn line_with(cluster: &Cluster, id: &str, text: &str) -> String {
-    wait_for(text, || cluster.told(id, 0).into_iter().find(|line| line.contains(text)))
+    wait_for(text, || cluster.lines_after(id, 0).into_iter().find(|line| line.contains(text)))
 }
 
 /// A run does not count if a busy machine has stretched a pause beyond the tolerance.
@@ -39,7 +39,7 @@ fn lines_during_pauses() -> Option<Vec<Vec<String>>> {
     for id in &followers {
         line_with(&cluster, id, &format!("leader {leader} of T"));
     }
-    let before = IDS.map(|id| cluster.told(id, 0).len());
+    let before = IDS.map(|id| cluster.lines_after(id, 0).len());
     for paused in [&[leader.as_str()][..], &followers[..1], &followers, &IDS] {
         if cluster.pause(paused, Duration::from_millis(1500)) >= Duration::from_millis(2000) {
             return None;
@@ -47,7 +47,7 @@ fn lines_during_pauses() -> Option<Vec<Vec<String>>> {
         // Until the lease from before the pause has run out.
         sleep(Duration::from_millis(1200));
     }
-    Some(IDS.into_iter().zip(before).map(|(id, before)| cluster.told(id, before)).collect())
+    Some(IDS.into_iter().zip(before).map(|(id, before)| cluster.lines_after(id, before)).collect())
 }
 
 /// A first start can take as long as the tolerance, so that cannot be much longer.
@@ -57,7 +57,7 @@ fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
     let options = ["--tolerate-pauses", "6000", "--start-when", "elected"];
     IDS.iter().for_each(|id| cluster.start_with(id, &options));
     let works = |cluster: &Cluster, but: &str| {
-        IDS.into_iter().find(|id| *id != but && cluster.says(id, "leading as elected"))
+        IDS.into_iter().find(|id| *id != but && cluster.has_printed(id, "leading as elected"))
     };
     let leader = wait_for("a leader", || works(&cluster, ""));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

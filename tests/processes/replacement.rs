@@ -60,7 +60,7 @@ impl Host {
     /// The fence under which its work runs, if it does.
     fn fence(&self) -> Option<u64> {
         self.process.leader(&[])?;
-        let lines = self.process.told(self.id, 0);
+        let lines = self.process.lines_after(self.id, 0);
         lines.iter().rev().find_map(|line| line.split_once("fencing token ")?.1.parse().ok())
     }
 

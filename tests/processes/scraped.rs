@@ -6,7 +6,7 @@ use crate::support::backends::prometheus::TARGETS;
 #[expect(dead_code, reason = "its `main` has fixed ports")]
 mod example;
 
-/// Installs the global meter provider, and serves it there until the process ends.
+/// Installs the global meter provider, and serves its metrics at `address` until the process ends.
 pub(super) fn serve(address: &str) {
     let metrics = example::metrics().expect("an exporter");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -15,7 +15,7 @@ pub(super) fn serve(address: &str) {
     std::thread::spawn(move || runtime.block_on(async { axum::serve(http, metrics).await }));
 }
 
-/// The same for the example `node` with these arguments, if its test scrapes it.
+/// Calls [`serve`] for the example `node` with these arguments, if its test scrapes it.
 pub(super) fn serve_as_member(arguments: &str) {
     let Ok(targets) = std::env::var(TARGETS) else { return };
     let id = arguments.lines().skip_while(|word| *word != "--id").nth(1).expect("an id");

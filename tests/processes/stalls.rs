@@ -14,7 +14,7 @@ fn led() -> (Cluster, String) {
     let leader = wait_for("a leader", || cluster.leader(&[]));
     for id in ["a", "b", "c"].into_iter().filter(|id| **id != leader) {
         wait_for("everyone to follow", || {
-            cluster.says(id, &format!("leader {leader} of T")).then_some(())
+            cluster.has_printed(id, &format!("leader {leader} of T")).then_some(())
         });
     }
     (cluster, leader)
@@ -28,7 +28,7 @@ fn says(lines: &[String], text: &str) -> bool {
 fn elected_in(cluster: &Cluster, id: &str) -> u64 {
     let elected =
         |line: &String| line.rsplit_once("elected leader of T")?.1.split(',').next()?.parse().ok();
-    cluster.told(id, 0).iter().rev().find_map(elected).expect("it was elected")
+    cluster.lines_after(id, 0).iter().rev().find_map(elected).expect("it was elected")
 }
 
 #[test]
@@ -39,9 +39,9 @@ fn a_suspended_leader_wakes_without_its_leadership_and_does_not_campaign() {
     let term = elected_in(&cluster, &new);
     cluster.resume(&old);
     wait_for("the old leader to follow the new one", || {
-        says(&cluster.told(&old, before), &format!("leader {new} of T{term}")).then_some(())
+        says(&cluster.lines_after(&old, before), &format!("leader {new} of T{term}")).then_some(())
     });
-    let told = cluster.told(&old, before);
+    let told = cluster.lines_after(&old, before);
     assert!(says(&told, "paused for"), "{told:#?}");
     let over =
         told.iter().position(|line| line.contains("leadership ended: paused past the lease"));
@@ -52,9 +52,13 @@ fn a_suspended_leader_wakes_without_its_leadership_and_does_not_campaign() {
     );
     // There was no time to ask the work to end: it was dropped.
     wait_for("its work to end", || {
-        says(&cluster.told(&old, before), "work ended under T").then_some(())
+        says(&cluster.lines_after(&old, before), "work ended under T").then_some(())
     });
-    assert!(!says(&cluster.told(&old, before), "campaign"), "{:#?}", cluster.told(&old, before));
+    assert!(
+        !says(&cluster.lines_after(&old, before), "campaign"),
+        "{:#?}",
+        cluster.lines_after(&old, before)
+    );
     assert_eq!(cluster.leader(&[&old]), Some(new), "nobody was disturbed");
 }
 
@@ -68,14 +72,16 @@ fn a_resumed_follower_reads_queued_heartbeats_before_it_campaigns() {
     let (began, longest) = (Instant::now(), Duration::from_millis(900));
     wait_for("its election timeout to pass", || (began.elapsed() > longest * 3).then_some(()));
     cluster.resume(still);
-    wait_for("it to notice", || says(&cluster.told(still, before), "paused for").then_some(()));
+    wait_for("it to notice", || {
+        says(&cluster.lines_after(still, before), "paused for").then_some(())
+    });
     // Whoever leads next was handed the leadership, and had to take one term for it: none was spent in
     // between.
     cluster.terminate(&leader);
     let next = wait_for("a hand-over", || cluster.leader(&[&leader]));
     assert!(cluster.wait_for_exit(&leader).success());
     assert_eq!(elected_in(&cluster, &next), term + 1);
-    let told = cluster.told(still, before);
+    let told = cluster.lines_after(still, before);
     let woke = told
         .iter()
         .find(|line| line.contains("paused for"))

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use super::collector::{Collector, Seen};
+use super::collector::{Collector, ReceivedSpan};
 use crate::support::process::ChildProcess;
 use crate::support::waiting::wait_for;
 use crate::support::{ports, process};
@@ -17,7 +17,7 @@ mod example;
 const REPLICA: &str = "HUSTINGS_TEST_REPLICA";
 
 struct Run {
-    spans: Vec<Seen>,
+    spans: Vec<ReceivedSpan>,
     /// When the signal was sent, as in a span.
     signalled: u64,
     /// The answers in the database, in the order of the steps.
@@ -25,7 +25,7 @@ struct Run {
 }
 
 impl Run {
-    fn named(&self, name: &str) -> Vec<&Seen> {
+    fn named(&self, name: &str) -> Vec<&ReceivedSpan> {
         self.spans.iter().filter(|span| span.name == name).collect()
     }
 

@@ -78,7 +78,7 @@ fn stop(cluster: &mut Cluster, id: &str) {
 /// The word after the last time that a member printed `text`.
 fn word_after(cluster: &Cluster, id: &str, text: &str) -> Option<String> {
     let word = |line: &String| Some(line.split_once(text)?.1.split([' ', ',']).next()?.to_owned());
-    cluster.told(id, 0).iter().rev().find_map(word)
+    cluster.lines_after(id, 0).iter().rev().find_map(word)
 }
 
 fn run(tool: &Path, arguments: &[&str]) -> Result<String, String> {

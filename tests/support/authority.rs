@@ -1,4 +1,4 @@
-//! Certificates for members, made for a test and gone with it.
+//! Temporary certificate authorities and member certificates.
 
 use std::fs;
 use std::path::Path;
@@ -39,7 +39,7 @@ impl Files {
     }
 }
 
-/// Makes a certificate valid between these seconds from now.
+/// Returns an edit that makes a certificate valid from `begin` to `end`, in seconds from now.
 pub(crate) fn valid(begin: i64, end: i64) -> impl Fn(&mut CertificateParams) + Copy {
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("after 1970");
     let at = move |seconds| date_time_ymd(1970, 1, 1) + now + time::Duration::seconds(seconds);
@@ -49,10 +49,12 @@ pub(crate) fn valid(begin: i64, end: i64) -> impl Fn(&mut CertificateParams) + C
 fn ca_params(edit: impl FnOnce(&mut CertificateParams)) -> (CertificateParams, KeyPair) {
     let mut params = CertificateParams::new([]).expect("no names");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    // One name each: by it a certificate finds its authority.
+
+    // A certificate refers to its issuer by name, so each CA needs a unique one.
     let key = KeyPair::generate().expect("a key");
     let name = format!("authority {:?}", &key.public_key_raw()[..8]);
     params.distinguished_name.push(DnType::CommonName, name);
+
     edit(&mut params);
     (params, key)
 }
@@ -92,13 +94,13 @@ impl Authority {
         self.root.clone()
     }
 
-    /// A certificate for these names, and its key. One that begins like a URI is one.
+    /// Returns a certificate and its key. A name with `://` becomes a URI SAN, any other a DNS SAN.
     pub(crate) fn issue(&self, names: &[&str], is_expired: bool) -> (String, String) {
         let year = if is_expired { 2020 } else { 4096 };
         self.issue_until(names, date_time_ymd(year, 1, 1))
     }
 
-    /// One that expires in so many days, and a little more.
+    /// Returns TLS settings whose certificate expires in `days` days and one hour.
     pub(crate) fn ending_in(&self, days: u32, names: &[&str]) -> Tls {
         let hours = Duration::from_secs(3600) * (days * 24 + 1);
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
@@ -120,6 +122,7 @@ impl Authority {
         };
         params.subject_alt_names = names.iter().map(name).collect();
         edit(&mut params);
+
         let own = params.signed_by(&key, &self.issuer).expect("a signature").pem();
         Files { ca: self.pem(), certificate: own + &self.intermediates, key: key.serialize_pem() }
     }
@@ -128,7 +131,7 @@ impl Authority {
         self.tls_trusting(self, names)
     }
 
-    /// Believes another authority than the one that signed.
+    /// Returns TLS settings with a certificate from this CA that trust only `other`.
     pub(crate) fn tls_trusting(&self, other: &Authority, names: &[&str]) -> Tls {
         let (certificate, key) = self.issue(names, false);
         Tls::from_pem(other.pem(), certificate, key).expect("they fit")
@@ -139,7 +142,7 @@ impl Authority {
         Tls::from_pem(self.pem(), certificate, key).expect("they fit")
     }
 
-    /// The files of a new certificate for that node.
+    /// Writes a TLS directory with a new certificate for `node`, and `authorities` as its `ca.crt`.
     pub(crate) fn write(&self, directory: &Path, authorities: &str, node: &str) {
         Files { ca: authorities.to_owned(), ..self.files(&[node], |_| {}) }.write(directory);
     }

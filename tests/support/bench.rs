@@ -1,8 +1,9 @@
-//! A bench for one node: it is built with a chosen hard state, fed by hand, and looked at.
+//! A test bench for one `Node`: a test chooses its hard state, feeds it inputs and checks its
+//! outputs.
 //!
 //! The node is always `a` of a cluster `abc` (or of another size); the others exist only as
-//! identities. Time stands still unless a test moves it, and the disk is instant unless a test
-//! takes it in hand.
+//! identities. Time advances only when a test advances it. Disk writes complete at once, unless the
+//! test uses [`Setup::slow_disk`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +36,7 @@ pub(crate) fn id(term: u64, index: u64) -> RecordId {
     RecordId { term: Term(term), index }
 }
 
-/// The disk on which a member of that name was founded: a is 1, b is 2.
+/// Returns a member's disk id at bootstrap: 1 for `a`, 2 for `b`, and so on.
 pub(crate) fn disk_of(name: &str) -> DiskId {
     DiskId(u128::from(name.as_bytes()[0] - b'a') + 1)
 }
@@ -60,7 +61,7 @@ pub(crate) fn record_of(members: &str, term: u64, index: u64) -> Record {
     }
 }
 
-/// How node `a` starts.
+/// The initial configuration and hard state of node `a`.
 pub(crate) struct Setup {
     pub(crate) config: Config,
     pub(crate) state: HardState,
@@ -79,12 +80,14 @@ impl Setup {
     pub(crate) fn of(members: &str) -> Setup {
         let names: Vec<NodeId> = members.chars().map(|c| node(&c.to_string())).collect();
         let config = Config::new(ClusterId::new("test").expect("a name"), node("a"), names);
+
         let mut state = HardState::new(disk_of("a"), config.timing.promise_max);
         state.incarnation = Incarnation(1);
         state.votes_above = Some(Term(0));
         state.cluster_hash = first_record(members).cluster_hash();
         state.term = Term(1);
         state.record = Some(Arc::new(record_of(members, 1, 1)));
+
         Setup {
             config,
             state,
@@ -115,7 +118,7 @@ impl Setup {
         self
     }
 
-    /// A disk that was never named.
+    /// Starts with a disk that no record has admitted as a voter.
     pub(crate) fn amnesiac(mut self) -> Setup {
         self.state.votes_above = None;
         self
@@ -136,13 +139,13 @@ impl Setup {
         self
     }
 
-    /// Stays at the moment of the start, with everything owed that a former life may have promised.
+    /// Starts within the restart quarantine. By default the clock skips past it.
     pub(crate) fn quarantined(mut self) -> Setup {
         self.quarantined = true;
         self
     }
 
-    /// Writes take until the test ends them.
+    /// Keeps each write pending until [`Bench::persisted`] or [`Bench::persist_failed`].
     pub(crate) fn slow_disk(mut self) -> Setup {
         self.manual_disk = true;
         self
@@ -156,11 +159,12 @@ impl Setup {
     pub(crate) fn start(self) -> Bench {
         let mut now = Time(1_000_000_000);
         let mut out = Output::default();
-        let owed = self.state.promise_max;
+        let quarantine = self.state.promise_max;
         let machine = Node::new(self.config, self.state, self.seed, now, &mut out);
         if !self.quarantined {
-            now = now + owed;
+            now = now + quarantine;
         }
+
         let mut bench = Bench {
             node: machine,
             now,
@@ -182,9 +186,9 @@ impl Setup {
 pub(crate) struct Bench {
     pub(crate) node: Node,
     pub(crate) now: Time,
-    /// The write under way, where the test holds the disk.
+    /// The pending write, if `manual_disk` is set.
     pub(crate) writing: Option<Persist>,
-    /// What the start brought.
+    /// The output of the node's start.
     pub(crate) started: Output,
     pub(crate) manual_disk: bool,
     members: String,
@@ -193,7 +197,7 @@ pub(crate) struct Bench {
     ticks: u32,
 }
 
-/// Another member, as it would present itself.
+/// The identity that another member puts in its messages.
 #[derive(Clone)]
 pub(crate) struct Peer(pub(crate) Identity);
 
@@ -208,7 +212,7 @@ impl Peer {
     }
 }
 
-/// Looking.
+/// Accessors.
 impl Bench {
     pub(crate) fn role(&self) -> Role {
         self.node.role()
@@ -234,7 +238,7 @@ impl Bench {
         self.node.lease().is_some_and(|lease| lease.is_exclusive(self.now))
     }
 
-    /// Another member of this cluster, on the disk that it was founded on.
+    /// Returns another member of this cluster, with its original disk.
     pub(crate) fn peer(&self, name: &str) -> Peer {
         Peer(Identity {
             version: PROTOCOL_VERSION,
@@ -257,7 +261,7 @@ impl Bench {
     }
 }
 
-/// Feeding.
+/// Inputs.
 impl Bench {
     pub(crate) fn step(&mut self, input: Input) -> Output {
         let mut out = Output::default();
@@ -265,7 +269,7 @@ impl Bench {
         self.settle(out)
     }
 
-    /// Ends the write under way at once, unless the test holds the disk.
+    /// Completes the write that `out` requests, or keeps it pending if `manual_disk` is set.
     fn settle(&mut self, mut out: Output) -> Output {
         let Some(persist) = out.persist.clone() else { return out };
         assert!(self.writing.is_none(), "one write at a time");
@@ -273,29 +277,30 @@ impl Bench {
             self.writing = Some(persist);
             return out;
         }
+
         let more = self.step(Input::Persisted(persist.write));
         append(&mut out, more);
         out
     }
 
-    /// Ends the write under way.
+    /// Completes the pending write.
     pub(crate) fn persisted(&mut self) -> Output {
         let persist = self.writing.take().expect("a write under way");
         self.step(Input::Persisted(persist.write))
     }
 
-    /// The write under way fails.
+    /// Fails the pending write.
     pub(crate) fn persist_failed(&mut self) -> Output {
         let persist = self.writing.take().expect("a write under way");
         self.step(Input::PersistFailed(persist.write, "EIO".to_owned()))
     }
 
-    /// Lets time pass unseen: nobody ticks.
+    /// Advances the clock without ticking the node.
     pub(crate) fn pass(&mut self, duration: Duration) {
         self.now = self.now + duration;
     }
 
-    /// Lets time pass, with a tick at each deadline.
+    /// Advances the clock, with a tick at each deadline.
     pub(crate) fn wait(&mut self, duration: Duration) -> Output {
         let end = self.now + duration;
         let mut out = Output::default();
@@ -307,7 +312,7 @@ impl Bench {
         out
     }
 
-    /// Goes to the deadline and ticks.
+    /// Advances the clock to the node's next deadline, and ticks.
     pub(crate) fn tick(&mut self) -> Output {
         self.now = self.now.max(self.node.deadline());
         self.ticks += 1;
@@ -316,6 +321,7 @@ impl Bench {
             self.now < Time(100_000_000_000),
             "nothing that a test waits for takes 100 s, and a deadline comes"
         );
+
         self.step(Input::Tick)
     }
 
@@ -343,6 +349,7 @@ impl Bench {
         })
     }
 
+    /// Delivers a request from a peer.
     pub(crate) fn ask(&mut self, from: &Peer, term: u64, body: RequestBody) -> Output {
         let request = self.request(from, term, body);
         self.receive(request, None)
@@ -368,7 +375,7 @@ impl Bench {
         self.ask(&peer, term, append_entries(Some(record), None))
     }
 
-    /// The answer of the receiver of `request`.
+    /// Builds the reply of the peer that `request` was sent to.
     pub(crate) fn reply(
         &self,
         request: &Request,
@@ -390,11 +397,12 @@ impl Bench {
         }
     }
 
-    /// A granted vote or pre-vote that owes nothing to anyone.
+    /// Grants a vote or pre-vote, from a voter with no outstanding promise.
     pub(crate) fn grant(&mut self, request: &Request) -> Output {
         self.grant_owing(request, Duration::ZERO)
     }
 
+    /// Grants a vote or pre-vote, from a voter whose last promise runs for another `remainder`.
     pub(crate) fn grant_owing(&mut self, request: &Request, remainder: Duration) -> Output {
         let body = ReplyBody::Vote { remainder, record: None, leader_hint: None, voted_for: None };
         let reply = self.reply(request, request.term.0, Verdict::Granted, body);
@@ -412,7 +420,8 @@ impl Bench {
         self.step(Input::Reply(reply))
     }
 
-    /// The receiver promises what was asked, and holds the record that it was sent.
+    /// Builds an acknowledgement that gives the requested promise and reports the sent record as
+    /// durable.
     pub(crate) fn ack_reply(&self, request: &Request) -> Reply {
         let RequestBody::AppendEntries { promise, record, .. } = &request.body else {
             panic!("{request:?}")
@@ -434,7 +443,7 @@ impl Bench {
     }
 }
 
-/// Driving into a role.
+/// Role transitions.
 impl Bench {
     /// Follows `leader` in `term`.
     pub(crate) fn follow(&mut self, leader: &str, term: u64) {
@@ -443,16 +452,16 @@ impl Bench {
         assert_eq!(self.leader(), Some(leader));
     }
 
-    /// Its time to stand has come: the pre-votes that it asks for.
-    pub(crate) fn stand(&mut self) -> Vec<Request> {
+    /// Lets the election timeout expire. Returns the node's pre-vote requests.
+    pub(crate) fn become_pre_candidate(&mut self) -> Vec<Request> {
         let out = self.tick();
         assert_eq!(self.role(), Role::PreCandidate, "{:?}", out.events);
         requests(&out, RequestKind::PreVote)
     }
 
-    /// Wins its pre-vote: the votes that it asks for.
+    /// Makes the node win a pre-vote. Returns its vote requests.
     pub(crate) fn become_candidate(&mut self) -> Vec<Request> {
-        let asked = self.stand();
+        let asked = self.become_pre_candidate();
         let mut votes = Vec::new();
         for request in &asked {
             if self.role() == Role::PreCandidate {
@@ -473,7 +482,7 @@ impl Bench {
         }
     }
 
-    /// Wins its election: the no-op that it sends.
+    /// Makes the node win an election. Returns the requests that replicate its no-op.
     pub(crate) fn become_leader(&mut self) -> Vec<Request> {
         let asked = self.become_candidate();
         let mut appends = Vec::new();
@@ -486,7 +495,7 @@ impl Bench {
         appends
     }
 
-    /// Leads, with its no-op committed by everyone's acknowledgement.
+    /// Makes the node the exclusive leader, with its no-op acknowledged by all peers.
     pub(crate) fn lead(&mut self) -> Output {
         let mut out = Output::default();
         for request in self.become_leader() {
@@ -497,7 +506,7 @@ impl Bench {
         out
     }
 
-    /// A round of heartbeats now: its requests.
+    /// Starts a heartbeat round, and returns its requests.
     pub(crate) fn round(&mut self) -> Vec<Request> {
         requests(&self.step(Input::Heartbeat), RequestKind::AppendEntries)
     }
@@ -537,7 +546,7 @@ pub(crate) fn refused(reason: Reason) -> Verdict {
     Verdict::Refused(reason)
 }
 
-/// What the voter says it still owes.
+/// Returns the remaining promise time in a vote reply.
 pub(crate) fn remainder(out: &Output) -> Duration {
     match &reply(out).body {
         ReplyBody::Vote { remainder, .. } => *remainder,
@@ -545,7 +554,7 @@ pub(crate) fn remainder(out: &Output) -> Duration {
     }
 }
 
-/// What the follower promised, and what its disk holds.
+/// Returns the promise and the durable record in an `AppendEntries` reply.
 pub(crate) fn acked(out: &Output) -> (Duration, Option<RecordId>) {
     match &reply(out).body {
         ReplyBody::Append { promised, durable, .. } => (*promised, *durable),
@@ -557,7 +566,7 @@ pub(crate) fn requests(out: &Output, kind: RequestKind) -> Vec<Request> {
     out.requests.iter().filter(|request| request.body.kind() == kind).cloned().collect()
 }
 
-/// Who is asked, in order.
+/// Returns the recipient of each request.
 pub(crate) fn asked(requests: &[Request]) -> Vec<&str> {
     requests.iter().map(|request| request.to.as_str()).collect()
 }
@@ -570,6 +579,7 @@ pub(crate) fn value(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
 
-pub(crate) fn no_founding() -> ClusterHash {
+/// The cluster hash of a member that has not bootstrapped.
+pub(crate) fn no_cluster_hash() -> ClusterHash {
     ClusterHash(0)
 }

@@ -1,4 +1,4 @@
-//! Makes a driver's loop stand still, as a process does that is stopped; and an observer.
+//! Blocks a driver's loop, an observer or a writer on demand, to simulate a stall.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
@@ -9,37 +9,39 @@ use hustings::transport::memory::MemoryTransport;
 use hustings::transport::{Inbox, Transport, TransportError};
 use hustings::types::TraceContext;
 
-/// The loop stands still from soon after it is pulled until it is released.
+/// A gate that blocks callers of [`Brake::pass`] while it is set. Clones share it.
 #[derive(Clone, Default)]
-pub struct Brake(Arc<Shoe>);
+pub struct Brake(Arc<State>);
 
 #[derive(Default)]
-struct Shoe {
-    pulled: Mutex<bool>,
+struct State {
+    is_set: Mutex<bool>,
     released: Condvar,
-    stands: AtomicBool,
+    is_blocking: AtomicBool,
 }
 
 impl Brake {
-    pub fn set(&self, pulled: bool) {
-        *self.0.pulled.lock().expect("unpoisoned") = pulled;
+    pub fn set(&self, is_set: bool) {
+        *self.0.is_set.lock().expect("unpoisoned") = is_set;
         self.0.released.notify_all();
     }
 
-    pub fn stands(&self) -> bool {
-        self.0.stands.load(Ordering::SeqCst)
+    /// Whether a thread is blocked in [`Brake::pass`].
+    pub fn is_blocking(&self) -> bool {
+        self.0.is_blocking.load(Ordering::SeqCst)
     }
 
-    /// Blocks whoever comes by while it is pulled.
+    /// Blocks the calling thread while the brake is set.
     pub fn pass(&self) {
-        let pulled = self.0.pulled.lock().expect("unpoisoned");
-        self.0.stands.store(*pulled, Ordering::SeqCst);
-        drop(self.0.released.wait_while(pulled, |pulled| *pulled).expect("unpoisoned"));
-        self.0.stands.store(false, Ordering::SeqCst);
+        let is_set = self.0.is_set.lock().expect("unpoisoned");
+        self.0.is_blocking.store(*is_set, Ordering::SeqCst);
+        drop(self.0.released.wait_while(is_set, |is_set| *is_set).expect("unpoisoned"));
+        self.0.is_blocking.store(false, Ordering::SeqCst);
     }
 }
 
-/// Runs on the loop's own thread, and so can block it.
+/// A transport that stalls the driver while the brake is set, by blocking a task on the driver's
+/// thread.
 pub struct Braked(pub MemoryTransport, pub Brake);
 
 impl Transport for Braked {

@@ -1,26 +1,30 @@
-//! Opens a page in headless Chromium and asks it something.
+//! Evaluates a script on a page in headless Chromium.
 
 use std::path::Path;
 use std::process::Command;
 
 const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
-/// What a script says once the page has loaded, with each error and each blocked request before it.
+/// Runs `script` at the end of `page`. Returns a line for each page error and blocked request,
+/// followed by the script's result.
 pub(crate) fn ask(name: &str, page: &str, script: &str) -> String {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     std::fs::create_dir_all(&folder).expect("a folder");
-    let watch = "<head><script>const wrong = [];\
+
+    let error_listener = "<head><script>const wrong = [];\
         addEventListener('error', event => wrong.push(event.message));\
         addEventListener('securitypolicyviolation', event => wrong.push(event.blockedURI));</script>";
-    let answer = format!(
+    let runner = format!(
         "<script>{{let said; try {{ said = (() => {{ {script} }})(); }} catch (error) {{ said = error; }}\
          const told = document.createElement('pre'); told.id = 'told';\
          told.textContent = [...wrong, said].join('\\n'); document.body.append(told); }}</script></body>"
     );
+
     let (head, body) = page.split_once("<head>").expect("a head");
     let (body, end) = body.rsplit_once("</body>").expect("a body");
     let file = folder.join("page.html");
-    std::fs::write(&file, format!("{head}{watch}{body}{answer}{end}")).expect("a file");
+    std::fs::write(&file, format!("{head}{error_listener}{body}{runner}{end}")).expect("a file");
+
     let mut browser = Command::new(super::process::find_any(&PROGRAMS));
     browser.args(["--headless", "--disable-gpu", "--dump-dom", "--no-first-run"]);
     browser.args(["--disable-background-networking", "--disable-component-update"]);
@@ -31,9 +35,11 @@ pub(crate) fn ask(name: &str, page: &str, script: &str) -> String {
     }
     browser.arg(format!("--user-data-dir={}", folder.join("profile").display()));
     let output = browser.arg(format!("file://{}", file.display())).output().expect("it starts");
+
     let dom = String::from_utf8_lossy(&output.stdout).into_owned();
-    let told = dom.split_once("<pre id=\"told\">").and_then(|(_, rest)| rest.split_once("</pre>"));
-    let (told, _) =
-        told.unwrap_or_else(|| panic!("no answer: {}", String::from_utf8_lossy(&output.stderr)));
-    told.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&")
+    let result =
+        dom.split_once("<pre id=\"told\">").and_then(|(_, rest)| rest.split_once("</pre>"));
+    let (result, _) =
+        result.unwrap_or_else(|| panic!("no answer: {}", String::from_utf8_lossy(&output.stderr)));
+    result.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&")
 }

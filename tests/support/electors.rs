@@ -16,7 +16,8 @@ pub(crate) fn node(at: usize) -> NodeId {
     NodeId::new(format!("n{at}")).expect("a name")
 }
 
-/// For a test that needs one leader throughout, or a hand-over in time: it bears a stall of half a second.
+/// Timing that tolerates a stall of half a second, for tests that need a stable leader or a timely
+/// handover.
 pub(crate) fn steady() -> Timing {
     Timing::of(Duration::from_millis(400))
 }
@@ -37,7 +38,7 @@ pub(crate) fn builder(network: &MemoryNetwork, size: usize, at: usize) -> Electo
         .transport(network.transport(&node(at)))
 }
 
-/// All members of that network.
+/// Starts `size` volatile members on `network`.
 pub(crate) async fn members(network: &MemoryNetwork, size: usize) -> Vec<Elector> {
     members_with(network, size, |_, builder| builder).await
 }

@@ -38,17 +38,21 @@ async fn main() -> Result<(), BoxError> {
 }
 
 async fn work(lead: Leadership) -> Result<(), BoxError> {
-    let (node, began) = (lead.node().to_string(), Instant::now());
-    let (order, log) = (format!("{node}.order"), File::options().append(true).open("work.log")?);
+    let node = lead.node().to_string();
+    let began = Instant::now();
+    let order = format!("{node}.order");
+    let log = File::options().append(true).open("work.log")?;
     let write = |what: &str| -> Result<(), BoxError> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64();
         Ok((&log).write_all(format!("{now} {node} {} {what}\n", lead.fence()).as_bytes())?)
     };
+
     loop {
         let mode = fs::read_to_string(&order).unwrap_or_default();
         if matches!(&*mode, "fail_once" | "finish" | "panic" | "give_up") {
             fs::remove_file(&order)?;
         }
+
         if mode == "fail"
             || mode == "fail_once"
             || mode == "fail_late" && began.elapsed().as_secs() >= 3
@@ -62,6 +66,7 @@ async fn work(lead: Leadership) -> Result<(), BoxError> {
             "hang" => {}
             _ => write("tick").map(|()| lead.alive())?,
         }
+
         match &*mode {
             "deaf" => tokio::time::sleep(TICK).await,
             _ => lead.sleep(TICK).await?,

@@ -101,7 +101,8 @@ impl<S: Storage> Storage for FaultyStorage<S> {
     }
 }
 
-/// Changes the wall clock in the reply to a request. A process cannot set its own.
+/// A transport that rewrites the wall clock in replies, because members in one process share a
+/// clock.
 pub(crate) struct ShiftedClocks(pub MemoryTransport, pub fn(&Request, Duration) -> Duration);
 
 impl Transport for ShiftedClocks {

@@ -19,7 +19,7 @@ pub(crate) fn start() {
     ONCE.call_once(|| tracing::subscriber::set_global_default(Capture).expect("the only one"));
 }
 
-/// Includes the lines that were still queued.
+/// Flushes the library's log queue, and returns all captured lines.
 fn flushed() -> MutexGuard<'static, Vec<Line>> {
     hustings::logging::flush();
     LINES.lock().unwrap_or_else(PoisonError::into_inner)
@@ -50,7 +50,8 @@ pub(crate) struct Line {
 
 impl Line {
     pub(crate) fn of(event: &Event<'_>) -> Line {
-        let (about, fields) = (event.metadata(), BTreeMap::new());
+        let about = event.metadata();
+        let fields = BTreeMap::new();
         let mut line =
             Line { name: about.name(), target: about.target(), level: *about.level(), fields };
         event.record(&mut line);

@@ -1,11 +1,11 @@
-//! Addresses that stay free until somebody listens there.
+//! Reserves loopback ports for servers that a test starts later.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use tokio::net::TcpSocket;
 
-/// A loopback address where nobody listens: another one each time.
+/// Returns a new loopback address with no listener.
 pub(crate) fn free() -> String {
     reserve().expect("a free port").to_string()
 }

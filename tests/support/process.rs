@@ -49,7 +49,7 @@ pub(crate) fn find(name: &str) -> PathBuf {
     find_any(&[name])
 }
 
-/// The same for a program that has several names.
+/// Like [`find`], for a program that has several names.
 pub(crate) fn find_any(names: &[&str]) -> PathBuf {
     let path = env::var_os("PATH").unwrap_or_default();
     let find = |name| env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file());
@@ -88,6 +88,7 @@ pub(crate) fn passed_in_child() -> bool {
     if is_child() {
         return false;
     }
+
     let output = child().output().expect("the test binary starts");
     let [out, err] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     assert!(output.status.success() && out.contains("ok. 1 passed"), "{out}{err}");

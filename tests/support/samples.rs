@@ -1,4 +1,4 @@
-//! The samples, which are compressed.
+//! Reads the compressed journals and spans in `tests/trace/samples`.
 
 use std::fs::File;
 use std::io::Read;
@@ -8,7 +8,7 @@ use flate2::read::GzDecoder;
 use hustings::trace::{Flaw, Reader, Record};
 
 pub(crate) const JOURNALS: &[&str] = &["a.journal.gz", "b.journal.gz", "c.journal.gz"];
-/// Each holds all spans of the run.
+/// The spans of one run, in each backend's format.
 pub(crate) const SPANS: &[&str] =
     &["otlp.jsonl.gz", "jaeger.json.gz", "tempo-v1.jsonl.gz", "tempo-v2.jsonl.gz"];
 
@@ -19,9 +19,10 @@ pub(crate) fn path(file: &str) -> PathBuf {
     samples.expect("tests/trace/samples").join(file)
 }
 
-/// Reads samples as they are.
+/// Parses sample files into records and read errors.
 pub(crate) fn read(files: &[&str]) -> (Vec<Record>, Vec<Flaw>) {
-    let (mut records, mut flaws) = (Vec::new(), Vec::new());
+    let mut records = Vec::new();
+    let mut flaws = Vec::new();
     let mut reader = Reader::new();
     for file in files {
         reader.read_file(path(file), &mut |read| match read {
@@ -32,7 +33,7 @@ pub(crate) fn read(files: &[&str]) -> (Vec<Record>, Vec<Flaw>) {
     (records, flaws)
 }
 
-/// The text of a sample.
+/// Returns the decompressed text of a sample.
 pub(crate) fn plain(file: &str) -> String {
     let mut text = String::new();
     let file = File::open(path(file)).expect("a sample");

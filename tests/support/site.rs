@@ -18,7 +18,8 @@ const HOSTS: usize = 9;
 
 pub(crate) struct Site {
     disks: TempDir,
-    place: fn(ElectorBuilder) -> ElectorBuilder,
+    /// Puts a member in virtual time, or leaves it in real time.
+    environment: fn(ElectorBuilder) -> ElectorBuilder,
     pub(crate) addresses: Vec<String>,
 }
 
@@ -26,12 +27,12 @@ impl Site {
     pub(crate) fn new() -> Site {
         let disks = tempfile::tempdir().expect("a directory");
         let addresses = (0..HOSTS).map(|_| ports::free()).collect();
-        Site { disks, place: |builder| builder, addresses }
+        Site { disks, environment: |builder| builder, addresses }
     }
 
-    /// The same with sockets in memory, which only its members can reach.
+    /// Returns a site with in-memory sockets, which only its members can reach.
     pub(crate) fn in_virtual_time() -> Site {
-        Site { place: virtual_time::apply, ..Site::new() }
+        Site { environment: virtual_time::apply, ..Site::new() }
     }
 
     pub(crate) fn disk(&self, at: usize) -> PathBuf {
@@ -46,7 +47,7 @@ impl Site {
     pub(crate) fn member(&self, at: usize, peers: &[usize]) -> ElectorBuilder {
         let others = peers.iter().copied().filter(|peer| *peer != at);
         let list = others.chain([at]).map(|at| (node(at).to_string(), self.addresses[at].clone()));
-        (self.place)(Elector::builder())
+        (self.environment)(Elector::builder())
             .cluster("site")
             .node(node(at).as_str())
             .listen(&self.addresses[at])
@@ -95,7 +96,7 @@ pub(crate) async fn ready(electors: impl IntoIterator<Item = &Elector>) {
     }
 }
 
-/// The outcome of a change of members, once its leader is exclusive.
+/// Retries a membership change until the leader is exclusive, and returns its result.
 pub(crate) async fn exclusively(
     change: impl AsyncFn() -> Result<(), MembershipError>,
 ) -> Result<(), MembershipError> {
@@ -115,11 +116,12 @@ pub(crate) async fn remove(leader: &Elector, at: usize) {
     removed.await.expect("it is removed");
 }
 
-/// Makes it the only member that is willing to lead, and waits until its work runs. Returns the
-/// fences under which work has begun, from now on.
+/// Runs work on `elector`, and waits until it starts. No other member may be willing to lead.
+/// Returns a list that receives the fence of each start.
 pub(crate) async fn lead(elector: &Elector) -> Arc<Mutex<Vec<u64>>> {
     let fences = Arc::new(Mutex::new(Vec::new()));
-    let (worker, seen) = (elector.clone(), fences.clone());
+    let worker = elector.clone();
+    let seen = fences.clone();
     tokio::spawn(async move {
         let work = |lead: hustings::Leadership| {
             seen.lock().expect("unpoisoned").push(lead.fence().get());
@@ -130,6 +132,7 @@ pub(crate) async fn lead(elector: &Elector) -> Arc<Mutex<Vec<u64>>> {
         };
         let _ = worker.while_leader(work).await;
     });
+
     until("its work runs", || !fences.lock().expect("unpoisoned").is_empty()).await;
     fences
 }

@@ -3,11 +3,11 @@
 use std::future::Future;
 use std::time::{Duration, Instant};
 
-/// Longer than anything takes on a busy machine: a failure, not a measure.
+/// The timeout of a wait. Only a hang should reach it, even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// With a fault that is switched on nothing is to be expected that did not come soon.
+/// Returns the timeout, which is short under a mutant because tests are then expected to fail.
 fn patience() -> Duration {
     match std::env::var("HUSTINGS_MUTANT") {
         Ok(fault) if !fault.is_empty() => Duration::from_secs(5),
@@ -15,37 +15,41 @@ fn patience() -> Duration {
     }
 }
 
-/// What a condition says: `true`, or what was looked for.
-pub(crate) trait Seen {
+/// The result of checking a condition. `true` or `Some` ends the wait.
+pub(crate) trait CheckResult {
     type Found;
     fn found(self) -> Option<Self::Found>;
 }
 
-impl Seen for bool {
+impl CheckResult for bool {
     type Found = ();
     fn found(self) -> Option<()> {
         self.then_some(())
     }
 }
 
-impl<T> Seen for Option<T> {
+impl<T> CheckResult for Option<T> {
     type Found = T;
     fn found(self) -> Option<T> {
         self
     }
 }
 
-/// How long somebody has waited for something.
-struct Wait<'a>(&'a str, Instant, Duration);
+/// A wait in progress, which fails the test at its timeout.
+struct Wait<'a> {
+    what: &'a str,
+    began: Instant,
+    timeout: Duration,
+}
 
 impl Wait<'_> {
     fn begin(what: &str) -> Wait<'_> {
-        Wait(what, Instant::now(), patience())
+        Wait { what, began: Instant::now(), timeout: patience() }
     }
 
     fn check(&self) {
-        let Wait(what, began, patience) = self;
-        assert!(began.elapsed() < *patience, "not in {patience:?}: {what}");
+        let Wait { what, began, timeout } = self;
+        assert!(began.elapsed() < *timeout, "not in {timeout:?}: {what}");
     }
 
     /// In virtual time, polls less often as the wait goes on. The limit applies to virtual time too:
@@ -53,25 +57,33 @@ impl Wait<'_> {
     async fn sleep(&self, began: tokio::time::Instant) {
         self.check();
         if !is_clock_paused() {
-            tokio::time::sleep(LOOK).await;
-        } else if began.elapsed() < self.2 {
-            tokio::time::sleep((began.elapsed() / 20).clamp(LOOK, 50 * LOOK)).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
+        } else if began.elapsed() < self.timeout {
+            tokio::time::sleep(backoff(began.elapsed())).await;
         } else {
-            std::thread::park_timeout(LOOK);
+            std::thread::park_timeout(POLL_INTERVAL);
             tokio::task::yield_now().await;
         }
     }
 }
 
+/// Returns a polling interval that adds about 5% to a wait, within limits.
+fn backoff(waited: Duration) -> Duration {
+    (waited / 20).clamp(POLL_INTERVAL, 50 * POLL_INTERVAL)
+}
+
 /// Whether the current runtime is in virtual time.
 pub(crate) fn is_clock_paused() -> bool {
-    let (before, real) = (tokio::time::Instant::now(), Instant::now());
+    let before = tokio::time::Instant::now();
+    let real = Instant::now();
     while Instant::now() == real {}
     tokio::time::Instant::now() == before
 }
 
-pub(crate) async fn until<S: Seen>(what: &str, mut holds: impl FnMut() -> S) -> S::Found {
-    let (wait, began) = (Wait::begin(what), tokio::time::Instant::now());
+/// Polls `holds` until it returns `true` or `Some`. Panics with `what` at the timeout.
+pub(crate) async fn until<S: CheckResult>(what: &str, mut holds: impl FnMut() -> S) -> S::Found {
+    let wait = Wait::begin(what);
+    let began = tokio::time::Instant::now();
     loop {
         if let Some(found) = holds().found() {
             return found;
@@ -80,9 +92,13 @@ pub(crate) async fn until<S: Seen>(what: &str, mut holds: impl FnMut() -> S) -> 
     }
 }
 
-/// The same for a condition that has to ask.
-pub(crate) async fn until_told<S: Seen>(what: &str, mut holds: impl AsyncFnMut() -> S) -> S::Found {
-    let (wait, began) = (Wait::begin(what), tokio::time::Instant::now());
+/// Like [`until`], for an async condition.
+pub(crate) async fn until_told<S: CheckResult>(
+    what: &str,
+    mut holds: impl AsyncFnMut() -> S,
+) -> S::Found {
+    let wait = Wait::begin(what);
+    let began = tokio::time::Instant::now();
     loop {
         if let Some(found) = holds().await.found() {
             return found;
@@ -91,30 +107,32 @@ pub(crate) async fn until_told<S: Seen>(what: &str, mut holds: impl AsyncFnMut()
     }
 }
 
+/// Awaits a future, and panics at the timeout.
 pub(crate) async fn patiently<T>(what: impl Future<Output = T>) -> T {
     tokio::time::timeout(patience(), what).await.expect("it hangs")
 }
 
-/// Without a runtime.
-pub(crate) fn wait_for<S: Seen>(what: &str, mut holds: impl FnMut() -> S) -> S::Found {
+/// Like [`until`], but blocks the thread and needs no runtime.
+pub(crate) fn wait_for<S: CheckResult>(what: &str, mut holds: impl FnMut() -> S) -> S::Found {
     let wait = Wait::begin(what);
     loop {
         if let Some(found) = holds().found() {
             return found;
         }
         wait.check();
-        std::thread::park_timeout(LOOK);
+        std::thread::park_timeout(POLL_INTERVAL);
     }
 }
 
-/// For a condition in another process, where asking is costly and an alert can take a minute.
+/// Like [`wait_for`], with backoff and twice the timeout: querying another process is costly, and
+/// an alert can take a minute.
 pub(crate) fn poll<T>(what: &str, mut holds: impl FnMut() -> Option<T>) -> T {
-    let wait = Wait(what, Instant::now(), 2 * PATIENCE);
+    let wait = Wait { what, began: Instant::now(), timeout: 2 * PATIENCE };
     loop {
         if let Some(found) = holds() {
             return found;
         }
         wait.check();
-        std::thread::park_timeout((wait.1.elapsed() / 20).clamp(LOOK, 50 * LOOK));
+        std::thread::park_timeout(backoff(wait.began.elapsed()));
     }
 }

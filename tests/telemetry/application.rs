@@ -387,7 +387,7 @@ fn a_command_without_effect_is_not_linked_to_a_later_election() {
     let stands = |between: &dyn Fn(&mut Player)| {
         let exported = Exported::default();
         let mut a = Player::new("a", &exported);
-        a.tell(10, EventKind::WorkStarted);
+        a.emit(10, EventKind::WorkStarted);
         a.command(UserCommandKind::Campaign, context);
         between(&mut a);
         let (trigger, attempt) = (Trigger::Manual, 1);
@@ -400,7 +400,7 @@ fn a_command_without_effect_is_not_linked_to_a_later_election() {
             last_contact: None,
             call: None,
         };
-        a.tell(30, kind);
+        a.emit(30, kind);
         a.start_round(30, Ballot::PreVote, 1, 5);
         a.end_round(40, Ballot::PreVote, 1, (1, 0), &["b"]);
         a.end_election(40, Outcome::QuorumUnreachable, 1, None);
@@ -408,7 +408,7 @@ fn a_command_without_effect_is_not_linked_to_a_later_election() {
     };
     assert_eq!(stands(&|_| {}), Some(ids(context)));
     assert_eq!(
-        stands(&|a| a.tell(20, EventKind::WorkEnded { work_term: hustings::types::Term(4) })),
+        stands(&|a| a.emit(20, EventKind::WorkEnded { work_term: hustings::types::Term(4) })),
         None
     );
     let other = |a: &mut Player| {

@@ -1,4 +1,4 @@
-//! Holds what is emitted against the table of what may be.
+//! Checks exported spans against the telemetry registry.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use opentelemetry_sdk::trace::SpanData;
 
 use super::stage::attribute;
 
-/// The texts of a list are checked one by one.
+/// Returns the elements of a string array, or else the single value.
 fn values(value: &Value) -> Vec<String> {
     match value {
         Value::Array(Array::String(texts)) => texts.iter().map(ToString::to_string).collect(),
@@ -40,11 +40,11 @@ fn kind_of(kind: &SpanKind) -> Option<Kind> {
     })
 }
 
-/// What was emitted, and what of it is not as the table says.
+/// The registry entries that some spans use, and their deviations from the registry.
 #[derive(Default)]
 pub(crate) struct Audit {
     pub(crate) wrong: BTreeSet<String>,
-    /// `span kind`, `span kind: attribute`, `span kind -> link`, and so on.
+    /// The entries used, as `span kind`, `span kind: attribute`, `span kind -> link`, and so on.
     pub(crate) seen: BTreeSet<String>,
 }
 
@@ -55,7 +55,7 @@ impl Audit {
         }
     }
 
-    /// Takes what was exported. A span that is not of this crate is one of the application.
+    /// Audits spans. Those whose name lacks the prefix `raft.` count as the application's.
     pub(crate) fn of(spans: &[SpanData]) -> Audit {
         let mut audit = Audit::default();
         for span in spans {
@@ -67,7 +67,7 @@ impl Audit {
         audit
     }
 
-    /// That everything is as the table says.
+    /// Asserts that nothing deviates from the registry.
     pub(crate) fn assert_known(&self) {
         assert!(self.wrong.is_empty(), "not as the table says: {:#?}", self.wrong);
     }
@@ -82,23 +82,26 @@ impl Audit {
         };
         let name = format!("{} {:?}", entry.name, span.span_kind);
         self.seen.insert(name.clone());
+
         if let Some(verdict) = attribute(span, entry.named_by) {
             let called = format!("{}.{verdict}", entry.name);
             self.expect(span.name == called, || format!("{} is not {called}", span.name));
         }
         let is_root = span.parent_span_id == SpanId::INVALID;
-        self.expect(entry.parent.is_empty() <= is_root, || format!("{name} is no root"));
-        // A root leaves its links to its first child.
-        let above = all.iter().find(|s| s.span_context.span_id() == span.parent_span_id);
-        let of_root =
-            above.and_then(|above| SPANS.iter().find(|entry| entry.is_called(&above.name)));
+        self.expect(is_root || !entry.parent.is_empty(), || format!("{name} is no root"));
+
+        // A root's links are carried by its first child, so the parent's entry may list them.
+        let parent = all.iter().find(|s| s.span_context.span_id() == span.parent_span_id);
+        let parent_entry =
+            parent.and_then(|parent| SPANS.iter().find(|entry| entry.is_called(&parent.name)));
         for link in &span.links.links {
             let relation = link.attributes[0].value.to_string();
-            let mut tellers = [Some(entry), of_root].into_iter().flatten();
-            let told = tellers.any(|entry| entry.links.contains(&relation.as_str()));
-            self.expect(told, || format!("{name} -> {relation}"));
+            let mut owners = [Some(entry), parent_entry].into_iter().flatten();
+            let is_listed = owners.any(|entry| entry.links.contains(&relation.as_str()));
+            self.expect(is_listed, || format!("{name} -> {relation}"));
             self.link(&name, &link.attributes);
         }
+
         for common in SPAN_ATTRIBUTES {
             if entry.name == "raft.job"
                 && ["raft.event.sequence", "raft.clock.monotonic"].contains(common)
@@ -107,8 +110,12 @@ impl Audit {
             }
             self.expect(attribute(span, common).is_some(), || format!("{name} lacks {common}"));
         }
-        let of = ["raft.election.id", "raft.term.asked"].map(|key| attribute(span, key).is_some());
-        self.expect(of[0] != of[1], || format!("{name} is of one election, or asks about a term"));
+        let has_election = attribute(span, "raft.election.id").is_some();
+        let has_asked_term = attribute(span, "raft.term.asked").is_some();
+        self.expect(has_election != has_asked_term, || {
+            format!("{name} is of one election, or asks about a term")
+        });
+
         for KeyValue { key, value, .. } in &span.attributes {
             let key = key.as_str();
             let relation = key.strip_prefix("raft.link.");
@@ -124,6 +131,7 @@ impl Audit {
             self.seen.insert(format!("any: {key}"));
             self.value(&name, key, value);
         }
+
         for event in &span.events.events {
             self.event(event);
         }
@@ -136,6 +144,7 @@ impl Audit {
             return;
         };
         self.seen.insert(format!("event {name}"));
+
         for KeyValue { key, value, .. } in &event.attributes {
             let key = key.as_str();
             let listed = [EVENT_ATTRIBUTES, entry.attributes].concat().contains(&key);
@@ -152,6 +161,7 @@ impl Audit {
             return;
         };
         self.seen.insert(format!("link {relation}"));
+
         for KeyValue { key, value, .. } in attributes {
             let key = key.as_str();
             let listed = key == "raft.link.type" || entry.attributes.contains(&key);
@@ -161,7 +171,7 @@ impl Audit {
         }
     }
 
-    /// The application's own spans: whatever they say of elections is in the table, too.
+    /// Checks the links and `raft.*` attributes of an application's span.
     fn application(&mut self, span: &SpanData) {
         for link in &span.links.links {
             self.link("the application's", &link.attributes);
@@ -179,18 +189,24 @@ impl Audit {
             self.wrong.insert(format!("{key} is not in the table"));
             return;
         };
+
         let found = type_of(value);
         self.expect(found == Some(entry.kind), || {
             format!("{key} on {on} is {found:?} and not {:?}", entry.kind)
         });
-        for value in values(value).into_iter().filter(|_| !entry.values.is_empty()) {
+
+        // An entry that lists no values allows any.
+        if entry.values.is_empty() {
+            return;
+        }
+        for value in values(value) {
             self.expect(entry.values.contains(&value.as_str()), || {
                 format!("{key} on {on} is {value:?}")
             });
         }
     }
 
-    /// What the table promises.
+    /// Returns all entries of the registry, in the notation of `seen`.
     pub(crate) fn promised() -> BTreeSet<String> {
         let mut promised = BTreeSet::new();
         for span in SPANS {
@@ -204,13 +220,16 @@ impl Audit {
             promised.extend(span.links.iter().map(|link| format!("{name} -> {link}")));
             promised.insert(name);
         }
+
         promised.extend(ANY_SPAN_ATTRIBUTES.iter().map(|key| format!("any: {key}")));
         promised.extend(LINKED_SPAN_ATTRIBUTES.iter().map(|key| format!("application: {key}")));
+
         for event in registry::events() {
             promised.insert(format!("event {}", event.name));
             let attributes = EVENT_ATTRIBUTES.iter().chain(event.attributes);
             promised.extend(attributes.map(|key| format!("event {}: {key}", event.name)));
         }
+
         for link in LINKS {
             promised.insert(format!("link {}", link.name));
             promised.extend(link.attributes.iter().map(|key| format!("link {}: {key}", link.name)));

@@ -16,12 +16,12 @@ fn rate_limited(name: &str, exported: &Exported) -> Player {
 
 /// Asks `b` in vain. Returns what the request carried.
 fn campaign(a: &mut Player, at: u64, refusal: Option<Reason>) -> TraceContext {
-    a.stand(at, 1);
+    a.start_election(at, 1);
     a.start_round(at, Ballot::PreVote, 1, 5);
-    let id = a.ask(at, "b", RequestKind::PreVote, 5);
+    let id = a.send_request(at, "b", RequestKind::PreVote, 5);
     let context = a.context(id);
     if let Some(reason) = refusal {
-        a.hear(at + 5, "b", id, RequestKind::PreVote, refused(reason));
+        a.receive_reply(at + 5, "b", id, RequestKind::PreVote, refused(reason));
     }
     a.end_round(at + 10, Ballot::PreVote, 1, (1, 0), &["b", "c"]);
     a.end_election(at + 20, Outcome::QuorumUnreachable, 1, None);
@@ -30,7 +30,7 @@ fn campaign(a: &mut Player, at: u64, refusal: Option<Reason>) -> TraceContext {
 }
 
 fn stop(a: &mut Player, at: u64) {
-    a.tell(at, EventKind::Stopped { disk: DiskId(1), cause: StopCause::Shutdown });
+    a.emit(at, EventKind::Stopped { disk: DiskId(1), cause: StopCause::Shutdown });
 }
 
 #[test]
@@ -116,7 +116,7 @@ pub(crate) fn a_won_election_is_exported_after_many_failed_votes() {
     let (mut b, mut c) = (Player::new("b", &exported), Player::new("c", &exported));
     for n in 0..100 {
         let at = 1_000 + n * 100;
-        a.stand(at, 1);
+        a.start_election(at, 1);
         a.start_round(at, Ballot::Vote, 1, 5);
         a.end_election(at + 20, Outcome::QuorumUnreachable, 1, None);
         a.become_role(at + 20, Role::Follower);
@@ -144,7 +144,7 @@ pub(crate) fn the_rate_limit_of_a_voter_is_per_candidate() {
         let id = hustings::message::RequestId(at);
         let context = TraceContext { trace_id, span_id: 1, flags: 1 };
         let call = b.receive_with(at, from, id, RequestKind::PreVote, 5, context);
-        b.answer(at, call, id, "x", RequestKind::PreVote, Verdict::Granted);
+        b.send_reply(at, call, id, "x", RequestKind::PreVote, Verdict::Granted);
     };
     for n in 1..100 {
         ask(&q, n, u128::from(n));

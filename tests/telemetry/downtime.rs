@@ -19,12 +19,12 @@ fn downtime(record: Option<RecordId>, leaderless: Option<u64>) -> [f64; 2] {
     let spans = Spans::builder().provider(exported.provider()).anchor(anchor);
     let mut a = Player::with("a", spans.metrics(Metrics::with_provider(meters.clone())).build());
     let (mut b, mut c) = (Player::new("b", &exported), Player::new("c", &exported));
-    a.tell(1_000, EventKind::Started { amnesiac: false, quarantine: us(0), record });
+    a.emit(1_000, EventKind::Started { amnesiac: false, quarantine: us(0), record });
     elect_after(leaderless.map(us), &mut a, &mut b, &mut c);
-    a.tell(203_000, EventKind::WorkStarted);
+    a.emit(203_000, EventKind::WorkStarted);
     let (cause, since) = (LeadershipEnd::LeaseLapsed, Time::ZERO + us(201_550));
     let ended = EventKind::LeadershipEnded { cause, since, work_running: true, missing: vec![] };
-    a.tell(300_000, ended);
+    a.emit(300_000, ended);
     a.become_role(300_000, Role::Follower);
     let recorded = sum(&measured.read(&meters), NAME, &[]);
     [recorded, seconds(&exported.one("raft.leadership"), NAME)].map(|s| (s * 1e6).round())

@@ -36,17 +36,17 @@ pub(crate) fn elect_after(
 }
 
 fn pre_vote(a: &mut Player, b: &mut Player, c: &mut Player) {
-    a.stand(200_000, 1);
+    a.start_election(200_000, 1);
     a.start_round(200_010, Ballot::PreVote, 1, 5);
-    let (to_b, to_c) = (a.ask(200_020, "b", PRE, 5), a.ask(200_020, "c", PRE, 5));
+    let (to_b, to_c) = (a.send_request(200_020, "b", PRE, 5), a.send_request(200_020, "c", PRE, 5));
     let call = b.receive(200_150, a, to_b, PRE, 5);
-    b.answer(200_160, call, to_b, "a", PRE, Verdict::Granted);
+    b.send_reply(200_160, call, to_b, "a", PRE, Verdict::Granted);
     c.leader = Some(node("z"));
     let call = c.receive(200_150, a, to_c, PRE, 5);
-    c.answer(200_170, call, to_c, "a", PRE, refused(Reason::LeaderAlive));
-    a.hear(200_300, "c", to_c, PRE, refused(Reason::LeaderAlive));
-    a.hear(200_310, "b", to_b, PRE, Verdict::Granted);
-    a.tell(200_310, EventKind::QuorumReached { ballot: Ballot::PreVote, granted: 2, quorum: 2 });
+    c.send_reply(200_170, call, to_c, "a", PRE, refused(Reason::LeaderAlive));
+    a.receive_reply(200_300, "c", to_c, PRE, refused(Reason::LeaderAlive));
+    a.receive_reply(200_310, "b", to_b, PRE, Verdict::Granted);
+    a.emit(200_310, EventKind::QuorumReached { ballot: Ballot::PreVote, granted: 2, quorum: 2 });
     a.end_round(200_310, Ballot::PreVote, 1, (2, 1), &[]);
 }
 
@@ -54,47 +54,49 @@ fn vote(a: &mut Player, b: &mut Player) {
     a.advance_term(200_310, 5);
     a.become_role(200_310, Role::Candidate);
     a.start_round(200_310, Ballot::Vote, 2, 5);
-    a.tell(
+    a.emit(
         200_310,
         EventKind::PersistStarted { write: WriteId(1), causes: vec![PersistCause::OwnVote] },
     );
-    let (to_b, _to_c) = (a.ask(200_320, "b", VOTE, 5), a.ask(200_320, "c", VOTE, 5));
+    let (to_b, _to_c) =
+        (a.send_request(200_320, "b", VOTE, 5), a.send_request(200_320, "c", VOTE, 5));
     let call = b.receive(200_450, a, to_b, VOTE, 5);
     b.advance_term(200_450, 5);
-    b.tell(
+    b.emit(
         200_450,
         EventKind::PersistStarted { write: WriteId(1), causes: vec![PersistCause::Vote { call }] },
     );
     a.end_write(200_600, 1);
     b.end_write(201_400, 1);
-    b.answer(201_410, call, to_b, "a", VOTE, Verdict::Granted);
-    a.hear(201_550, "b", to_b, VOTE, Verdict::Granted);
-    a.tell(201_550, EventKind::QuorumReached { ballot: Ballot::Vote, granted: 2, quorum: 2 });
+    b.send_reply(201_410, call, to_b, "a", VOTE, Verdict::Granted);
+    a.receive_reply(201_550, "b", to_b, VOTE, Verdict::Granted);
+    a.emit(201_550, EventKind::QuorumReached { ballot: Ballot::Vote, granted: 2, quorum: 2 });
     a.end_round(201_550, Ballot::Vote, 2, (2, 0), &["c"]);
 }
 
 fn establish(a: &mut Player, b: &mut Player, leaderless: Option<std::time::Duration>) {
     a.leader = Some(node("a"));
     a.become_role(201_550, Role::Leader);
-    a.tell(201_550, EventKind::Elected { barrier: us(1_500) });
+    a.emit(201_550, EventKind::Elected { barrier: us(1_500) });
     let (id, parent) =
         (RecordId { term: Term(5), index: 10 }, RecordId { term: Term(4), index: 9 });
-    a.tell(201_550, EventKind::RecordAppended { id, parent, cause: RecordCause::NoOp });
-    a.tell(
+    a.emit(201_550, EventKind::RecordAppended { id, parent, cause: RecordCause::NoOp });
+    a.emit(
         201_550,
         EventKind::PersistStarted { write: WriteId(2), causes: vec![PersistCause::OwnRecord] },
     );
-    let (to_b, to_c) = (a.ask(201_560, "b", APPEND, 5), a.ask(201_560, "c", APPEND, 5));
+    let (to_b, to_c) =
+        (a.send_request(201_560, "b", APPEND, 5), a.send_request(201_560, "c", APPEND, 5));
     let call = b.receive(201_700, a, to_b, APPEND, 5);
     b.leader = Some(node("a"));
     let election = a.spans.election(&main_group());
     let leaderless_since = Time::ZERO + us(47_000);
-    b.tell(
+    b.emit(
         201_700,
         EventKind::LeaderChanged { leader: node("a"), election, leaderless_since, lost: None },
     );
-    b.tell(201_700, EventKind::RecordAccepted { id, parent, from: node("a") });
-    b.tell(
+    b.emit(201_700, EventKind::RecordAccepted { id, parent, from: node("a") });
+    b.emit(
         201_700,
         EventKind::PersistStarted {
             write: WriteId(2),
@@ -102,17 +104,17 @@ fn establish(a: &mut Player, b: &mut Player, leaderless: Option<std::time::Durat
         },
     );
     b.end_write(202_500, 2);
-    b.answer(202_500, call, to_b, "a", APPEND, Verdict::Granted);
+    b.send_reply(202_500, call, to_b, "a", APPEND, Verdict::Granted);
     a.end_write(202_400, 2);
-    a.hear(202_650, "b", to_b, APPEND, Verdict::Granted);
-    a.tell(202_650, EventKind::Committed { id });
+    a.receive_reply(202_650, "b", to_b, APPEND, Verdict::Granted);
+    a.emit(202_650, EventKind::Committed { id });
     let (time_to_election, time_to_leadership) = (us(1_550), us(2_330));
-    a.tell(
+    a.emit(
         202_650,
         EventKind::Established { time_to_election, time_to_leadership, leaderless, lost: None },
     );
     a.end_election(202_650, Outcome::Won, 2, None);
-    a.hear(203_000, "c", to_c, APPEND, Verdict::Granted);
+    a.receive_reply(203_000, "c", to_c, APPEND, Verdict::Granted);
 }
 
 fn three(exported: &Exported) -> (Player, Player, Player) {
@@ -283,7 +285,7 @@ pub(crate) fn an_unanswered_request_span_ends_with_its_round() {
         processing_time: us(40_000),
         counted: Counted::No,
     };
-    a.tell(240_000, late);
+    a.emit(240_000, late);
     exported.assert_sound();
     assert_eq!(exported.named("raft.vote.request").len(), 2);
     assert_eq!(exported.named("raft.election").len(), 1);
@@ -293,20 +295,20 @@ pub(crate) fn an_unanswered_request_span_ends_with_its_round() {
 pub(crate) fn a_call_that_failed_is_an_error_with_a_type() {
     let exported = Exported::default();
     let mut a = Player::new("a", &exported);
-    a.stand(200_000, 1);
+    a.start_election(200_000, 1);
     a.start_round(200_000, Ballot::PreVote, 1, 5);
-    let (id, other) = (a.ask(200_000, "b", PRE, 5), a.ask(200_000, "c", PRE, 5));
-    a.tell(
+    let (id, other) = (a.send_request(200_000, "b", PRE, 5), a.send_request(200_000, "c", PRE, 5));
+    a.emit(
         200_100,
         EventKind::CallFailed { id, to: node("b"), kind: PRE, error: CallError::Refused },
     );
     a.end_round(350_000, Ballot::PreVote, 1, (1, 0), &["b", "c"]);
-    a.tell(
+    a.emit(
         350_000,
         EventKind::CallFailed { id: other, to: node("c"), kind: PRE, error: CallError::Timeout },
     );
     let outcome = Outcome::QuorumUnreachable;
-    a.tell(
+    a.emit(
         350_000,
         EventKind::ElectionEnded {
             outcome,
@@ -344,7 +346,7 @@ pub(crate) fn a_lost_election_is_no_error_and_the_next_links_to_it() {
     let (mut a, mut b, mut c) = three(&exported);
     let told = TraceContext { trace_id: 0xabc, span_id: 0xdef, flags: 1 };
     let leaderless_since = Time::ZERO;
-    a.tell(
+    a.emit(
         1_000,
         EventKind::LeaderChanged {
             leader: node("z"),
@@ -353,22 +355,22 @@ pub(crate) fn a_lost_election_is_no_error_and_the_next_links_to_it() {
             lost: None,
         },
     );
-    a.stand(200_000, 1);
+    a.start_election(200_000, 1);
     a.advance_term(200_000, 5);
     a.role = Role::Candidate;
     a.start_round(200_000, Ballot::Vote, 1, 5);
     for voter in [&mut b, &mut c] {
         let name = voter.who.node.to_string();
-        let id = a.ask(200_000, &name, VOTE, 5);
+        let id = a.send_request(200_000, &name, VOTE, 5);
         let call = voter.receive(200_100, &a, id, VOTE, 5);
         voter.voted_for = Some(node("z"));
-        voter.answer(200_110, call, id, "a", VOTE, refused(Reason::AlreadyVoted));
-        a.hear(200_200, &name, id, VOTE, refused(Reason::AlreadyVoted));
+        voter.send_reply(200_110, call, id, "a", VOTE, refused(Reason::AlreadyVoted));
+        a.receive_reply(200_200, &name, id, VOTE, refused(Reason::AlreadyVoted));
     }
     a.end_round(200_200, Ballot::Vote, 1, (1, 2), &[]);
     let evidence = ElectionEvidence { lost_to: Some(node("z")), ..ElectionEvidence::default() };
     a.end_election_for(200_200, Outcome::Lost, 1, None, evidence);
-    a.stand(300_000, 2);
+    a.start_election(300_000, 2);
     a.start_round(300_000, Ballot::PreVote, 1, 6);
     a.end_round(300_100, Ballot::PreVote, 1, (1, 0), &["b", "c"]);
     a.start_round(300_100, Ballot::PreVote, 2, 6);
@@ -436,10 +438,10 @@ pub(crate) fn an_ordered_election_links_to_the_order() {
     let exported = Exported::default();
     let (mut a, mut b, _) = three(&exported);
     a.role = Role::Leader;
-    a.tell(10, EventKind::TransferStarted { to: node("b"), cause: TransferCause::Api });
-    let id = a.ask(20, "b", RequestKind::TimeoutNow, 4);
+    a.emit(10, EventKind::TransferStarted { to: node("b"), cause: TransferCause::Api });
+    let id = a.send_request(20, "b", RequestKind::TimeoutNow, 4);
     let call = b.receive(30, &a, id, RequestKind::TimeoutNow, 4);
-    b.answer(30, call, id, "a", RequestKind::TimeoutNow, Verdict::Granted);
+    b.send_reply(30, call, id, "a", RequestKind::TimeoutNow, Verdict::Granted);
     let ordered = EventKind::ElectionStarted {
         attempt: 1,
         trigger: Trigger::Transfer,
@@ -449,14 +451,14 @@ pub(crate) fn an_ordered_election_links_to_the_order() {
         last_contact: Some(Time::ZERO + us(10)),
         call: Some(call),
     };
-    b.tell(30, ordered);
+    b.emit(30, ordered);
     b.advance_term(30, 5);
     b.start_round(30, Ballot::Vote, 1, 5);
-    a.hear(60, "b", id, RequestKind::TimeoutNow, Verdict::Granted);
+    a.receive_reply(60, "b", id, RequestKind::TimeoutNow, Verdict::Granted);
     let election = b.spans.election(&main_group());
     assert!(election.is_valid());
     a.leader = Some(node("b"));
-    a.tell(
+    a.emit(
         90,
         EventKind::TransferEnded {
             to: node("b"),
@@ -464,7 +466,7 @@ pub(crate) fn an_ordered_election_links_to_the_order() {
         },
     );
     let leaderless_since = Time::ZERO + us(20);
-    a.tell(
+    a.emit(
         90,
         EventKind::LeaderChanged { leader: node("b"), election, leaderless_since, lost: None },
     );
@@ -500,24 +502,24 @@ pub(crate) fn a_voter_that_is_down_is_asked_again_in_one_span_and_is_an_error_on
     let mut a = Player::new("a", &exported);
     let fail = |a: &mut Player, at, id| {
         let (to, kind, error) = (node("b"), VOTE, CallError::Refused);
-        a.tell(at, EventKind::CallFailed { id, to, kind, error });
+        a.emit(at, EventKind::CallFailed { id, to, kind, error });
     };
-    a.stand(0, 1);
+    a.start_election(0, 1);
     a.start_round(0, Ballot::Vote, 1, 5);
     for n in 0..3 {
-        let id = a.ask(100 * n, "b", VOTE, 5);
+        let id = a.send_request(100 * n, "b", VOTE, 5);
         fail(&mut a, 100 * n + 10, id);
     }
     a.start_round(1_000, Ballot::Vote, 2, 6);
-    let id = a.ask(1_000, "b", VOTE, 6);
+    let id = a.send_request(1_000, "b", VOTE, 6);
     fail(&mut a, 1_010, id);
     a.start_round(2_000, Ballot::Vote, 3, 7);
-    let id = a.ask(2_000, "b", VOTE, 7);
+    let id = a.send_request(2_000, "b", VOTE, 7);
     fail(&mut a, 2_010, id);
-    let id = a.ask(2_100, "b", VOTE, 7);
-    a.hear(2_200, "b", id, VOTE, Verdict::Granted);
+    let id = a.send_request(2_100, "b", VOTE, 7);
+    a.receive_reply(2_200, "b", id, VOTE, Verdict::Granted);
     a.start_round(3_000, Ballot::Vote, 4, 8);
-    let id = a.ask(3_000, "b", VOTE, 8);
+    let id = a.send_request(3_000, "b", VOTE, 8);
     fail(&mut a, 3_010, id);
     a.end_election(4_000, Outcome::QuorumUnreachable, 4, None);
     a.become_role(4_000, Role::Follower);
@@ -539,16 +541,16 @@ pub(crate) fn a_voter_that_is_down_is_asked_again_in_one_span_and_is_an_error_on
 pub(crate) fn the_span_of_a_slow_write_covers_the_whole_write() {
     let exported = Exported::default();
     let (mut a, mut c) = (Player::new("a", &exported), Player::new("c", &exported));
-    a.stand(0, 1);
+    a.start_election(0, 1);
     a.start_round(0, Ballot::Vote, 1, 5);
-    let id = a.ask(0, "c", VOTE, 5);
+    let id = a.send_request(0, "c", VOTE, 5);
     let call = c.receive(100, &a, id, VOTE, 5);
     let causes = vec![PersistCause::Vote { call }];
-    c.tell(100, EventKind::PersistStarted { write: WriteId(1), causes });
+    c.emit(100, EventKind::PersistStarted { write: WriteId(1), causes });
     a.start_round(150_000, Ballot::Vote, 2, 6);
-    let id = a.ask(150_000, "c", VOTE, 6);
+    let id = a.send_request(150_000, "c", VOTE, 6);
     c.receive(150_100, &a, id, VOTE, 6);
-    c.tell(150_200, EventKind::PersistStarted { write: WriteId(2), causes: Vec::new() });
+    c.emit(150_200, EventKind::PersistStarted { write: WriteId(2), causes: Vec::new() });
     c.end_write(300_100, 1);
     let write = exported.one("raft.hard_state.persist");
     assert_eq!((micros(write.start_time), micros(write.end_time)), (100, 300_100));
@@ -568,15 +570,15 @@ pub(crate) fn the_leaderless_span_records_why_it_lasted() {
             last_contact: Time::ZERO,
             cause: hustings::event::LossOfLeader::Timeout,
         };
-        a.tell(1_000, lost);
+        a.emit(1_000, lost);
         for n in 1..=3 {
             let at = 10_000 * n;
-            a.stand(at, n);
+            a.start_election(at, n);
             a.start_round(at, Ballot::PreVote, 1, 5);
-            let (to_b, to_z) = (a.ask(at, "b", PRE, 5), a.ask(at, "z", PRE, 5));
-            a.hear(at + 10, "b", to_b, PRE, refused(Reason::LeaderAlive));
+            let (to_b, to_z) = (a.send_request(at, "b", PRE, 5), a.send_request(at, "z", PRE, 5));
+            a.receive_reply(at + 10, "b", to_b, PRE, refused(Reason::LeaderAlive));
             let (to, kind, error) = (node("z"), PRE, CallError::Refused);
-            a.tell(at + 20, EventKind::CallFailed { id: to_z, to, kind, error });
+            a.emit(at + 20, EventKind::CallFailed { id: to_z, to, kind, error });
             let outcome = match cause {
                 "isolated" => Outcome::PreVoteRefused,
                 _ => Outcome::QuorumUnreachable,
@@ -587,7 +589,7 @@ pub(crate) fn the_leaderless_span_records_why_it_lasted() {
         a.term = term;
         let (leader, election) = (node(leader), TraceContext::NONE);
         let leaderless_since = Time::ZERO + us(1_000);
-        a.tell(50_000, EventKind::LeaderChanged { leader, election, leaderless_since, lost: None });
+        a.emit(50_000, EventKind::LeaderChanged { leader, election, leaderless_since, lost: None });
         exported.assert_sound();
         let gap = exported.one("raft.leaderless");
         assert_eq!(text(&gap, "raft.leaderless.cause"), cause);

@@ -16,11 +16,11 @@ pub(crate) fn a_leadership_span_is_exported_at_its_end() {
     let exported = Exported::default();
     let (mut a, mut b, mut c) = three(&exported);
     elect(&mut a, &mut b, &mut c);
-    a.tell(250_000, EventKind::BecameExclusive { after: us(48_450) });
-    a.tell(250_100, EventKind::WorkStarted);
+    a.emit(250_000, EventKind::BecameExclusive { after: us(48_450) });
+    a.emit(250_100, EventKind::WorkStarted);
     let since = Time::ZERO + us(201_550);
     let end = 7_200_000_000;
-    a.tell(
+    a.emit(
         end,
         EventKind::LeadershipEnded {
             cause: LeadershipEnd::LeaseLapsed,
@@ -30,9 +30,9 @@ pub(crate) fn a_leadership_span_is_exported_at_its_end() {
         },
     );
     a.become_role(end, Role::Follower);
-    a.tell(end, leader_lost());
-    a.tell(end + 1, EventKind::WorkEnded { work_term: Term(5) });
-    a.tell(
+    a.emit(end, leader_lost());
+    a.emit(end + 1, EventKind::WorkEnded { work_term: Term(5) });
+    a.emit(
         end + 1,
         EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown },
     );
@@ -87,16 +87,18 @@ fn leader_lost() -> EventKind {
 pub(crate) fn a_resignation_is_a_transition_with_a_pair_for_each_peer() {
     let exported = Exported::default();
     let (mut a, mut b, _) = three(&exported);
-    a.tell(10, EventKind::Resigned { resigned_term: Term(4) });
-    let (to_b, to_c) =
-        (a.ask(10, "b", RequestKind::Resign, 4), a.ask(10, "c", RequestKind::Resign, 4));
+    a.emit(10, EventKind::Resigned { resigned_term: Term(4) });
+    let (to_b, to_c) = (
+        a.send_request(10, "b", RequestKind::Resign, 4),
+        a.send_request(10, "c", RequestKind::Resign, 4),
+    );
     let call = b.receive(20, &a, to_b, RequestKind::Resign, 4);
-    b.tell(20, EventKind::LeaderResigned { leader: node("a"), resigned_term: Term(4) });
-    b.answer(20, call, to_b, "a", RequestKind::Resign, Verdict::Granted);
-    a.hear(30, "b", to_b, RequestKind::Resign, Verdict::Granted);
+    b.emit(20, EventKind::LeaderResigned { leader: node("a"), resigned_term: Term(4) });
+    b.send_reply(20, call, to_b, "a", RequestKind::Resign, Verdict::Granted);
+    a.receive_reply(30, "b", to_b, RequestKind::Resign, Verdict::Granted);
     assert_eq!(exported.named("raft.transition").len(), 0, "one peer is still out");
     let error = hustings::message::CallError::Closed;
-    a.tell(40, EventKind::CallFailed { id: to_c, to: node("c"), kind: RequestKind::Resign, error });
+    a.emit(40, EventKind::CallFailed { id: to_c, to: node("c"), kind: RequestKind::Resign, error });
     exported.assert_sound();
     let told = exported.one("raft.transition");
     assert_eq!(events(&told), ["raft.resigned"]);
@@ -115,13 +117,13 @@ pub(crate) fn a_resignation_is_a_transition_with_a_pair_for_each_peer() {
 pub(crate) fn a_leader_that_stops_records_that_in_its_own_trace() {
     let exported = Exported::default();
     let (mut a, mut b, _) = three(&exported);
-    a.tell(10, EventKind::Resigned { resigned_term: Term(4) });
-    let id = a.ask(10, "b", RequestKind::Resign, 4);
+    a.emit(10, EventKind::Resigned { resigned_term: Term(4) });
+    let id = a.send_request(10, "b", RequestKind::Resign, 4);
     a.become_role(10, Role::Stopped);
-    a.tell(10, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
+    a.emit(10, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
     assert!(a.context(id).is_valid(), "messages leave after the events were told");
     let call = b.receive(20, &a, id, RequestKind::Resign, 4);
-    b.answer(20, call, id, "a", RequestKind::Resign, Verdict::Granted);
+    b.send_reply(20, call, id, "a", RequestKind::Resign, Verdict::Granted);
     exported.assert_sound();
     assert_eq!(
         exported.on("b", "raft.resign").parent_span_id,
@@ -135,10 +137,10 @@ pub(crate) fn replicating_a_record_is_one_transition_until_the_commit() {
     let mut a = Player::new("a", &exported);
     let (id, parent) =
         (RecordId { term: Term(4), index: 10 }, RecordId { term: Term(4), index: 9 });
-    a.tell(10, EventKind::RecordAppended { id, parent, cause: RecordCause::Proclaim });
-    let request = a.ask(10, "b", RequestKind::AppendEntries, 4);
-    a.hear(20, "b", request, RequestKind::AppendEntries, Verdict::Granted);
-    a.tell(20, EventKind::Committed { id });
+    a.emit(10, EventKind::RecordAppended { id, parent, cause: RecordCause::Proclaim });
+    let request = a.send_request(10, "b", RequestKind::AppendEntries, 4);
+    a.receive_reply(20, "b", request, RequestKind::AppendEntries, Verdict::Granted);
+    a.emit(20, EventKind::Committed { id });
     exported.assert_sound();
     let told = exported.one("raft.transition");
     assert_eq!(events(&told), ["raft.record.appended", "raft.record.committed"]);
@@ -150,9 +152,9 @@ pub(crate) fn replicating_a_record_is_one_transition_until_the_commit() {
 pub(crate) fn a_campaign_links_to_the_loss_of_the_leader() {
     let exported = Exported::default();
     let mut a = Player::new("a", &exported);
-    a.tell(500, leader_lost());
+    a.emit(500, leader_lost());
     // Its turn comes later.
-    a.stand(900, 1);
+    a.start_election(900, 1);
     a.start_round(900, Ballot::PreVote, 1, 5);
     a.end_election(1_000, Outcome::Cancelled, 1, None);
     drop(a);
@@ -171,11 +173,11 @@ pub(crate) fn an_election_after_a_restart_has_no_link_to_earlier_ones() {
     let mut who = (*a.who).clone();
     who.incarnation.0 += 1;
     a.who = std::sync::Arc::new(who);
-    a.tell(1_000_000, EventKind::Started { amnesiac: false, quarantine: us(1), record: None });
+    a.emit(1_000_000, EventKind::Started { amnesiac: false, quarantine: us(1), record: None });
     assert!(!a.spans.election(&main_group()).is_valid(), "a new start has stood in no election");
-    a.stand(2_000_000, 1);
+    a.start_election(2_000_000, 1);
     a.start_round(2_000_000, Ballot::PreVote, 1, 6);
-    a.tell(
+    a.emit(
         2_000_010,
         EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown },
     );

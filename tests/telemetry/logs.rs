@@ -79,10 +79,10 @@ fn of<'a>(span: &SpanData, lines: &'a [Json]) -> Vec<&'a Json> {
 }
 
 fn stand(a: &mut Player) {
-    a.stand(10, 1);
-    a.tell(20, EventKind::Alarmed { alarm: Alarm::WrongCluster, about: Some(node("x")) });
+    a.start_election(10, 1);
+    a.emit(20, EventKind::Alarmed { alarm: Alarm::WrongCluster, about: Some(node("x")) });
     a.end_election(30, Outcome::Cancelled, 1, None);
-    a.stand(40, 2);
+    a.start_election(40, 2);
 }
 
 #[test]

@@ -372,7 +372,7 @@ fn counters_of_closed_sets_begin_at_zero() {
     let provider = measured.provider();
     let metrics = Metrics::with_provider(provider.clone());
     let mut a = Player::with("fresh", Spans::builder().anchor(anchor).metrics(metrics).build());
-    a.stand(10, 1);
+    a.start_election(10, 1);
     let seen = measured.read(&provider);
     let count = |name: &str| {
         let points = &seen[name].points;
@@ -394,7 +394,7 @@ fn a_provider_that_is_installed_later_is_seen() {
     }
     let measured = Measured::default();
     let mut a = Player::with("late", Spans::builder().anchor(anchor).build());
-    a.stand(10, 1);
+    a.start_election(10, 1);
     let provider = measured.provider();
     opentelemetry::global::set_meter_provider(provider.clone());
     a.end_election(30, Outcome::Lost, 2, None);
@@ -422,7 +422,7 @@ fn a_dropped_node_exports_the_stopped_role_once() {
     let provider = measured.provider();
     let metrics = Metrics::with_provider(provider.clone());
     let mut a = Player::with("gone", Spans::builder().anchor(anchor).metrics(metrics).build());
-    a.stand(10, 1);
+    a.start_election(10, 1);
     let here = [("raft.node.id", "gone")];
     assert_eq!(sum(&measured.read(&provider), "raft.node.status", &here), 1.0);
     drop(a);

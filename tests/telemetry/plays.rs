@@ -1,5 +1,4 @@
-//! What the other tests of the trace do not play, so that everything in the table is played once,
-//! in virtual time.
+//! Scripts that emit the spans and events that no other test does, to cover the whole registry.
 
 use hustings::event::{
     Alarm, Ballot, Change, ChangeOutcome, ElectionEvidence, EventKind, LeadershipEnd, LossOfLeader,
@@ -15,17 +14,20 @@ use hustings::types::{ClusterHash, DiskId, Term, Time, TraceContext};
 use super::elections::elect;
 use super::stage::*;
 
-/// What mostly is an event of some transition.
+/// Emits the rarer kinds of event, one a second.
 pub(crate) fn rare_events() {
     let exported = Exported::default();
     let mut a = Player::new("a", &exported);
-    let (b, id, parent) =
-        (node("b"), RecordId { term: Term(4), index: 9 }, RecordId { term: Term(4), index: 8 });
+    let b = node("b");
+    let id = RecordId { term: Term(4), index: 9 };
+    let parent = RecordId { term: Term(4), index: 8 };
     let since = Time::ZERO;
     let start_round = |ballot| {
-        let (asked_term, last) = (Term(5), Some(id));
+        let asked_term = Term(5);
+        let last = Some(id);
         EventKind::RoundStarted { ballot, round: 1, asked_term, last, quorum: 2, voters: 3 }
     };
+
     let kinds = [
         EventKind::Started { amnesiac: true, quarantine: us(150_000), record: Some(id) },
         EventKind::MembersAwaited { missing: vec![b.clone()] },
@@ -109,32 +111,38 @@ pub(crate) fn rare_events() {
             missing: Vec::new(),
         },
     ];
+
     for (at, kind) in (1..).zip(kinds) {
-        a.tell(at * 1_000_000, kind);
+        a.emit(at * 1_000_000, kind);
     }
     a.become_role(90_000_000, Role::Candidate);
-    a.tell(
+    a.emit(
         91_000_000,
         EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown },
     );
 }
 
-/// Requests that come without a context, are refused in every way, or are answered by nobody.
+/// Emits granted, refused and unanswered requests that carry no trace context.
 pub(crate) fn requests_of_strangers() {
     use RequestKind::{AppendEntries, PreVote, RequestVote, Resign, TimeoutNow};
     let exported = Exported::default();
-    let (a, mut b) = (Player::new("a", &exported), Player::new("b", &exported));
+    let a = Player::new("a", &exported);
+    let mut b = Player::new("b", &exported);
     let durable = Some(RecordId { term: Term(4), index: 9 });
+
     let mut at = 10;
     for kind in [PreVote, RequestVote, AppendEntries, TimeoutNow, Resign] {
         for verdict in
             [Verdict::Granted, refused(Reason::AlreadyVoted), refused(Reason::LeaderAlive)]
         {
-            (b.leader, b.voted_for) = (Some(node("y")), Some(node("z")));
+            b.leader = Some(node("y"));
+            b.voted_for = Some(node("z"));
             let id = RequestId(at);
             let call = b.receive_with(at, &a, id, kind, 5, TraceContext::NONE);
-            let (to, asked_term, remainder) = (node("a"), Term(5), us(1_500));
-            b.tell(
+            let to = node("a");
+            let asked_term = Term(5);
+            let remainder = us(1_500);
+            b.emit(
                 at + 1,
                 EventKind::RequestAnswered {
                     call,
@@ -151,38 +159,43 @@ pub(crate) fn requests_of_strangers() {
             at += 10;
         }
     }
+
     b.receive_with(at, &a, RequestId(at), RequestVote, 5, TraceContext::NONE);
-    b.tell(
+    b.emit(
         at + 10,
         EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown },
     );
 }
 
-/// Orders of an application, a second attempt without a pre-vote, and a member that lags behind.
+/// Emits application commands, a second attempt without a pre-vote, and an append to a lagging
+/// member.
 pub(crate) fn application_commands() {
     let exported = Exported::default();
     let names = ["a", "b", "c"];
     let [mut a, mut b, mut c] = names.map(|name| Player::new(name, &exported));
     elect(&mut a, &mut b, &mut c);
     let caller = TraceContext { trace_id: 0xabc, span_id: 0xdef, flags: 1 };
-    let lagging = a.ask(300_000, "c", RequestKind::AppendEntries, 5);
-    a.hear(300_100, "c", lagging, RequestKind::AppendEntries, Verdict::Granted);
+
+    let lagging = a.send_request(300_000, "c", RequestKind::AppendEntries, 5);
+    a.receive_reply(300_100, "c", lagging, RequestKind::AppendEntries, Verdict::Granted);
+
     a.command(UserCommandKind::Transfer, caller);
-    a.tell(400_000, EventKind::TransferStarted { to: node("b"), cause: TransferCause::Api });
-    let id = a.ask(400_000, "b", RequestKind::TimeoutNow, 5);
+    a.emit(400_000, EventKind::TransferStarted { to: node("b"), cause: TransferCause::Api });
+    let id = a.send_request(400_000, "b", RequestKind::TimeoutNow, 5);
     let failed = EventKind::CallFailed {
         id,
         to: node("b"),
         kind: RequestKind::TimeoutNow,
         error: CallError::Closed,
     };
-    a.tell(401_000, failed);
-    a.tell(401_000, EventKind::TransferEnded { to: node("b"), outcome: TransferOutcome::Failed });
+    a.emit(401_000, failed);
+    a.emit(401_000, EventKind::TransferEnded { to: node("b"), outcome: TransferOutcome::Failed });
+
     for attempt in 1..3 {
         let at = 500_000 + attempt * 10_000;
         b.command(UserCommandKind::Campaign, caller);
         let trigger = if attempt == 1 { Trigger::Manual } else { Trigger::Transfer };
-        b.tell(
+        b.emit(
             at,
             EventKind::ElectionStarted {
                 attempt,
@@ -196,7 +209,7 @@ pub(crate) fn application_commands() {
         );
         b.start_round(at, Ballot::Vote, 1, 6);
         b.end_round(at + 1_000, Ballot::Vote, 1, (1, 0), &names);
-        b.tell(
+        b.emit(
             at + 1_000,
             EventKind::ElectionEnded {
                 outcome: Outcome::SplitVote,
@@ -208,15 +221,16 @@ pub(crate) fn application_commands() {
             },
         );
     }
+
     for player in [&mut a, &mut b, &mut c] {
-        player.tell(
+        player.emit(
             900_000,
             EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown },
         );
     }
 }
 
-/// A round of heartbeats with an answer and without one, and a gap that ends.
+/// Emits a heartbeat round that ends a gap, with one reply and one timeout.
 pub(crate) fn heartbeats() {
     let exported = Exported::default();
     let names = ["a", "b", "c"];
@@ -231,10 +245,13 @@ pub(crate) fn heartbeats() {
         };
         player.spans.clone().notice(&Notice::Heartbeat(sample));
     };
+
     sample(&a, SampleKind::Round { number: 2, gap: Some(us(120_000)) });
-    let (to_b, to_c) = (RequestId(90), RequestId(91));
+    let to_b = RequestId(90);
+    let to_c = RequestId(91);
     sample(&a, SampleKind::Sent { id: to_b, to: node("b") });
     sample(&a, SampleKind::Sent { id: to_c, to: node("c") });
+
     let served = |context| SampleKind::Received {
         from: node("a"),
         id: to_b,
@@ -245,7 +262,10 @@ pub(crate) fn heartbeats() {
     };
     sample(&b, served(a.context(to_b)));
     sample(&b, served(TraceContext::NONE));
-    let (verdict, processing_time, round_trip) = (Verdict::Granted, us(10), us(200));
+
+    let verdict = Verdict::Granted;
+    let processing_time = us(10);
+    let round_trip = us(200);
     sample(
         &a,
         SampleKind::Answered {
@@ -258,8 +278,9 @@ pub(crate) fn heartbeats() {
         },
     );
     sample(&a, SampleKind::Failed { id: to_c, to: node("c"), error: CallError::Timeout });
+
     for player in [&mut a, &mut b, &mut c] {
-        player.tell(
+        player.emit(
             900_000,
             EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown },
         );

@@ -76,7 +76,7 @@ const PLAYS: &[fn()] = &[
 ];
 
 fn play_all() -> Vec<SpanData> {
-    let collected = Spanned::default();
+    let collected = SharedSpans::default();
     COLLECTED.set(Some(Arc::clone(&collected)));
     for play in PLAYS {
         play();

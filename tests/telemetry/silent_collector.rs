@@ -62,10 +62,10 @@ fn a_silent_collector_gets_everything_and_delays_nothing() {
     tracing::info_span!(target: "h2::frame", "noise").in_scope(|| {});
 
     let mut a = Player::with("n1", guard.spans_for("planner", "n1").build());
-    a.stand(10, 1);
+    a.start_election(10, 1);
     a.start_round(10, Ballot::PreVote, 1, 5);
     a.end_election(20, Outcome::Cancelled, 1, None);
-    a.tell(30, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
+    a.emit(30, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
 
     let (done, ended) = mpsc::channel();
     thread::spawn(move || done.send(guard.shutdown()));
@@ -88,6 +88,6 @@ fn a_silent_collector_gets_everything_and_delays_nothing() {
     );
 
     // After the shutdown events still go somewhere harmless.
-    a.stand(40, 2);
+    a.start_election(40, 2);
     assert!(!a.spans.election(&stage::main_group()).is_valid());
 }

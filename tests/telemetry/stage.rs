@@ -1,4 +1,4 @@
-//! Nodes that say what happened to them, in virtual time, and the spans that come of it.
+//! Feeds scripted events to `Spans`, and collects and checks the exported spans.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -26,31 +26,31 @@ use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
 use super::audit::Audit;
 pub(crate) use crate::support::bench::{node, refused};
 
-/// Where 1970 lies on the clock of the stage.
+/// The wall clock at `Time::ZERO`, in Unix seconds.
 pub(crate) const WALL: u64 = 1_800_000_000;
 
-/// What was exported, by all nodes.
+/// An in-memory exporter. Clones share their spans, so one exporter can serve all nodes.
 #[derive(Debug, Clone)]
 pub(crate) struct Exported {
-    spans: Spanned,
+    spans: SharedSpans,
     resource: Arc<Mutex<Resource>>,
-    /// Who gets a copy: whoever collected on the thread that made this.
-    copied: Option<Spanned>,
+    /// The value of [`COLLECTED`] when this exporter was created.
+    copied: Option<SharedSpans>,
 }
 
-/// Spans that several keep.
-pub(crate) type Spanned = Arc<Mutex<Vec<SpanData>>>;
+/// A list of spans that several exporters can append to.
+pub(crate) type SharedSpans = Arc<Mutex<Vec<SpanData>>>;
 
 thread_local! {
-    /// Gets a copy of everything that is exported by what this thread sets up.
-    pub(crate) static COLLECTED: RefCell<Option<Spanned>> = const { RefCell::new(None) };
+    /// If set, receives a copy of the spans of each exporter that this thread creates.
+    pub(crate) static COLLECTED: RefCell<Option<SharedSpans>> = const { RefCell::new(None) };
 }
 
 impl Default for Exported {
     fn default() -> Exported {
         let resource = Arc::new(Mutex::new(Resource::builder_empty().build()));
         Exported {
-            spans: Spanned::default(),
+            spans: SharedSpans::default(),
             resource,
             copied: COLLECTED.with_borrow(Clone::clone),
         }
@@ -87,12 +87,12 @@ impl Exported {
         self.spans.lock().unwrap().clone()
     }
 
-    /// That of the provider that was made last.
+    /// Returns the resource of the most recently built provider.
     pub(crate) fn resource(&self) -> Resource {
         self.resource.lock().unwrap().clone()
     }
 
-    /// The spans with that name, by start.
+    /// Returns the spans with that name, ordered by start time.
     pub(crate) fn named(&self, name: &str) -> Vec<SpanData> {
         let is_called = |span: &SpanData| match SPANS.iter().find(|entry| entry.name == name) {
             Some(entry) => entry.is_called(&span.name),
@@ -118,7 +118,7 @@ impl Exported {
         found.remove(0)
     }
 
-    /// The spans below that one, by start.
+    /// Returns the children of `parent`, ordered by start time.
     pub(crate) fn below(&self, parent: &SpanData) -> Vec<SpanData> {
         let mut found = self.all();
         found.retain(|span| span.parent_span_id == parent.span_context.span_id());
@@ -140,99 +140,96 @@ impl Exported {
         }
     }
 
-    /// What must hold of every span, whatever happened.
+    /// Asserts the invariants that hold for every span in every test.
     pub(crate) fn assert_sound(&self) {
         let spans = self.all();
         Audit::of(&spans).assert_known();
+
         for span in &spans {
-            assert!(
-                span.end_time > span.start_time,
-                "{} takes no time, which Jaeger warns of",
-                span.name
-            );
-            assert_eq!(
-                span.dropped_attributes_count
-                    + span.events.dropped_count
-                    + span.links.dropped_count,
-                0
-            );
-            let keys: Vec<_> = span.attributes.iter().map(|a| a.key.as_str()).collect();
-            assert_once(&span.name, &keys);
-            assert!(
-                matches!(attribute(span, "raft.event.sequence"), Some(Value::I64(_))),
-                "{}: {span:#?}",
-                span.name
-            );
-            let is_error = matches!(span.status, Status::Error { .. });
-            assert!(
-                !is_error || attribute(span, "error.type").is_some(),
-                "{}: an error names its type",
-                span.name
-            );
-            for event in &span.events.events {
-                let keys: Vec<_> = event.attributes.iter().map(|a| a.key.as_str()).collect();
-                assert_once(&event.name, &keys);
-                assert!(
-                    event.attributes.iter().any(|a| a.key.as_str() == "raft.event.sequence"),
-                    "{}",
-                    event.name
-                );
-                assert!(
-                    event.timestamp >= span.start_time && event.timestamp <= span.end_time,
-                    "{}",
-                    event.name
-                );
-            }
-            for link in &span.links.links {
-                let relation = link
-                    .attributes
-                    .iter()
-                    .find(|a| a.key.as_str() == "raft.link.type")
-                    .expect("a type");
-                // A root leaves its links to its first child.
-                let above = spans.iter().find(|s| s.span_context.span_id() == span.parent_span_id);
-                let mirror = format!("raft.link.{}", relation.value);
-                let mirrored = [Some(span), above].into_iter().flatten().any(|span| {
-                    attribute(span, &mirror).map(ToString::to_string)
-                        == Some(link.span_context.trace_id().to_string())
-                });
-                assert!(mirrored, "{} does not say where {mirror} leads", span.name);
-                assert_ne!(
-                    link.span_context.trace_id(),
-                    span.span_context.trace_id(),
-                    "links join traces"
-                );
-            }
-            if span.parent_span_id == SpanId::INVALID {
-                assert!(span.links.links.is_empty(), "Jaeger takes {} for an orphan", span.name);
-                continue;
-            }
-            let same = |other: &&SpanData| other.span_context.span_id() == span.parent_span_id;
-            let parent = spans
-                .iter()
-                .find(same)
-                .unwrap_or_else(|| panic!("{} has lost its parent", span.name));
-            assert_eq!(parent.span_context.trace_id(), span.span_context.trace_id());
-            assert!(
-                parent.start_time <= span.start_time,
-                "{} starts before {}",
-                span.name,
-                parent.name
-            );
-            // A write takes as long as it takes.
-            if span.span_kind != SpanKind::Server && span.name != "raft.hard_state.persist" {
-                assert!(
-                    parent.end_time >= span.end_time,
-                    "{} ends after {}",
-                    span.name,
-                    parent.name
-                );
-            }
+            let parent = spans.iter().find(|s| s.span_context.span_id() == span.parent_span_id);
+            assert_well_formed(span);
+            assert_events_well_formed(span);
+            assert_links_mirrored(span, parent);
+            assert_nested(span, parent);
         }
     }
 }
 
-fn assert_once(name: &str, keys: &[&str]) {
+fn assert_well_formed(span: &SpanData) {
+    assert!(span.end_time > span.start_time, "{} takes no time, which Jaeger warns of", span.name);
+    assert_eq!(
+        span.dropped_attributes_count + span.events.dropped_count + span.links.dropped_count,
+        0
+    );
+
+    let keys: Vec<_> = span.attributes.iter().map(|a| a.key.as_str()).collect();
+    assert_unique_keys(&span.name, &keys);
+    assert!(
+        matches!(attribute(span, "raft.event.sequence"), Some(Value::I64(_))),
+        "{}: {span:#?}",
+        span.name
+    );
+
+    let is_error = matches!(span.status, Status::Error { .. });
+    assert!(
+        !is_error || attribute(span, "error.type").is_some(),
+        "{}: an error names its type",
+        span.name
+    );
+}
+
+fn assert_events_well_formed(span: &SpanData) {
+    for event in &span.events.events {
+        let keys: Vec<_> = event.attributes.iter().map(|a| a.key.as_str()).collect();
+        assert_unique_keys(&event.name, &keys);
+        assert!(
+            event.attributes.iter().any(|a| a.key.as_str() == "raft.event.sequence"),
+            "{}",
+            event.name
+        );
+        assert!(
+            event.timestamp >= span.start_time && event.timestamp <= span.end_time,
+            "{}",
+            event.name
+        );
+    }
+}
+
+/// Asserts that each link leads to another trace, whose id is also in an attribute.
+fn assert_links_mirrored(span: &SpanData, parent: Option<&SpanData>) {
+    for link in &span.links.links {
+        let relation =
+            link.attributes.iter().find(|a| a.key.as_str() == "raft.link.type").expect("a type");
+
+        // A root has the attribute, but its first child carries the link.
+        let mirror = format!("raft.link.{}", relation.value);
+        let mirrored = [Some(span), parent].into_iter().flatten().any(|span| {
+            attribute(span, &mirror).map(ToString::to_string)
+                == Some(link.span_context.trace_id().to_string())
+        });
+        assert!(mirrored, "{} does not say where {mirror} leads", span.name);
+        assert_ne!(link.span_context.trace_id(), span.span_context.trace_id(), "links join traces");
+    }
+}
+
+/// Asserts that a root has no links, and that any other span lies within its parent.
+fn assert_nested(span: &SpanData, parent: Option<&SpanData>) {
+    if span.parent_span_id == SpanId::INVALID {
+        assert!(span.links.links.is_empty(), "Jaeger takes {} for an orphan", span.name);
+        return;
+    }
+
+    let parent = parent.unwrap_or_else(|| panic!("{} has lost its parent", span.name));
+    assert_eq!(parent.span_context.trace_id(), span.span_context.trace_id());
+    assert!(parent.start_time <= span.start_time, "{} starts before {}", span.name, parent.name);
+
+    // A server span or a disk write may outlast its parent.
+    if span.span_kind != SpanKind::Server && span.name != "raft.hard_state.persist" {
+        assert!(parent.end_time >= span.end_time, "{} ends after {}", span.name, parent.name);
+    }
+}
+
+fn assert_unique_keys(name: &str, keys: &[&str]) {
     let distinct: BTreeSet<_> = keys.iter().collect();
     assert_eq!(distinct.len(), keys.len(), "{name} says something twice: {keys:?}");
 }
@@ -250,7 +247,7 @@ pub(crate) fn text(span: &SpanData, key: &str) -> String {
         .to_string()
 }
 
-/// An integer, exported as one.
+/// Returns an attribute that must be an integer.
 pub(crate) fn number(span: &SpanData, key: &str) -> i64 {
     match attribute(span, key) {
         Some(Value::I64(value)) => *value,
@@ -258,7 +255,7 @@ pub(crate) fn number(span: &SpanData, key: &str) -> i64 {
     }
 }
 
-/// A duration, exported as f64 seconds.
+/// Returns an attribute that must be a float, as durations are.
 pub(crate) fn seconds(span: &SpanData, key: &str) -> f64 {
     match attribute(span, key) {
         Some(Value::F64(value)) => *value,
@@ -266,13 +263,13 @@ pub(crate) fn seconds(span: &SpanData, key: &str) -> f64 {
     }
 }
 
-/// The links as `type` and span.
+/// Returns the type and target span of each link.
 pub(crate) fn links(span: &SpanData) -> Vec<(String, SpanId)> {
     let relation = |link: &opentelemetry::trace::Link| link.attributes[0].value.to_string();
     span.links.links.iter().map(|link| (relation(link), link.span_context.span_id())).collect()
 }
 
-/// Where the span says that its links lead, as `type` and trace.
+/// Returns the link type and target trace of each `raft.link.*` attribute.
 pub(crate) fn leads_to(span: &SpanData) -> Vec<(String, TraceId)> {
     let mirrored = span.attributes.iter().filter_map(|attribute| {
         let relation = attribute.key.as_str().strip_prefix("raft.link.")?;
@@ -286,7 +283,7 @@ pub(crate) fn events(span: &SpanData) -> Vec<String> {
     span.events.events.iter().map(|event| event.name.to_string()).collect()
 }
 
-/// When, in microseconds of the stage.
+/// Converts a span's timestamp to microseconds since `Time::ZERO`.
 pub(crate) fn micros(wall: SystemTime) -> u128 {
     (wall.duration_since(SystemTime::UNIX_EPOCH).unwrap() - Duration::from_secs(WALL)).as_micros()
 }
@@ -303,7 +300,9 @@ pub(crate) fn us(micros: u64) -> Duration {
     Duration::from_micros(micros)
 }
 
-/// A node that tells what happens to it.
+/// A scripted node, whose methods emit the events that a real node would.
+///
+/// Each `at` is a time in microseconds since `Time::ZERO`.
 #[derive(Debug)]
 pub(crate) struct Player {
     pub(crate) spans: Spans,
@@ -316,7 +315,7 @@ pub(crate) struct Player {
     sequence: u64,
     requests: u64,
     calls: u64,
-    /// When its newest campaign began, and why.
+    /// The start time and trigger of the latest election.
     campaign: (u64, Trigger),
     write_began: u64,
 }
@@ -360,20 +359,21 @@ impl Player {
         }
     }
 
-    /// The user gives a command, with this trace context.
+    /// Reports an application's command, with the caller's trace context.
     pub(crate) fn command(&mut self, kind: UserCommandKind, context: TraceContext) {
         let command = UserCommand { who: Arc::clone(&self.who), kind, context };
         self.spans.notice(&Notice::Command(command));
     }
 
-    /// Something happened, so many microseconds after the stage opened.
-    pub(crate) fn tell(&mut self, at: u64, kind: EventKind) {
+    /// Emits an event with the node's current term, role, leader and vote.
+    pub(crate) fn emit(&mut self, at: u64, kind: EventKind) {
         self.now = at;
         match &kind {
             EventKind::ElectionStarted { trigger, .. } => self.campaign = (at, *trigger),
             EventKind::PersistStarted { .. } => self.write_began = at,
             _ => {}
         }
+
         self.sequence += 1;
         self.spans.record(&Event {
             at: Time::ZERO + us(at),
@@ -407,7 +407,7 @@ impl Player {
     ) {
         let (began, trigger) = self.campaign;
         let took = us(at.saturating_sub(began));
-        self.tell(
+        self.emit(
             at,
             EventKind::ElectionEnded { outcome, trigger, took, rounds, retry_in, evidence },
         );
@@ -415,20 +415,21 @@ impl Player {
 
     pub(crate) fn end_write(&mut self, at: u64, write: u64) {
         let took = us(at.saturating_sub(self.write_began));
-        self.tell(at, EventKind::PersistEnded { write: WriteId(write), took });
+        self.emit(at, EventKind::PersistEnded { write: WriteId(write), took });
     }
 
     pub(crate) fn become_role(&mut self, at: u64, role: Role) {
         let from = std::mem::replace(&mut self.role, role);
-        self.tell(at, EventKind::RoleChanged { from });
+        self.emit(at, EventKind::RoleChanged { from });
     }
 
     pub(crate) fn advance_term(&mut self, at: u64, term: u64) {
         let from = Term(std::mem::replace(&mut self.term, term));
-        self.tell(at, EventKind::TermAdvanced { from });
+        self.emit(at, EventKind::TermAdvanced { from });
     }
 
-    pub(crate) fn stand(&mut self, at: u64, attempt: u64) {
+    /// Starts an election after an election timeout, and becomes a pre-candidate.
+    pub(crate) fn start_election(&mut self, at: u64, attempt: u64) {
         let waited = TimeoutWait {
             min: us(150_000),
             max: us(300_000),
@@ -444,20 +445,20 @@ impl Player {
             last_contact: Some(Time::ZERO + us(at.saturating_sub(153_200))),
             call: None,
         };
-        self.tell(at, kind);
+        self.emit(at, kind);
         self.become_role(at, Role::PreCandidate);
     }
 
     pub(crate) fn start_round(&mut self, at: u64, ballot: Ballot, round: u64, asked_term: u64) {
         let last = Some(hustings::record::RecordId { term: Term(4), index: 9 });
         let asked_term = Term(asked_term);
-        self.tell(
+        self.emit(
             at,
             EventKind::RoundStarted { ballot, round, asked_term, last, quorum: 2, voters: 3 },
         );
     }
 
-    pub(crate) fn ask(
+    pub(crate) fn send_request(
         &mut self,
         at: u64,
         to: &str,
@@ -466,7 +467,7 @@ impl Player {
     ) -> RequestId {
         self.requests += 1;
         let id = RequestId(self.requests);
-        self.tell(
+        self.emit(
             at,
             EventKind::RequestSent { id, to: node(to), kind, asked_term: Term(asked_term) },
         );
@@ -506,7 +507,8 @@ impl Player {
             incarnation: Incarnation(3),
             start_id: StartId(0),
         };
-        self.tell(
+
+        self.emit(
             at,
             EventKind::RequestReceived {
                 call,
@@ -522,7 +524,7 @@ impl Player {
     }
 
     #[allow(clippy::too_many_arguments)]
-    pub(crate) fn answer(
+    pub(crate) fn send_reply(
         &mut self,
         at: u64,
         call: CallId,
@@ -542,10 +544,10 @@ impl Player {
             processing_time: us(100),
             durable: None,
         };
-        self.tell(at, kind);
+        self.emit(at, kind);
     }
 
-    pub(crate) fn hear(
+    pub(crate) fn receive_reply(
         &mut self,
         at: u64,
         from: &str,
@@ -563,7 +565,7 @@ impl Player {
             processing_time: us(400),
             counted: Counted::Yes,
         };
-        self.tell(at, kind);
+        self.emit(at, kind);
     }
 
     pub(crate) fn end_round(
@@ -577,7 +579,7 @@ impl Player {
         let unanswered = unanswered.iter().map(|name| node(name)).collect();
         let (granted, denied) = votes;
         let outcome = if granted >= 2 { RoundOutcome::Won } else { RoundOutcome::NotWon };
-        self.tell(
+        self.emit(
             at,
             EventKind::RoundEnded { ballot, round, outcome, granted, denied, unanswered },
         );

@@ -33,18 +33,18 @@ pub(crate) fn a_follower_without_a_provider_does_not_pose_as_its_candidate() {
     let exported = Exported::default();
     let mut a = Player::new("a", &exported);
     let mut b = Player::with("b", Spans::builder().anchor(anchor).build());
-    a.tell(10, EventKind::TransferStarted { to: node("b"), cause: TransferCause::Api });
-    let id = a.ask(20, "b", RequestKind::TimeoutNow, 4);
+    a.emit(10, EventKind::TransferStarted { to: node("b"), cause: TransferCause::Api });
+    let id = a.send_request(20, "b", RequestKind::TimeoutNow, 4);
     let call = b.receive(30, &a, id, RequestKind::TimeoutNow, 4);
-    b.answer(30, call, id, "a", RequestKind::TimeoutNow, Verdict::Granted);
-    b.stand(40, 1);
+    b.send_reply(30, call, id, "a", RequestKind::TimeoutNow, Verdict::Granted);
+    b.start_election(40, 1);
     b.start_round(40, Ballot::Vote, 1, 5);
-    let vote = b.ask(40, "a", VOTE, 5);
+    let vote = b.send_request(40, "a", VOTE, 5);
     assert_eq!(b.context(vote), TraceContext::NONE);
     assert_eq!(b.spans.election(&main_group()), TraceContext::NONE);
     let call = a.receive(50, &b, vote, VOTE, 5);
-    a.answer(50, call, vote, "b", VOTE, Verdict::Granted);
-    a.tell(60, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
+    a.send_reply(50, call, vote, "b", VOTE, Verdict::Granted);
+    a.emit(60, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
     exported.assert_sound();
     assert_eq!(text(&exported.one("raft.vote.grant"), "raft.trace.context"), "absent");
 }
@@ -56,7 +56,7 @@ pub(crate) fn a_hostile_context_is_only_a_parent() {
     let hostile = TraceContext { trace_id: u128::MAX, span_id: 0, flags: 0xff };
     let id = hustings::message::RequestId(u64::MAX);
     let call = b.receive_with(10, &a, id, VOTE, u64::MAX, hostile);
-    b.answer(20, call, id, "a", VOTE, Verdict::Granted);
+    b.send_reply(20, call, id, "a", VOTE, Verdict::Granted);
     exported.assert_sound();
     let grant = exported.one("raft.vote.grant");
     assert_eq!(text(&grant, "raft.trace.context"), "absent");
@@ -67,16 +67,16 @@ pub(crate) fn a_hostile_context_is_only_a_parent() {
 pub(crate) fn a_node_that_stops_ends_its_open_request_spans() {
     let exported = Exported::default();
     let (mut a, mut b) = (Player::new("a", &exported), Player::new("b", &exported));
-    a.stand(0, 1);
+    a.start_election(0, 1);
     a.start_round(0, Ballot::Vote, 1, 5);
-    let id = a.ask(0, "b", VOTE, 5);
+    let id = a.send_request(0, "b", VOTE, 5);
     let call = b.receive(10, &a, id, VOTE, 5);
-    b.tell(
+    b.emit(
         10,
         EventKind::PersistStarted { write: WriteId(1), causes: vec![PersistCause::Vote { call }] },
     );
-    b.tell(20, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
-    a.tell(30, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
+    b.emit(20, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
+    a.emit(30, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
     exported.assert_sound();
     let dropped = exported.on("b", "raft.vote");
     assert_eq!(text(&dropped, "raft.vote.reason"), "unanswered");
@@ -90,19 +90,19 @@ pub(crate) fn a_node_that_stops_ends_its_open_request_spans() {
 pub(crate) fn a_repeated_request_ends_the_span_of_the_earlier_one() {
     let exported = Exported::default();
     let (mut a, mut b) = (Player::new("a", &exported), Player::new("b", &exported));
-    a.stand(0, 1);
+    a.start_election(0, 1);
     a.start_round(0, Ballot::Vote, 1, 5);
-    let first = a.ask(0, "b", VOTE, 5);
+    let first = a.send_request(0, "b", VOTE, 5);
     b.receive(10, &a, first, VOTE, 5);
     a.start_round(100, Ballot::Vote, 2, 6);
-    let second = a.ask(100, "b", VOTE, 6);
+    let second = a.send_request(100, "b", VOTE, 6);
     let call = b.receive(110, &a, second, VOTE, 6);
-    b.tell(
+    b.emit(
         110,
         EventKind::PersistStarted { write: WriteId(1), causes: vec![PersistCause::Vote { call }] },
     );
     b.end_write(119, 1);
-    b.answer(120, call, second, "a", VOTE, Verdict::Granted);
+    b.send_reply(120, call, second, "a", VOTE, Verdict::Granted);
     a.end_election(130, Outcome::Lost, 2, None);
     drop((a, b));
     exported.assert_sound();
@@ -119,8 +119,8 @@ pub(crate) fn a_failed_write_marks_the_waiting_span_as_an_error() {
     let context = TraceContext { trace_id: 1, span_id: 2, flags: 1 };
     let call = b.receive_with(10, &a, id, VOTE, 5, context);
     let causes = vec![PersistCause::Vote { call }, PersistCause::Term];
-    b.tell(10, EventKind::PersistStarted { write: WriteId(1), causes });
-    b.tell(
+    b.emit(10, EventKind::PersistStarted { write: WriteId(1), causes });
+    b.emit(
         900,
         EventKind::PersistFailed {
             write: WriteId(1),
@@ -132,7 +132,7 @@ pub(crate) fn a_failed_write_marks_the_waiting_span_as_an_error() {
     assert_eq!(write.status, Status::error("no space left on device"));
     assert_eq!(text(&write, "error.type"), "storage_error");
     assert_eq!(text(&write, "raft.hard_state.causes"), "[\"vote\",\"term\"]");
-    b.answer(910, call, id, "a", VOTE, refused(hustings::message::Reason::StorageError));
+    b.send_reply(910, call, id, "a", VOTE, refused(hustings::message::Reason::StorageError));
     assert_eq!(exported.one("raft.vote.deny").status, Status::Unset);
 }
 
@@ -145,7 +145,7 @@ pub(crate) fn one_write_appears_under_each_span_that_waits_for_it() {
     let one = b.receive_with(10, &a, id, VOTE, 5, context(2));
     let other = b.receive_with(10, &a, id, RequestKind::AppendEntries, 5, context(3));
     let causes = vec![PersistCause::Vote { call: one }, PersistCause::Record { call: other }];
-    b.tell(10, EventKind::PersistStarted { write: WriteId(7), causes });
+    b.emit(10, EventKind::PersistStarted { write: WriteId(7), causes });
     b.end_write(50, 8);
     let writes = exported.named("raft.hard_state.persist");
     assert_eq!(writes.len(), 2);
@@ -157,9 +157,9 @@ pub(crate) fn one_write_appears_under_each_span_that_waits_for_it() {
 pub(crate) fn a_span_holds_sixty_events_and_counts_the_rest() {
     let exported = Exported::default();
     let mut a = Player::new("a", &exported);
-    a.stand(0, 1);
+    a.start_election(0, 1);
     for n in 0..200 {
-        a.tell(n, EventKind::EvidenceFound { leader: node("z"), refused: true });
+        a.emit(n, EventKind::EvidenceFound { leader: node("z"), refused: true });
     }
     a.end_election(300, Outcome::Cancelled, 0, None);
     drop(a);
@@ -211,9 +211,9 @@ pub(crate) fn a_provider_that_was_shut_down_counts_as_missing() {
     let mut a =
         Player::with("a", Spans::builder().provider(provider.clone()).anchor(anchor).build());
     provider.shutdown().unwrap();
-    a.stand(0, 1);
+    a.start_election(0, 1);
     a.start_round(0, Ballot::PreVote, 1, 5);
-    let id = a.ask(0, "b", RequestKind::PreVote, 5);
+    let id = a.send_request(0, "b", RequestKind::PreVote, 5);
     assert_eq!(a.context(id), TraceContext::NONE);
-    a.tell(10, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
+    a.emit(10, EventKind::Stopped { disk: DiskId(1), cause: hustings::event::StopCause::Shutdown });
 }

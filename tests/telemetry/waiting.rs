@@ -33,7 +33,7 @@ async fn requests_wait_for_no_observer_without_a_provider() {
     let before = contexts_missed(&blocking[at]);
     blocking[at].brake.set(true);
     patiently(electors[at].proclaim("x")).await.expect("it leads");
-    until("the observer blocks", || blocking[at].brake.stands()).await;
+    until("the observer blocks", || blocking[at].brake.is_blocking()).await;
     transfer(&electors, at, lead).await;
     assert_eq!(contexts_missed(&blocking[at]), before, "a request has waited in vain");
     blocking[at].brake.set(false);

@@ -1,4 +1,4 @@
-//! The README's programs run, and print what it shows.
+//! Runs the README's example programs, and compares their output with the README.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -23,7 +23,7 @@ mod examples {
     pub(super) mod watch;
 }
 
-/// The first block of the README whose fence begins so.
+/// Returns the README's first code block with the info string `fence`, such as `text`.
 fn block(fence: &str) -> &'static str {
     let (_, rest) = README.split_once(&format!("```{fence}\n")).expect("a block");
     rest.split_once("```").expect("its end").0
@@ -40,19 +40,21 @@ fn the_readme_shows_the_example() {
     );
 }
 
-/// What a line of the story says in every run: the words of its first clause, without numbers.
-fn shape(line: &str) -> String {
+/// Reduces a line of `watch` to the part that is equal in every run: its first clause, without
+/// numbers.
+fn stable_part(line: &str) -> String {
     let clause = line.split(':').next().and_then(|it| it.split(". ").next()).unwrap_or_default();
     clause.replace(|c: char| c.is_ascii_digit() || c == '.', "").trim().to_owned()
 }
 
-/// What `watch` prints with these arguments.
+/// Runs the example `watch` in a child process and returns its output. Returns `None` in the child.
 fn watch(arguments: &[&str]) -> Option<String> {
     if process::is_child() {
         let arguments = arguments.iter().map(ToString::to_string);
         examples::watch::main_with(arguments).expect("the example succeeds");
         return None;
     }
+
     let run = process::child().output().expect("watch runs");
     let printed = String::from_utf8(run.stdout).expect("text");
     assert!(run.status.success(), "{printed}{}", String::from_utf8_lossy(&run.stderr));
@@ -65,9 +67,9 @@ fn watch_prints_what_the_readme_shows() {
     // The lines without a time list the voters' answers, which depend on who was first.
     let shown: Vec<&str> = block("text").lines().filter(|line| line.contains(" ms  ")).collect();
     assert!(shown.len() >= 5, "{shown:?}");
-    let shapes: BTreeSet<String> = printed.lines().map(shape).collect();
+    let printed_parts: BTreeSet<String> = printed.lines().map(stable_part).collect();
     for line in shown {
-        assert!(shapes.contains(&shape(line)), "nothing like `{line}` in:\n{printed}");
+        assert!(printed_parts.contains(&stable_part(line)), "nothing like `{line}` in:\n{printed}");
     }
     for part in [": yes", "elected by 3 of 5", "The partition heals"] {
         assert!(printed.contains(part), "no `{part}` in:\n{printed}");
@@ -85,8 +87,8 @@ fn watch_prints_single_requests_when_asked() {
 struct Service {
     replicas: Vec<ChildProcess>,
     folder: tempfile::TempDir,
-    /// The ports are the README's: one run at a time on this machine.
-    _turn: TcpListener,
+    /// A bound port as a machine-wide lock, because the examples use fixed ports.
+    _port_lock: TcpListener,
 }
 
 impl Service {
@@ -95,9 +97,10 @@ impl Service {
     }
 
     fn start_with(prepare: impl Fn(&mut Command)) -> Service {
-        let turn = wait_for("another run to end", || TcpListener::bind("127.0.0.1:7309").ok());
+        let port_lock = wait_for("another run to end", || TcpListener::bind("127.0.0.1:7309").ok());
         let folder = tempfile::tempdir().expect("a folder");
-        let mut service = Service { replicas: Vec::new(), folder, _turn: turn };
+        let mut service = Service { replicas: Vec::new(), folder, _port_lock: port_lock };
+
         for replica in ["0", "1", "2"] {
             let mut program = process::child_running(
                 &process::this_binary(),
@@ -112,11 +115,13 @@ impl Service {
     }
 }
 
-fn ask(address: &str, path: &str) -> Option<String> {
+/// Returns the whole HTTP response, with status line and headers.
+fn http_get(address: &str, path: &str) -> Option<String> {
     let mut stream = TcpStream::connect(address).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).ok()?;
+
     let mut answer = String::new();
     stream.read_to_string(&mut answer).ok()?;
     Some(answer)
@@ -146,7 +151,7 @@ fn the_readmes_service_exports_its_trace_and_hands_over() {
     });
     let working = || {
         (0..3).find(|replica| {
-            let answer = ask(&format!("127.0.0.1:730{replica}"), "/leader");
+            let answer = http_get(&format!("127.0.0.1:730{replica}"), "/leader");
             answer.is_some_and(|answer| answer.starts_with("HTTP/1.1 200"))
         })
     };
@@ -164,7 +169,7 @@ fn the_readmes_service_exports_its_trace_and_hands_over() {
     assert!(std::fs::read_to_string(journal).expect("a journal").contains("work_started"));
 }
 
-/// What the unit of systemd waits for: that it is ready, and then that it lives.
+/// Each replica sends `READY=1` once, and otherwise only `WATCHDOG=1`.
 #[test]
 #[cfg(target_os = "linux")]
 fn a_service_tells_systemd_when_it_is_ready() {
@@ -175,28 +180,28 @@ fn a_service_tells_systemd_when_it_is_ready() {
     let path = folder.path().join("notify");
     let systemd = std::os::unix::net::UnixDatagram::bind(&path).expect("a socket");
     systemd.set_read_timeout(Some(Duration::from_secs(60))).expect("a limit");
-    let hear = || {
-        let mut told = [0; 64];
-        let length = systemd.recv(&mut told).expect("the service reports");
-        String::from_utf8_lossy(&told[..length]).trim().to_owned()
+    let receive = || {
+        let mut received = [0; 64];
+        let length = systemd.recv(&mut received).expect("the service reports");
+        String::from_utf8_lossy(&received[..length]).trim().to_owned()
     };
     let service = Service::start_with(|program| {
         program.env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "300000");
     });
     // A replica may feed its watchdog many times before the slowest one is ready.
-    let mut told: Vec<String> = Vec::new();
-    let ready = |told: &[String]| told.iter().filter(|word| *word == "READY=1").count();
+    let mut received: Vec<String> = Vec::new();
+    let ready = |received: &[String]| received.iter().filter(|word| *word == "READY=1").count();
     wait_for("all three to be ready", || {
-        told.push(hear());
-        ready(&told) == 3
+        received.push(receive());
+        ready(&received) == 3
     });
-    told.extend((0..6).map(|_| hear()));
-    assert_eq!(ready(&told), 3, "each of the three, once: {told:?}");
-    assert!(told.iter().all(|word| word == "READY=1" || word == "WATCHDOG=1"), "{told:?}");
+    received.extend((0..6).map(|_| receive()));
+    assert_eq!(ready(&received), 3, "each of the three, once: {received:?}");
+    assert!(received.iter().all(|word| word == "READY=1" || word == "WATCHDOG=1"), "{received:?}");
     drop(service);
 }
 
-/// Whoever asks any replica gets to the leader, also after it was killed.
+/// Followers redirect to the leader, and to its successor after it is killed.
 #[test]
 #[cfg(unix)]
 fn each_replica_directs_clients_to_the_leader() {
@@ -205,19 +210,21 @@ fn each_replica_directs_clients_to_the_leader() {
     }
     let mut service = Service::start();
     // The leader answers itself; the others name its address.
-    let lead_there = |asked: &[usize]| {
-        let answers: Option<Vec<String>> =
-            asked.iter().map(|asked| ask(&format!("127.0.0.1:733{asked}"), "/count")).collect();
+    let agreed_leader = |asked: &[usize]| {
+        let answers: Option<Vec<String>> = asked
+            .iter()
+            .map(|asked| http_get(&format!("127.0.0.1:733{asked}"), "/count"))
+            .collect();
         let answers = answers?;
         let leader = answers.iter().position(|answer| answer.contains(" under fence "))?;
-        let place = format!("location: http://127.0.0.1:733{}/count", asked[leader]);
+        let location = format!("location: http://127.0.0.1:733{}/count", asked[leader]);
         let rest = answers.iter().enumerate().filter(|(at, _)| *at != leader);
         rest.clone()
-            .all(|(_, answer)| answer.starts_with("HTTP/1.1 307") && answer.contains(&place))
+            .all(|(_, answer)| answer.starts_with("HTTP/1.1 307") && answer.contains(&location))
             .then_some(asked[leader])
     };
-    let leader = wait_for("all lead to one", || lead_there(&[0, 1, 2]));
+    let leader = wait_for("all lead to one", || agreed_leader(&[0, 1, 2]));
     service.replicas[leader].kill().expect("it runs");
     let others: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
-    wait_for("the others lead to a new one", || lead_there(&others));
+    wait_for("the others lead to a new one", || agreed_leader(&others));
 }

@@ -1,4 +1,4 @@
-//! Agents in this process, for backends that shall see their metrics.
+//! An in-process agent workload that produces metrics for the backend tests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,45 +10,46 @@ use tracing_subscriber::layer::{Identity, SubscriberExt};
 
 use crate::support::backends::prometheus::Prometheus;
 
-/// A leader and a writer, who have one task after the other until this is dropped.
-pub(crate) struct Office {
-    is_open: Arc<AtomicBool>,
+/// A thread that runs one agent task after another until this is dropped.
+pub(crate) struct Workload {
+    is_running: Arc<AtomicBool>,
     work: Option<JoinHandle<()>>,
 }
 
-impl Office {
-    pub(crate) fn open(prometheus: &Prometheus) -> Office {
+impl Workload {
+    pub(crate) fn start(prometheus: &Prometheus) -> Workload {
         match prometheus.target("agents") {
             Some(address) => crate::processes::scraped::serve(address),
             None => opentelemetry::global::set_meter_provider(prometheus.meters()),
         }
-        let is_open = Arc::new(AtomicBool::new(true));
-        let until = Arc::clone(&is_open);
+
+        let is_running = Arc::new(AtomicBool::new(true));
+        let keep_running = Arc::clone(&is_running);
         let work = std::thread::spawn(move || {
             let registry = tracing_subscriber::registry().with(Identity::new());
             tracing::subscriber::with_default(registry, || {
                 let mut backlog = Backlog::default();
-                while until.load(Ordering::Relaxed) {
+                while keep_running.load(Ordering::Relaxed) {
                     backlog.set(7);
-                    do_one();
+                    run_task();
                 }
             });
         });
-        Office { is_open, work: Some(work) }
+        Workload { is_running, work: Some(work) }
     }
 }
 
-impl Drop for Office {
+impl Drop for Workload {
     fn drop(&mut self) {
-        self.is_open.store(false, Ordering::Relaxed);
+        self.is_running.store(false, Ordering::Relaxed);
         if let Some(work) = self.work.take() {
             let _ = work.join();
         }
     }
 }
 
-/// A task that a leader before has begun.
-fn do_one() {
+/// Runs one task, as if resumed from a previous leader.
+fn run_task() {
     let pause = || std::thread::park_timeout(Duration::from_millis(2));
     let writer = Agent::new("writer");
     let task = Task::announce("letter");

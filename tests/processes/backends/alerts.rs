@@ -36,7 +36,7 @@ fn restart_all(prometheus: &Prometheus) {
     let all_in_contact = |cluster: &Cluster| {
         let leader = wait_for("a leader", || cluster.leader(&[]));
         // A new leader takes everybody for present at first.
-        let knows_leader = |id: &str| cluster.says(id, "leader ");
+        let knows_leader = |id: &str| cluster.has_printed(id, "leader ");
         wait_for("its followers", || MEMBERS.into_iter().all(knows_leader).then_some(()));
         let of_leader = format!("raft_members_in_contact{{raft_node_id=\"{leader}\"}} == 3");
         wait_for("a leader that hears everybody", || prometheus.answer(&of_leader));

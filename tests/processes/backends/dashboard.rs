@@ -40,7 +40,7 @@ fn prometheus_answers_every_query_when_it_scrapes() {
 /// Returns the member that was suspended.
 #[expect(clippy::print_stdout, reason = "the harness shows the values if the test fails")]
 fn assert_every_query_is_answered(cluster: &mut Cluster, prometheus: &Prometheus) -> String {
-    let _agents = agents::Office::open(prometheus);
+    let _agents = agents::Workload::start(prometheus);
     let _jobs = run_jobs();
     let stopped = stage_incidents(cluster, prometheus);
     let mut asked = 0;

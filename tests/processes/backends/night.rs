@@ -22,7 +22,7 @@ fn start(cluster: &mut Cluster, id: &str, traces: &str) {
 /// Who leads alone, and in which term.
 fn leadership(cluster: &Cluster, but: &[&str]) -> Option<(String, u64)> {
     let leader = cluster.leader(but)?;
-    let lines = cluster.told(&leader, 0);
+    let lines = cluster.lines_after(&leader, 0);
     let newest = lines.iter().rev().find_map(|line| line.split_once("fencing token "))?;
     Some((leader, newest.1.trim().parse().ok()?))
 }
@@ -48,7 +48,7 @@ fn stage(
         cluster.kill(&killed);
         leaderships.push(wait_for("the next", || leadership(&cluster, &[&killed])));
         start(&mut cluster, &killed, traces);
-        wait_for("it to be back", || cluster.says(&killed, "leader ").then_some(()));
+        wait_for("it to be back", || cluster.has_printed(&killed, "leader ").then_some(()));
     }
 
     // Only one is left, and stands in vain, until the alert is there.

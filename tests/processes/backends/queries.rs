@@ -1,4 +1,4 @@
-//! The queries of the dashboard and of the alerts, and what Prometheus answers.
+//! Extracts the queries of the dashboard, the alerts and the manual, and checks their results.
 
 use std::fmt;
 use std::fs;
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::support::backends::program::config;
 
-/// A query, and whose it is.
+/// A PromQL or TraceQL query. `of` names its panel, alert or table row.
 #[derive(Debug)]
 pub(crate) enum Query {
     Metrics { of: String, text: String },
@@ -62,6 +62,7 @@ pub(crate) fn searches_of_jaeger() -> Vec<(Option<String>, Tags)> {
             texts.into_iter().partition(|text| text.contains('='));
         let split = |tag: &str| tag.split_once('=').map(|(key, value)| (key.into(), value.into()));
         let tags: Tags = tags.into_iter().filter_map(split).collect();
+
         if operations.is_empty() && !tags.is_empty() {
             found.push((None, tags.clone()));
         }
@@ -74,36 +75,39 @@ pub(crate) fn searches_of_jaeger() -> Vec<(Option<String>, Tags)> {
 fn dashboard() -> Vec<Query> {
     let text = fs::read_to_string(config("grafana-dashboard.json")).expect("the dashboard");
     let dashboard: Value = serde_json::from_str(&text).expect("JSON");
+
     let mut queries = Vec::new();
     for panel in dashboard["panels"].as_array().expect("panels") {
         for target in panel["targets"].as_array().map_or(&[][..], Vec::as_slice) {
             let of = format!("panel {}", panel["title"]);
             queries.push(if target["queryType"] == "traceql" {
-                Query::Traces { of, text: filled(&target["query"]) }
+                Query::Traces { of, text: substitute_variables(&target["query"]) }
             } else {
-                Query::Metrics { of, text: filled(&target["expr"]) }
+                Query::Metrics { of, text: substitute_variables(&target["expr"]) }
             });
         }
     }
+
     for annotation in dashboard["annotations"]["list"].as_array().expect("annotations") {
-        let text = without_limit(&filled(&annotation["expr"])).to_owned();
+        let text = without_threshold(&substitute_variables(&annotation["expr"])).to_owned();
         let of = format!("annotation {}", annotation["name"]);
         queries.push(Query::Metrics { of, text });
     }
     queries
 }
 
-/// What a panel shows once three members are quiet again.
-enum Shown {
-    /// Each of its series, between these.
+/// The expected range of a panel's values for three stable members.
+enum Expected {
+    /// Each series lies in this range.
     Each(f64, f64),
-    /// All of its series together.
+    /// The sum of all series lies in this range.
     Sum(f64, f64),
 }
-use Shown::{Each, Sum};
+use Expected::{Each, Sum};
 
-/// With heartbeats of 150 down to 30 ms, up to 34 a second to each, and leases of up to 450 ms.
-const PANELS: &[(&str, Shown)] = &[
+/// The ranges assume heartbeat intervals of 30 to 150 ms (up to 34 a second to each follower), and
+/// leases of up to 450 ms.
+const PANELS: &[(&str, Expected)] = &[
     ("Time since leader contact", Each(0.0, 5.0)),
     ("Leaderless seconds per hour", Each(0.0, 120.0)),
     ("Work downtime per failover", Each(0.001, 60.0)),
@@ -126,7 +130,7 @@ const PANELS: &[(&str, Shown)] = &[
     ("Disk write latency", Each(0.000_01, 5.0)),
     ("Lease remaining", Sum(0.0, 0.45)),
     ("Driver busy", Each(0.000_01, 0.5)),
-    // Of `agents.rs`.
+    // From the workload in `agents.rs`.
     ("Open tasks", Sum(7.0, 7.0)),
     ("Scheduling latency", Each(0.000_1, 60.0)),
     ("Task duration", Each(0.000_1, 60.0)),
@@ -137,19 +141,19 @@ const PANELS: &[(&str, Shown)] = &[
     ("Tokens", Each(1.0, 10_000_000.0)),
 ];
 
-/// Whether these can be the values of a panel of the dashboard; whatever else is asked needs one
-/// number.
+/// Whether a panel's values are in its expected range. Any other query needs one finite value.
 pub(crate) fn is_right(of: &str, values: &[f64]) -> bool {
     let Some(title) = of.strip_prefix("panel ") else {
         return values.iter().any(|value| value.is_finite());
     };
-    let (_, shown) = PANELS
+
+    let (_, expected) = PANELS
         .iter()
         .find(|(panel, _)| *panel == title.trim_matches('"'))
         .unwrap_or_else(|| panic!("what does {title} show?"));
-    match shown {
+    match expected {
         Each(from, to) => {
-            // A quantile of nothing is no number.
+            // The quantile of an empty histogram is NaN.
             let mut numbers = values.iter().filter(|value| !value.is_nan()).peekable();
             numbers.peek().is_some() && numbers.all(|value| (*from..=*to).contains(value))
         }
@@ -157,8 +161,8 @@ pub(crate) fn is_right(of: &str, values: &[f64]) -> bool {
     }
 }
 
-/// The query with the choices of whoever looks.
-fn filled(query: &Value) -> String {
+/// Substitutes the dashboard's variables in a query.
+fn substitute_variables(query: &Value) -> String {
     let choices = [("$cluster", "demo"), ("$group", "main"), ("$__rate_interval", "1m")];
     let query = query.as_str().expect("a query").to_owned();
     let query = choices.into_iter().fold(query, |query, (name, value)| query.replace(name, value));
@@ -167,14 +171,14 @@ fn filled(query: &Value) -> String {
     query
 }
 
-/// What is compared with a limit.
-fn without_limit(query: &str) -> &str {
+/// Strips the final comparison with a threshold from a query.
+fn without_threshold(query: &str) -> &str {
     let end = [" > ", " == ", " < "].into_iter().filter_map(|sign| query.rfind(sign)).max();
     &query[..end.expect("it compares")]
 }
 
-/// The expressions of the alerts without what they are compared with: an alert that is at rest
-/// answers nothing.
+/// Returns the alerts' expressions without their thresholds, since an inactive alert returns no
+/// series.
 fn rules() -> Vec<Query> {
     let text = fs::read_to_string(config("rules.yaml")).expect("the rules");
     let mut queries = Vec::new();
@@ -182,10 +186,10 @@ fn rules() -> Vec<Query> {
     for line in text.lines().map(str::trim) {
         if let Some(name) = line.strip_prefix("- ") {
             name.clone_into(&mut alert);
-        } else if let Some(whole) =
-            line.strip_prefix("expr: ").filter(|_| alert.starts_with("alert"))
+        } else if alert.starts_with("alert")
+            && let Some(whole) = line.strip_prefix("expr: ")
         {
-            let text = without_limit(whole).to_owned();
+            let text = without_threshold(whole).to_owned();
             queries.push(Query::Metrics { of: alert.clone(), text });
         }
     }

@@ -1,4 +1,4 @@
-//! What backends answer, in one form.
+//! Parses the traces of Jaeger, Tempo, Zipkin and the collector into one span type.
 
 use serde_json::Value;
 
@@ -8,17 +8,17 @@ pub(crate) struct Span {
     pub(crate) trace: String,
     pub(crate) id: String,
     pub(crate) parent: Option<String>,
-    /// Without the cluster.
+    /// The service name, without its `<cluster>/` prefix.
     pub(crate) service: String,
     pub(crate) name: String,
-    /// In nanoseconds, or microseconds where the backend has no more.
+    /// In nanoseconds, or in microseconds from Jaeger and Zipkin.
     pub(crate) start: u64,
     pub(crate) end: u64,
     attributes: Vec<(String, String)>,
 }
 
 impl Span {
-    /// Whether it has that name, or that name and its outcome.
+    /// Whether the span is called `name`, with or without an outcome suffix.
     pub(crate) fn is_a(&self, name: &str) -> bool {
         self.name.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     }
@@ -57,6 +57,7 @@ pub(crate) fn of_jaeger(trace: &Value) -> Vec<Span> {
         let value = tag["value"].as_str().map_or_else(|| tag["value"].to_string(), str::to_owned);
         (text(&tag["key"]), format!("{kind} {value}"))
     };
+
     let span = |span: &Value| {
         let start = span["startTime"].as_u64().unwrap_or_default();
         let attributes: Vec<(String, String)> = list(&span["tags"]).iter().map(tag).collect();
@@ -76,21 +77,21 @@ pub(crate) fn of_jaeger(trace: &Value) -> Vec<Span> {
     list(&trace["spans"]).iter().map(span).collect()
 }
 
-/// A trace of Tempo's API: other wrappers than OTLP's JSON, and ids in base64.
+/// Parses a trace of Tempo's API, which is OTLP JSON with another envelope and base64 ids.
 pub(crate) fn of_tempo(id: &str, trace: &Value) -> Vec<Span> {
     let mut spans = Vec::new();
     for batch in list(&trace["batches"]) {
         collect(batch, "scopeSpans", &mut spans);
     }
     for span in &mut spans {
-        // Each id is of one trace here, and only compared.
+        // Span ids can stay in base64: they are only compared within this trace.
         id.clone_into(&mut span.trace);
     }
     spans
 }
 
-/// A trace of Zipkin's API: names in small letters. Every value is a text there; a number is told
-/// by its looks.
+/// Parses a trace of Zipkin's API. Names are lowercase and all tags are strings, so a tag that
+/// parses as an integer counts as one.
 pub(crate) fn of_zipkin(trace: &Value) -> Vec<Span> {
     let typed = |value: String| match value.parse::<i64>() {
         Ok(number) => format!("int {number}"),
@@ -135,6 +136,7 @@ fn collect(resource: &Value, scopes: &str, spans: &mut Vec<Span>) {
         .and_then(|value| value.strip_prefix("text ").map(str::to_owned))
         .map(member)
         .unwrap_or_default();
+
     for span in list(&resource[scopes]).iter().flat_map(|scope| list(&scope["spans"])) {
         let parent = text(&span["parentSpanId"]);
         spans.push(Span {

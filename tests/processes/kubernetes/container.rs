@@ -16,7 +16,7 @@ use crate::support::waiting::poll;
 
 const PATH: &str = "/image:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// What the containers of a node share: the image, the pod network, the disks and the CA.
+/// The resources that a node's containers share: the image, the pod network, the disks and the CA.
 pub(super) struct Runtime {
     folder: tempfile::TempDir,
     authority: Authority,
@@ -45,6 +45,7 @@ impl Runtime {
         // A bridge without a MAC address of its own takes that of a port, which changes with the pods.
         host("ip link set dev pods address 02:00:00:00:00:01");
         host(&format!("ip address add {own} dev pods"));
+
         let folder = tempfile::tempdir().expect("a temporary folder");
         let root = folder.path().join("root");
         for directory in ["etc", "image", "proc"] {
@@ -64,14 +65,15 @@ impl Runtime {
         fs::rename(etc.join("new"), etc.join("hosts")).expect("it can be renamed");
     }
 
-    /// What all containers have written, in order.
+    /// Returns the combined output of all containers.
     pub(super) fn log(&self) -> String {
         fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
     }
 
     /// Starts the pod's command with its variables, user and volumes, at a new address.
     pub(super) fn start(&mut self, pod: &Value) -> Container {
-        let (spec, name) = (&pod["spec"], text(&pod["metadata"]["name"]));
+        let spec = &pod["spec"];
+        let name = text(&pod["metadata"]["name"]);
         let container = &spec["containers"][0];
         self.started += 1;
         let n = self.started;
@@ -92,6 +94,7 @@ impl Runtime {
             command.arg(self.volume(pod, &mount["name"])).arg(text(&mount["mountPath"]));
         }
         command.arg("--").args(items(&container["command"]).iter().map(text));
+
         let hostname = match spec["setHostnameAsFQDN"] == true {
             true => format!("{name}.{}.{NAMESPACE}.svc.cluster.local", text(&spec["subdomain"])),
             false => name.to_owned(),
@@ -117,6 +120,7 @@ impl Runtime {
             chown(path, Some(0), group).expect("run this test as root");
             fs::set_permissions(path, Permissions::from_mode(mode)).expect("a mode");
         };
+
         if let Some(claim) = volume["persistentVolumeClaim"]["claimName"].as_str() {
             let disk = self.folder.path().join(claim);
             fs::create_dir_all(disk.join("lost+found")).expect("a directory");
@@ -124,17 +128,20 @@ impl Runtime {
             own(&disk, group, if group.is_some() { 0o2775 } else { 0o755 });
             return disk;
         }
+
         if volume["emptyDir"].is_object() {
             let disk = self.folder.path().join(text(&pod["metadata"]["uid"]));
             fs::create_dir_all(&disk).expect("a directory");
             own(&disk, None, 0o777);
             return disk;
         }
+
         let attribute =
             |key| &volume["csi"]["volumeAttributes"][format!("csi.cert-manager.io/{key}")];
         let group = attribute("fs-group").as_str().map(|id| id.parse().expect("a group"));
         let subject =
             text(attribute("dns-names")).replace("${POD_NAME}", text(&pod["metadata"]["name"]));
+
         let tls = self.folder.path().join(format!("tls-{}", self.started));
         self.authority.write(&tls.join("..data"), &self.authority.pem(), &subject);
         for file in ["ca.crt", "tls.crt", "tls.key"] {

@@ -28,6 +28,7 @@ impl ControlPlane {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let mut plane = ControlPlane { proxy, server, controllers: None, programs: vec![], folder };
         plane.write_credentials();
+
         let etcd = format!(
             "--data-dir=etcd --listen-client-urls=http://{store} --advertise-client-urls=http://{store} \
              --listen-peer-urls=http://{store_peer}"
@@ -43,11 +44,13 @@ impl ControlPlane {
             port(&plane.server)
         );
         let forward = format!("--kubeconfig=admin proxy --port={}", port(&plane.proxy));
+
         plane.programs = vec![plane.run("etcd", &etcd), plane.run("kube-apiserver", &api)];
         let mut proxy = plane.run("kubectl", &forward);
         proxy.ready(&plane.proxy, "/readyz");
         plane.programs.push(proxy);
         plane.start_controllers("");
+
         plane.must(&format!("create namespace {NAMESPACE}"));
         plane.must(&format!(
             "label namespace {NAMESPACE} pod-security.kubernetes.io/enforce=restricted"
@@ -60,10 +63,12 @@ impl ControlPlane {
         let write = |name: &str, text: &str| {
             fs::write(self.folder.path().join(name), text).expect("it can be written");
         };
+
         let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a key");
         write("api.crt", &own.cert.pem());
         write("api.key", &own.signing_key.serialize_pem());
         write("tokens.csv", "admin,admin,1,system:masters\nkcm,system:kube-controller-manager,2\n");
+
         let cluster = json!({"server": format!("https://{}", self.server), "certificate-authority": "api.crt"});
         for user in ["admin", "kcm"] {
             let config = json!({
@@ -92,7 +97,7 @@ impl ControlPlane {
         })
     }
 
-    /// What kubectl prints, or its error. Warnings count as errors.
+    /// Runs kubectl, and returns its output or its error. Warnings count as errors.
     pub(super) fn kubectl(&self, arguments: &str, input: &str) -> Result<String, String> {
         let mut child = Command::new(find("kubectl"))
             .current_dir(self.folder.path())
@@ -104,6 +109,7 @@ impl ControlPlane {
             .stderr(Stdio::piped())
             .spawn()
             .expect("kubectl starts");
+
         child.stdin.take().expect("a pipe").write_all(input.as_bytes()).expect("it reads");
         let output = child.wait_with_output().expect("it ends");
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();

@@ -27,15 +27,17 @@ struct Pod {
     /// `None` after a crash, until it is restarted.
     container: Option<Container>,
     object: Value,
-    /// What the API server was told last.
+    /// The readiness last reported to the API server.
     ready: Option<bool>,
     terminating: Option<Instant>,
 }
 
 impl Kubelet {
     pub(super) fn start(ipv6: bool) -> Kubelet {
-        let (api, runtime) = (ControlPlane::start(ipv6), Runtime::new(ipv6));
-        let (pods, stopped) = (BTreeMap::new(), Vec::new());
+        let api = ControlPlane::start(ipv6);
+        let runtime = Runtime::new(ipv6);
+        let pods = BTreeMap::new();
+        let stopped = Vec::new();
         Kubelet { api, runtime, pods, fewest_ready: 0, stopped, unschedulable: None }
     }
 
@@ -66,7 +68,8 @@ impl Kubelet {
 
     pub(super) fn restart(&mut self, pod: &str) {
         let pod = self.pods.get_mut(pod).expect("a pod");
-        (pod.container, pod.ready) = (Some(self.runtime.start(&pod.object)), None);
+        pod.container = Some(self.runtime.start(&pod.object));
+        pod.ready = None;
     }
 
     fn sync(&mut self) {
@@ -88,6 +91,7 @@ impl Kubelet {
                 self.terminate(&name);
             }
         }
+
         self.fewest_ready = self.fewest_ready.min(self.ready().len());
         self.publish_names();
     }
@@ -104,6 +108,7 @@ impl Kubelet {
             assert!(!ready || container.passes(&spec["livenessProbe"]), "{name} is not alive");
             ready
         });
+
         if pod.ready.replace(ready) != Some(ready) {
             let now = humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string();
             let ready = if ready { "True" } else { "False" };
@@ -122,6 +127,7 @@ impl Kubelet {
             self.stopped.push(name.to_owned());
             Instant::now()
         });
+
         let Some(succeeded) = pod.container.as_mut().map_or(Some(true), Container::succeeded)
         else {
             let grace = pod.object["spec"]["terminationGracePeriodSeconds"].as_u64();
@@ -129,6 +135,7 @@ impl Kubelet {
             return;
         };
         assert!(succeeded, "{name} failed on SIGTERM");
+
         self.fewest_ready = self.fewest_ready.min(self.ready().len());
         self.pods.remove(name);
         self.api.must(&format!(
@@ -144,7 +151,8 @@ impl Kubelet {
             for it in
                 items(&slice["endpoints"]).iter().filter(|it| it["conditions"]["ready"] == true)
             {
-                let (ip, pod) = (text(&it["addresses"][0]), text(&it["hostname"]));
+                let ip = text(&it["addresses"][0]);
+                let pod = text(&it["hostname"]);
                 let _ = writeln!(
                     hosts,
                     "{ip} {pod}.{service} {pod}.{service}.{NAMESPACE}.svc.cluster.local"

@@ -1,4 +1,5 @@
-//! Members under `hustings run` whose command is a shell script that takes notes.
+//! Runs members under `hustings run`, with a shell script that logs its progress to the file
+//! `notes`.
 
 use std::cell::Cell;
 use std::fs::{self, File};
@@ -17,7 +18,8 @@ use crate::support::waiting::wait_for;
 
 pub(super) const HUSTINGS: &str = env!("CARGO_BIN_EXE_hustings");
 
-/// Every descendant holds the lock, so a successor that cannot take it overlaps with one of them.
+/// The start of every script. All its descendants inherit the file lock, so a successor that cannot
+/// take the lock overlaps with one of them.
 const PRELUDE: &str = r#"
 note() { echo "$HUSTINGS_NODE $HUSTINGS_FENCE $$ $PPID $*" >>notes; }
 work() { note start; while :; do sleep 600 & wait; done; }
@@ -26,11 +28,14 @@ exec 9>lock
 flock -n 9 || note overlap
 "#;
 
+/// A line that a script wrote with `note`.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Note {
     pub(super) node: String,
     pub(super) fence: u64,
+    /// The PID of the script.
     pub(super) pid: i32,
+    /// The PID of the script's parent, the guard process.
     pub(super) guard: i32,
     pub(super) text: String,
 }
@@ -39,12 +44,12 @@ pub(super) struct Cluster {
     directory: TempDir,
     addresses: Vec<(&'static str, String)>,
     running: Vec<(String, ChildProcess)>,
-    /// How many notes were taken before the cluster had settled.
+    /// The number of notes from before the cluster settled, which queries skip.
     skipped: Cell<usize>,
 }
 
 impl Cluster {
-    /// Without names, for `--single`.
+    /// Reserves an address for each member. With no names, members run with `--single`.
     pub(super) fn of(names: &[&'static str]) -> Cluster {
         Cluster::at(names.iter().map(|name| (*name, ports::free())).collect())
     }
@@ -64,7 +69,7 @@ impl Cluster {
         cluster
     }
 
-    /// Its member is `a`.
+    /// Starts member `a` with `--single`.
     pub(super) fn single(flags: &[&str], script: &str) -> Cluster {
         let mut cluster = Cluster::of(&[]);
         cluster.start("a", flags, script);
@@ -84,8 +89,10 @@ impl Cluster {
                 command.env_remove(name);
             }
         }
+
         command.args(["run", "--cluster", "jobs", "--id", node]);
         command.current_dir(self.path("")).stdin(Stdio::null());
+
         if self.addresses.is_empty() {
             command.arg("--single");
         } else {
@@ -142,10 +149,11 @@ impl Cluster {
         child.wait_for_exit().code()
     }
 
-    /// The notes whose text begins so. Fails if two commands have overlapped.
+    /// Returns the notes whose text begins with `start`. Fails if two commands have overlapped.
     pub(super) fn notes(&self, start: &str) -> Vec<Note> {
         let notes = self.read("notes");
         assert!(!notes.contains("overlap"), "{notes}");
+
         let parse = |line: &str| {
             let mut words = line.strip_suffix('\n')?.splitn(5, ' ');
             Some(Note {
@@ -156,11 +164,12 @@ impl Cluster {
                 text: words.next()?.to_owned(),
             })
         };
+
         let notes = notes.split_inclusive('\n').filter_map(parse).skip(self.skipped.get());
         notes.filter(|note| note.text.starts_with(start)).collect()
     }
 
-    /// Waits for such a note, counted from 0.
+    /// Waits for the note at `index` among those that begin with `start`.
     pub(super) fn note(&self, start: &str, index: usize) -> Note {
         wait_for(&format!("note {index} `{start}`"), || self.notes(start).into_iter().nth(index))
     }
@@ -181,6 +190,7 @@ impl Cluster {
                 self.admin("status", node, &[]).output().is_ok_and(|it| it.status.success())
             });
         }
+
         let newest = self.notes("").iter().rposition(|note| note.text.starts_with("start"));
         self.skipped.set(newest.expect("a start"));
         self.note("start", 0)
@@ -195,6 +205,7 @@ impl Cluster {
         let mut stream = TcpStream::connect(self.address(node)).expect("it listens");
         write!(stream, "GET {path} HTTP/1.0\r\n\r\n").expect("it is sent");
         let answer = std::io::read_to_string(stream).expect("an answer");
+
         let (head, body) = answer.split_once("\r\n\r\n").expect("a body");
         (head[9..12].parse().expect("a code"), serde_json::from_str(body).expect("JSON"))
     }
@@ -206,6 +217,7 @@ impl Cluster {
             assert!(moved.expect("it runs").success());
             self.note("start", 1);
         }
+
         // A member is ready up to one heartbeat before its leader would choose it as successor.
         wait_for("the leader to see every restart quarantine end", || {
             !self.get(node, "/status").1["members"].to_string().contains("quarantined")
@@ -224,6 +236,7 @@ impl Drop for Cluster {
         for (_, child) in &mut self.running {
             let _ = child.kill();
         }
+
         if std::thread::panicking() {
             let logs = self.running.iter().map(|(name, _)| format!("{name}:\n{}", self.log(name)));
             #[allow(clippy::print_stderr, reason = "explains a failed test")]
@@ -245,7 +258,7 @@ pub(super) fn with_script<'a>(command: &'a mut Command, script: &str) -> &'a mut
     command.args(["--", "sh", "-c", &format!("{PRELUDE}{script}")])
 }
 
-/// Whether it exists, even as a zombie.
+/// Whether the process exists, even as a zombie.
 pub(super) fn exists(pid: i32) -> bool {
     Path::new(&format!("/proc/{pid}")).exists()
 }

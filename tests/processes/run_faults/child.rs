@@ -34,13 +34,14 @@ pub(super) fn main() {
     runtime.block_on(write_until_stopped());
 }
 
-/// It never asks whether a write was accepted, so only a signal or the end of the test stops it.
+/// Ignores whether the store accepts its writes, so only a signal or the end of the test stops it.
 async fn write_until_stopped() {
     let variable = |name| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set"));
     let folder = PathBuf::from(variable(FOLDER));
     let mut sigterm = signal(SignalKind::terminate()).unwrap();
     // The kernel sends SIGHUP to a stopped group whose parent dies. That must not do the guard's job.
     let _sighup = signal(SignalKind::hangup()).unwrap();
+
     let mut write = Write {
         at: Duration::ZERO,
         fence: variable("HUSTINGS_FENCE").parse().unwrap(),
@@ -52,6 +53,7 @@ async fn write_until_stopped() {
     };
     let _grandchild =
         (!write.is_grandchild).then(|| process::child().env(IS_GRANDCHILD, "1").spawn().unwrap());
+
     let socket = UnixDatagram::unbound().unwrap();
     loop {
         write.at = store::now();

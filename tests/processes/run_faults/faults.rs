@@ -38,7 +38,7 @@ pub(super) enum Target {
     Child,
     ChildGroup,
     Supervisor,
-    /// What a shell's job control signals.
+    /// The supervisor's process group, as signalled by a shell's job control.
     SupervisorGroup,
     Guard,
     /// With the grandchild, which nothing else would end: see "Limits" in the guide. The child must
@@ -119,6 +119,7 @@ impl Cluster {
         if !ignores_sigterm {
             fs::remove_file(&marker).unwrap();
         }
+
         // On a busy machine the leader can change by itself. A fault that misses does not count.
         wait_for(&format!("{fault:?} to hit"), || self.hit(fault, &self.leader()));
         let leader = self.leader();
@@ -135,6 +136,7 @@ impl Cluster {
         self.assert_no_orphan("the last supervisor's exit", u64::MAX);
     }
 
+    /// Injects and repairs a fault. Returns false if a target process had already exited.
     fn hit(&mut self, fault: Fault, leader: &Leader) -> bool {
         self.note_descendants();
         match fault {
@@ -164,6 +166,7 @@ impl Cluster {
             // They die together: none gets to react to the death of another.
             send(&processes, Signal::STOP);
         }
+
         let has_hit = send(&processes, signal);
         match target {
             // The supervisor may replace its guard and keep the child.
@@ -178,21 +181,26 @@ impl Cluster {
         has_hit
     }
 
-    /// For that long, or else until a successor writes.
+    /// Stops the target for `length`, or with `None` until a successor writes.
     fn pause(&mut self, target: Target, length: Option<Duration>, leader: &Leader) -> bool {
         let processes = leader.processes(target);
         send(&processes, Signal::STOP);
         wait_for("SIGSTOP", || processes.iter().all(|it| it.is_stopped() || !it.is_alive()));
-        let (began, has_hit) = (now(), processes.iter().all(|process| process.is_stopped()));
+        let began = now();
+        let has_hit = processes.iter().all(|process| process.is_stopped());
+
         match length {
             Some(length) => std::thread::sleep(length),
             None => self.wait_for_successor(leader),
         }
-        let (child, woken) = (leader.writers[0], now());
+
+        let child = leader.writers[0];
+        let woken = now();
         if processes.contains(&child) {
             self.freezes.push(Freeze { fence: leader.fence, during: began..woken });
             send(&leader.writers, Signal::CONT);
         }
+
         // The worst order: a child that still exists writes before the others wake and can kill it.
         wait_for("the child to write or end", || {
             self.wrote_since(woken, |write| write.writer == child).is_some() || !child.is_alive()
@@ -214,9 +222,10 @@ impl Cluster {
             let child = self.wrote_since(since, |it| it.accepted && !it.is_grandchild)?;
             let grandchild =
                 self.wrote_since(since, |it| it.fence == child.fence && it.is_grandchild)?;
+
             let member = NODES.iter().position(|node| *node == child.node).unwrap();
-            let (supervisor, writers) =
-                (self.supervisors[member].process, [child.writer, grandchild.writer]);
+            let supervisor = self.supervisors[member].process;
+            let writers = [child.writer, grandchild.writer];
             let mut guards = supervisor.family();
             guards.retain(|process| *process != supervisor && !writers.contains(process));
             let leader = Leader { member, fence: child.fence, supervisor, guards, writers };
@@ -224,17 +233,19 @@ impl Cluster {
         })
     }
 
-    /// The latest such write.
+    /// Returns the latest write after `since` that matches `is_wanted`.
     fn wrote_since(&self, since: Duration, is_wanted: impl Fn(&Write) -> bool) -> Option<Write> {
         let writes = self.store.writes();
         writes.iter().rev().take_while(|write| write.at > since).find(|it| is_wanted(it)).cloned()
     }
 
-    /// Every writer below that fence ends, and so does everything whose supervisor has ended.
+    /// Waits for the exit of every writer below `fence`, and of every process whose supervisor has
+    /// exited.
     fn assert_no_orphan(&mut self, after: &str, fence: u64) {
         let mut ended = self.writers_below(fence);
         let unsupervised = self.descendants.iter().filter(|(_, above)| !above.is_alive());
         ended.extend(unsupervised.map(|(process, _)| *process));
+
         for process in ended {
             wait_for(&format!("orphan {process:?} to end after {after}"), || !process.is_alive());
         }
@@ -272,7 +283,8 @@ impl Drop for Cluster {
 
 impl Leader {
     fn processes(&self, target: Target) -> Vec<Process> {
-        let (supervisor, guards) = (&[self.supervisor][..], &self.guards[..]);
+        let supervisor = &[self.supervisor][..];
+        let guards = &self.guards[..];
         match target {
             Target::Child => vec![self.writers[0]],
             Target::ChildGroup => self.writers.to_vec(),
@@ -289,7 +301,7 @@ impl Leader {
     }
 }
 
-/// Returns whether there were processes, and all received it.
+/// Signals each process. Returns whether there was at least one, and all were alive.
 fn send(processes: &[Process], signal: Signal) -> bool {
     let received = processes.iter().filter(|process| process.signal(signal)).count();
     received > 0 && received == processes.len()

@@ -16,7 +16,7 @@ pub(super) struct Freeze {
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Violation {
-    /// A child or grandchild still wrote so long after a successor had begun.
+    /// A child or grandchild was still writing `by` after its successor's first write.
     Overlap { fence: u64, successor: u64, by: Duration },
     /// The store accepted a write that began after a successor's.
     LateWriteAccepted { fence: u64, successor: u64 },
@@ -62,9 +62,14 @@ fn tenures(writes: &[Write]) -> BTreeMap<u64, Tenure> {
         let at = write.at;
         let new = Tenure { first: at, last: at, last_accepted: None, children: BTreeSet::new() };
         let tenure = tenures.entry(write.fence).or_insert(new);
-        (tenure.first, tenure.last) = (tenure.first.min(at), tenure.last.max(at));
-        tenure.last_accepted = tenure.last_accepted.max(write.accepted.then_some(at));
-        tenure.children.extend((!write.is_grandchild).then_some(write.writer));
+        tenure.first = tenure.first.min(at);
+        tenure.last = tenure.last.max(at);
+        if write.accepted {
+            tenure.last_accepted = tenure.last_accepted.max(Some(at));
+        }
+        if !write.is_grandchild {
+            tenure.children.insert(write.writer);
+        }
     }
     tenures
 }

@@ -29,9 +29,11 @@ impl Network {
         let runtime = Runtime::new().unwrap();
         let addresses = [(); 3].map(|()| [(); 3].map(|()| ports::free()));
         let partition = watch::Sender::new(None);
+
         for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
             let listener = runtime.block_on(TcpListener::bind(&addresses[from][to])).unwrap();
-            let (target, partition) = (addresses[to][to].clone(), partition.subscribe());
+            let target = addresses[to][to].clone();
+            let partition = partition.subscribe();
             runtime.spawn(async move {
                 loop {
                     let (client, _) = listener.accept().await.unwrap();
@@ -39,6 +41,7 @@ impl Network {
                 }
             });
         }
+
         Network { addresses, partition, _runtime: runtime }
     }
 

@@ -35,6 +35,7 @@ impl Supervisor {
         let log = folder.join(NODES[member]).with_extension("log");
         let file = File::options().create(true).append(true).open(&log).unwrap();
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(file).process_group(0);
+
         let child = ChildProcess::spawn(command);
         let (process, _) = stat(child.pid().cast_unsigned()).expect("it has not been reaped");
         Supervisor { child, process, log }
@@ -56,6 +57,7 @@ impl Drop for Supervisor {
             process.signal(Signal::KILL);
         }
         let _ = self.child.kill();
+
         if std::thread::panicking() {
             let log = self.log();
             let lines: Vec<_> = log.lines().collect();
@@ -65,7 +67,7 @@ impl Drop for Supervisor {
     }
 }
 
-/// The start time tells it from a later process with the same id, which must get no signal.
+/// A process, identified by PID and start time so that a reused PID gets no signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Process {
     pub(super) id: u32,
@@ -106,6 +108,7 @@ impl Process {
         let entries = fs::read_dir("/proc").unwrap().flatten();
         let all: Vec<_> =
             entries.filter_map(|entry| stat(entry.file_name().to_str()?.parse().ok()?)).collect();
+
         let mut family = Vec::from_iter(self.is_alive().then_some(self));
         let mut next = 0;
         while let Some(&parent) = family.get(next) {

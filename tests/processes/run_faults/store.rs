@@ -35,8 +35,10 @@ impl Store {
         let socket = UnixDatagram::bind(path(folder)).unwrap();
         let writes = Arc::new(Mutex::new(Vec::new()));
         let store = Store { path: path(folder), writes: writes.clone() };
+
         std::thread::spawn(move || {
-            let (mut buffer, mut newest) = ([0; 1024], 0);
+            let mut buffer = [0; 1024];
+            let mut newest = 0;
             while let length @ 1.. = socket.recv(&mut buffer).unwrap() {
                 let mut write: Write = serde_json::from_slice(&buffer[..length]).unwrap();
                 write.accepted = write.fence >= newest;
@@ -47,7 +49,7 @@ impl Store {
         store
     }
 
-    /// In the order of arrival. Writers stall while this is held.
+    /// Returns the writes in order of arrival. Writers stall while the guard is held.
     pub(super) fn writes(&self) -> MutexGuard<'_, Vec<Write>> {
         self.writes.lock().unwrap_or_else(PoisonError::into_inner)
     }

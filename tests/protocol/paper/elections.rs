@@ -56,7 +56,7 @@ fn a_follower_without_a_leader_campaigns_at_its_timeout() {
     let mut a = abc().start();
     a.follow("b", 1);
     let contact = a.now;
-    a.stand();
+    a.become_pre_candidate();
     let waited = a.now.since(contact);
     assert!((ET_MIN..=ET_MAX).contains(&waited), "{waited:?}");
     assert_eq!(a.leader(), None, "it has forgotten the leader");
@@ -258,7 +258,7 @@ fn a_granted_vote_restarts_the_election_timeout() {
 #[test]
 fn a_pre_candidate_that_grants_a_vote_becomes_a_follower() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     assert!(verdict(&a.request_vote("b", 1, id(1, 1))).is_granted());
     assert_eq!((a.role(), a.voted_for()), (Role::Follower, Some("b")));
     a.grant(&asked[1]);

@@ -10,7 +10,7 @@ use hustings::node::Input;
 #[test]
 fn a_server_wins_a_pre_vote_before_it_increments_its_term() {
     let mut a = Setup::of("abcde").start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     assert_eq!((a.role(), a.term(), a.voted_for()), (Role::PreCandidate, 1, None));
     a.grant(&asked[0]);
     assert_eq!((a.role(), a.term()), (Role::PreCandidate, 1), "two of five");
@@ -64,7 +64,7 @@ fn a_pre_vote_needs_an_up_to_date_record_and_no_active_leader() {
 fn a_partitioned_server_keeps_its_term() {
     let mut a = abc().start();
     for _ in 0..50 {
-        for request in a.stand() {
+        for request in a.become_pre_candidate() {
             a.step(Input::CallFailed {
                 id: request.id,
                 to: request.to.clone(),
@@ -75,7 +75,7 @@ fn a_partitioned_server_keeps_its_term() {
     }
     // Nor where calls bring nothing at all, not even a failure.
     for _ in 0..50 {
-        a.stand();
+        a.become_pre_candidate();
         a.tick();
     }
     assert_eq!(a.term(), 1);
@@ -86,7 +86,7 @@ fn a_partitioned_server_keeps_its_term() {
 #[test]
 fn a_rejoining_server_follows_without_disrupting_the_leader() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     a.refuse(&asked[0], 7, Reason::LeaderAlive);
     a.refuse(&asked[1], 7, Reason::LeaderAlive);
     assert_eq!((a.role(), a.term()), (Role::Follower, 1), "a living leader raises no term");
@@ -109,7 +109,7 @@ fn granting_a_pre_vote_does_not_bind_the_vote() {
 #[test]
 fn a_pre_candidate_grants_the_pre_vote_of_another() {
     let mut a = abc().start();
-    a.stand();
+    a.become_pre_candidate();
     assert!(verdict(&a.pre_vote("b", 2, id(1, 1))).is_granted());
     assert_eq!(a.role(), Role::PreCandidate);
 }
@@ -127,7 +127,7 @@ fn pre_vote_replies_carry_the_term_back() {
 #[test]
 fn a_pre_candidate_asks_again_above_a_larger_term() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     let out = a.refuse(&asked[0], 5, Reason::StaleTerm);
     assert_eq!((a.role(), a.term()), (Role::PreCandidate, 5));
     let again = requests(&out, RequestKind::PreVote);
@@ -172,7 +172,7 @@ fn pre_vote_and_vote_apply_the_same_checks() {
 #[test]
 fn a_lost_pre_vote_reports_the_refusing_voters() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     a.refuse(&asked[0], 1, Reason::LeaderAlive);
     let out = a.refuse(&asked[1], 1, Reason::LeaderAlive);
     let lost = |kind: &EventKind| {

@@ -21,7 +21,7 @@ fn a_follower_adopts_a_larger_term() {
 #[test]
 fn a_pre_candidate_adopts_a_larger_term() {
     let mut a = abc().start();
-    a.stand();
+    a.become_pre_candidate();
     a.follow("c", 4);
     assert_eq!((a.term(), a.role()), (4, Role::Follower));
 }
@@ -114,7 +114,7 @@ fn a_request_of_a_stale_term_is_rejected() {
 fn every_message_carries_the_term() {
     let mut a = abc().term(6).start();
     assert!(
-        a.stand().iter().all(|request| request.term.0 == 7),
+        a.become_pre_candidate().iter().all(|request| request.term.0 == 7),
         "a pre-vote names the term it would enter"
     );
     let mut a = abc().term(6).start();

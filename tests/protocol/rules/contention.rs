@@ -91,7 +91,7 @@ fn an_idle_node_campaigns_one_election_timeout_later() {
     a.step(Input::SetWillingness(Willingness::Willing, None));
     assert_eq!(a.node.deadline(), before, "and stands in its place again as soon as it contends");
     idle(&mut a);
-    a.stand();
+    a.become_pre_candidate();
     assert_eq!(a.now, before + ET_MIN);
 }
 
@@ -285,7 +285,7 @@ fn a_node_running_work_of_an_earlier_term_does_not_campaign() {
         "it forgets the silent leader"
     );
     a.step(Input::WorkEnded);
-    a.stand();
+    a.become_pre_candidate();
 }
 
 /// The leader ranks it last, and takes it for no successor.

@@ -288,7 +288,7 @@ fn a_successor_does_not_count_a_disk_before_its_admission() {
 #[test]
 fn a_replaced_disk_that_returns_is_not_counted() {
     let mut a = abc().with(|setup| setup.state.record = Some(Arc::new(renamed(1, 1)))).start();
-    let asked_old = a.stand();
+    let asked_old = a.become_pre_candidate();
     a.grant(&asked_old[0]);
     assert_eq!(a.role(), Role::PreCandidate, "b answers from the disk that was replaced");
     let appends = requests(&a.grant(&asked_old[1]), RequestKind::RequestVote);

@@ -249,7 +249,7 @@ fn a_record_beyond_the_limits_is_refused() {
         kind,
         hustings::event::EventKind::Alarmed { alarm: Alarm::ForeignRecord, .. }
     )));
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     let body = ReplyBody::Vote {
         remainder: Duration::ZERO,
         record: Some(Arc::new(huge)),
@@ -265,7 +265,7 @@ fn a_record_beyond_the_limits_is_refused() {
 #[test]
 fn a_record_of_an_absurd_term_is_refused() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     let record = Some(Arc::new(record_of("abc", u64::MAX, 2)));
     let body =
         ReplyBody::Vote { remainder: Duration::ZERO, record, leader_hint: None, voted_for: None };

@@ -125,7 +125,7 @@ fn a_failed_transfer_ends_in_a_resignation() {
         let again = if a.role() == Role::PreCandidate {
             requests(&out, RequestKind::PreVote)
         } else {
-            a.stand()
+            a.become_pre_candidate()
         };
         assert_eq!((again[0].term.0, a.term()), (3, 2), "{how}");
     }

@@ -43,7 +43,7 @@ fn a_newcomer_that_follows_a_leader_adopts_nothing() {
 #[test]
 fn a_pre_candidate_adopts_a_newer_record() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     let out = refuse_with_record(&mut a, &asked[0], 4, Reason::RecordBehind, (3, 5));
     assert_eq!((a.last(), a.term(), a.role()), (id(3, 5), 4, Role::PreCandidate));
     assert!(a.node.committed().is_none(), "it does not know whether that is committed");
@@ -62,7 +62,7 @@ fn a_pre_candidate_adopts_a_newer_record() {
 #[test]
 fn the_term_rises_to_that_of_the_adopted_record() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     refuse_with_record(&mut a, &asked[0], 1, Reason::RecordBehind, (6, 5));
     assert_eq!((a.last(), a.term()), (id(6, 5), 6));
 }
@@ -73,7 +73,7 @@ fn a_campaign_waits_for_a_record_that_is_being_written() {
     let mut a = abc().slow_disk().start();
     a.append("b", 1, record_of("abc", 1, 2));
 
-    assert!(a.stand().is_empty());
+    assert!(a.become_pre_candidate().is_empty());
     assert_eq!(asked(&requests(&a.persisted(), RequestKind::PreVote)), ["b", "c"]);
 }
 
@@ -81,7 +81,7 @@ fn a_campaign_waits_for_a_record_that_is_being_written() {
 #[test]
 fn an_adopted_record_is_durable_before_the_next_message() {
     let mut a = abc().slow_disk().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     let out = refuse_with_record(&mut a, &asked[0], 4, Reason::RecordBehind, (3, 5));
     assert!(out.requests.is_empty());
     a.grant(&asked[1]);
@@ -95,7 +95,7 @@ fn an_adopted_record_is_durable_before_the_next_message() {
 fn a_record_that_is_not_newer_is_not_adopted() {
     for last in [(3, 5), (3, 4), (2, 9), (0, 0)] {
         let mut a = abc().term(3).record(3, 5).start();
-        let asked = a.stand();
+        let asked = a.become_pre_candidate();
         let out = refuse_with_record(&mut a, &asked[0], 3, Reason::RecordBehind, last);
         assert_eq!(a.last(), id(3, 5), "{last:?}");
         assert!(out.persist.is_none() && out.requests.is_empty(), "{last:?}");
@@ -107,7 +107,7 @@ fn a_record_that_is_not_newer_is_not_adopted() {
 #[test]
 fn only_a_pre_candidate_adopts() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     let votes = requests(&a.grant(&asked[0]), RequestKind::RequestVote);
     refuse_with_record(&mut a, &asked[1], 1, Reason::RecordBehind, (1, 9));
     assert_eq!((a.role(), a.last()), (Role::Candidate, id(1, 1)));
@@ -117,7 +117,7 @@ fn only_a_pre_candidate_adopts() {
     refuse_with_record(&mut a, &votes[1], 2, Reason::RecordBehind, (2, 9));
     assert_eq!((a.role(), a.last()), (Role::Leader, mine));
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     a.follow("c", 1);
     refuse_with_record(&mut a, &asked[0], 1, Reason::RecordBehind, (1, 9));
     assert_eq!(a.last(), id(1, 1));
@@ -129,7 +129,7 @@ fn refusals_for_an_active_leader_or_quarantine_change_no_term_or_record() {
     for reason in [Reason::LeaderAlive, Reason::RestartQuarantine] {
         let mut a = abc().start();
         let before = a.node.hard_state().clone();
-        let asked = a.stand();
+        let asked = a.become_pre_candidate();
         refuse_with_record(&mut a, &asked[0], 9, reason, (8, 8));
         assert_eq!(a.node.hard_state(), &before, "{reason:?}");
     }
@@ -139,15 +139,15 @@ fn refusals_for_an_active_leader_or_quarantine_change_no_term_or_record() {
 #[test]
 fn a_refusal_from_an_earlier_round_does_not_raise_the_term() {
     let mut a = abc().start();
-    let old = a.stand();
+    let old = a.become_pre_candidate();
     a.tick();
-    a.stand();
+    a.become_pre_candidate();
     let before = a.node.hard_state().clone();
     a.refuse(&old[0], 9, Reason::StaleTerm);
     refuse_with_record(&mut a, &old[1], 9, Reason::RecordBehind, (8, 8));
     assert_eq!(a.node.hard_state(), &before);
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     a.follow("c", 1);
     a.refuse(&asked[0], 9, Reason::StaleTerm);
     assert_eq!((a.term(), a.leader()), (1, Some("c")), "nor that of a follower");
@@ -191,7 +191,7 @@ fn told_of(a: &mut Bench, request: &Request, leader: &str, age: Duration) {
 #[test]
 fn a_leader_hint_ages_even_when_repeated() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     told_of(&mut a, &asked[0], "c", 100 * MS);
     later(&mut a, 50 * MS);
     assert_eq!(a.node.leader_hint().map(|told| told.age), Some(150 * MS));
@@ -215,7 +215,7 @@ fn later(a: &mut Bench, duration: Duration) {
 #[test]
 fn a_leader_hint_blocks_no_vote_and_delays_no_campaign() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     told_of(&mut a, &asked[0], "c", Duration::ZERO);
     assert_eq!((a.leader(), a.term()), (None, 1));
     assert!(verdict(&a.pre_vote("b", 2, id(1, 1))).is_granted());
@@ -239,7 +239,7 @@ fn a_followers_refusal_carries_a_leader_hint() {
 fn a_candidate_learns_a_later_term_by_asking_voters_again() {
     let mut a = Setup::of("abcd").start();
     let mut votes = Vec::new();
-    for pre_vote in a.stand() {
+    for pre_vote in a.become_pre_candidate() {
         votes.append(&mut requests(&a.grant(&pre_vote), RequestKind::RequestVote));
     }
     let [to_b, to_c, to_d] = votes.try_into().expect("three voters, each in reach a moment ago");

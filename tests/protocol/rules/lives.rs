@@ -174,7 +174,7 @@ fn the_earlier_of_two_running_clones_stops() {
 fn without_a_leader_the_disk_keeps_its_id_and_probes_for_a_running_clone() {
     let mut a = abc().start();
     let disk = a.node.identity().disk;
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     a.step(Input::Reply(refusal(&a, &asked[0], told(&a, false))));
     assert!(a.role() == Role::Follower && a.node.is_amnesiac());
     let out = a.wait(ET_MAX * 20);
@@ -190,7 +190,7 @@ fn without_a_leader_the_disk_keeps_its_id_and_probes_for_a_running_clone() {
 #[test]
 fn an_outdated_volatile_member_raises_its_incarnation() {
     let mut a = abc().with(|setup| setup.config.volatile = true).start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     a.step(Input::Reply(refusal(&a, &asked[0], told(&a, false))));
     assert_eq!((a.node.identity().incarnation, a.node.is_amnesiac()), (Incarnation(10), false));
 }

@@ -386,7 +386,7 @@ fn a_removed_member_raises_an_alarm_and_stops_campaigning() {
 #[test]
 fn a_member_removed_while_offline_learns_it_from_refusals() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     let out = a.refuse(&asked[0], 5, Reason::NotAMember);
     assert!(happened(&out, |kind| matches!(
         kind,
@@ -403,7 +403,7 @@ fn a_member_removed_while_offline_learns_it_from_refusals() {
 #[test]
 fn one_not_a_member_refusal_does_not_stop_a_campaign() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     a.refuse(&asked[0], 1, Reason::NotAMember);
     let votes = requests(&a.grant(&asked[1]), RequestKind::RequestVote);
     assert_eq!(votes.len(), 2);
@@ -470,7 +470,7 @@ fn a_node_with_join_existing_never_bootstraps() {
         };
         let mut reply = a.reply(&probe, 0, refused(Reason::Amnesiac), body);
         let from = Arc::make_mut(&mut reply.from);
-        (from.cluster_hash, from.amnesiac) = (no_founding(), true);
+        (from.cluster_hash, from.amnesiac) = (no_cluster_hash(), true);
         a.step(Input::Reply(reply));
     }
     assert!(a.node.hard_state().record.is_none());
@@ -534,7 +534,7 @@ fn a_candidate_asks_and_counts_the_voters_of_its_own_record() {
     let record =
         |setup: &mut Setup| setup.state.record = Some(Arc::new(with_non_voter("abc", "d", 1, 2)));
     let mut a = abc().with(record).start();
-    let pre_votes = a.stand();
+    let pre_votes = a.become_pre_candidate();
     assert_eq!(asked(&pre_votes), ["b", "c"]);
     let votes = requests(&a.grant(&pre_votes[0]), RequestKind::RequestVote);
     assert_eq!(asked(&votes), ["b", "c"]);

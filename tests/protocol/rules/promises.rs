@@ -328,7 +328,7 @@ fn a_node_does_not_campaign_while_its_promise_lasts() {
 #[test]
 fn a_candidate_refused_for_a_promise_retries_when_it_ends() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     for request in &asked {
         let body = hustings::message::ReplyBody::Vote {
             remainder: 30 * MS,

@@ -91,6 +91,6 @@ fn a_slow_voter_campaigns_first_if_its_candidate_has_given_up() {
     a.pre_vote("b", 3, id(1, 1));
     a.persisted();
 
-    a.stand();
+    a.become_pre_candidate();
     assert_eq!(verdict(&a.pre_vote("b", 3, id(1, 1))), refused(Reason::StorageStalled));
 }

@@ -112,7 +112,7 @@ fn an_absurd_term_changes_nothing() {
             assert_eq!(state(&a), before);
         }
     }
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     a.refuse(&asked[0], u64::MAX, Reason::StaleTerm);
     assert_eq!((a.role(), a.term()), (Role::PreCandidate, 1));
     let mut a = abc().start();
@@ -227,7 +227,7 @@ fn non_voters_do_not_count() {
         record.members[3].voter = false;
     };
     let mut a = Setup::of("abcd").with(without_vote).start();
-    let asked_pre_votes = a.stand();
+    let asked_pre_votes = a.become_pre_candidate();
     assert_eq!(asked(&asked_pre_votes), ["b", "c"]);
     let mut false_one = asked_pre_votes[0].clone();
     false_one.to = node("d");
@@ -294,7 +294,7 @@ fn a_refusal_discloses_nothing_to_a_non_member() {
     let mut a = abc().start();
     a.follow("b", 3);
     let own = a.node.identity().clone();
-    let blank = a.peer("x").with(|x| (x.cluster_hash, x.timing) = (no_founding(), 0));
+    let blank = a.peer("x").with(|x| (x.cluster_hash, x.timing) = (no_cluster_hash(), 0));
     for body in everything() {
         let refusal = a.ask(&blank, 4, body);
         assert_eq!(told(&refusal), (ClusterHash::WITHHELD, 0, Term(0)));
@@ -322,7 +322,7 @@ fn a_refusal_discloses_nothing_to_a_non_member() {
         (own.cluster_hash, own.timing, Term(3)),
         "whose timing is wrong"
     );
-    let b = a.peer("b").with(|b| (b.cluster_hash, b.timing) = (no_founding(), 0));
+    let b = a.peer("b").with(|b| (b.cluster_hash, b.timing) = (no_cluster_hash(), 0));
     let request = a.request(&b, 4, RequestBody::Resign);
     assert_eq!(
         told(&a.receive(request, Some("x"))),
@@ -337,7 +337,7 @@ fn a_stopped_node_discloses_nothing_to_a_non_member() {
     let mut a = abc().start();
     a.step(Input::Shutdown);
     assert_eq!(a.role(), Role::Stopped);
-    let x = a.peer("x").with(|x| (x.cluster_hash, x.timing) = (no_founding(), 0));
+    let x = a.peer("x").with(|x| (x.cluster_hash, x.timing) = (no_cluster_hash(), 0));
     assert_eq!(told(&a.ask(&x, 4, RequestBody::Resign)), (ClusterHash::WITHHELD, 0, Term(0)));
 }
 
@@ -377,7 +377,7 @@ fn a_non_member_with_a_newer_record_cannot_take_over() {
         let mut a = abc().start();
         match role {
             Role::Follower => a.follow("b", 1),
-            Role::PreCandidate => drop(a.stand()),
+            Role::PreCandidate => drop(a.become_pre_candidate()),
             Role::Candidate => drop(a.become_candidate()),
             _ => drop(a.lead()),
         }
@@ -593,7 +593,7 @@ fn an_unknown_candidate_gets_a_vote_once_its_record_is_confirmed() {
     a.step(Input::Reply(answer));
     assert!(verdict(&a.ask(&d, 3, plea())).is_granted());
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     a.refuse(&asked[0], 0, Reason::Unverified);
     a.refuse(&asked[1], 0, Reason::Unverified);
     assert_eq!(a.role(), Role::Follower);
@@ -630,7 +630,7 @@ fn a_blank_node_refuses_a_record_without_overlap_with_its_peer_list() {
 #[test]
 fn a_leader_hint_of_extreme_age_causes_no_panic() {
     let mut a = abc().start();
-    let asked = a.stand();
+    let asked = a.become_pre_candidate();
     let leader_hint = Some(LeaderHint { leader: node("c"), term: Term(1), age: Duration::MAX });
     let body =
         ReplyBody::Vote { remainder: Duration::MAX, record: None, leader_hint, voted_for: None };

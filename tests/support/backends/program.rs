@@ -1,4 +1,4 @@
-//! Backends as processes: the real programs, started from the very files in `examples/backends`.
+//! Runs a backend as a child process, and queries it over HTTP.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -32,7 +32,7 @@ pub(crate) fn config(name: &str) -> PathBuf {
     root().join("examples/backends").join(name)
 }
 
-/// As many free addresses on loopback.
+/// Returns `N` free loopback addresses.
 pub(crate) fn addresses<const N: usize>() -> [String; N] {
     std::array::from_fn(|_| ports::free())
 }
@@ -43,18 +43,19 @@ pub(crate) fn port(address: &str) -> &str {
 }
 
 impl Program {
-    /// Starts it. `arrange` gets its folder, which is removed in the end.
+    /// Starts a program. `configure` gets its command and its temporary directory.
     pub(crate) fn start(
         name: &'static str,
         program: &Path,
-        arrange: impl FnOnce(&mut Command, &Path),
+        configure: impl FnOnce(&mut Command, &Path),
     ) -> Program {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let log = File::create(folder.path().join("log")).expect("a log file");
+
         let mut command = Command::new(program);
         command.current_dir(root()).stdin(Stdio::null());
         command.stdout(log.try_clone().expect("a second handle")).stderr(log);
-        arrange(&mut command, folder.path());
+        configure(&mut command, folder.path());
         Program { name, child: ChildProcess::spawn(&mut command), folder }
     }
 
@@ -62,7 +63,7 @@ impl Program {
         self.folder.path()
     }
 
-    /// Waits until it answers.
+    /// Waits until a `GET` of `path` succeeds. Fails if the program exits.
     pub(crate) fn ready(&mut self, address: &str, path: &str) {
         let name = self.name;
         poll(&format!("{name} to be ready"), || {
@@ -81,6 +82,7 @@ impl Program {
 impl Drop for Program {
     fn drop(&mut self) {
         let _ = self.child.kill();
+
         if std::thread::panicking() {
             let log = self.log();
             let tail: Vec<&str> = log.lines().rev().take(20).collect();
@@ -91,37 +93,38 @@ impl Drop for Program {
     }
 }
 
-/// What `GET` brings, if it is a success.
+/// Sends a `GET`. Returns the response body if the status is 200.
 pub(crate) fn get(address: &str, path: &str) -> Option<Vec<u8>> {
-    ask(address, &format!("GET {path}"), "Accept: application/json", &[])
+    request(address, &format!("GET {path}"), "Accept: application/json", &[])
 }
 
-/// What `POST` of protobuf brings, if it is a success.
+/// Posts a protobuf message. Returns the response body if the status is 200.
 pub(crate) fn post(address: &str, path: &str, body: &[u8]) -> Option<Vec<u8>> {
     let headers = format!("Content-Type: application/x-protobuf\r\nContent-Length: {}", body.len());
-    ask(address, &format!("POST {path}"), &headers, body)
+    request(address, &format!("POST {path}"), &headers, body)
 }
 
-/// HTTP/1.0, so that the answer ends with the connection.
-fn ask(address: &str, what: &str, headers: &str, body: &[u8]) -> Option<Vec<u8>> {
+/// Uses HTTP/1.0, so that the response ends when the connection closes.
+fn request(address: &str, method_and_path: &str, headers: &str, body: &[u8]) -> Option<Vec<u8>> {
     let mut stream = TcpStream::connect(address).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(20))).ok()?;
-    write!(stream, "{what} HTTP/1.0\r\nHost: {address}\r\n{headers}\r\n\r\n").ok()?;
+    write!(stream, "{method_and_path} HTTP/1.0\r\nHost: {address}\r\n{headers}\r\n\r\n").ok()?;
     stream.write_all(body).ok()?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).ok()?;
-    let end = answer.windows(4).position(|four| four == b"\r\n\r\n")?;
-    let head = String::from_utf8_lossy(&answer[..end]).into_owned();
+
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).ok()?;
+    let end = response.windows(4).position(|four| four == b"\r\n\r\n")?;
+    let head = String::from_utf8_lossy(&response[..end]).into_owned();
     let status = head.split_whitespace().nth(1)?;
-    (status == "200").then(|| answer.split_off(end + 4))
+    (status == "200").then(|| response.split_off(end + 4))
 }
 
-/// The same, as JSON.
+/// Like [`get`], and parses the body as JSON.
 pub(crate) fn get_json(address: &str, path: &str) -> Option<Value> {
     serde_json::from_slice(&get(address, path)?).ok()
 }
 
-/// A text for use in a query.
+/// Percent-encodes a query parameter.
 pub(crate) fn escaped(text: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte);
     text.bytes()
@@ -129,7 +132,7 @@ pub(crate) fn escaped(text: &str) -> String {
         .collect()
 }
 
-/// Several variables at once.
+/// Sets environment variables.
 pub(crate) fn variables<V: AsRef<OsStr>>(
     command: &mut Command,
     variables: impl IntoIterator<Item = (&'static str, V)>,

@@ -21,11 +21,11 @@ use crate::support::waiting::poll;
 /// Tells a member where it is scraped: `NAME=ADDRESS` for each target, with commas between them.
 pub(crate) const TARGETS: &str = "HUSTINGS_TEST_SCRAPE_TARGETS";
 
-/// A Prometheus whose times are so many times shorter than those of the shipped files.
+/// A running Prometheus. Its constructors divide all durations in the shipped files by `factor`.
 pub(crate) struct Prometheus {
     _program: Program,
     address: String,
-    /// Names and addresses. Without any, members push.
+    /// The name and address of each scrape target. If empty, members push their metrics.
     targets: Vec<(String, String)>,
 }
 
@@ -40,6 +40,7 @@ impl Prometheus {
             names.iter().map(|name| ((*name).to_owned(), ports::free())).collect();
         let program = find("prometheus");
         let [address] = addresses();
+
         let mut prometheus = Program::start("prometheus", &program, |command, folder| {
             write_scaled(folder, factor);
             write_targets(folder, &targets);
@@ -48,16 +49,18 @@ impl Prometheus {
                 "--web.enable-otlp-receiver",
                 "--enable-feature=created-timestamp-zero-ingestion",
             ]);
-            // How long the last value of a member that is gone stays: five minutes, unless it is said.
+            // The last sample of a stopped member stays visible this long. The default is five
+            // minutes.
             command.arg(format!("--query.lookback-delta={}", scaled("5m", factor)));
             command.arg(format!("--web.listen-address={address}"));
             command.arg(format!("--storage.tsdb.path={}", folder.join("data").display()));
         });
+
         prometheus.ready(&address, "/-/ready");
         Prometheus { _program: prometheus, address, targets }
     }
 
-    /// Where that name is scraped.
+    /// Returns the address of the scrape target `name`.
     pub(crate) fn target(&self, name: &str) -> Option<&str> {
         self.targets.iter().find(|(known, _)| known == name).map(|(_, address)| address.as_str())
     }
@@ -99,21 +102,21 @@ impl Prometheus {
         ]
     }
 
-    /// For members in this process: sends there, four times a second.
+    /// Returns a provider for members in this process, which pushes four times a second.
     pub(crate) fn meters(&self) -> SdkMeterProvider {
-        let reader = PeriodicReader::builder(Sender(self.address.clone()));
+        let reader = PeriodicReader::builder(OtlpPusher(self.address.clone()));
         let reader = reader.with_interval(Duration::from_millis(250)).build();
         SdkMeterProvider::builder().with_reader(reader).build()
     }
 
-    /// Waits until that alert has fired for that cluster. It may be over again.
+    /// Waits until `alert` has fired for `cluster`, even if it has since resolved.
     pub(crate) fn wait_for_alert(&self, alert: &str, cluster: &str) {
         let of = format!(r#"alertname="{alert}", raft_cluster_id="{cluster}""#);
         let fired = format!(r#"last_over_time(ALERTS{{{of}, alertstate="firing"}}[1h])"#);
         poll(&fired, || self.answer(&fired));
     }
 
-    /// The values that it answers with: one for each series, and `None` if there is none.
+    /// Runs an instant query. Returns one value for each series, or `None` if there is no series.
     pub(crate) fn answer(&self, query: &str) -> Option<Vec<f64>> {
         let answer = get_json(&self.address, &format!("/api/v1/query?query={}", escaped(query)))?;
         assert_eq!(answer["status"], "success", "{query}: {answer}");
@@ -124,10 +127,10 @@ impl Prometheus {
     }
 }
 
-/// Sends measurements as they are.
-struct Sender(String);
+/// Pushes metrics to the OTLP receiver of the Prometheus at this address.
+struct OtlpPusher(String);
 
-impl PushMetricExporter for Sender {
+impl PushMetricExporter for OtlpPusher {
     async fn export(&self, metrics: &ResourceMetrics) -> OTelSdkResult {
         let request = ExportMetricsServiceRequest::from(metrics).encode_to_vec();
         match post(&self.0, "/api/v1/otlp/v1/metrics", &request) {
@@ -167,7 +170,7 @@ fn write_targets(folder: &Path, targets: &[(String, String)]) {
     fs::write(file, lines.collect::<String>()).expect("a folder to write to");
 }
 
-/// The text with each duration divided (`5m`, `[1h:5s]`), and each limit that is marked as `# seconds`.
+/// Divides by `factor` each duration (`5m`, `[1h:5s]`) and each threshold marked `# seconds`.
 fn scaled(text: &str, factor: u64) -> String {
     let lines = text.split('\n').map(|line| {
         if line.trim_start().starts_with('#') {
@@ -176,27 +179,27 @@ fn scaled(text: &str, factor: u64) -> String {
         match line.strip_suffix(" # seconds").and_then(|line| line.rsplit_once(' ')) {
             Some((query, limit)) => {
                 let limit: f64 = limit.parse().expect("a number before `# seconds`");
-                format!("{} {}", durations(query, factor), limit / factor as f64)
+                format!("{} {}", scale_durations(query, factor), limit / factor as f64)
             }
-            None => durations(line, factor),
+            None => scale_durations(line, factor),
         }
     });
     lines.collect::<Vec<_>>().join("\n")
 }
 
-fn durations(line: &str, factor: u64) -> String {
+fn scale_durations(line: &str, factor: u64) -> String {
     let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '.';
     let mut out = String::new();
     for piece in line.split_inclusive(|c| !is_word(c)) {
         let word = piece.trim_end_matches(|c| !is_word(c));
-        out.push_str(&shorter(word, factor).unwrap_or_else(|| word.to_owned()));
+        out.push_str(&scale_duration(word, factor).unwrap_or_else(|| word.to_owned()));
         out.push_str(&piece[word.len()..]);
     }
     out
 }
 
-/// `None` if it is no duration.
-fn shorter(word: &str, factor: u64) -> Option<String> {
+/// Divides a duration such as `5m` by `factor`. Returns `None` for any other word.
+fn scale_duration(word: &str, factor: u64) -> Option<String> {
     let unit = word.chars().next_back()?;
     let count: u64 = word.strip_suffix(unit)?.parse().ok()?;
     let seconds = match unit {

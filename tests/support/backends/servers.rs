@@ -4,36 +4,37 @@ use super::program::{Program, addresses, config, port, variables};
 use crate::support::process::find;
 use crate::support::waiting::poll;
 
-/// Jaeger, its page, and where it takes traces by gRPC and by HTTP.
+/// Starts Jaeger. Also returns its query address, and its OTLP endpoints for gRPC and HTTP.
 pub(crate) fn jaeger() -> (Program, String, [String; 2]) {
     let program = find("jaeger");
-    let [page, query, grpc, http] = addresses();
+    let [query_http, query_grpc, grpc, http] = addresses();
     let mut jaeger = Program::start("jaeger", &program, |command, _| {
         command.arg("--config").arg(config("jaeger.yaml"));
         // Jaeger would export traces of its own queries to port 4317, whoever listens there.
         command.env("OTEL_TRACES_SAMPLER", "always_off");
         let all = [
-            ("JAEGER_PAGE", &page),
-            ("JAEGER_QUERY_GRPC", &query),
+            ("JAEGER_PAGE", &query_http),
+            ("JAEGER_QUERY_GRPC", &query_grpc),
             ("JAEGER_OTLP_GRPC", &grpc),
             ("JAEGER_OTLP_HTTP", &http),
         ];
         variables(command, all);
     });
-    jaeger.ready(&page, "/api/services");
-    (jaeger, page, [grpc, http].map(|address| format!("http://{address}")))
+
+    jaeger.ready(&query_http, "/api/services");
+    (jaeger, query_http, [grpc, http].map(|address| format!("http://{address}")))
 }
 
-/// Tempo, its page, and where it takes traces by gRPC.
+/// Starts Tempo. Also returns its query address and its OTLP/gRPC endpoint.
 pub(crate) fn tempo() -> (Program, String, String) {
     let program = find("tempo");
-    let [page, inner, gossip, grpc, http] = addresses();
+    let [query_http, inner, gossip, grpc, http] = addresses();
     let mut tempo = Program::start("tempo", &program, |command, folder| {
         command
             .args(["-target=all", "-config.expand-env=true"])
             .arg(format!("-config.file={}", config("tempo.yaml").display()));
         let ports = [
-            ("TEMPO_HTTP_PORT", port(&page)),
+            ("TEMPO_HTTP_PORT", port(&query_http)),
             ("TEMPO_GRPC_PORT", port(&inner)),
             ("TEMPO_GOSSIP_PORT", port(&gossip)),
         ];
@@ -41,11 +42,13 @@ pub(crate) fn tempo() -> (Program, String, String) {
         variables(command, [("TEMPO_OTLP_GRPC", &grpc), ("TEMPO_OTLP_HTTP", &http)]);
         command.env("TEMPO_DATA", folder);
     });
-    tempo.ready(&page, "/ready");
-    (tempo, page, format!("http://{grpc}"))
+
+    tempo.ready(&query_http, "/ready");
+    (tempo, query_http, format!("http://{grpc}"))
 }
 
-/// A collector that keeps that share of what went well, and where it takes traces by gRPC and by HTTP.
+/// Starts a collector that keeps `share` percent of uneventful traces. Also returns its OTLP
+/// endpoints for gRPC and HTTP.
 pub(crate) fn otelcol(files: &[&str], share: &str, zipkin: Option<&str>) -> (Program, [String; 2]) {
     let [grpc, http] = addresses();
     let collector = Program::start("otelcol", &find("otelcol"), |command, folder| {
@@ -60,6 +63,7 @@ pub(crate) fn otelcol(files: &[&str], share: &str, zipkin: Option<&str>) -> (Pro
             zipkin.map(|address| ("ZIPKIN_SPANS", format!("http://{address}/api/v2/spans"))),
         );
     });
+
     for address in [&grpc, &http] {
         poll("the collector to listen", || std::net::TcpStream::connect(address).ok());
     }

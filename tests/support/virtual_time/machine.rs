@@ -38,8 +38,10 @@ pub(crate) fn apply_with_disk(builder: ElectorBuilder, disk_takes: Duration) -> 
     if !is_clock_paused() {
         tokio::time::pause();
     }
+
     let _boot = boot.enter();
-    let (seed, sockets) = (STARTS.replace(STARTS.get() + 1), Arc::new(MemorySockets));
+    let seed = STARTS.replace(STARTS.get() + 1);
+    let sockets = Arc::new(MemorySockets);
     Machine { seed, clock_ppm: 0, disk_takes, sockets }.carry(builder)
 }
 
@@ -67,7 +69,8 @@ impl Sockets for MemorySockets {
 
     fn listen<'a>(&'a self, host: &'a str, port: u16) -> Answer<'a, Box<dyn Listening>> {
         Box::pin(async move {
-            let (address, (sender, backlog)) = (address(host, port)?, mpsc::unbounded_channel());
+            let address = address(host, port)?;
+            let (sender, backlog) = mpsc::unbounded_channel();
             let former = LISTENERS.with_borrow_mut(|listeners| listeners.insert(address, sender));
             assert!(former.is_none_or(|former| former.is_closed()), "{address} is in use");
             Ok(Box::new(Listener(address, Mutex::new(backlog))) as _)

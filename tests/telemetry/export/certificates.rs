@@ -1,4 +1,4 @@
-//! Certificates, made for a test and gone with it.
+//! Temporary certificates for exporting over TLS.
 
 use std::fs;
 use std::sync::Arc;
@@ -26,12 +26,13 @@ impl Authority {
         params.distinguished_name.push(DnType::CommonName, "an authority of a test");
         let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key"))
             .expect("an authority");
+
         let folder = tempfile::tempdir().expect("a temporary folder");
         fs::write(folder.path().join("ca.pem"), issuer.pem()).expect("it can be written");
         Authority { issuer, folder, issued: AtomicUsize::new(0) }
     }
 
-    /// The file that those trust who trust it.
+    /// Returns the path of the CA certificate.
     pub(crate) fn file(&self) -> String {
         self.folder.path().join("ca.pem").display().to_string()
     }
@@ -47,17 +48,19 @@ impl Authority {
         })
     }
 
-    /// A server that shows a certificate, and asks for one of this authority.
+    /// Returns a server configuration that requires a client certificate from this CA.
     pub(crate) fn server(&self, protocol: &[u8]) -> Arc<ServerConfig> {
         let provider = Arc::new(ring::default_provider());
         let mut roots = RootCertStore::empty();
         roots.add(self.issuer.der().clone()).expect("a certificate");
         let verifier =
             WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider));
+
         let (certificate, key) = self.issue();
         let certificate =
             CertificateDer::from_pem_slice(certificate.as_bytes()).expect("a certificate");
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).expect("a key");
+
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .expect("the default ones")

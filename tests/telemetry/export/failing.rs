@@ -1,4 +1,4 @@
-//! Collectors that one would not wish for.
+//! Fake collectors, each of which fails in one way.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -10,22 +10,21 @@ use super::receiver::Receiver;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Failure {
-    /// Nobody listens.
+    /// Refuses connections.
     Down,
-    /// Takes everything and says nothing.
+    /// Reads requests and never responds.
     Mute,
-    /// The same, where a TLS handshake is waited for.
+    /// Never responds to a TLS handshake.
     MuteTls,
-    /// Connections come about, and nobody reads from them.
+    /// Listens, but never accepts or reads a connection.
     Deaf,
-    /// Passes everything on, in small pieces and late. By gRPC its receiver is another than by
-    /// HTTP.
+    /// Proxies to a working receiver, with delays and with responses in small pieces.
     Slow,
-    /// Closes each connection as soon as something comes.
+    /// Closes each connection after its first bytes.
     HangsUp,
-    /// Answers, and not in any protocol.
+    /// Responds with bytes that are valid in no protocol.
     Nonsense,
-    /// Answers 503 to everything, in HTTP/1.1: to gRPC that is nonsense, too.
+    /// Responds with an HTTP/1.1 503, which a gRPC client cannot parse.
     Refuses,
 }
 
@@ -39,9 +38,9 @@ impl Failure {
 pub(crate) struct Collector {
     pub(crate) failure: Failure,
     address: String,
-    /// How many connections came.
+    /// The number of accepted connections.
     connections: Arc<AtomicUsize>,
-    _kept: Option<TcpListener>,
+    _idle_listener: Option<TcpListener>,
 }
 
 impl Collector {
@@ -49,20 +48,20 @@ impl Collector {
         let address = crate::support::ports::free();
         let listen = || TcpListener::bind(&address).expect("a free port");
         let connections = Arc::new(AtomicUsize::new(0));
-        let mut kept = None;
+        let mut idle_listener = None;
         match failure {
             Failure::Down => {}
-            Failure::Deaf => kept = Some(listen()),
+            Failure::Deaf => idle_listener = Some(listen()),
             _ => serve(failure, listen(), Arc::clone(&connections)),
         }
-        Collector { failure, address, connections, _kept: kept }
+        Collector { failure, address, connections, _idle_listener: idle_listener }
     }
 
     pub(crate) fn address(&self) -> &str {
         &self.address
     }
 
-    /// Without a connection nothing would be shown.
+    /// Waits until the exporter has connected, since a test proves nothing otherwise.
     pub(crate) fn assert_was_asked(&self) {
         if ![Failure::Down, Failure::Deaf].contains(&self.failure) {
             super::wait_for("a connection", || {
@@ -73,7 +72,7 @@ impl Collector {
 }
 
 fn serve(failure: Failure, listener: TcpListener, connections: Arc<AtomicUsize>) {
-    // Which protocol it is, is seen from the first bytes.
+    // `Slow` needs both receivers: a connection's first bytes select the protocol.
     let receivers =
         (failure == Failure::Slow).then(|| Arc::new((Receiver::http(None), Receiver::grpc(None))));
     std::thread::spawn(move || {
@@ -85,49 +84,53 @@ fn serve(failure: Failure, listener: TcpListener, connections: Arc<AtomicUsize>)
     });
 }
 
-/// An end of the connection ends it here, too.
+/// Serves one connection until it closes.
 fn answer(
     failure: Failure,
     mut stream: TcpStream,
     receivers: Option<&(Receiver, Receiver)>,
 ) -> Option<()> {
-    let mut piece = vec![0; 1 << 16];
-    let mut len = stream.read(&mut piece).ok().filter(|len| *len > 0)?;
+    let mut buffer = vec![0; 1 << 16];
+    let mut len = stream.read(&mut buffer).ok().filter(|len| *len > 0)?;
+
     let mut onward = None;
     if let Some((http, grpc)) = receivers {
-        let receiver = if piece.starts_with(b"PRI") { grpc } else { http };
+        let receiver = if buffer.starts_with(b"PRI") { grpc } else { http };
         let upstream = TcpStream::connect(receiver.address()).ok()?;
-        let (from, to) = (upstream.try_clone().ok()?, stream.try_clone().ok()?);
-        std::thread::spawn(move || pass_on(from, to));
+        let from = upstream.try_clone().ok()?;
+        let to = stream.try_clone().ok()?;
+        std::thread::spawn(move || forward_slowly(from, to));
         onward = Some(upstream);
     }
+
     loop {
         match failure {
             Failure::HangsUp => return None,
             Failure::Nonsense => stream.write_all(b"\x00\x00\xff nonsense \r\n\r\n").ok()?,
-            Failure::Refuses if piece[..len].windows(4).any(|four| four == b"POST") => {
+            Failure::Refuses if buffer[..len].windows(4).any(|four| four == b"POST") => {
                 let text = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
                 stream.write_all(text.as_bytes()).ok()?;
             }
             _ => {}
         }
+
         if let Some(onward) = &mut onward {
-            late();
-            onward.write_all(&piece[..len]).ok()?;
+            delay();
+            onward.write_all(&buffer[..len]).ok()?;
         }
-        len = stream.read(&mut piece).ok().filter(|len| *len > 0)?;
+        len = stream.read(&mut buffer).ok().filter(|len| *len > 0)?;
     }
 }
 
-fn pass_on(mut from: TcpStream, mut to: TcpStream) -> Option<()> {
-    let mut piece = vec![0; 64];
+fn forward_slowly(mut from: TcpStream, mut to: TcpStream) -> Option<()> {
+    let mut buffer = vec![0; 64];
     loop {
-        let len = from.read(&mut piece).ok().filter(|len| *len > 0)?;
-        late();
-        to.write_all(&piece[..len]).ok()?;
+        let len = from.read(&mut buffer).ok().filter(|len| *len > 0)?;
+        delay();
+        to.write_all(&buffer[..len]).ok()?;
     }
 }
 
-fn late() {
+fn delay() {
     std::thread::park_timeout(Duration::from_millis(300));
 }

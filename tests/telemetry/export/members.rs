@@ -1,4 +1,4 @@
-//! Three members in this process, each heartbeat of which is a span.
+//! Three in-process members that trace every heartbeat.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ impl Members {
         Members::start_copying(guard, heartbeat, None)
     }
 
-    /// Each member makes its spans a second time, for `copy`.
+    /// Starts members that also export their spans through `copy`.
     pub(crate) fn start_copying(
         guard: Option<&Exporter>,
         heartbeat: Duration,
@@ -41,7 +41,9 @@ impl Members {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let network = MemoryNetwork::new(5);
-        let (mut electors, mut recorders) = (Vec::new(), Vec::new());
+
+        let mut electors = Vec::new();
+        let mut recorders = Vec::new();
         for at in 0..3 {
             let recorder = Recorder::default();
             let mut builder = builder(&network, 3, at)
@@ -56,6 +58,7 @@ impl Members {
                 let spans = Spans::builder().provider(copy.clone()).without_metrics();
                 builder = builder.observer(spans.build());
             }
+
             electors.push(runtime.block_on(builder.start()).expect("it starts"));
             recorders.push(recorder);
         }
@@ -82,8 +85,8 @@ impl Members {
         self.wait_for_leader();
     }
 
-    /// Waits until two followers have heard so many heartbeats more, and gives the times between
-    /// them, shortest first.
+    /// Waits until two followers have each received `count` more heartbeats. Returns all recorded
+    /// intervals, shortest first.
     pub(crate) fn listen_to_heartbeats(&self, count: u64) -> Vec<Duration> {
         let before: Vec<u64> = self.recorders.iter().map(heartbeats).collect();
         wait_for("heartbeats", || {
@@ -94,6 +97,7 @@ impl Members {
                 .filter(|(recorder, was)| heartbeats(recorder) >= **was + count);
             (heard.count() >= 2).then_some(())
         });
+
         let mut all: Vec<Duration> = self
             .recorders
             .iter()

@@ -1,5 +1,4 @@
-//! A collector that takes what comes, by HTTP or by gRPC, in the clear or by TLS with both sides'
-//! certificates.
+//! A fake OTLP collector for HTTP or gRPC, in plaintext or with mutual TLS.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -32,7 +31,7 @@ use tonic_types::{ErrorDetails, StatusExt};
 
 use super::certificates::Authority;
 
-/// A request as it came.
+/// The metadata of a received request.
 #[derive(Debug, Clone)]
 pub(crate) struct Post {
     pub(crate) path: String,
@@ -44,29 +43,29 @@ pub(crate) struct Post {
     pub(crate) at: Instant,
 }
 
-/// How requests are answered.
+/// The receiver's response to export requests.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) enum Mode {
     #[default]
     Up,
-    /// Asks for a retry after so many seconds.
+    /// Asks for a retry after this many seconds.
     Unavailable(u64),
     /// Never answers.
     Hanging,
-    /// A partial success that rejects so many items of each request.
+    /// Reports a partial success that rejects this many items of each request.
     Rejecting(i64),
-    /// Refuses requests for spans with more bytes.
+    /// Refuses span requests larger than this many bytes.
     Limited(usize),
-    /// Refuses every request for good, with a reason.
+    /// Refuses every request with a non-retryable error and a reason.
     Invalid,
 }
 
-/// What becomes of a signal that is not taken.
+/// The error for a signal (spans or metrics) that the receiver does not accept.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Refusal {
-    /// There is no such service.
+    /// HTTP 404, or gRPC `UNIMPLEMENTED`.
     Unknown,
-    /// There is one, for others.
+    /// HTTP 401, or gRPC `UNAUTHENTICATED`.
     Unauthorized,
 }
 
@@ -77,7 +76,7 @@ enum Signal {
 }
 
 #[derive(Default)]
-struct Got {
+struct State {
     refusal: Option<(Signal, Refusal)>,
     mode: Mode,
     posts: Vec<Post>,
@@ -93,7 +92,7 @@ struct Got {
     resource: BTreeMap<String, String>,
 }
 
-type Store = Arc<Mutex<Got>>;
+type Store = Arc<Mutex<State>>;
 
 pub(crate) struct Receiver {
     address: SocketAddr,
@@ -110,12 +109,12 @@ impl Receiver {
         Receiver::start(true, authority)
     }
 
-    /// In the clear, and with no use for metrics.
+    /// Starts a plaintext receiver that refuses metrics.
     pub(crate) fn without_metrics(grpc: bool, refusal: Refusal) -> Receiver {
         Receiver::refusing(grpc, Signal::Metrics, refusal)
     }
 
-    /// In the clear, and with no use for spans.
+    /// Starts a plaintext receiver that refuses spans.
     pub(crate) fn without_spans(grpc: bool) -> Receiver {
         Receiver::refusing(grpc, Signal::Spans, Refusal::Unauthorized)
     }
@@ -172,6 +171,7 @@ impl Receiver {
             .expect("a runtime");
         let protocol: &[u8] = if grpc { b"h2" } else { b"http/1.1" };
         let tls = authority.map(|authority| TlsAcceptor::from(authority.server(protocol)));
+
         let store = Store::default();
         let (sender, address) = mpsc::channel();
         let kept = Arc::clone(&store);
@@ -179,7 +179,8 @@ impl Receiver {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
             sender.send(listener.local_addr().expect("bound")).expect("the test waits");
             while let Ok((stream, _)) = listener.accept().await {
-                let (tls, store) = (tls.clone(), Arc::clone(&kept));
+                let tls = tls.clone();
+                let store = Arc::clone(&kept);
                 tokio::spawn(async move {
                     match tls {
                         None => serve(grpc, stream, store).await,
@@ -191,12 +192,13 @@ impl Receiver {
                 });
             }
         });
+
         let address = address.recv().expect("the receiver listens");
         Receiver { address, store, _runtime: runtime }
     }
 }
 
-fn lock(store: &Store) -> MutexGuard<'_, Got> {
+fn lock(store: &Store) -> MutexGuard<'_, State> {
     store.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -205,8 +207,9 @@ async fn serve(
     io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     store: Store,
 ) -> Option<()> {
-    let service =
-        service_fn(move |request: Request<Incoming>| take(grpc, request, Arc::clone(&store)));
+    let service = service_fn(move |request: Request<Incoming>| {
+        handle_export(grpc, request, Arc::clone(&store))
+    });
     let io = TokioIo::new(io);
     if grpc {
         http2::Builder::new(TokioExecutor::new()).serve_connection(io, service).await.ok()
@@ -215,11 +218,11 @@ async fn serve(
     }
 }
 
-async fn take(
+async fn handle_export(
     grpc: bool,
     request: Request<Incoming>,
     store: Store,
-) -> Result<Response<Answer>, Infallible> {
+) -> Result<Response<ResponseBody>, Infallible> {
     let header = |name: &str| {
         let value = request.headers().get(name).and_then(|value| value.to_str().ok());
         value.unwrap_or_default().to_owned()
@@ -236,22 +239,25 @@ async fn take(
         of_metrics,
         at: Instant::now(),
     };
+
     let Ok(body) = request.into_body().collect().await else {
-        return Ok(Response::new(Answer::of(None, Vec::new())));
+        return Ok(Response::new(ResponseBody::of(None, Vec::new())));
     };
     let body = body.to_bytes();
-    // A gRPC message stands behind a flag and its length.
+    // A gRPC message follows a compression flag and a four-byte length.
     let message = if grpc { body.get(5..).unwrap_or_default() } else { &body };
+
     let signal = if of_metrics { Signal::Metrics } else { Signal::Spans };
     let late = !of_metrics && lock(&store).refusal.is_some();
     if late {
-        // Spans are still under way when metrics are refused.
+        // Keep the span export in flight while the metrics are refused.
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
+
     let mode = {
-        let mut got = lock(&store);
-        got.posts.push(post);
-        got.mode
+        let mut state = lock(&store);
+        state.posts.push(post);
+        state.mode
     };
     match mode {
         Mode::Hanging => std::future::pending().await,
@@ -263,34 +269,38 @@ async fn take(
         Mode::Invalid => return Ok(invalid(grpc)),
         _ => {}
     }
-    let mut got = lock(&store);
+
+    let mut state = lock(&store);
     let kind = if grpc { "application/grpc" } else { "application/x-protobuf" };
     let response = Response::builder().header("content-type", kind);
-    if let Some((_, refusal)) = got.refusal.filter(|(refused, _)| *refused == signal) {
+    if let Some((_, refusal)) = state.refusal.filter(|(refused, _)| *refused == signal) {
         let (by_http, by_grpc) = match refusal {
             Refusal::Unknown => (404, "12"),
             Refusal::Unauthorized => (401, "16"),
         };
         let answer = response.status(if grpc { 200 } else { by_http });
         return Ok(answer
-            .body(Answer::of(grpc.then_some(by_grpc), Vec::new()))
+            .body(ResponseBody::of(grpc.then_some(by_grpc), Vec::new()))
             .expect("a response"));
     }
+
     match (of_metrics, json) {
         (true, true) => {}
         (true, false) => {
-            got.measure(&ExportMetricsServiceRequest::decode(message).expect("metrics"));
+            state.record_metrics(&ExportMetricsServiceRequest::decode(message).expect("metrics"));
         }
-        (false, true) => got.trace(serde_json::from_slice(message).expect("spans")),
-        (false, false) => got.trace(ExportTraceServiceRequest::decode(message).expect("spans")),
+        (false, true) => state.trace(serde_json::from_slice(message).expect("spans")),
+        (false, false) => state.trace(ExportTraceServiceRequest::decode(message).expect("spans")),
     }
+
     let answer =
         if let Mode::Rejecting(count) = mode { rejection(count, json) } else { Vec::new() };
-    drop(got);
-    Ok(response.body(Answer::of(grpc.then_some("0"), answer)).expect("a response"))
+    drop(state);
+    Ok(response.body(ResponseBody::of(grpc.then_some("0"), answer)).expect("a response"))
 }
 
-/// It quotes a credential, as some servers do. In protobuf, metrics have the same field numbers.
+/// Encodes a partial success that quotes a credential, as some servers do. The protobuf also serves
+/// for metrics, whose field numbers are the same.
 fn rejection(rejected_spans: i64, json: bool) -> Vec<u8> {
     let error_message = "too old\nfor s3cret".to_owned();
     if json {
@@ -301,28 +311,28 @@ fn rejection(rejected_spans: i64, json: bool) -> Vec<u8> {
     ExportTraceServiceResponse { partial_success }.encode_to_vec()
 }
 
-fn unavailable(grpc: bool, seconds: u64) -> Response<Answer> {
+fn unavailable(grpc: bool, seconds: u64) -> Response<ResponseBody> {
     let details = ErrorDetails::with_retry_info(Some(Duration::from_secs(seconds)));
     let status = Status::with_error_details(Code::Unavailable, "restarting", details);
     failure(grpc, &status, Response::builder().status(503).header("retry-after", seconds))
 }
 
-fn invalid(grpc: bool) -> Response<Answer> {
+fn invalid(grpc: bool) -> Response<ResponseBody> {
     const REASON: &str = "the project is unknown";
     if grpc {
         return failure(grpc, &Status::invalid_argument(REASON), Response::builder());
     }
     let status = tonic_types::Status { code: 3, message: REASON.to_owned(), details: Vec::new() };
     let response = Response::builder().status(400).header("content-type", "application/x-protobuf");
-    response.body(Answer::of(None, status.encode_to_vec())).expect("a response")
+    response.body(ResponseBody::of(None, status.encode_to_vec())).expect("a response")
 }
 
 fn failure(
     grpc: bool,
     by_grpc: &Status,
     by_http: hyper::http::response::Builder,
-) -> Response<Answer> {
-    let empty = Answer::of(None, Vec::new());
+) -> Response<ResponseBody> {
+    let empty = ResponseBody::of(None, Vec::new());
     if grpc {
         by_grpc.clone().into_http::<()>().map(|()| empty)
     } else {
@@ -330,7 +340,7 @@ fn failure(
     }
 }
 
-impl Got {
+impl State {
     fn trace(&mut self, request: ExportTraceServiceRequest) {
         for resource in request.resource_spans {
             let attributes =
@@ -340,6 +350,7 @@ impl Got {
                 _ => None,
             });
             self.resource = texts.collect();
+
             let service = self.resource["service.name"].clone();
             let spans = resource.scope_spans.into_iter().flat_map(|scope| scope.spans);
             for span in spans {
@@ -349,7 +360,7 @@ impl Got {
         }
     }
 
-    fn measure(&mut self, request: &ExportMetricsServiceRequest) {
+    fn record_metrics(&mut self, request: &ExportMetricsServiceRequest) {
         let scopes = request.resource_metrics.iter().flat_map(|resource| &resource.scope_metrics);
         for metric in scopes.flat_map(|scope| &scope.metrics) {
             self.metrics.push(metric.name.clone());
@@ -359,43 +370,44 @@ impl Got {
                     *self.sums.entry(metric.name.clone()).or_default() += value;
                 }
                 if metric.name == "raft.telemetry.dropped" {
-                    self.lose(point);
+                    self.record_dropped(point);
                 }
             }
         }
     }
 
-    fn lose(&mut self, point: &NumberDataPoint) {
+    fn record_dropped(&mut self, point: &NumberDataPoint) {
         let text = |key: &str| match &point.attributes.iter().find(|pair| pair.key == key)?.value {
             Some(AnyValue { value: Some(Value::StringValue(text)) }) => Some(text.clone()),
             other => panic!("{key} is a text: {other:?}"),
         };
-        let (item, group) = (text("raft.telemetry.item"), text("raft.group.id"));
+        let item = text("raft.telemetry.item");
+        let group = text("raft.group.id");
         if let (Some("export"), Some(AsInt(count))) = (item.as_deref(), point.value) {
             self.lost.insert(group.unwrap_or_default(), count);
         }
     }
 }
 
-/// A body, and behind it by gRPC its status.
-struct Answer {
+/// A response body, followed for gRPC by a `grpc-status` trailer.
+struct ResponseBody {
     body: Full<Bytes>,
     status: Option<&'static str>,
 }
 
-impl Answer {
-    fn of(status: Option<&'static str>, message: Vec<u8>) -> Answer {
+impl ResponseBody {
+    fn of(status: Option<&'static str>, message: Vec<u8>) -> ResponseBody {
         let mut bytes = Vec::new();
         if status == Some("0") {
             bytes.push(0);
             bytes.extend(u32::try_from(message.len()).expect("a short answer").to_be_bytes());
         }
         bytes.extend(message);
-        Answer { body: Full::new(Bytes::from(bytes)), status }
+        ResponseBody { body: Full::new(Bytes::from(bytes)), status }
     }
 }
 
-impl hyper::body::Body for Answer {
+impl hyper::body::Body for ResponseBody {
     type Data = Bytes;
     type Error = Infallible;
 

@@ -1,11 +1,11 @@
-//! Incidents whose cause is known, because each is made here.
+//! Simulator stories that each inject one known cause.
 
-/// An incident: its cause, and the story after a leader has been at work for a while. L leads, F and G
-/// follow it.
+/// An expected cause, and the story steps that inject it into a running cluster. In the steps, `L`
+/// is the leader, and `F` and `G` are its followers.
 pub(crate) struct Incident {
     pub(crate) name: &'static str,
     pub(crate) cause: &'static str,
-    /// More settings.
+    /// Story lines that replace the default timing, links and disks.
     setting: &'static str,
     story: &'static str,
 }
@@ -64,20 +64,22 @@ pub(crate) const INCIDENTS: &[Incident] = &[
 ];
 
 impl Incident {
-    /// The whole story. Seeds differ in times, and in who leads.
+    /// Returns the complete story. The seed varies the delays and the leader.
     pub(crate) fn story(&self, seed: u64) -> String {
         let (setting, rest) = match self.setting.split_once('\n') {
             Some((setting, rest)) => (setting, rest.to_owned()),
             None => ("", format!("link all delay=200us..{seed}ms\ndisk a b c write=500us..3ms")),
         };
+
         let start = "show nothing\nwork a b c hold 5ms\nstart a b c\nrun until leader";
-        // The first leader is a: seeds that are odd have it hand over before.
+        // The first leader is `a`. With an odd seed it hands over to `b` before the incident.
         let stays = seed.is_multiple_of(2);
         let [leader, one, other] = if stays { ["a", "b", "c"] } else { ["b", "c", "a"] };
         let hand_over = match stays || self.story.is_empty() {
             true => "run 2s",
             false => "run 1s\ntransfer a b\nrun 2s",
         };
+
         let words = self.story.split_inclusive([' ', '\n']).map(|word| {
             let end = word.trim_end().len();
             let name = match &word[..end] {

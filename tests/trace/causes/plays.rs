@@ -12,20 +12,20 @@ use hustings::types::{GroupId, NodeId, TraceContext};
 
 use crate::support::log::Buffer;
 
-/// More events than a story has: a simulated hour takes less time than a disk would.
+/// Holds all events of a story, because the simulator emits them faster than they are written.
 const QUEUE_MAX: usize = 1 << 20;
-/// When stories begin: nanoseconds since 1970.
+/// The wall clock at the start of a story, in Unix nanoseconds.
 const BEGINNING: u64 = 1_797_765_238_000_000_000;
 
-struct Scribe(Journal);
+struct JournalObserver(Journal);
 
-impl Observer for Scribe {
+impl Observer for JournalObserver {
     fn observe(&mut self, event: &Event) {
         self.0.observe(event);
     }
 }
 
-impl Propagator for Scribe {
+impl Propagator for JournalObserver {
     fn request(&mut self, _: &GroupId, _: RequestId) -> TraceContext {
         TraceContext::NONE
     }
@@ -34,15 +34,16 @@ impl Propagator for Scribe {
     }
 }
 
-/// The journals of all members, by their names. Their clocks are up to some seconds apart.
+/// Runs a story, and returns each member's journal by name. The seed sets the skew of their clocks.
 pub(crate) fn play(story: &str, seed: u64) -> BTreeMap<String, String> {
     let buffers: Arc<Mutex<BTreeMap<NodeId, Buffer>>> = Arc::default();
     let known = Arc::clone(&buffers);
-    let told = Story::parse("a play", story).expect("a story").tell_to(move |node: &NodeId| {
+    let result = Story::parse("a play", story).expect("a story").tell_to(move |node: &NodeId| {
         let buffer = known.lock().unwrap().entry(node.clone()).or_default().clone();
-        Scribe(Journal::to_writer(buffer, QUEUE_MAX).expect("a thread"))
+        JournalObserver(Journal::to_writer(buffer, QUEUE_MAX).expect("a thread"))
     });
-    assert!(told.failures.is_empty(), "{:#?}\n{}", told.failures, told.text);
+    assert!(result.failures.is_empty(), "{:#?}\n{}", result.failures, result.text);
+
     let buffers = buffers.lock().unwrap();
     let read = |(node, buffer): (&NodeId, &Buffer)| {
         let ahead = u64::from(node.as_str().as_bytes()[0] - b'a') * seed * 700_000_000;
@@ -51,12 +52,13 @@ pub(crate) fn play(story: &str, seed: u64) -> BTreeMap<String, String> {
     buffers.iter().map(read).collect()
 }
 
-/// The clock that a journal reads is that of the machine on which the story is played.
+/// Replaces the real wall clock in a journal's run headers with `beginning`.
 fn in_story_time(journal: &str, beginning: u64) -> String {
     let line = |line: &str| {
         if !line.starts_with("{\"v\":2,\"run\"") {
             return format!("{line}\n");
         }
+
         let mut run: serde_json::Value = serde_json::from_str(line).expect("JSON");
         run["run"]["wall_unix_ns"] = beginning.into();
         run["run"]["at"] = 0.into();

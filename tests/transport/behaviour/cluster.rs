@@ -25,7 +25,7 @@ use crate::transport::grpc::{Speaks, relay};
 #[allow(dead_code, unreachable_pub, reason = "only its transport is used")]
 mod example;
 
-/// The members after these join later, and are on nobody's list.
+/// The number of initial members. Later members join, and are not on the initial peer lists.
 const FOUNDERS: usize = 3;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -48,9 +48,9 @@ pub(super) struct Cluster {
 }
 
 pub(super) struct Host {
-    /// For the other members.
+    /// The address that peers connect to.
     pub(super) address: String,
-    /// For the CLI.
+    /// The address that the CLI connects to.
     admin: String,
     route: Option<ByteTransport>,
 }
