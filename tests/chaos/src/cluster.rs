@@ -1,4 +1,4 @@
-//! The members' processes, each on a host of its own, and what they have written so far.
+//! Starts and signals the members' processes, each on its own host, and reads their histories.
 
 mod roster;
 
@@ -14,9 +14,9 @@ use rand::{RngExt, SeedableRng};
 use rustix::process::{Pid, Signal, kill_process};
 
 pub use self::roster::Configuration;
-use crate::checker::{Span, StartId};
+use crate::checker::{Life, Span};
 use crate::clocks::Clocks;
-use crate::disk::{self, Disks, UserCommand};
+use crate::disk::{self, DiskFault, Disks};
 use crate::history::{self, Entry};
 use crate::monotonic;
 use crate::network::{self, Host, Links};
@@ -24,19 +24,22 @@ use crate::stranger::Plan;
 use crate::work::Kind;
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
-/// Where members listen.
+/// The port on which members listen.
 pub const PORT: u16 = 7300;
-/// Of the names of members, where they have names.
+/// The DNS domain of the members, if [`Cluster::named`] is set.
 pub const DOMAIN: &str = "chaos";
-/// How many diaries may still be written by processes that are ending, or that are no member.
+/// The number of newest histories that are always polled, because a twin or an exiting process may
+/// still write them.
 const RECENT: usize = 8;
 
-/// A history that is still written, as far as it was read.
+/// Reads a history file incrementally while its process appends to it.
 #[derive(Debug)]
-struct Chapter {
-    start_id: StartId,
+struct HistoryReader {
+    life: Life,
     path: PathBuf,
+    /// The number of bytes read so far.
     read: u64,
+    /// An incomplete last line.
     rest: String,
 }
 
@@ -45,10 +48,11 @@ struct Member {
     name: &'static str,
     lives: usize,
     process: Option<Child>,
-    /// Its newest history.
-    chapter: usize,
+    /// The index of its current life in `Cluster::readers`.
+    reader: usize,
+    /// The time of SIGSTOP, while it is suspended.
     stopped: Option<u64>,
-    /// It was asked to.
+    /// Whether it has been sent SIGTERM.
     leaves: bool,
     /// The host that it is on.
     place: u8,
@@ -62,7 +66,7 @@ impl Member {
             name,
             lives: 0,
             process: None,
-            chapter: 0,
+            reader: 0,
             stopped: None,
             leaves: false,
             place,
@@ -71,20 +75,20 @@ impl Member {
     }
 }
 
-/// What a run leaves behind.
+/// The data that a finished run has recorded.
 #[derive(Debug, Default)]
-pub struct Remains {
-    /// What every life wrote.
-    pub lives: Vec<StartId>,
-    /// The same for each group beside `main`.
-    pub other_groups: BTreeMap<String, Vec<StartId>>,
-    /// Members that ended although nobody ended them, and when that was seen.
+pub struct Recording {
+    /// The history of each life in the group `main`.
+    pub lives: Vec<Life>,
+    /// The histories of each additional group.
+    pub other_groups: BTreeMap<String, Vec<Life>>,
+    /// Unexpected exits: the time of detection, and a description.
     pub ended: Vec<(u64, String)>,
-    /// How many syncs hung, and how many failed.
+    /// The numbers of syncs that hung and that failed.
     pub syncs: [usize; 2],
 }
 
-/// All members, and whatever else runs beside them.
+/// The members, with their hosts, network and disks.
 #[derive(Debug)]
 pub struct Cluster {
     folder: PathBuf,
@@ -93,34 +97,36 @@ pub struct Cluster {
     /// The network between them.
     pub links: Links,
     members: Vec<Member>,
-    /// The files that ordered the disks of former members.
+    /// The disk control files of removed members.
     retired: Vec<PathBuf>,
-    chapters: Vec<Chapter>,
-    /// The histories of groups beside `main`: the group, and which of `chapters` is of the same life.
-    other_groups: Vec<(String, usize, Chapter)>,
+    readers: Vec<HistoryReader>,
+    /// For each history of an additional group: the group, the life's index in `readers`, and the
+    /// reader.
+    other_groups: Vec<(String, usize, HistoryReader)>,
     random: StdRng,
     kinds: Vec<Kind>,
     clocks: Clocks,
     disks: Disks,
-    /// What every member is told beside its own.
+    /// Extra arguments for every member.
     pub arguments: Vec<String>,
-    /// Who said last that its guard says yes, and when.
+    /// The member and time of the latest guard check that passed.
     newest: Option<(usize, u64)>,
-    /// Under which fence.
+    /// The fence of that check.
     fence: u64,
-    /// Members are told names instead of addresses.
+    /// Whether peers are configured by DNS name instead of by address.
     pub named: bool,
-    /// How long the value is that leaders proclaim; 0 is a short one.
+    /// The length in bytes to which leaders pad their proclaimed values.
     pub value: usize,
-    /// Members that ended although nobody ended them, and when that was seen.
+    /// Unexpected exits: the time of detection, and a description.
     pub ended: Vec<(u64, String)>,
 }
 
 impl Cluster {
-    /// Hosts for so many members, and others: a stranger and a twin need one each.
+    /// Creates a host for each member, and `others` spare hosts. A stranger and a twin need one
+    /// each.
     ///
     /// # Errors
-    /// What is missing on this machine.
+    /// This machine lacks a required program or permission.
     pub fn new(
         folder: PathBuf,
         (members, others): (usize, usize),
@@ -135,6 +141,7 @@ impl Cluster {
                 .map_err(|error| format!("a temporary folder ({error})"))?;
         }
         let disks = Disks::build(&folder)?;
+
         let member = |(at, name)| Member::new(name, Self::host(at));
         Ok(Cluster {
             folder,
@@ -143,7 +150,7 @@ impl Cluster {
             links,
             members: NAMES.into_iter().take(members).enumerate().map(member).collect(),
             retired: Vec::new(),
-            chapters: Vec::new(),
+            readers: Vec::new(),
             other_groups: Vec::new(),
             random: StdRng::seed_from_u64(seed ^ 1),
             kinds: kinds.to_vec(),
@@ -158,10 +165,10 @@ impl Cluster {
         })
     }
 
-    /// Gives strangers cables of their own to every member: they may be many.
+    /// Links the strangers' host directly to each member, so that floods bypass the switch.
     ///
     /// # Errors
-    /// It is not permitted.
+    /// A link cannot be created.
     pub fn open_to_strangers(&self) -> io::Result<()> {
         let (members, others) = self.hosts.split_at(self.members.len());
         members.iter().zip(1..).try_for_each(|(member, number)| {
@@ -169,7 +176,7 @@ impl Cluster {
         })
     }
 
-    /// How many members.
+    /// Returns the number of members.
     pub fn len(&self) -> usize {
         self.members.len()
     }
@@ -179,7 +186,7 @@ impl Cluster {
         self.members[at].name
     }
 
-    /// A host, for what is no member.
+    /// Returns a host by its number, counted from 1.
     pub fn machine(&self, host: u8) -> &Host {
         &self.hosts[usize::from(host) - 1]
     }
@@ -189,15 +196,15 @@ impl Cluster {
         self.members[at].place
     }
 
-    /// A member that does not run is on that host from now on.
+    /// Sets the host for a stopped member's next start.
     pub fn move_to(&mut self, at: usize, host: u8) {
         self.members[at].place = host;
     }
 
-    /// Whether somebody has worked since then, and every member takes it for the leader.
+    /// Whether a leader has worked after `since`, and every member knows that leader.
     pub fn agrees(&self, since: u64) -> bool {
         let knows = |member: &Member| {
-            let entries = &self.chapters[member.chapter].start_id.entries;
+            let entries = &self.readers[member.reader].life.entries;
             let newest = entries.iter().rev().find_map(|entry| match entry {
                 Entry::Knows { term, .. } => Some(*term),
                 _ => None,
@@ -207,28 +214,29 @@ impl Cluster {
         self.newest() > since && self.members.iter().all(knows)
     }
 
-    /// How many values the members' present lives have proclaimed.
+    /// Returns the number of values that the members' current lives have proclaimed.
     pub fn proclaimed(&self) -> usize {
-        let entries = |member: &Member| &self.chapters[member.chapter].start_id.entries;
+        let entries = |member: &Member| &self.readers[member.reader].life.entries;
         let proclaimed = |entry: &&Entry| matches!(entry, Entry::Proclaimed { .. });
         self.members.iter().map(|member| entries(member).iter().filter(proclaimed).count()).sum()
     }
 
-    /// Starts a cluster of one on another host, with the name of this one and of a member of it.
+    /// Starts a separate single-member cluster on `host`, with the same cluster name and the name
+    /// of member `at`.
     ///
     /// # Errors
-    /// It cannot be started.
+    /// The process cannot be spawned.
     pub fn other_cluster(&self, at: usize, host: u8) -> io::Result<Child> {
         let name = self.name(at);
         let mut command = self.command("member", host, "other")?;
         command.arg(format!("{name}={}:{PORT}", network::address(host))).args(["--name", name]);
         command.arg("--data").arg(self.folder.join("data").join("other"));
         command.arg("--history").arg(self.folder.join("other"));
-        command.args(["--kind", Kind::Asks.name(), "--seed", "1"]);
+        command.args(["--kind", Kind::Guarded.name(), "--seed", "1"]);
         self.machine(host).spawn(command)
     }
 
-    /// How many threads a member has.
+    /// Returns the number of a member's threads.
     pub fn threads(&self, at: usize) -> usize {
         let process = self.members[at].process.as_ref();
         let tasks = process.map(|child| fs::read_dir(format!("/proc/{}/task", child.id())));
@@ -240,12 +248,12 @@ impl Cluster {
         u8::try_from(at + 1).unwrap_or(u8::MAX)
     }
 
-    /// Who worked last, as far as it wrote so.
+    /// Returns the member whose guard check passed most recently.
     pub fn leader(&self) -> Option<usize> {
         self.newest.map(|(at, _)| at)
     }
 
-    /// When a guard said yes last.
+    /// Returns the time of the latest guard check that passed, or 0.
     pub fn newest(&self) -> u64 {
         self.newest.map_or(0, |(_, at)| at)
     }
@@ -263,10 +271,12 @@ impl Cluster {
         self.folder.join("data").join(self.members[at].name)
     }
 
-    fn orders(&self, at: usize) -> PathBuf {
+    fn disk_control_file(&self, at: usize) -> PathBuf {
         self.folder.join("orders").join(self.members[at].name)
     }
 
+    /// Returns a command that runs this program in `role`. Except for `burn`, it ends with
+    /// `--peers`, whose value the caller must add.
     fn command(&self, role: &str, host: u8, out: &str) -> io::Result<Command> {
         let mut command = Command::new(&self.program);
         let out =
@@ -286,18 +296,19 @@ impl Cluster {
         Ok(command)
     }
 
-    /// A life of a member, or of its twin: what it is told, and its history.
-    fn start_id(
+    /// Spawns a life of a member or of its twin, and starts to track its history.
+    fn spawn_life(
         &mut self,
         at: usize,
-        start_id: String,
+        life_name: String,
         host: u8,
         peers: String,
         data: &Path,
     ) -> io::Result<Child> {
-        let path = self.folder.join("history").join(&start_id);
+        let path = self.folder.join("history").join(&life_name);
         let kind = self.kinds[self.random.random_range(0..self.kinds.len())];
-        let mut command = self.command("member", host, &start_id)?;
+
+        let mut command = self.command("member", host, &life_name)?;
         command.arg(peers).arg("--name").arg(self.members[at].name).arg("--data").arg(data);
         command.arg("--history").arg(&path).arg("--kind").arg(kind.name());
         command.arg("--seed").arg(self.random.random::<u32>().to_string());
@@ -306,43 +317,51 @@ impl Cluster {
         let configuration = self.members[at].configuration.as_ref();
         command.args(configuration.map(Configuration::arguments).unwrap_or_default());
         disk::set_wall_clock(&mut command, configuration.map_or(0, |it| it.wall_ahead_s));
+
         for group in configuration.iter().flat_map(|configuration| &configuration.groups) {
-            let life = StartId { name: format!("{start_id}/{group}"), ..StartId::default() };
-            let chapter = Chapter::new(life, history::of_group(&path, group));
-            self.other_groups.push((group.clone(), self.chapters.len(), chapter));
+            let life = Life { name: format!("{life_name}/{group}"), ..Life::default() };
+            let reader = HistoryReader::new(life, history::of_group(&path, group));
+            self.other_groups.push((group.clone(), self.readers.len(), reader));
         }
+
         let clock = self.clocks.rate(at, &mut self.random);
         if let Some(rate) = clock {
             command.arg("--clock").arg(rate.to_string());
         }
-        self.disks.mount(&mut command, &self.orders(at));
+        self.disks.mount(&mut command, &self.disk_control_file(at));
+
         let child = self.hosts[usize::from(host) - 1].spawn(command)?;
-        let start_id = StartId { name: start_id, clock, ..StartId::default() };
-        self.chapters.push(Chapter::new(start_id, path));
+        let life = Life { name: life_name, clock, ..Life::default() };
+        self.readers.push(HistoryReader::new(life, path));
         Ok(child)
     }
 
     /// Starts a member that does not run.
     ///
     /// # Errors
-    /// It cannot be started.
+    /// The process cannot be spawned.
     pub fn start(&mut self, at: usize) -> io::Result<()> {
         if self.members[at].process.is_some() {
             return Ok(());
         }
+
         self.members[at].lives += 1;
-        let start_id = format!("{}.{}", self.members[at].name, self.members[at].lives);
+        let life = format!("{}.{}", self.members[at].name, self.members[at].lives);
         let own = self.members[at].configuration.as_ref().map(Configuration::peers);
-        let (peers, data, place) =
-            (own.unwrap_or_else(|| self.peers()), self.data(at), self.place(at));
-        let child = self.start_id(at, start_id, place, peers, &data)?;
+        let peers = own.unwrap_or_else(|| self.peers());
+        let data = self.data(at);
+        let place = self.place(at);
+        let child = self.spawn_life(at, life, place, peers, &data)?;
+
         let member = &mut self.members[at];
-        (member.process, member.chapter) = (Some(child), self.chapters.len() - 1);
-        (member.stopped, member.leaves) = (None, false);
+        member.process = Some(child);
+        member.reader = self.readers.len() - 1;
+        member.stopped = None;
+        member.leaves = false;
         Ok(())
     }
 
-    /// `kill -9`.
+    /// Sends SIGKILL and waits for the exit.
     pub fn kill(&mut self, at: usize) {
         self.resume(at);
         if let Some(child) = self.members[at].process.take() {
@@ -350,19 +369,19 @@ impl Cluster {
         }
     }
 
-    /// `kill -9` of several at once, so that none sees another end.
+    /// Kills several members at once, so that none can react to another's exit.
     pub fn kill_together(&mut self, members: &[usize]) {
         members.iter().for_each(|at| self.signal(*at, Signal::KILL));
         members.iter().for_each(|at| self.kill(*at));
     }
 
-    /// SIGTERM.
+    /// Sends SIGTERM.
     pub fn terminate(&mut self, at: usize) {
         self.members[at].leaves = true;
         self.signal(at, Signal::TERM);
     }
 
-    /// Whether it has left after SIGTERM. Then it no longer counts as running.
+    /// Whether the member has exited. If so, it no longer counts as running.
     pub fn has_left(&mut self, at: usize) -> bool {
         let member = &mut self.members[at];
         let left =
@@ -373,18 +392,18 @@ impl Cluster {
         left
     }
 
-    /// SIGSTOP.
+    /// Sends SIGSTOP.
     pub fn stop(&mut self, at: usize) {
         self.signal(at, Signal::STOP);
         self.members[at].stopped.get_or_insert_with(monotonic::now);
     }
 
-    /// SIGCONT.
+    /// Sends SIGCONT if the member is suspended, and records the suspension.
     pub fn resume(&mut self, at: usize) {
         let Some(from) = self.members[at].stopped.take() else { return };
         self.signal(at, Signal::CONT);
-        let chapter = self.members[at].chapter;
-        self.chapters[chapter].start_id.stops.push(Span { from, to: monotonic::now() });
+        let reader = self.members[at].reader;
+        self.readers[reader].life.stops.push(Span { from, to: monotonic::now() });
     }
 
     fn signal(&self, at: usize, signal: Signal) {
@@ -398,42 +417,42 @@ impl Cluster {
         let _ = fs::remove_dir_all(self.data(at));
     }
 
-    /// Orders a member's disk about; without an order it is sound.
-    pub fn order(&self, at: usize, order: Option<UserCommand>) {
-        let _ = match order {
-            Some(order) => fs::write(self.orders(at), order.word()),
-            None => fs::remove_file(self.orders(at)),
+    /// Sets or clears the fault of a member's disk.
+    pub fn set_disk_fault(&self, at: usize, fault: Option<DiskFault>) {
+        let _ = match fault {
+            Some(fault) => fs::write(self.disk_control_file(at), fault.word()),
+            None => fs::remove_file(self.disk_control_file(at)),
         };
     }
 
-    /// Whether the disk of a member's present life may vote, as far as it wrote so.
-    pub fn is_named(&self, at: usize) -> bool {
+    /// Whether the member's current life has recorded that its disk may vote.
+    pub fn may_vote(&self, at: usize) -> bool {
         self.wrote(at, |entry| matches!(entry, Entry::Named { .. }))
     }
 
-    /// Whether there is such an entry of a member's present life.
+    /// Whether the member's current life has recorded a matching entry.
     pub fn wrote(&self, at: usize, is: impl Fn(&Entry) -> bool) -> bool {
         self.life(at).entries.iter().any(is)
     }
 
     /// The present life of a member, as far as it was read.
-    pub fn life(&self, at: usize) -> &StartId {
-        &self.chapters[self.members[at].chapter].start_id
+    pub fn life(&self, at: usize) -> &Life {
+        &self.readers[self.members[at].reader].life
     }
 
-    /// The folder with everything that is written.
+    /// Returns the directory with all files of this run.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// Waits until something is so; false if it is not within that time.
+    /// Polls the cluster until a condition holds. Returns false after `nanos`.
     ///
     /// # Errors
     /// A member that had ended cannot be started again.
     pub fn wait(&mut self, nanos: u64, is: impl Fn(&Cluster) -> bool) -> io::Result<bool> {
         let until = monotonic::now() + nanos;
         loop {
-            self.look()?;
+            self.poll()?;
             if is(self) {
                 return Ok(true);
             }
@@ -444,7 +463,7 @@ impl Cluster {
         }
     }
 
-    /// Copies a member's folder as it is, without what locks it.
+    /// Replaces `to` with a copy of the regular files in a member's data directory.
     fn copy(&self, at: usize, to: &Path) -> io::Result<()> {
         let _ = fs::remove_dir_all(to);
         fs::create_dir_all(to)?;
@@ -460,33 +479,36 @@ impl Cluster {
     /// Starts a second process with a member's name, on a copy of its disk, on another host.
     ///
     /// # Errors
-    /// It cannot be started.
+    /// The process cannot be spawned.
     pub fn twin(&mut self, at: usize) -> io::Result<Child> {
-        let (host, data) =
-            (Self::host(self.members.len() + 1), self.folder.join("data").join("twin"));
+        let host = Self::host(self.members.len() + 1);
+        let data = self.folder.join("data").join("twin");
         self.copy(at, &data)?;
-        let (name, old, new) =
-            (self.name(at), network::address(Self::host(at)), network::address(host));
+
+        let name = self.name(at);
+        let old = network::address(Self::host(at));
+        let new = network::address(host);
         let peers = self.peers().replace(&format!("{name}={old}:"), &format!("{name}={new}:"));
-        let start_id = format!("{name}-twin.{}", self.chapters.len());
-        self.start_id(at, start_id, host, peers, &data)
+        let life = format!("{name}-twin.{}", self.readers.len());
+        self.spawn_life(at, life, host, peers, &data)
     }
 
     /// Starts a stranger on a host of its own.
     ///
     /// # Errors
-    /// It cannot be started.
+    /// The process cannot be spawned.
     pub fn stranger(&mut self, plan: Plan) -> io::Result<Child> {
         self.stranger_on(Self::host(self.members.len()), plan, &[])
     }
 
-    /// Starts a stranger on any host. What it says of itself lies in `out`, under its plan's name.
+    /// Starts a stranger on `host`. Its output goes to `out/<plan>`.
     ///
     /// # Errors
-    /// It cannot be started.
+    /// The process cannot be spawned.
     pub fn stranger_on(&mut self, host: u8, plan: Plan, more: &[&str]) -> io::Result<Child> {
         let data = self.folder.join("data").join(plan.name());
         self.copy(0, &data)?;
+
         let mut command = self.command("stranger", host, plan.name())?;
         command
             .arg(self.peers())
@@ -500,19 +522,25 @@ impl Cluster {
         self.hosts[usize::from(host) - 1].spawn(command)
     }
 
-    /// Starts a process that does nothing, on every core.
+    /// Starts a process that keeps every core busy.
     ///
     /// # Errors
-    /// It cannot be started.
+    /// The process cannot be spawned.
     pub fn burn(&self) -> io::Result<Child> {
         self.command("burn", 1, "burn")?.spawn()
     }
 
-    /// Reads what was written, and starts those again that ended by themselves.
+    /// Restarts members that exited unexpectedly, and reads new history entries.
     ///
     /// # Errors
-    /// One cannot be started.
-    pub fn look(&mut self) -> io::Result<()> {
+    /// A member cannot be restarted.
+    pub fn poll(&mut self) -> io::Result<()> {
+        self.restart_exited()?;
+        self.read_histories();
+        Ok(())
+    }
+
+    fn restart_exited(&mut self) -> io::Result<()> {
         for at in 0..self.members.len() {
             let Some(Ok(Some(status))) = self.members[at].process.as_mut().map(Child::try_wait)
             else {
@@ -521,74 +549,83 @@ impl Cluster {
             if self.members[at].leaves && status.success() {
                 continue;
             }
-            let start_id = self.chapters[self.members[at].chapter].start_id.name.clone();
-            self.ended.push((monotonic::now(), format!("{start_id} ended by itself: {status}")));
+
+            let life = self.readers[self.members[at].reader].life.name.clone();
+            self.ended.push((monotonic::now(), format!("{life} ended by itself: {status}")));
             self.members[at].process = None;
             self.start(at)?;
         }
-        let recent = self.chapters.len().saturating_sub(RECENT);
-        let current: Vec<usize> = self.members.iter().map(|member| member.chapter).collect();
+        Ok(())
+    }
+
+    fn read_histories(&mut self) {
+        let recent = self.readers.len().saturating_sub(RECENT);
+        let current: Vec<usize> = self.members.iter().map(|member| member.reader).collect();
         let written = self
-            .chapters
+            .readers
             .iter_mut()
             .enumerate()
             .filter(|(at, _)| *at >= recent || current.contains(at));
-        for (_, chapter) in written {
-            for entry in chapter.read_on() {
+
+        for (_, reader) in written {
+            for entry in reader.read_new() {
                 if let Entry::Yes { fence, after, .. } = entry
                     && self.newest.is_none_or(|(_, newest)| after > newest)
                 {
-                    let name = chapter.start_id.name.split(['.', '-']).next();
+                    let name = reader.life.name.split(['.', '-']).next();
                     let at = self.members.iter().position(|member| Some(member.name) == name);
                     self.newest = at.map(|at| (at, after)).or(self.newest);
                     self.fence = fence;
                 }
             }
         }
-        Ok(())
     }
 
-    /// Ends all members, and reads what they left.
-    pub fn finish(mut self) -> Remains {
+    /// Kills all members, and reads the rest of their histories.
+    pub fn finish(mut self) -> Recording {
         for at in 0..self.members.len() {
             self.kill(at);
         }
-        for chapter in &mut self.chapters {
-            chapter.read_on();
+        for reader in &mut self.readers {
+            reader.read_new();
         }
-        let orders = (0..self.members.len()).map(|at| self.orders(at)).chain(self.retired.clone());
-        let met: Vec<[usize; 2]> = orders.map(|orders| disk::met(&orders)).collect();
-        let syncs = [0, 1].map(|order| met.iter().map(|met| met[order]).sum());
-        Remains {
+
+        let files = (0..self.members.len())
+            .map(|at| self.disk_control_file(at))
+            .chain(self.retired.clone());
+        let counts: Vec<[usize; 2]> = files.map(|file| disk::affected_syncs(&file)).collect();
+        let syncs = [0, 1].map(|fault| counts.iter().map(|of_disk| of_disk[fault]).sum());
+        Recording {
             other_groups: self.lives_in_other_groups(),
-            lives: self.chapters.into_iter().map(|chapter| chapter.start_id).collect(),
+            lives: self.readers.into_iter().map(|reader| reader.life).collect(),
             ended: self.ended,
             syncs,
         }
     }
 }
 
-impl Chapter {
-    fn new(start_id: StartId, path: PathBuf) -> Chapter {
-        Chapter { start_id, path, read: 0, rest: String::new() }
+impl HistoryReader {
+    fn new(life: Life, path: PathBuf) -> HistoryReader {
+        HistoryReader { life, path, read: 0, rest: String::new() }
     }
 
-    /// The complete lines that were written since the last time.
-    fn read_on(&mut self) -> Vec<Entry> {
-        // It is made by the process, which may not be so far.
+    /// Reads the complete lines that were appended since the last call.
+    fn read_new(&mut self) -> Vec<Entry> {
+        // The process may not have created the file yet.
         let Ok(mut file) = File::open(&self.path) else { return Vec::new() };
         let read =
             file.seek(SeekFrom::Start(self.read)).and_then(|_| file.read_to_string(&mut self.rest));
         self.read += u64::try_from(read.unwrap_or(0)).unwrap_or(0);
+
         let whole = self.rest.rfind('\n').map_or(0, |at| at + 1);
         let entries = history::read(&self.rest[..whole]);
         self.rest.drain(..whole);
-        self.start_id.entries.extend(&entries);
+        self.life.entries.extend(&entries);
         entries
     }
 }
 
-/// Ends a process, and waits for that.
+/// Kills a process and waits for its exit.
 pub fn end(mut child: Child) {
     let _ = child.kill();
     let _ = child.wait();

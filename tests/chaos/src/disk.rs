@@ -1,47 +1,49 @@
-//! Disks whose syncs hang or fail as a file orders, below members that know nothing of it.
+//! Makes a member's disk syncs hang or fail, as selected by a control file.
 //!
-//! A small library in C stands between the member and the C library. It is built in each run, and
-//! lies in its folder. It also offsets the wall clock.
+//! A small C library, built for each run and loaded with `LD_PRELOAD`, intercepts the calls. It
+//! also offsets the wall clock.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// What the library does, and why.
+/// The source of the preloaded library.
 const SOURCE: &str = concat!(include_str!("disk.c"), include_str!("wall.c"));
-/// Names the file of orders to it.
-const ORDERS: &str = "CHAOS_DISK";
+/// The environment variable with the path of the control file.
+const CONTROL_FILE: &str = "CHAOS_DISK";
 
-/// What a disk does.
+/// An injected disk fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum UserCommand {
-    /// Every sync returns when the order is over, and not before.
+pub enum DiskFault {
+    /// Every sync blocks until the fault is cleared.
     Hang,
     /// Every sync fails.
     Fail,
 }
 
-impl UserCommand {
-    /// What is written to the file.
+impl DiskFault {
+    /// Returns the content of the control file for this fault.
     pub fn word(self) -> &'static str {
         match self {
-            UserCommand::Hang => "hang",
-            UserCommand::Fail => "fail",
+            DiskFault::Hang => "hang",
+            DiskFault::Fail => "fail",
         }
     }
 }
 
-/// The library.
+/// The path of the compiled library.
 #[derive(Debug)]
 pub struct Disks(PathBuf);
 
 impl Disks {
-    /// Builds it.
+    /// Compiles the library in `folder`.
     ///
     /// # Errors
-    /// There is no C compiler, or it refuses.
+    /// The C compiler is missing or fails.
     pub fn build(folder: &Path) -> Result<Disks, String> {
-        let (source, library) = (folder.join("disk.c"), folder.join("disk.so"));
+        let source = folder.join("disk.c");
+        let library = folder.join("disk.so");
         std::fs::write(&source, SOURCE).map_err(|error| error.to_string())?;
+
         let mut cc = Command::new("cc");
         cc.args(["-shared", "-fPIC", "-O1", "-o"]).arg(&library).arg(&source).stdin(Stdio::null());
         let status = cc.status().map_err(|error| format!("the program `cc` ({error})"))?;
@@ -52,22 +54,23 @@ impl Disks {
         }
     }
 
-    /// Puts a disk under a process that is to be started.
-    pub fn mount(&self, command: &mut Command, orders: &Path) {
-        command.env("LD_PRELOAD", &self.0).env(ORDERS, orders);
+    /// Makes `command` preload the library, with `control_file` as its control file.
+    pub fn mount(&self, command: &mut Command, control_file: &Path) {
+        command.env("LD_PRELOAD", &self.0).env(CONTROL_FILE, control_file);
     }
 }
 
-/// Sets the wall clock of a process on such a disk ahead, or back if `seconds` is negative.
+/// Sets the wall clock of a process that preloads the library ahead, or back if `seconds` is
+/// negative.
 pub fn set_wall_clock(command: &mut Command, seconds: i32) {
     command.env("CHAOS_WALL_AHEAD_S", seconds.to_string());
 }
 
-/// How many syncs hung and how many failed, on the disk that was ordered by this file.
-pub fn met(orders: &Path) -> [usize; 2] {
-    let words = std::fs::read(orders.with_extension("met")).unwrap_or_default();
-    [UserCommand::Hang, UserCommand::Fail].map(|order| {
-        words.iter().filter(|word| order.word().as_bytes().first() == Some(word)).count()
+/// Returns the numbers of syncs that hung and that failed under this control file.
+pub fn affected_syncs(control_file: &Path) -> [usize; 2] {
+    let words = std::fs::read(control_file.with_extension("met")).unwrap_or_default();
+    [DiskFault::Hang, DiskFault::Fail].map(|fault| {
+        words.iter().filter(|word| fault.word().as_bytes().first() == Some(word)).count()
     })
 }
 
@@ -104,19 +107,19 @@ mod tests {
         let folder = &folder.0;
         std::fs::create_dir_all(folder).expect("a folder");
         let disks = Disks::build(folder).expect("a C compiler");
-        let orders = folder.join("orders");
+        let control_file = folder.join("orders");
         let succeeds = |mut child: Child| child.wait().expect("it ends").success();
         assert!(succeeds(sync(&disks, folder)), "without orders it is sound");
-        std::fs::write(&orders, UserCommand::Fail.word()).expect("an order");
+        std::fs::write(&control_file, DiskFault::Fail.word()).expect("an order");
         assert!(!succeeds(sync(&disks, folder)));
-        std::fs::write(&orders, UserCommand::Hang.word()).expect("an order");
+        std::fs::write(&control_file, DiskFault::Hang.word()).expect("an order");
         let mut hangs = sync(&disks, folder);
-        while met(&orders)[0] == 0 {
+        while affected_syncs(&control_file)[0] == 0 {
             std::thread::sleep(Duration::from_millis(1));
         }
         assert!(hangs.try_wait().expect("a child").is_none());
-        std::fs::remove_file(&orders).expect("the order");
+        std::fs::remove_file(&control_file).expect("the order");
         assert!(succeeds(hangs));
-        assert_eq!(met(&orders), [1, 1]);
+        assert_eq!(affected_syncs(&control_file), [1, 1]);
     }
 }

@@ -1,17 +1,18 @@
-//! Ethernet frames with IPv4 and TCP inside: who sent them, their checksums, and resets.
+//! Parses Ethernet frames with IPv4 and TCP, fills in their checksums, and builds TCP resets.
 
-/// From the Ethernet header to the last flag of TCP.
+/// The length of an Ethernet header.
 const ETHERNET: usize = 14;
+/// The length of a TCP header without options.
 const TCP_MIN: usize = 20;
 const RST: u8 = 4;
 const ACK: u8 = 16;
 
-/// The host with that number on the switch.
+/// Returns the MAC address of a host.
 pub fn mac(host: u8) -> [u8; 6] {
     [2, 0, 0, 0, 0, host]
 }
 
-/// Sender and addressee, where both are hosts of the switch.
+/// Returns the source and destination hosts, if both are on the switch.
 pub fn route(frame: &[u8]) -> Option<(u8, u8)> {
     let host = |at: usize| {
         let address = frame.get(at..at + 6)?;
@@ -20,7 +21,7 @@ pub fn route(frame: &[u8]) -> Option<(u8, u8)> {
     Some((host(6)?, host(0)?))
 }
 
-/// Whether a packet of IPv6 is inside.
+/// Whether the frame carries IPv6.
 pub fn is_ipv6(frame: &[u8]) -> bool {
     frame.get(12..14) == Some(&[0x86, 0xdd])
 }
@@ -30,7 +31,7 @@ pub fn packet_len(frame: &[u8]) -> usize {
     frame.len().saturating_sub(ETHERNET)
 }
 
-/// Where TCP begins and where the packet ends; `None` for anything else.
+/// Returns the start and end offsets of the TCP segment, or `None` if there is none.
 fn tcp(frame: &[u8]) -> Option<(usize, usize)> {
     if frame.len() < ETHERNET + 20 || frame[12..14] != [8, 0] || frame[ETHERNET + 9] != 6 {
         return None;
@@ -41,8 +42,8 @@ fn tcp(frame: &[u8]) -> Option<(usize, usize)> {
     (begin + TCP_MIN <= end && end <= frame.len()).then_some((begin, end))
 }
 
-/// Writes the checksum of TCP: a virtual link leaves it to hardware that is not there. UDP does
-/// without.
+/// Fills in the TCP checksum, which a veth link leaves to hardware offload. Clears the optional UDP
+/// checksum.
 pub fn finish(frame: &mut [u8]) {
     const UDP: u8 = 17;
     if frame.get(12..14) == Some(&[8, 0]) && frame.get(ETHERNET + 9) == Some(&UDP) {
@@ -52,6 +53,7 @@ pub fn finish(frame: &mut [u8]) {
         }
         return;
     }
+
     let Some((begin, end)) = tcp(frame) else { return };
     frame[begin + 16..begin + 18].fill(0);
     let length = u16::try_from(end - begin).unwrap_or(u16::MAX);
@@ -74,11 +76,11 @@ fn fold(mut sum: u32) -> u16 {
     u16::try_from(sum).unwrap_or(0)
 }
 
-/// A connection in one direction: the ports of sender and addressee.
+/// The source and destination ports of a connection.
 pub type Ports = (u16, u16);
 
-/// The connection that a frame belongs to, and a frame that resets it at the addressee once this
-/// one has arrived; `None` in its place if this frame ends the connection.
+/// Returns a frame's connection, and a reset that the destination would accept after this frame.
+/// The reset is `None` if the frame is itself one.
 pub fn connection(frame: &[u8]) -> Option<(Ports, Option<Vec<u8>>)> {
     let (begin, end) = tcp(frame)?;
     let port = |at: usize| u16::from_be_bytes([frame[at], frame[at + 1]]);
@@ -92,22 +94,25 @@ fn number(frame: &[u8], at: usize) -> u32 {
     u32::from_be_bytes([frame[at], frame[at + 1], frame[at + 2], frame[at + 3]])
 }
 
-/// What a packet adds to the sequence: its data, and one for SYN and FIN each.
+/// Returns the sequence numbers that a segment consumes: its data, and one each for SYN and FIN.
 fn length(frame: &[u8], begin: usize, end: usize) -> u32 {
-    let (data, flags) = (end - begin - 4 * usize::from(frame[begin + 12] >> 4), frame[begin + 13]);
+    let data = end - begin - 4 * usize::from(frame[begin + 12] >> 4);
+    let flags = frame[begin + 13];
     u32::try_from(data).unwrap_or(0) + u32::from(flags & 1) + u32::from(flags >> 1 & 1)
 }
 
-/// The resets that a frame of TCP provokes: one back to its sender, and one on to its addressee.
-/// None for a reset.
+/// Returns resets for the source and for the destination of a TCP frame, unless it is itself a
+/// reset.
 pub fn resets(frame: &[u8]) -> Option<[Vec<u8>; 2]> {
     let (begin, end) = tcp(frame)?;
     let flags = frame[begin + 13];
     if flags & RST != 0 {
         return None;
     }
+
     let length = length(frame, begin, end);
-    let (sequence, acknowledged) = (number(frame, begin + 4), number(frame, begin + 8));
+    let sequence = number(frame, begin + 4);
+    let acknowledged = number(frame, begin + 8);
     // RFC 9293, 3.5.2: a reset has the number that the other side expects next.
     let back = match flags & ACK {
         0 => reset(frame, begin, true, 0, sequence.wrapping_add(length), RST | ACK),
@@ -116,6 +121,7 @@ pub fn resets(frame: &[u8]) -> Option<[Vec<u8>; 2]> {
     Some([back, reset(frame, begin, false, sequence, acknowledged, RST | flags & ACK)])
 }
 
+/// Builds a reset from the headers of `frame`. With `back`, it is addressed to the source.
 fn reset(
     frame: &[u8],
     begin: usize,
@@ -127,6 +133,8 @@ fn reset(
     let mut made = frame[..ETHERNET + 20].to_vec();
     made.extend_from_slice(&frame[begin..begin + TCP_MIN]);
     let tcp = ETHERNET + 20;
+
+    // Swap the MAC addresses, IP addresses and ports.
     if back {
         made[..6].copy_from_slice(&frame[6..12]);
         made[6..12].copy_from_slice(&frame[..6]);
@@ -135,11 +143,15 @@ fn reset(
         made[tcp..tcp + 2].copy_from_slice(&frame[begin + 2..begin + 4]);
         made[tcp + 2..tcp + 4].copy_from_slice(&frame[begin..begin + 2]);
     }
+
+    // The IPv4 header: no options, total length and checksum.
     made[ETHERNET] = 0x45;
     made[ETHERNET + 2..ETHERNET + 4].copy_from_slice(&40_u16.to_be_bytes());
     made[ETHERNET + 10..ETHERNET + 12].fill(0);
     let header = !fold(sum(&made[ETHERNET..ETHERNET + 20]));
     made[ETHERNET + 10..ETHERNET + 12].copy_from_slice(&header.to_be_bytes());
+
+    // The TCP header.
     made[tcp + 4..tcp + 8].copy_from_slice(&sequence.to_be_bytes());
     made[tcp + 8..tcp + 12].copy_from_slice(&acknowledged.to_be_bytes());
     made[tcp + 12] = 5 << 4;

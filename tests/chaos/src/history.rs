@@ -1,5 +1,6 @@
-//! What the work of one process wrote: lines that are only ever appended, each in one write, so
-//! that `kill -9` loses no line that was written and tears at most the last.
+//! The history file, in which a process records its work.
+//!
+//! Each line is appended in one write, so `kill -9` can tear only the last line.
 
 use std::fmt;
 use std::fs::{File, OpenOptions};
@@ -10,15 +11,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::monotonic;
 
-/// No act does anything for longer. If its end is seen later, its thread had no turn, on a machine
-/// that is busy.
+/// The longest recorded duration of an act. A later end only means that its thread was not
+/// scheduled.
 const ACT_MAX: u64 = 5_000_000;
 
 /// One line. All times are [`monotonic::now`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entry {
-    /// The guard was asked, and said that this process is the only leader: at some moment from
-    /// `before` to `after`.
+    /// The guard confirmed exclusive leadership at some time between `before` and `after`.
     Yes { fence: u64, before: u64, after: u64 },
     /// An act begins.
     Begin { act: u64, fence: u64, at: u64 },
@@ -26,7 +26,7 @@ pub enum Entry {
     End { act: u64, at: u64 },
     /// The work of that leadership has ended.
     Over { fence: u64, at: u64 },
-    /// The process stood still, or one of its threads did.
+    /// The process or one of its threads stalled.
     Gap { from: u64, to: u64 },
     /// The disk may vote.
     Named { at: u64 },
@@ -36,9 +36,9 @@ pub enum Entry {
     Knows { term: u64, at: u64 },
     /// The member has become ready.
     Ready { at: u64 },
-    /// A heartbeat has come.
+    /// A heartbeat arrived.
     Heard { at: u64 },
-    /// What the process holds.
+    /// A sample of resident memory and open file descriptors.
     Size { at: u64, rss_kib: u64, descriptors: u64 },
 }
 
@@ -63,7 +63,7 @@ impl fmt::Display for Entry {
 }
 
 impl Entry {
-    /// When it was written, or a little before.
+    /// Returns the entry's latest timestamp.
     pub fn at(&self) -> u64 {
         match *self {
             Entry::Yes { after: at, .. } | Entry::Gap { to: at, .. } => at,
@@ -100,7 +100,7 @@ pub fn read(text: &str) -> Vec<Entry> {
     text.split_inclusive('\n').filter_map(|line| Entry::parse(line.strip_suffix('\n')?)).collect()
 }
 
-/// Where the life with that history keeps the one of a group beside `main`.
+/// Returns the history path of an additional group, given that of `main`.
 pub fn of_group(history: &Path, group: &str) -> PathBuf {
     let mut path = history.as_os_str().to_owned();
     path.push(format!("+{group}"));
@@ -124,7 +124,8 @@ impl History {
         Ok(History { file: Arc::new(file), acts: Arc::default() })
     }
 
-    /// Appends a line. Work whose history cannot be written cannot be judged: the process ends.
+    /// Appends a line. Exits the process on failure, because an incomplete history cannot be
+    /// checked.
     pub fn write(&self, entry: Entry) {
         if let Err(error) = (&*self.file).write_all(format!("{entry}\n").as_bytes()) {
             eprintln!("the history cannot be written: {error}");

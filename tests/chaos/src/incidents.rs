@@ -32,35 +32,37 @@ pub const KNOWN: &[&str] = &["--incidents", "--incidents-score", "--into", "--jo
 
 /// Fixed, and long enough that a busy machine causes no election.
 const HEARTBEAT: Duration = Duration::from_millis(200);
-/// How often members record that they run.
+/// The interval at which members record that they are alive.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
 const SPANS: &str = "spans.jsonl";
 const TRUTH: &str = "truth.json";
-/// Incidents are mostly idle.
+/// The default number of concurrent incidents, which are mostly idle.
 const JOBS: NonZeroUsize = NonZeroUsize::new(10).unwrap();
-/// How often an incident is staged while the machine disturbs it.
+/// The maximum number of attempts to stage an incident without a disturbance.
 const ATTEMPTS: usize = 3;
-/// The priority of members, which would have machines of their own.
-const URGENT: i32 = -10;
+/// The nice value of members, which would have machines of their own in production.
+const NICE: i32 = -10;
 
 /// Stages and scores, or only scores.
 ///
 /// # Errors
 /// An option is wrong, or an incident cannot be staged or read.
 pub fn run(options: &Options) -> Outcome {
-    let kinds = chosen(&options.or("--incidents", String::new())?)?;
+    let kinds = select_kinds(&options.or("--incidents", String::new())?)?;
     if options.has("--incidents-score") {
         if let Some(other) = ["--into", "--jobs"].into_iter().find(|it| options.has(it)) {
             return Err(format!("--incidents-score stages nothing, so it takes no {other}").into());
         }
         return score(&options.get::<PathBuf>("--incidents-score")?, &kinds);
     }
+
     if !rustix::process::geteuid().is_root() {
         return Err("cannot run: needs root".into());
     }
     let temporary = std::env::temp_dir().join(format!("hustings-incidents-{}", std::process::id()));
     let folder = options.or("--into", temporary)?;
     stage_all(&kinds, &folder, options.or("--jobs", JOBS)?.get())?;
+
     let code = score(&folder, &kinds)?;
     if code == ExitCode::SUCCESS && !options.has("--into") {
         fs::remove_dir_all(&folder)?;
@@ -85,8 +87,8 @@ fn score(folder: &Path, kinds: &[&Kind]) -> Outcome {
     Ok(code)
 }
 
-/// The kind of each name in the filter, or else those whose names contain it.
-fn chosen(filter: &str) -> Result<Vec<&'static Kind>, String> {
+/// Selects kinds by a comma-separated filter. Each word is an exact name, or else a substring.
+fn select_kinds(filter: &str) -> Result<Vec<&'static Kind>, String> {
     let matches = |word: &str, kind: &Kind| match KINDS.iter().any(|it| it.name == word) {
         true => kind.name == word,
         false => kind.name.contains(word),
@@ -108,6 +110,7 @@ fn stage_all(kinds: &[&Kind], folder: &Path, jobs: usize) -> Result<(), String> 
         };
         queue.filter_map(failure).collect::<Vec<_>>()
     };
+
     let failures: Vec<String> = std::thread::scope(|scope| {
         let jobs: Vec<_> = (0..jobs.min(kinds.len())).map(|_| scope.spawn(job)).collect();
         jobs.into_iter().flat_map(|job| job.join().expect("a job does not panic")).collect()
@@ -115,7 +118,8 @@ fn stage_all(kinds: &[&Kind], folder: &Path, jobs: usize) -> Result<(), String> 
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
 }
 
-/// Each incident has a process of its own, since that holds its network.
+/// Stages an incident, and retries if it was disturbed. Each attempt needs its own process for its
+/// network.
 fn stage_undisturbed(kind: &Kind, into: &Path) -> io::Result<()> {
     for _ in 0..ATTEMPTS {
         let mut command = Command::new(std::env::current_exe()?);
@@ -124,6 +128,7 @@ fn stage_undisturbed(kind: &Kind, into: &Path) -> io::Result<()> {
         if !output.status.success() {
             return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim()));
         }
+
         let truth = read_truth(into)?;
         if truth.disturbances.is_empty() {
             println!("staged {}: {truth}", kind.name);
@@ -140,17 +145,18 @@ fn read_truth(recording: &Path) -> io::Result<Truth> {
     truth.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
 }
 
-/// The process of one incident.
+/// The entry point of the process that stages one incident.
 ///
 /// # Errors
-/// It cannot be staged.
+/// The incident cannot be staged.
 pub fn stage_one(arguments: impl Iterator<Item = String>) -> Outcome {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     // Linux divides the CPU among sessions first, and only then by priority.
     setsid()?;
-    setpriority_process(None, URGENT)?;
+    setpriority_process(None, NICE)?;
+
     let options = Options::parse(arguments, &["--name", "--into"])?;
-    let kind = chosen(&options.get::<String>("--name")?)?[0];
+    let kind = select_kinds(&options.get::<String>("--name")?)?[0];
     let scratch = std::env::temp_dir().join(format!("hustings-incident-{}", std::process::id()));
     stage::record(kind, &scratch, &options.get::<PathBuf>("--into")?)
         .map_err(|error| format!("{error}; what was written lies in {}", scratch.display()))?;

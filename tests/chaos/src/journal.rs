@@ -1,4 +1,4 @@
-//! The journals of all lives, judged by the checker that shares no code with the members.
+//! Checks the members' journals, as `hustings check` does.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,15 +9,14 @@ use crate::report::TWIN;
 
 const EXTENSION: &str = ".journal";
 
-/// Where the life with that history keeps its journal.
+/// Returns the journal path of the life with this history path.
 pub fn of(history: &Path) -> PathBuf {
     let mut path = history.as_os_str().to_owned();
     path.push(EXTENSION);
     path.into()
 }
 
-/// What `hustings check` says of them. Not of twins: two processes on copies of one disk are outside
-/// what is guaranteed (PROPERTIES D4).
+/// Checks the journals in `folder`. Skips twins, which are outside the guarantees (property D4).
 ///
 /// # Errors
 /// The folder cannot be read.
@@ -34,7 +33,7 @@ pub fn judge(folder: &Path) -> io::Result<Outcome> {
     Ok(Outcome::of_files(journals))
 }
 
-/// Whether some rule was broken. That evidence is missing is no wonder: processes are killed here.
+/// Whether a rule was broken. Missing evidence is expected, because processes are killed.
 pub fn is_violated(outcome: &Outcome) -> bool {
     outcome.overall(false) == Overall::Violated
 }

@@ -1,5 +1,10 @@
-//! Real processes in network namespaces, under faults, checked by what their work wrote down. What the
-//! members themselves tell, in their journals, is judged apart, as `hustings check` does it.
+//! Chaos tests: runs members as real processes in network namespaces, injects faults, and checks
+//! the history that their work recorded. Their journals are checked separately, as by `hustings
+//! check`.
+//!
+//! A *life* is one process of a member, from start to exit. An *act* is one unit of leader-only
+//! work. A *stranger* is a client that is not a member. A *twin* is a second process on a copy of a
+//! member's disk. Times of type `u64` are nanoseconds of the machine's monotonic clock.
 //!
 //! ```text
 //! cargo run --release -p hustings-chaos -- --seconds 60                     # exit code 1 if a rule was broken
@@ -11,12 +16,10 @@
 //! cargo run -p hustings-chaos -- --incidents                                # does `hustings why` tell the truth about each incident?
 //! ```
 //!
-//! It needs Linux, root, and the programs `ip` and `cc`; without them it fails, and says why.
-//! The seed decides which faults are made, and when;
-//! the processes run as they like.
+//! The harness needs Linux, root, and the programs `ip` and `cc`, and reports any that is missing.
+//! The seed selects the faults and their timing. Process scheduling is not reproducible.
 //!
-//! Whether the checker sees what members do wrong is tried by hand, with members that forget a rule:
-//! with the wrong lines of a fault (`tests/mutants/faults`) in the place of the right ones.
+//! To validate the checker, apply a fault from `tests/mutants/faults` to the library by hand:
 //!
 //! | fault | found as |
 //! |---|---|
@@ -26,11 +29,11 @@
 //! | `StrangerAdmitted,ForeignRecordAccepted` | no leader |
 //! | `WorkEndNotTold` | no leader |
 //!
-//! What takes a crash of the machine, or one thread that stands still beside others, is not found
-//! here but by the simulator: `VolatileVote`, `LeaseEndOverstated`.
+//! Only the simulator finds faults that need a machine crash or a single stalled thread:
+//! `VolatileVote`, `LeaseEndOverstated`.
 
 #[path = "../../support/authority.rs"]
-#[allow(dead_code, reason = "what only the tests of TLS need")]
+#[allow(dead_code, reason = "only the TLS tests use all of it")]
 mod authority;
 mod checker;
 mod clocks;
@@ -62,7 +65,7 @@ use std::time::{Duration, SystemTime};
 
 use rustix::process::{Signal, set_parent_process_death_signal};
 
-use checker::{StartId, Violation};
+use checker::{Life, Violation};
 use clocks::Clocks;
 use cluster::Cluster;
 use nemesis::{Fault, Nemesis};
@@ -120,6 +123,7 @@ fn main() -> ExitCode {
         Some(other) => Err(format!("{other} is not known\n\n{USAGE}").into()),
         None => run(arguments),
     };
+
     outcome.unwrap_or_else(|error| {
         eprintln!("{error}");
         ExitCode::from(2)
@@ -134,11 +138,13 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
         let options = Options::parse(arguments, incidents::KNOWN);
         return incidents::run(&options.map_err(|what| format!("{what}\n\n{USAGE}"))?);
     }
+
     let options = Options::parse(arguments, KNOWN).map_err(|what| format!("{what}\n\n{USAGE}"))?;
     if options.has("--help") {
         println!("{USAGE}");
         return Ok(ExitCode::SUCCESS);
     }
+
     let cannot_run = |what: &str| Err(format!("cannot run: {what}").into());
     if !rustix::process::geteuid().is_root() {
         return cannot_run("needs root");
@@ -148,10 +154,12 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
     if let Some(other) = others.into_iter().find(|other| operates && options.has(other)) {
         return Err(format!("--operator cannot be combined with {other}").into());
     }
+
     if options.has("--script") {
-        return script::run(options.or("--seed", chance())?, options.has("--keep"))
+        return script::run(options.or("--seed", random_seed())?, options.has("--keep"))
             .or_else(|what| cannot_run(&what));
     }
+
     let control =
         options.has("--control").then(|| options.get::<Control>("--control")).transpose()?;
     let seconds: u64 = options.or("--seconds", 60)?;
@@ -159,22 +167,36 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
     if ![3, 5].contains(&members) {
         return Err(format!("--members {members}: 3 or 5").into());
     }
-    let seed: u64 = options.or("--seed", chance())?;
+    let seed: u64 = options.or("--seed", random_seed())?;
     let folder = std::env::temp_dir().join(format!("hustings-chaos-{}", std::process::id()));
+
     if options.has("--strangers") {
-        let means = siege::Means::read(&options, seconds)?;
-        return match Cluster::new(folder.clone(), (members, 2), &[Kind::Asks], Clocks::Real, seed) {
-            Ok(cluster) => besiege(cluster, means, &folder, options.has("--keep")),
+        let settings = siege::Settings::read(&options, seconds)?;
+        return match Cluster::new(
+            folder.clone(),
+            (members, 2),
+            &[Kind::Guarded],
+            Clocks::Real,
+            seed,
+        ) {
+            Ok(cluster) => run_siege(cluster, settings, &folder, options.has("--keep")),
             Err(what) => cannot_run(&what),
         };
     }
+
     let (kinds, clocks, faults) = match control {
-        Some(Control::Work) => (&[Kind::Deaf][..], Clocks::Bounded, Fault::DEPOSING.to_vec()),
-        // Leadership that goes round comes to the one whose clock is slow.
-        Some(Control::Clocks) => (&[Kind::Fair][..], Clocks::Broken, vec![Fault::Isolate]),
+        Some(Control::Work) => {
+            (&[Kind::IgnoresGuard][..], Clocks::Bounded, Fault::DEPOSING.to_vec())
+        }
+        // Work that resigns rotates the leadership, so that the slow clock gets to lead.
+        Some(Control::Clocks) => (&[Kind::Resigning][..], Clocks::Broken, vec![Fault::Isolate]),
         None => {
             let all = if operates { Fault::with_operator() } else { Fault::ALL.to_vec() };
-            (&Kind::SOUND[..], Clocks::Bounded, chosen(&options.or("--only", String::new())?, all)?)
+            (
+                &Kind::CORRECT[..],
+                Clocks::Bounded,
+                select_faults(&options.or("--only", String::new())?, all)?,
+            )
         }
     };
     let hosts = (members, if operates { operator::HOSTS - members } else { 2 });
@@ -182,25 +204,28 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
         Ok(cluster) => cluster,
         Err(what) => return cannot_run(&what),
     };
+
     let title = format!("seed {seed}, {members} members, {seconds} s");
     println!("{title}");
     let operator = operates.then(|| Operator::new(&mut cluster, seed));
     let mut nemesis = Nemesis::new(&mut cluster, &faults, seed);
     nemesis.operator = operator;
-    nemesis.aim = (clocks == Clocks::Broken).then_some(clocks::LAGGARD);
+    nemesis.aim = (clocks == Clocks::Broken).then_some(clocks::SLOW_MEMBER);
     let rounds = nemesis.run(seconds);
-    let remains = cluster.finish();
+    let recording = cluster.finish();
     let rounds = rounds
         .map_err(|error| format!("{error}; what was written lies in {}", folder.display()))?;
+
     let report =
-        Report::new(rounds, &remains, checker::check(&remains.lives), options.has("--strict"));
+        Report::new(rounds, &recording, checker::check(&recording.lives), options.has("--strict"));
     println!("\n{title}\n{report}");
     let journals = journal::judge(&folder.join("history"))?;
     println!("hustings check of their journals: {}", journals.overall(false));
     if journal::is_violated(&journals) {
         println!("{journals}");
     }
-    let fine = match control {
+
+    let passed = match control {
         Some(_) => report.finds_overlaps(),
         None => report.violations.is_empty() && !journal::is_violated(&journals),
     };
@@ -209,33 +234,35 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
             .twins
             .iter()
             .chain(&report.violations)
-            .for_each(|violation| tell(violation, &report, &remains.lives));
+            .for_each(|violation| print_violation(violation, &report, &recording.lives));
     }
-    if fine && report.twins.is_empty() && !options.has("--keep") {
+
+    if passed && report.twins.is_empty() && !options.has("--keep") {
         std::fs::remove_dir_all(&folder)?;
     } else {
         println!("what was written lies in {}, seed {seed}", folder.display());
     }
-    println!("{}", conclusion(control, fine, report.twins.is_empty()));
-    Ok(if fine { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    println!("{}", conclusion(control, passed, report.twins.is_empty()));
+    Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn besiege(cluster: Cluster, means: siege::Means, folder: &Path, keeps: bool) -> Outcome {
-    let siege = siege::run(cluster, means)
+fn run_siege(cluster: Cluster, settings: siege::Settings, folder: &Path, keeps: bool) -> Outcome {
+    let siege = siege::run(cluster, settings)
         .map_err(|error| format!("{error}; what was written lies in {}", folder.display()))?;
     println!("{siege}");
-    let fine = siege.faults.is_empty();
-    if fine && !keeps {
+
+    let passed = siege.faults.is_empty();
+    if passed && !keeps {
         std::fs::remove_dir_all(folder)?;
     } else {
         println!("what was written lies in {}", folder.display());
     }
-    println!("{}", if fine { "strangers were in nobody's way" } else { "FAILED" });
-    Ok(if fine { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    println!("{}", if passed { "strangers were in nobody's way" } else { "FAILED" });
+    Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Faults by their names, separated by commas; all of them if none is named.
-fn chosen(names: &str, all: Vec<Fault>) -> Result<Vec<Fault>, String> {
+/// Selects faults by their comma-separated names. An empty list selects all.
+fn select_faults(names: &str, all: Vec<Fault>) -> Result<Vec<Fault>, String> {
     if names.is_empty() {
         return Ok(all);
     }
@@ -246,7 +273,7 @@ fn chosen(names: &str, all: Vec<Fault>) -> Result<Vec<Fault>, String> {
     faults.collect()
 }
 
-/// What the checker must find, or it is blind.
+/// A positive control: a deliberate violation that the checker must find.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Control {
     /// Work that ignores its guard.
@@ -267,9 +294,9 @@ impl FromStr for Control {
     }
 }
 
-fn conclusion(control: Option<Control>, fine: bool, untwinned: bool) -> &'static str {
-    match (control, fine) {
-        (None, true) if !untwinned => {
+fn conclusion(control: Option<Control>, passed: bool, no_twin_violations: bool) -> &'static str {
+    match (control, passed) {
+        (None, true) if !no_twin_violations => {
             "no rule was broken, but beside twins on copied disks: see above"
         }
         (Some(Control::Work), true) => "control: work that ignores its guard was found",
@@ -280,44 +307,44 @@ fn conclusion(control: Option<Control>, fine: bool, untwinned: bool) -> &'static
     }
 }
 
-/// A seed that nobody chose.
-fn chance() -> u64 {
+/// Derives a seed from the wall clock.
+fn random_seed() -> u64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     u64::from(since.subsec_nanos()) ^ since.as_secs()
 }
 
-/// A violation, the faults at that moment, and what the lives wrote around it.
-fn tell(violation: &Violation, report: &Report, lives: &[StartId]) {
+/// Prints a violation, the faults that were active, and excerpts of the histories involved.
+fn print_violation(violation: &Violation, report: &Report, lives: &[Life]) {
     println!("\n{violation}\n    faults: {}", report.faults_at(violation.at));
-    let named =
-        lives.iter().filter(|start_id| violation.text.split(' ').any(|word| word == start_id.name));
-    for start_id in named {
+
+    let named = lives.iter().filter(|life| violation.text.split(' ').any(|word| word == life.name));
+    for life in named {
         println!(
             "    {} (clock {:?}) stopped: {:?}",
-            start_id.name,
-            start_id.clock,
-            near(start_id, violation.at)
+            life.name,
+            life.clock,
+            stops_near(life, violation.at)
         );
-        for entry in excerpt(start_id, violation.at) {
-            println!("    {} | {entry}", start_id.name);
+        for entry in excerpt(life, violation.at) {
+            println!("    {} | {entry}", life.name);
         }
     }
 }
 
-fn near(start_id: &StartId, at: u64) -> Vec<checker::Span> {
+/// Returns the life's suspensions within three seconds of `at`.
+fn stops_near(life: &Life, at: u64) -> Vec<checker::Span> {
     let reach = monotonic::nanos(Duration::from_secs(3));
-    start_id
-        .stops
+    life.stops
         .iter()
         .filter(|stop| stop.from < at + reach && at < stop.to + reach)
         .copied()
         .collect()
 }
 
-/// The lines around that moment.
-fn excerpt(start_id: &StartId, at: u64) -> &[history::Entry] {
-    let middle = start_id.entries.partition_point(|entry| entry.at() < at);
-    &start_id.entries[middle.saturating_sub(6)..(middle + 8).min(start_id.entries.len())]
+/// Returns the history entries around `at`.
+fn excerpt(life: &Life, at: u64) -> &[history::Entry] {
+    let middle = life.entries.partition_point(|entry| entry.at() < at);
+    &life.entries[middle.saturating_sub(6)..(middle + 8).min(life.entries.len())]
 }
 
 /// Keeps every core busy until it is killed.
@@ -331,6 +358,7 @@ fn burn() -> Outcome {
             }
         });
     }
+
     loop {
         std::thread::park();
     }

@@ -36,14 +36,14 @@ use crate::work::{self, Kind};
 pub const CLUSTER: &str = "chaos";
 /// The name in the certificate from which members take commands.
 pub const OPERATOR: &str = "operator";
-/// How often a process looks whether it stood still, unless `--pulse` says otherwise.
+/// The interval at which a process checks for stalls, unless `--pulse` overrides it.
 const PULSE_MS: u64 = 3;
-/// It stood still if it has not looked for so many pulses.
-const GAP: u32 = 4;
-/// How often a leader proclaims something.
-const PROCLAIMED: Duration = Duration::from_millis(100);
-/// How often it says what it holds.
-const SIZES: Duration = Duration::from_millis(500);
+/// A check that comes more than this many intervals after the last one counts as a stall.
+const STALL_PULSES: u32 = 4;
+/// The interval between a leader's proclamations.
+const PROCLAIM_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval between samples of memory and file descriptors.
+const SIZE_INTERVAL: Duration = Duration::from_millis(500);
 
 const KNOWN: &[&str] = &[
     "--name",
@@ -68,52 +68,57 @@ const KNOWN: &[&str] = &[
     "--pulse",
     "--spans",
 ];
-/// Of a member that strangers are let loose on: they are on the same machine here, and would have
-/// their own.
-const URGENT: i32 = -10;
+/// The nice value of a member in a siege. Strangers share its CPUs here, but would not in
+/// production.
+const SIEGE_NICE: i32 = -10;
 
 /// Runs until it is killed, or asked to leave by SIGTERM.
 ///
 /// # Errors
-/// It cannot start, or its elector stopped by itself.
+/// The member cannot start, or its elector stopped by itself.
 pub fn run(arguments: impl Iterator<Item = String>) -> Result<ExitCode, BoxError> {
-    // Whatever becomes of the program that started it, it ends with it.
+    // Do not outlive the harness.
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let options = Options::parse(arguments, KNOWN)?;
     let history = History::open(&options.get::<PathBuf>("--history")?)?;
+
     if options.has("--files") {
         let files = Some(options.get("--files")?);
         setrlimit(Resource::Nofile, Rlimit { current: files, maximum: files })?;
-        setpriority_process(None, URGENT)?;
+        setpriority_process(None, SIEGE_NICE)?;
         tracing_subscriber::fmt().with_ansi(false).init();
     }
-    let (beside, every) =
-        (history.clone(), Duration::from_millis(options.or("--pulse", PULSE_MS)?));
+
+    // This thread detects stalls of the process. `watch` detects those of the runtime.
+    let pulse_history = history.clone();
+    let every = Duration::from_millis(options.or("--pulse", PULSE_MS)?);
     std::thread::spawn(move || {
         let mut last = monotonic::now();
         loop {
             std::thread::sleep(every);
-            last = pulse(&beside, last, every);
+            last = pulse(&pulse_history, last, every);
         }
     });
+
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     let provider = spans::provider(&options)?;
-    let ended = runtime.block_on(live(&options, &history, every, provider.clone()));
+    let ended = runtime.block_on(serve(&options, &history, every, provider.clone()));
     provider.map(|provider| provider.shutdown()).transpose()?;
     ended
 }
 
-/// Writes down that the process, or this thread of it, stood still.
+/// Records a gap if the caller has stalled since `last`. Returns the current time.
 fn pulse(history: &History, last: u64, every: Duration) -> u64 {
     let now = monotonic::now();
-    if now - last > monotonic::nanos(every * GAP) {
+    if now - last > monotonic::nanos(every * STALL_PULSES) {
         history.write(Entry::Gap { from: last, to: now });
     }
     now
 }
 
-async fn live(
+/// Starts the electors, and runs their work and monitors until they stop.
+async fn serve(
     options: &Options,
     history: &History,
     every: Duration,
@@ -122,27 +127,32 @@ async fn live(
     let gauges = Arc::<OnceLock<_>>::default();
     let mut others = start(options, history, gauges.clone(), provider).await?;
     let elector = others.remove(0);
-    let (kind, seed) = (options.get::<Kind>("--kind")?, options.get("--seed")?);
+    let kind = options.get::<Kind>("--kind")?;
+    let seed = options.get("--seed")?;
+
     let mut other_work = JoinSet::new();
     for other in others.clone() {
         let path = history::of_group(&options.get::<PathBuf>("--history")?, other.group().as_str());
         let history = History::open(&path)?;
         other_work.spawn(async move { work::run(&other, kind, &history, seed).await });
     }
+
+    // SIGUSR1 shuts down the first additional group.
     if let Some(first) = others.first().cloned() {
-        let mut asked = signal(SignalKind::user_defined1())?;
+        let mut signals = signal(SignalKind::user_defined1())?;
         other_work.spawn(async move {
-            asked.recv().await;
+            signals.recv().await;
             first.shutdown().await;
             Ok(())
         });
     }
+
     let value: usize = options.or("--value", 0)?;
-    let mut asked = signal(SignalKind::terminate())?;
+    let mut signals = signal(SignalKind::terminate())?;
     let transfers = signal(SignalKind::user_defined2())?;
     let leaving = async {
         tokio::select! {
-            _ = asked.recv() => {}
+            _ = signals.recv() => {}
             () = elector.stopped() => return false,
         }
         for group in others.iter().chain([&elector]) {
@@ -150,25 +160,27 @@ async fn live(
         }
         true
     };
+
     let watched = async {
         tokio::select! {
             () = watch(&elector, &gauges, history, every) => {}
             () = proclaim(&elector, history, value), if !options.has("--idle") => {}
             () = transfer(&elector, transfers) => {}
-            () = follow(&elector, history) => {}
+            () = record_leaders(&elector, history) => {}
             () = elector.stopped() => {}
         }
     };
-    let (processing_time, left, ()) =
+
+    let (work_result, left, ()) =
         tokio::join!(work::run(&elector, kind, history, seed), leaving, watched);
-    match processing_time {
+    match work_result {
         Err(LeadError::Stopped) if left => Ok(ExitCode::SUCCESS),
         Ok(()) | Err(LeadError::Stopped) => Ok(ExitCode::from(3)),
         Err(error) => Err(error.into()),
     }
 }
 
-/// Starts `main`, and behind it the other groups.
+/// Starts the electors of all groups. That of `main` comes first.
 async fn start(
     options: &Options,
     history: &History,
@@ -176,8 +188,11 @@ async fn start(
     provider: Option<SdkTracerProvider>,
 ) -> Result<Vec<Elector>, BoxError> {
     let name: String = options.get("--name")?;
-    let (history, origin, width) = (history.clone(), clock::now(), name.len());
-    let diary = Diary { history, origin, width, gauges };
+    let history = history.clone();
+    let origin = clock::now();
+    let width = name.len();
+    let event_log = EventLog { history, origin, width, gauges };
+
     let mut elector = Elector::builder()
         .cluster(options.or("--cluster", CLUSTER.to_owned())?)
         .listen(options.get::<String>("--listen")?)
@@ -186,8 +201,9 @@ async fn start(
         .fence_floor(options.or("--fence-floor", 0)?)
         .insecure()
         .node(&name)
-        .observer(diary)
+        .observer(event_log)
         .observer(Journal::create(journal::of(&options.get::<PathBuf>("--history")?))?);
+
     if options.has("--record") {
         elector = elector.transport(recorder::open(options, &name)?);
     } else if options.has("--certificates") {
@@ -199,6 +215,7 @@ async fn start(
         let spans = Spans::builder().provider(provider).peers(peers).rpc_system("grpc");
         elector = elector.telemetry(spans.build());
     }
+
     if options.has("--heartbeat") {
         elector = elector.timing(options.timing()?);
     }
@@ -212,21 +229,22 @@ async fn start(
     if options.has("--clock") {
         elector = elector.clock_rate(options.get("--clock")?);
     }
+
     Ok(match options.or("--groups", String::new())?.as_str() {
         "" => vec![elector.start().await?],
         groups => elector.start_groups(["main"].into_iter().chain(groups.split(','))).await?,
     })
 }
 
-/// Tells what happens in the log, and writes down what a run waits for.
-struct Diary {
+/// Logs events, records when the disk may vote, and captures the gauges.
+struct EventLog {
     history: History,
     origin: Time,
     width: usize,
     gauges: Arc<OnceLock<Arc<Gauges>>>,
 }
 
-impl Observer for Diary {
+impl Observer for EventLog {
     fn observe(&mut self, event: &Event) {
         let is_main = event.who.group == GroupId::default();
         if is_main
@@ -237,8 +255,10 @@ impl Observer for Diary {
         {
             self.history.write(Entry::Named { at: monotonic::now() });
         }
+
         if !event.kind.is_routine() {
-            let (origin, width) = (self.origin, self.width);
+            let origin = self.origin;
+            let width = self.width;
             let group = if is_main { String::new() } else { format!(" [{}]", event.who.group) };
             println!("{} {}{group}", monotonic::now(), Line { event, origin, width });
         }
@@ -251,14 +271,14 @@ impl Observer for Diary {
     }
 }
 
-/// Gives every disk something to write while this node leads: a disk that is idle does not fail. A
-/// long value comes once a second.
+/// Proclaims values while this node leads, because disk faults only affect writes. Values padded to
+/// `len` bytes are sent once a second.
 async fn proclaim(elector: &Elector, history: &History, len: usize) {
-    let pause = if len == 0 { PROCLAIMED } else { PROCLAIMED * 10 };
+    let pause = if len == 0 { PROCLAIM_INTERVAL } else { PROCLAIM_INTERVAL * 10 };
     loop {
         tokio::time::sleep(pause).await;
         let value = format!("{:<len$}", monotonic::now());
-        if let Ok(Ok(())) = timeout(PROCLAIMED * 100, elector.proclaim(value)).await
+        if let Ok(Ok(())) = timeout(PROCLAIM_INTERVAL * 100, elector.proclaim(value)).await
             && len > 0
         {
             history.write(Entry::Proclaimed { at: monotonic::now() });
@@ -267,15 +287,16 @@ async fn proclaim(elector: &Elector, history: &History, len: usize) {
 }
 
 /// Hands leadership to another member at each signal.
-async fn transfer(elector: &Elector, mut asked: tokio::signal::unix::Signal) {
-    while asked.recv().await.is_some() {
+async fn transfer(elector: &Elector, mut signals: tokio::signal::unix::Signal) {
+    while signals.recv().await.is_some() {
         println!("{} transfer: {:?}", monotonic::now(), elector.transfer_to(None).await);
     }
 }
 
-/// Writes down whom this member takes for the leader.
-async fn follow(elector: &Elector, history: &History) {
-    let (mut views, mut known) = (elector.watch(), 0);
+/// Records each change of the term whose leader this member knows.
+async fn record_leaders(elector: &Elector, history: &History) {
+    let mut views = elector.watch();
+    let mut known = 0;
     while let Some(view) = views.changed().await {
         let term = view.leader.map_or(0, |_| view.term.0);
         if std::mem::replace(&mut known, term) != term {
@@ -284,28 +305,34 @@ async fn follow(elector: &Elector, history: &History) {
     }
 }
 
-/// Notices gaps of the runtime, and says what the process holds, and when it becomes ready.
+/// Records runtime stalls, readiness, received heartbeats and resource usage.
 async fn watch(
     elector: &Elector,
     gauges: &OnceLock<Arc<Gauges>>,
     history: &History,
     every: Duration,
 ) {
-    let (mut last, mut told, mut is_ready) = (monotonic::now(), 0, false);
+    let mut last = monotonic::now();
+    let mut sampled_at = 0;
+    let mut is_ready = false;
     let mut heartbeats = 0;
+
     loop {
         tokio::time::sleep(every).await;
         last = pulse(history, last, every);
+
         if !is_ready && elector.readiness().is_ready() {
             is_ready = true;
             history.write(Entry::Ready { at: last });
         }
+
         let received = gauges.get().map_or(0, |gauges| gauges.heartbeats_received());
         if std::mem::replace(&mut heartbeats, received) != received {
             history.write(Entry::Heard { at: last });
         }
-        if last - told > monotonic::nanos(SIZES) {
-            told = last;
+
+        if last - sampled_at > monotonic::nanos(SIZE_INTERVAL) {
+            sampled_at = last;
             if let Some((rss_kib, descriptors)) = size() {
                 history.write(Entry::Size { at: last, rss_kib, descriptors });
             }

@@ -7,8 +7,8 @@ use rustix::time::{ClockId, clock_gettime};
 /// Nanoseconds of `CLOCK_MONOTONIC`, which is one clock for all processes of a machine.
 pub fn now() -> u64 {
     let now = clock_gettime(ClockId::Monotonic);
-    let (seconds, nanos) =
-        (u64::try_from(now.tv_sec).unwrap_or(0), u64::try_from(now.tv_nsec).unwrap_or(0));
+    let seconds = u64::try_from(now.tv_sec).unwrap_or(0);
+    let nanos = u64::try_from(now.tv_nsec).unwrap_or(0);
     seconds * 1_000_000_000 + nanos
 }
 
@@ -17,7 +17,7 @@ pub const fn nanos(duration: Duration) -> u64 {
     duration.as_secs() * 1_000_000_000 + duration.subsec_nanos() as u64
 }
 
-/// Nanoseconds as milliseconds, for a person.
+/// Converts nanoseconds to milliseconds.
 pub fn ms(nanos: u64) -> f64 {
     nanos as f64 / 1e6
 }

@@ -1,4 +1,4 @@
-//! A name server for the names of members, which answers as it is told to.
+//! A DNS server for the members' names, with scripted answers.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -6,23 +6,23 @@ use std::net::{IpAddr, UdpSocket};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// What is answered to those who ask for a name.
+/// The server's response to queries for one name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// These addresses.
     Addresses(Vec<IpAddr>),
-    /// The same, after so long.
+    /// These addresses, after a delay.
     Late(Duration, Vec<IpAddr>),
-    /// Nothing at all.
+    /// No response.
     Silence,
 }
 
-/// The names. Clones are the same ones; there is no other name.
+/// The server's records. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct Names(Arc<Mutex<BTreeMap<String, Answer>>>);
 
 impl Names {
-    /// What is answered from now on; without an answer there is no such name.
+    /// Sets the answer for `name`. `None` means NXDOMAIN.
     pub fn set(&self, name: &str, answer: Option<Answer>) {
         let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match answer {
@@ -46,6 +46,7 @@ impl Names {
                 let send = |socket: &UdpSocket, answer: Option<&[IpAddr]>| {
                     let _ = socket.send_to(&question.answer(answer), from);
                 };
+
                 match names.get(&question.name) {
                     None => send(&socket, None),
                     Some(Answer::Addresses(addresses)) => send(&socket, Some(&addresses)),
@@ -65,12 +66,12 @@ impl Names {
     }
 }
 
-/// RFC 1035, §4.1: the number of the message, and one question.
+/// A query's message id and its single question (RFC 1035, §4.1).
 struct Question {
     id: [u8; 2],
     name: String,
     kind: u16,
-    /// As it came: the answer repeats it.
+    /// The raw question section, which the response repeats.
     text: Vec<u8>,
 }
 
@@ -80,7 +81,8 @@ const AAAA: u16 = 28;
 
 impl Question {
     fn read(message: &[u8]) -> Option<Question> {
-        let (mut at, mut labels) = (HEADER, Vec::new());
+        let mut at = HEADER;
+        let mut labels = Vec::new();
         loop {
             let len = usize::from(*message.get(at)?);
             at += 1;
@@ -90,12 +92,13 @@ impl Question {
             labels.push(std::str::from_utf8(message.get(at..at + len)?).ok()?);
             at += len;
         }
+
         let kind = u16::from_be_bytes([*message.get(at)?, *message.get(at + 1)?]);
         let text = message.get(HEADER..at + 4)?.to_vec();
         Some(Question { id: [message[0], message[1]], name: labels.join("."), kind, text })
     }
 
-    /// Without addresses: there is no such name.
+    /// Encodes the response. `None` means NXDOMAIN.
     fn answer(&self, addresses: Option<&[IpAddr]>) -> Vec<u8> {
         const NO_SUCH_NAME: u8 = 3;
         let fits = |address: &&IpAddr| {
@@ -103,17 +106,19 @@ impl Question {
         };
         let found: Vec<&IpAddr> = addresses.unwrap_or_default().iter().filter(fits).collect();
         let code = if addresses.is_some() { 0 } else { NO_SUCH_NAME };
+
         let mut message = self.id.to_vec();
-        // An authoritative answer; one question, and so many answers.
+        // Flags of an authoritative answer, then the counts of questions and answers.
         message.extend([0x85, 0x80 | code, 0, 1, 0, u8::try_from(found.len()).unwrap_or(0)]);
         message.extend([0; 4]);
         message.extend(&self.text);
+
         for address in found {
             let bytes = match address {
                 IpAddr::V4(address) => address.octets().to_vec(),
                 IpAddr::V6(address) => address.octets().to_vec(),
             };
-            // The name of the question, its kind, the Internet, and no time to live.
+            // A pointer to the question's name, its type, class IN, and a TTL of zero.
             message.extend([0xc0, 12]);
             message.extend(self.kind.to_be_bytes());
             message.extend([0, 1, 0, 0, 0, 0, 0, u8::try_from(bytes.len()).unwrap_or(0)]);

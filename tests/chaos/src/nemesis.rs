@@ -1,4 +1,4 @@
-//! Breaks things, mends them, and notes when.
+//! Injects random faults in rounds, heals them, and records when.
 
 use std::fmt;
 use std::io;
@@ -10,7 +10,7 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 
 use crate::cluster::{Cluster, end};
-use crate::disk::UserCommand;
+use crate::disk::DiskFault;
 use crate::monotonic::{self, ms};
 use crate::network::Link;
 use crate::operator::{Action, Operator};
@@ -29,41 +29,41 @@ pub enum Fault {
     Stop,
     /// One direction between two members, or all that one sends, or all that it should receive.
     OneWay,
-    /// One member without any other.
+    /// Cuts all links of one member.
     Isolate,
-    /// A minority and a majority.
+    /// Partitions the members into a minority and a majority.
     Split,
     /// Two halves that are joined by one member alone.
     Bridge,
-    /// The same, and once one half waits for a leader, that member loses the leader's half and
-    /// hears the other: it has promised the one what the other asks of it.
+    /// A bridge whose middle member is then cut from the leader's half. The other half asks for its
+    /// vote while its promise to the leader still runs.
     Turn,
-    /// The same, and that member is killed in that moment and started again: it owes what it no
-    /// longer knows.
+    /// Like `Turn`, and the middle member is also killed and restarted, so that it forgets its
+    /// promise.
     TurnKill,
-    /// Nobody with anybody.
+    /// Cuts all links.
     CutAll,
     /// All connections of one member are reset, and new ones refused.
     Reset,
-    /// Links that come and go.
+    /// Cuts and restores random links.
     Flap,
     /// Slow links, on which packets overtake each other.
     Delay,
     /// Loss and duplicates.
     Loss,
-    /// A disk on which nothing returns.
+    /// Disk syncs block.
     DiskHang,
-    /// A disk on which everything fails.
+    /// Disk syncs fail.
     DiskFail,
     /// `kill -9`, an empty disk, and a restart.
     Wipe,
     /// Every core is busy with something else.
     Starve,
-    /// Somebody who is no member.
+    /// Traffic from a non-member.
     Stranger(Plan),
     /// A second process on a copy of a member's disk.
     Twin,
-    /// No fault, but drawn like one: the operator does something.
+    /// An operator action, which is drawn like a fault.
     Operator(Action),
 }
 
@@ -95,14 +95,14 @@ impl Fault {
         Fault::Stranger(Plan::HalfOpen),
         Fault::Twin,
     ];
-    /// Those that take leadership away and leave the process alive.
+    /// The faults that depose a leader without killing its process.
     pub const DEPOSING: [Fault; 3] = [Fault::Stop, Fault::Isolate, Fault::CutAll];
-    /// Those that may go on beside another one.
-    const BESIDE: [Fault; 6] =
+    /// The faults that can be added to another in the same round.
+    const SECONDARY: [Fault; 6] =
         [Fault::OneWay, Fault::Flap, Fault::Delay, Fault::Loss, Fault::Reset, Fault::Starve];
 
-    /// The faults of a run with an operator, and its actions. It wipes disks itself, and its members
-    /// need the hosts of strangers and twins.
+    /// Returns the faults and actions of a run with an operator. The operator wipes disks itself,
+    /// and its new members need the hosts of strangers and twins.
     pub fn with_operator() -> Vec<Fault> {
         let fits = |fault: &Fault| !matches!(fault, Fault::Wipe | Fault::Stranger(_) | Fault::Twin);
         Fault::ALL.into_iter().filter(fits).chain(Action::ALL.map(Fault::Operator)).collect()
@@ -134,14 +134,14 @@ impl Fault {
             || !(self.is_network() || matches!(self, KillAll | Starve | Stranger(_)))
     }
 
-    /// For how long, at least and at most.
-    fn lasts(self) -> (u64, u64) {
+    /// Returns the minimum and maximum duration, in milliseconds.
+    fn duration_ms(self) -> (u64, u64) {
         match self {
             Fault::Kill | Fault::KillAll => (0, 800),
             Fault::Stop => (20, 1500),
             Fault::Wipe => (0, 300),
             Fault::Stranger(_) | Fault::Twin => (500, 2000),
-            // Beyond the second after which a leader whose disk stands still gives way.
+            // Can exceed the one second after which a leader with a stalled disk steps down.
             Fault::DiskHang => (100, 2500),
             _ => (100, 1200),
         }
@@ -177,27 +177,26 @@ impl fmt::Display for Fault {
     }
 }
 
-/// Faults that were made at one time, and mended at one time.
+/// Faults that were injected together and healed together.
 #[derive(Debug, Clone)]
 pub struct Round {
-    /// Which.
+    /// The injected faults.
     pub faults: Vec<Fault>,
     /// When the first began.
     pub begun: u64,
     /// When all were over.
     pub healed: u64,
-    /// Something that did not come about within [`PATIENCE`].
+    /// The part of the recovery that timed out, if any.
     pub missed: Option<String>,
 }
 
-/// How long the nemesis waits for anything before it goes on.
+/// The timeout of each wait for the cluster.
 pub const PATIENCE: u64 = 10_000_000_000;
 
-/// After so long without a leader a member asks for votes: longer than the longest election
-/// timeout.
-const WAITS: u64 = 400_000_000;
+/// A wait longer than the longest election timeout, after which leaderless members campaign.
+const ELECTION_WAIT: u64 = 400_000_000;
 
-/// What must be undone.
+/// The action that heals a fault.
 enum Undo {
     Start(Vec<usize>),
     Resume(usize),
@@ -207,34 +206,34 @@ enum Undo {
     End(Child),
 }
 
-/// The nemesis.
+/// The fault injector.
 pub struct Nemesis<'a> {
     cluster: &'a mut Cluster,
     random: StdRng,
-    /// Never killed, wiped or doubled, but for `kill -9` of all in the first half: one life lasts
-    /// half the run.
-    steady: usize,
+    /// A member that is never killed, wiped or twinned, except by `KillAll` in the first half of
+    /// the run. This gives the leak check one long life.
+    long_lived: usize,
     /// When the second half begins.
     middle: u64,
     faults: &'a [Fault],
-    /// The faults of one shuffle of all that were not made yet.
+    /// The remaining faults of the current shuffle.
     deck: Vec<Fault>,
     begin: u64,
-    /// Whom each fault hits, as soon as it leads; anybody, at any time, if nobody is named.
+    /// If set, each round waits until this member leads, and targets it.
     pub aim: Option<usize>,
-    /// Who carries out [`Fault::Operator`].
+    /// Carries out [`Fault::Operator`].
     pub operator: Option<Operator>,
 }
 
 impl<'a> Nemesis<'a> {
-    /// One for these faults.
+    /// Creates a nemesis that draws from `faults`.
     pub fn new(cluster: &'a mut Cluster, faults: &'a [Fault], seed: u64) -> Nemesis<'a> {
         let mut random = StdRng::seed_from_u64(seed);
-        let steady = random.random_range(0..cluster.len());
+        let long_lived = random.random_range(0..cluster.len());
         Nemesis {
             cluster,
             random,
-            steady,
+            long_lived,
             middle: 0,
             faults,
             deck: Vec::new(),
@@ -255,21 +254,24 @@ impl<'a> Nemesis<'a> {
         if !self.wait(PATIENCE, |cluster| cluster.newest() > 0)? {
             return Err(io::Error::other("there was no first leader within 10 s"));
         }
-        // A life is compared with its beginning: which lasts so long.
+
+        // Begin and end without faults, so that the leak check has samples to compare.
         let calm = Duration::from_secs((seconds / 10).clamp(1, 6));
         self.hold(monotonic::nanos(calm), false)?;
         self.middle = self.begin + seconds * 500_000_000;
         let until = self.begin + (seconds * 1_000_000_000).saturating_sub(monotonic::nanos(calm));
+
         let mut rounds = Vec::new();
         while monotonic::now() < until {
             let round = self.round()?;
-            // After an action that did not end, nobody knows who the members are.
+            // After an unfinished operator action, the membership is unknown.
             let is_stuck = round.missed.is_some() && matches!(round.faults[0], Fault::Operator(_));
             rounds.push(round);
             if is_stuck {
                 break;
             }
         }
+
         self.hold(monotonic::nanos(calm), false)?;
         Ok(rounds)
     }
@@ -283,38 +285,45 @@ impl<'a> Nemesis<'a> {
         if let Fault::Operator(action) = first {
             return self.operate(action);
         }
+
+        // Sometimes add a second fault, but never two network faults.
         let mut faults = vec![first];
         let alone = matches!(first, Fault::Wipe | Fault::Twin);
         if !alone && self.random.random_bool(if first.is_network() { 0.15 } else { 0.4 }) {
-            let fits = |beside: &&Fault| {
-                **beside != first
-                    && self.faults.contains(beside)
-                    && !(beside.is_network() && first.is_network())
+            let fits = |secondary: &&Fault| {
+                **secondary != first
+                    && self.faults.contains(secondary)
+                    && !(secondary.is_network() && first.is_network())
             };
-            let beside: Vec<Fault> = Fault::BESIDE.iter().filter(fits).copied().collect();
-            faults.extend(beside.choose(&mut self.random));
+            let secondary: Vec<Fault> = Fault::SECONDARY.iter().filter(fits).copied().collect();
+            faults.extend(secondary.choose(&mut self.random));
         }
+
         if let Some(aim) = self.aim {
             self.wait(PATIENCE, |cluster| cluster.leader() == Some(aim))?;
         }
-        let (least, most) = first.lasts();
-        let lasts = self.random.random_range(least..=most);
+        let (least, most) = first.duration_ms();
+        let duration_ms = self.random.random_range(least..=most);
+
         let begun = monotonic::now();
         let mut undo = Vec::new();
         for fault in &faults {
-            undo.extend(self.make(*fault, lasts)?);
+            undo.extend(self.inject(*fault, duration_ms)?);
         }
-        self.hold(lasts * 1_000_000, faults.contains(&Fault::Flap))?;
+        self.hold(duration_ms * 1_000_000, faults.contains(&Fault::Flap))?;
+
         let mut missed = None;
         for undo in undo {
             missed = self.undo(undo)?.or(missed);
         }
         let healed = monotonic::now();
+
+        // The cluster must recover: a leader works, and every member may vote.
         if !self.wait(PATIENCE, |cluster| cluster.newest() > healed)? {
             missed = Some(format!("nobody was exclusive within {:.0} s", ms(PATIENCE) / 1e3));
         }
         for at in 0..self.cluster.len() {
-            if !self.wait(PATIENCE, |cluster| cluster.is_named(at))? {
+            if !self.wait(PATIENCE, |cluster| cluster.may_vote(at))? {
                 missed = Some(format!(
                     "{} has no vote {:.0} s later",
                     self.cluster.name(at),
@@ -322,6 +331,7 @@ impl<'a> Nemesis<'a> {
                 ));
             }
         }
+
         let pause = self.random.random_range(20..400) * 1_000_000;
         self.hold(pause, false)?;
         Ok(Round { faults, begun, healed, missed })
@@ -329,22 +339,25 @@ impl<'a> Nemesis<'a> {
 
     fn operate(&mut self, action: Action) -> io::Result<Round> {
         let operator = self.operator.as_mut().ok_or(io::Error::other("there is no operator"))?;
-        let (action, begun) = (operator.possible(action, self.cluster), monotonic::now());
+        let action = operator.possible(action, self.cluster);
+        let begun = monotonic::now();
         println!("{:8.3}s  operator: {action}", ms(begun - self.begin) / 1e3);
         let missed = operator.act(action, self.cluster).err().map(|error| error.to_string());
-        self.steady %= self.cluster.len();
+
+        self.long_lived %= self.cluster.len();
         let healed = monotonic::now();
         self.wait(PATIENCE, |cluster| cluster.newest() > healed)?;
         Ok(Round { faults: vec![Fault::Operator(action)], begun, healed, missed })
     }
 
-    /// A member: the leader in most cases. Not the steady one where a life would end.
-    fn victim(&mut self, ends: bool) -> usize {
+    /// Picks a fault's target, usually the leader. If `ends_life`, spares the `long_lived` member.
+    fn victim(&mut self, ends_life: bool) -> usize {
         if let Some(aim) = self.aim {
             return aim;
         }
+
         let leader = self.cluster.leader().filter(|_| self.random.random_bool(0.7));
-        let fits = |at: &usize| !(ends && *at == self.steady);
+        let fits = |at: &usize| !(ends_life && *at == self.long_lived);
         if let Some(leader) = leader.filter(fits) {
             return leader;
         }
@@ -352,24 +365,26 @@ impl<'a> Nemesis<'a> {
         all.choose(&mut self.random).copied().unwrap_or(0)
     }
 
-    fn make(&mut self, fault: Fault, lasts: u64) -> io::Result<Option<Undo>> {
-        let ends = matches!(fault, Fault::Kill | Fault::Leave | Fault::Wipe | Fault::Twin);
-        let at = self.victim(ends);
+    fn inject(&mut self, fault: Fault, duration_ms: u64) -> io::Result<Option<Undo>> {
+        let ends_life = matches!(fault, Fault::Kill | Fault::Leave | Fault::Wipe | Fault::Twin);
+        let at = self.victim(ends_life);
+
         let leads = if self.cluster.leader() == Some(at) { " (leads)" } else { "" };
-        let whom = if fault.has_victim() {
+        let target = if fault.has_victim() {
             format!(" {}{leads}", self.cluster.name(at))
         } else {
             String::new()
         };
         let since = ms(monotonic::now() - self.begin) / 1e3;
-        println!("{since:8.3}s  {fault}{whom}, {lasts} ms");
+        println!("{since:8.3}s  {fault}{target}, {duration_ms} ms");
+
         Ok(Some(match fault {
             Fault::Kill => {
                 self.cluster.kill(at);
                 Undo::Start(vec![at])
             }
             Fault::KillAll => {
-                let spared = (monotonic::now() > self.middle).then_some(self.steady);
+                let spared = (monotonic::now() > self.middle).then_some(self.long_lived);
                 let all: Vec<usize> =
                     (0..self.cluster.len()).filter(|at| Some(*at) != spared).collect();
                 all.iter().for_each(|at| self.cluster.kill(*at));
@@ -384,9 +399,9 @@ impl<'a> Nemesis<'a> {
                 Undo::Resume(at)
             }
             Fault::DiskHang | Fault::DiskFail => {
-                let order =
-                    if fault == Fault::DiskHang { UserCommand::Hang } else { UserCommand::Fail };
-                self.cluster.order(at, Some(order));
+                let disk_fault =
+                    if fault == Fault::DiskHang { DiskFault::Hang } else { DiskFault::Fail };
+                self.cluster.set_disk_fault(at, Some(disk_fault));
                 Undo::Disk(at)
             }
             Fault::Wipe => {
@@ -400,7 +415,7 @@ impl<'a> Nemesis<'a> {
             Fault::Bridge | Fault::Turn | Fault::TurnKill => {
                 let (middle, near) = self.bridge();
                 if fault != Fault::Bridge {
-                    self.hold(WAITS, false)?;
+                    self.hold(ELECTION_WAIT, false)?;
                     near.into_iter().for_each(|near| self.cut(near, middle));
                 }
                 if fault == Fault::TurnKill {
@@ -410,7 +425,7 @@ impl<'a> Nemesis<'a> {
                 Undo::Links
             }
             _ => {
-                self.damage(fault, at);
+                self.degrade_links(fault, at);
                 Undo::Links
             }
         }))
@@ -423,8 +438,9 @@ impl<'a> Nemesis<'a> {
         let first = self.cluster.leader().unwrap_or(0);
         // Any but the steady one, which is not killed.
         let others: Vec<usize> =
-            (0..size).filter(|at| *at != first && *at != self.steady).collect();
-        let middle = others.choose(&mut self.random).copied().unwrap_or(self.steady);
+            (0..size).filter(|at| *at != first && *at != self.long_lived).collect();
+        let middle = others.choose(&mut self.random).copied().unwrap_or(self.long_lived);
+
         let mut near: Vec<usize> = (0..size).filter(|at| *at != middle && *at != first).collect();
         near.shuffle(&mut self.random);
         let far = near.split_off(size / 2 - 1);
@@ -439,12 +455,13 @@ impl<'a> Nemesis<'a> {
         self.cluster.links.set(self.cluster.place(other), self.cluster.place(one), cut);
     }
 
-    /// What is done to links.
-    fn damage(&mut self, fault: Fault, at: usize) {
+    /// Applies a network fault to the links.
+    fn degrade_links(&mut self, fault: Fault, at: usize) {
         let size = self.cluster.len();
         let pairs: Vec<(usize, usize)> = (0..size)
             .flat_map(|from| (0..size).filter(move |to| *to != from).map(move |to| (from, to)))
             .collect();
+
         let cut = Link { cut: true, ..Link::default() };
         let other = (at + self.random.random_range(1..size)) % size;
         let way = self.random.random_range(0..3);
@@ -453,6 +470,7 @@ impl<'a> Nemesis<'a> {
         let inside = |node: usize| (node + size - first) % size < minority;
         let slow = Duration::from_millis(self.random.random_range(1..60));
         let lossy = self.random.random_range(1..40);
+
         for (from, to) in pairs {
             let link = match fault {
                 Fault::OneWay => match way {
@@ -483,13 +501,14 @@ impl<'a> Nemesis<'a> {
             }
             Undo::Resume(at) => self.cluster.resume(at),
             Undo::Links => self.cluster.links.heal(),
-            Undo::Disk(at) => self.cluster.order(at, None),
+            Undo::Disk(at) => self.cluster.set_disk_fault(at, None),
             Undo::End(child) => end(child),
             Undo::Left(at) => {
                 let until = monotonic::now() + PATIENCE;
                 while !self.cluster.has_left(at) && monotonic::now() < until {
                     std::thread::sleep(Duration::from_millis(2));
                 }
+
                 let stays = !self.cluster.has_left(at);
                 self.cluster.kill(at);
                 self.cluster.start(at)?;
@@ -501,7 +520,7 @@ impl<'a> Nemesis<'a> {
         Ok(None)
     }
 
-    /// Lets time pass, and links come and go meanwhile.
+    /// Polls the cluster for `nanos`. With `flaps`, cuts and restores random links meanwhile.
     fn hold(&mut self, nanos: u64, flaps: bool) -> io::Result<()> {
         let until = monotonic::now() + nanos;
         let mut next = monotonic::now();
@@ -514,7 +533,8 @@ impl<'a> Nemesis<'a> {
                 self.cluster.links.set(self.cluster.place(from), self.cluster.place(to), link);
                 next = monotonic::now() + self.random.random_range(2..80) * 1_000_000;
             }
-            self.cluster.look()?;
+
+            self.cluster.poll()?;
             let left = Duration::from_nanos(until.saturating_sub(monotonic::now()));
             std::thread::sleep(left.min(Duration::from_millis(if flaps { 2 } else { 10 })));
         }

@@ -32,20 +32,20 @@ use crate::{frame, monotonic};
 /// One direction between two hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Link {
-    /// Nothing passes, and nobody is told.
+    /// Drops all frames silently.
     pub cut: bool,
     /// Every connection is reset, and every further packet of TCP is answered by a reset, to both
     /// ends.
     pub reset: bool,
-    /// How many frames of a hundred are lost.
+    /// The percentage of frames that are lost.
     pub loss: u8,
-    /// How many of a hundred arrive twice.
+    /// The percentage of frames that are duplicated.
     pub twice: u8,
-    /// How long each takes.
+    /// The fixed delay of each frame.
     pub delay: Duration,
-    /// And up to so much longer, so that they overtake each other.
+    /// The maximum random extra delay, which reorders frames.
     pub jitter: Duration,
-    /// The largest packet that passes, in bytes; nobody is told of others. 0 is any size.
+    /// Packets larger than this many bytes are dropped silently. 0 means no limit.
     pub packet_max: u16,
 }
 
@@ -75,7 +75,7 @@ impl Links {
         }
     }
 
-    /// All links as they should be.
+    /// Clears the faults of all links.
     pub fn heal(&self) {
         let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         links.iter_mut().flatten().for_each(|link| *link = Link::default());
@@ -87,45 +87,45 @@ impl Links {
     }
 }
 
-/// Something that the thread of a host does.
-type Errand = Box<dyn FnOnce() + Send>;
+/// A closure to run on a host's thread.
+type Task = Box<dyn FnOnce() + Send>;
 
 /// A namespace, held by a thread.
 #[derive(Debug)]
 pub struct Host {
-    errands: Sender<Errand>,
+    tasks: Sender<Task>,
     /// The thread that holds it.
     thread: Pid,
 }
 
 impl Host {
-    /// Does something here: sockets that it opens are in this namespace wherever they go.
+    /// Runs a closure in this host's namespace. Sockets that it opens stay in that namespace.
     ///
     /// # Errors
-    /// It fails, or the thread has ended.
+    /// The closure fails, or the thread has ended.
     pub fn run<T: Send + 'static>(
         &self,
         what: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let ended = || io::Error::other("the host's thread has ended");
         let (reply, outcome) = channel();
-        let errand = Box::new(move || drop(reply.send(what())));
-        self.errands.send(errand).map_err(|_| ended())?;
+        let task = Box::new(move || drop(reply.send(what())));
+        self.tasks.send(task).map_err(|_| ended())?;
         outcome.recv().map_err(|_| ended())?
     }
 
     /// Starts a process here. It is a child of this process.
     ///
     /// # Errors
-    /// It does not start.
+    /// The process cannot be spawned.
     pub fn spawn(&self, mut command: Command) -> io::Result<Child> {
         self.run(move || command.spawn())
     }
 
-    /// Lets the processes here ask the name servers that this file lists.
+    /// Mounts `file` as this host's `/etc/resolv.conf`.
     ///
     /// # Errors
-    /// What is not permitted.
+    /// Mounting is not permitted.
     pub fn resolve_by(&self, file: &Path) -> Result<(), String> {
         let mount = |arguments: &[&str]| {
             let mut command = Command::new("mount");
@@ -136,6 +136,7 @@ impl Host {
                 false => Err(format!("`mount {}` is not permitted", arguments.join(" "))),
             }
         };
+
         mount(&["--make-rprivate", "/"])?;
         mount(&["--bind", &file.display().to_string(), "/etc/resolv.conf"])
     }
@@ -146,20 +147,20 @@ pub fn address(host: u8) -> String {
     format!("10.97.0.{host}")
 }
 
-/// Its address of IPv6, to which the switch carries nothing.
+/// Returns a host's IPv6 address, which is unreachable because the switch drops IPv6.
 pub fn silent_address(host: u8) -> String {
     format!("fd97::{host:x}")
 }
 
-/// Makes so many hosts and a switch between them. This thread, and all that it starts from now on,
-/// is in a namespace of its own.
+/// Creates the hosts and their switch. Moves the calling thread into a new network namespace.
 ///
 /// # Errors
-/// What is missing, for a person.
+/// This machine lacks a required program or permission.
 pub fn build(hosts: u8, seed: u64) -> Result<(Vec<Host>, Links), String> {
     unshare(CloneFlags::CLONE_NEWNET)
         .map_err(|error| format!("network namespaces are not permitted ({error})"))?;
     let made = (1..=hosts).map(|number| host(number, hosts)).collect::<Result<Vec<_>, _>>()?;
+
     let links = Links::new(hosts);
     let switch = Switch::new(hosts, links.clone(), seed)
         .map_err(|error| format!("no packet socket ({error})"))?;
@@ -168,19 +169,20 @@ pub fn build(hosts: u8, seed: u64) -> Result<(Vec<Host>, Links), String> {
 }
 
 fn host(number: u8, hosts: u8) -> Result<Host, String> {
-    let (errands, received): (Sender<Errand>, Receiver<Errand>) = channel();
-    let (told, moved) = channel();
+    let (tasks, received): (Sender<Task>, Receiver<Task>) = channel();
+    let (sender, moved) = channel();
     std::thread::spawn(move || {
         let own = CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS;
         let outcome = unshare(own).map(|()| nix::unistd::gettid());
-        if told.send(outcome).is_ok() {
-            received.into_iter().for_each(|errand| errand());
+        if sender.send(outcome).is_ok() {
+            received.into_iter().for_each(|task| task());
         }
     });
     let thread = moved.recv().map_err(|error| error.to_string())?;
     let thread =
         thread.map_err(|error| format!("network namespaces are not permitted ({error})"))?;
-    let host = Host { errands, thread };
+    let host = Host { tasks, thread };
+
     let mac = |host: u8| frame::mac(host).map(|byte| format!("{byte:02x}")).join(":");
     ip(
         &format!(
@@ -192,11 +194,12 @@ fn host(number: u8, hosts: u8) -> Result<Host, String> {
     ip(&format!("link set port{number} up"), None)?;
     ip("link set lo up", Some(&host))?;
     ip(&format!("address add {}/24 dev eth0", address(number)), Some(&host))?;
-    // Some machines have no IPv6: then nobody tries it.
+    // Ignore failures, since some machines have no IPv6.
     let _ =
         ip(&format!("-6 address add {}/64 dev eth0 nodad", silent_address(number)), Some(&host));
     // One segment in each frame: the switch cannot send larger ones on.
     ip("link set eth0 gso_max_segs 1 up", Some(&host))?;
+
     for other in (1..=hosts).filter(|other| *other != number) {
         ip(
             &format!(
@@ -218,13 +221,14 @@ fn host(number: u8, hosts: u8) -> Result<Host, String> {
     Ok(host)
 }
 
-/// A cable from one host to another beside the switch, for what would be more than that can carry.
-/// The first host reaches the second by its usual address.
+/// Links two hosts directly, for more traffic than the switch can carry. `from` reaches `to` at its
+/// usual address.
 ///
 /// # Errors
-/// It is not permitted.
+/// The link cannot be created.
 pub fn connect(from: &Host, to: &Host, number: u8) -> Result<(), String> {
-    let (near, far) = (format!("10.98.0.{number}"), address(number));
+    let near = format!("10.98.0.{number}");
+    let far = address(number);
     let thread = to.thread;
     ip(&format!("link add cable{number} type veth peer name cable netns {thread}"), Some(from))?;
     ip(&format!("address add {near}/32 dev cable{number}"), Some(from))?;
@@ -247,31 +251,32 @@ fn ip(arguments: &str, at: Option<&Host>) -> Result<(), String> {
     if status.success() { Ok(()) } else { Err(format!("`ip {arguments}` is not permitted")) }
 }
 
-/// A frame that waits: when it is due, its number among all, its addressee, its bytes.
+/// A delayed frame: its due time, sequence number, destination host and bytes.
 type Waiting = Reverse<(u64, u64, u8, Vec<u8>)>;
 
 struct Switch {
     socket: OwnedFd,
-    /// Where the ports lie, the first host's first.
+    /// The link address of each host's port, in host order.
     ports: Vec<LinkAddr>,
     links: Links,
     random: StdRng,
     waiting: BinaryHeap<Waiting>,
     frames: u64,
-    /// What would reset each connection at the addressee.
+    /// A prepared reset for the destination of each known connection.
     connections: HashMap<(u8, u8, Ports), Vec<u8>>,
 }
 
-/// How long the switch may take to notice that connections are to be reset.
-const NOTICE: Duration = Duration::from_millis(3);
-/// So many connections are known at once: beyond, all are forgotten, and learned again.
-const KNOWN: usize = 10_000;
+/// The longest time between the switch's checks for connections to reset.
+const RESET_CHECK_INTERVAL: Duration = Duration::from_millis(3);
+/// The limit of tracked connections. Above it, the table is cleared and relearned.
+const CONNECTIONS_MAX: usize = 10_000;
 
 impl Switch {
     fn new(hosts: u8, links: Links, seed: u64) -> nix::Result<Switch> {
         let kind = (SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK, SockProtocol::EthAll);
         let socket = socket(AddressFamily::Packet, SockType::Raw, kind.0, kind.1)?;
         setsockopt(&socket, sockopt::RcvBufForce, &(16 << 20))?;
+
         let all: Vec<_> = nix::ifaddrs::getifaddrs()?.collect();
         let port = |number: u8| {
             let named =
@@ -279,13 +284,15 @@ impl Switch {
             named.filter_map(|interface| interface.address?.as_link_addr().copied()).next()
         };
         let ports = (1..=hosts).map(port).collect::<Option<Vec<_>>>().ok_or(nix::Error::ENODEV)?;
+
         let random = StdRng::seed_from_u64(seed);
-        let (waiting, connections) = (BinaryHeap::new(), HashMap::new());
+        let waiting = BinaryHeap::new();
+        let connections = HashMap::new();
         Ok(Switch { socket, ports, links, random, waiting, frames: 0, connections })
     }
 
     fn run(mut self) {
-        // It stands for wires: a busy machine should slow members down, and not these.
+        // Raise the priority: CPU load should slow the members, not the network.
         let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), -15);
         let mut buffer = vec![0; 1 << 16];
         loop {
@@ -296,21 +303,23 @@ impl Switch {
                 }
             }
             self.reset_connections();
-            let notice = monotonic::nanos(NOTICE);
+
+            let interval = monotonic::nanos(RESET_CHECK_INTERVAL);
             let nanos = self
                 .waiting
                 .peek()
-                .map_or(notice, |Reverse((due, ..))| due.saturating_sub(now).min(notice));
+                .map_or(interval, |Reverse((due, ..))| due.saturating_sub(now).min(interval));
             let timeout = Timespec { tv_sec: 0, tv_nsec: i64::try_from(nanos).unwrap_or(0) };
             let ready =
                 poll(&mut [PollFd::new(&self.socket.as_fd(), PollFlags::IN)], Some(&timeout));
             if matches!(ready, Ok(0)) {
                 continue;
             }
-            // Not more at once than keeps what waits in time.
+
+            // Limit the batch, so that delayed frames are still sent on time.
             for _ in 0..64 {
                 match recvfrom::<LinkAddr>(self.socket.as_raw_fd(), &mut buffer) {
-                    Ok((length, Some(from))) => self.take(from.ifindex(), &mut buffer[..length]),
+                    Ok((length, Some(from))) => self.forward(from.ifindex(), &mut buffer[..length]),
                     Ok((_, None)) => {}
                     Err(_) => break,
                 }
@@ -318,15 +327,21 @@ impl Switch {
         }
     }
 
-    fn take(&mut self, port: usize, frame: &mut [u8]) {
+    /// Forwards a frame that arrived on `port`, applying the faults of its link.
+    fn forward(&mut self, port: usize, frame: &mut [u8]) {
         let Some((from, to)) = frame::route(frame) else { return };
-        // What this socket sends is shown to it, too: that came from another port than its
+
+        // The socket also sees the frames that it sends. Those appear on another port than their
         // sender's.
         let own = self
             .ports
             .get(usize::from(from).wrapping_sub(1))
             .is_some_and(|own| own.ifindex() == port);
-        let Some(link) = self.links.get(from, to).filter(|_| own) else { return };
+        if !own {
+            return;
+        }
+
+        let Some(link) = self.links.get(from, to) else { return };
         if link.cut || self.random.random_range(0..100) < link.loss {
             return;
         }
@@ -341,8 +356,9 @@ impl Switch {
             }
             return;
         }
+
         frame::finish(frame);
-        if self.connections.len() > KNOWN {
+        if self.connections.len() > CONNECTIONS_MAX {
             self.connections.clear();
         }
         match frame::connection(frame) {
@@ -350,6 +366,7 @@ impl Switch {
             Some((ports, None)) => drop(self.connections.remove(&(from, to, ports))),
             None => {}
         }
+
         let copies = if self.random.random_range(0..100) < link.twice { 2 } else { 1 };
         for _ in 0..copies {
             if link.delay + link.jitter == Duration::ZERO {
@@ -363,7 +380,7 @@ impl Switch {
         }
     }
 
-    /// Also the idle ones, on which no packet would be answered.
+    /// Resets all known connections on links that were just set to `reset`, including idle ones.
     fn reset_connections(&mut self) {
         let resets =
             std::mem::take(&mut *self.links.resets.lock().unwrap_or_else(PoisonError::into_inner));
@@ -374,7 +391,7 @@ impl Switch {
         }
     }
 
-    /// What cannot be sent is lost.
+    /// Sends a frame to a host. A failure counts as packet loss.
     fn send(&self, to: u8, frame: &[u8]) {
         if let Some(port) = self.ports.get(usize::from(to).wrapping_sub(1)) {
             let _ = sendto(self.socket.as_raw_fd(), frame, port, MsgFlags::empty());

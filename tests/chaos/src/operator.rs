@@ -23,7 +23,7 @@ use self::certificates::Certificates;
 use crate::cluster::{Cluster, Configuration};
 use crate::monotonic;
 
-/// How many hosts a run needs: for five members, a replacement, a spare one and the operator.
+/// The number of hosts: for five members, a replacement, a spare and the operator.
 pub const HOSTS: usize = 8;
 const MEMBERS_MIN: usize = 3;
 const MEMBERS_MAX: usize = 5;
@@ -32,17 +32,17 @@ const MAIN: &str = "main";
 const RELOAD: Duration = Duration::from_millis(1500);
 /// Long enough for wiped members to bootstrap a second cluster and work, if they could.
 const WIPED_FOR: Duration = Duration::from_secs(1);
-/// For how long one member is left alone with a group that the others have dropped.
+/// The time for which one member is left alone with a group that the others have dropped.
 const ALONE_FOR: Duration = Duration::from_secs(3);
-/// Work whose guard has not said yes for so long is off.
+/// Work counts as stopped if no guard check has passed for this long.
 const OFF: u64 = 50_000_000;
 
-/// What an operator does.
+/// An operator's procedure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Action {
     /// Adds a member.
     ScaleUp,
-    /// Removes one.
+    /// Removes a member.
     ScaleDown,
     /// Adds a member, and removes the oldest.
     Replace,
@@ -58,9 +58,9 @@ pub enum Action {
     Bootstrap,
     /// Adds a group by a rollout that waits for readiness.
     AddGroup,
-    /// Removes one the same way.
+    /// Removes a group by such a rollout.
     RemoveGroup,
-    /// Goes over to a new CA, without a restart.
+    /// Rotates to a new CA, without a restart.
     RenewWell,
     /// Gives all members but one certificates that cannot be used, and restarts that one.
     RenewBadly,
@@ -111,13 +111,13 @@ impl fmt::Display for Action {
     }
 }
 
-/// What an operator remembers from one action to the next.
+/// The operator's state between actions.
 pub struct Operator {
     random: StdRng,
     certificates: Certificates,
     /// The groups beside `main`.
     groups: Vec<String>,
-    /// How many groups have been added.
+    /// The number of groups added so far.
     added: usize,
 }
 
@@ -129,6 +129,7 @@ impl Operator {
         let random = StdRng::seed_from_u64(seed ^ 2);
         let mut operator =
             Operator { random, certificates, groups: vec!["job-0".to_owned()], added: 0 };
+
         let mut session = Session { operator: &mut operator, cluster };
         for at in session.members() {
             session.operator.certificates.issue(session.cluster.name(at));
@@ -149,10 +150,10 @@ impl Operator {
         }
     }
 
-    /// Carries an action out on a sound cluster, and waits until it is sound again.
+    /// Performs an action, and waits for a healthy cluster before and after it.
     ///
     /// # Errors
-    /// What did not come about.
+    /// A step failed or timed out.
     pub fn act(&mut self, action: Action, cluster: &mut Cluster) -> io::Result<()> {
         let mut session = Session { operator: self, cluster };
         session.settle()?;
@@ -171,9 +172,11 @@ impl Session<'_> {
     fn act(&mut self, action: Action) -> io::Result<()> {
         let mut members = self.members();
         members.shuffle(&mut self.operator.random);
-        let (size, any) = (members.len(), members[0]);
+        let size = members.len();
+        let any = members[0];
         let spare = (size - 1) / 2;
         let mut some = |counts| &members[..self.operator.random.random_range(counts)];
+
         match action {
             Action::ScaleUp => self.add_host(),
             Action::ScaleDown => self.remove(any),
@@ -228,7 +231,7 @@ impl Session<'_> {
 
     fn add_host(&mut self) -> io::Result<()> {
         let host = self.free_host()?;
-        let at = self.cluster.enlist(host);
+        let at = self.cluster.add_member(host);
         self.operator.certificates.issue(self.cluster.name(at));
         self.join(at)
     }
@@ -261,14 +264,18 @@ impl Session<'_> {
     fn remove_after_crash(&mut self, members: &[usize]) -> io::Result<()> {
         let leader = self.wait("a leader", |session| session.leader(MAIN))?;
         let followers: Vec<usize> = members.iter().copied().filter(|at| *at != leader).collect();
-        let (crashed, healthy) = (followers[0], followers[1]);
+        let crashed = followers[0];
+        let healthy = followers[1];
+
         self.cluster.kill(crashed);
         let answer = self.order(leader, MAIN, &Order::RemoveMember { node: self.node(healthy)? });
+
         let leases_end = monotonic::now() + 300_000_000;
         let what = format!("work without the crashed member (the removal said {answer:?})");
         self.wait(&what, |session| (session.cluster.newest() > leases_end).then_some(()))?;
+
         self.cluster.start(crashed)?;
-        // Of three, no removal can have been committed.
+        // With three members, the removal cannot have been committed.
         if members.len() > MEMBERS_MIN { self.remove(healthy) } else { Ok(()) }
     }
 
@@ -277,12 +284,14 @@ impl Session<'_> {
         self.cluster.wipe(at);
     }
 
-    /// A member keeps its configuration if its list has the address of a member that keeps a record.
-    /// Otherwise it gets the current list and `join_existing`: it believes nobody who is not on its list.
+    /// Wipes and restarts members. One keeps its configuration if that lists an unwiped member.
+    /// Otherwise it gets the current list and `join_existing`, because it ignores peers that are
+    /// not on its list.
     fn restart_wiped(&mut self, wiped: &[usize]) -> io::Result<()> {
         let kept = self.members().into_iter().filter(|at| !wiped.contains(at));
         let kept: Vec<_> =
             kept.map(|at| (self.cluster.name(at), self.cluster.address(at))).collect();
+
         wiped.iter().for_each(|at| self.wipe(*at));
         wiped.iter().try_for_each(|at| {
             if !self.cluster.configuration(*at).peers.iter().any(|peer| kept.contains(peer)) {
@@ -307,10 +316,12 @@ impl Session<'_> {
             Some((main.state.last(), main.state.term))
         };
         let survivor = kept.iter().copied().max_by_key(freshness).unwrap_or(0);
+
         // One floor serves all groups, and a group at a low term refuses a higher one.
         let floor = self.cluster.highest_fence().min(FENCE_FLOOR_MAX);
         let floor = if self.operator.random.random_bool(0.5) { floor } else { 0 };
         recovery::recover(&self.cluster.data(survivor), floor).map_err(io::Error::other)?;
+
         self.cluster.start(survivor)?;
         self.members().into_iter().filter(|at| *at != survivor).try_for_each(|at| {
             self.wipe(at);
@@ -344,24 +355,28 @@ impl Session<'_> {
         let removed = self.operator.groups.remove(0);
         self.transfer(&removed, last)?;
         self.transfer(MAIN, last)?;
+
         let ends_first = self.operator.random.random_bool(0.5);
         match ends_first {
             true => others.iter().for_each(|at| self.cluster.end_group(*at)),
             false => self.roll_out(others)?,
         }
+
         let end = monotonic::now() + monotonic::nanos(ALONE_FOR);
-        let (mut looks, mut off) = (0, 0);
+        let mut samples = 0;
+        let mut off = 0;
         while monotonic::now() < end {
             self.pause(Duration::from_millis(10))?;
-            looks += 1;
+            samples += 1;
             off += u32::from(monotonic::now() > self.cluster.newest() + OFF);
         }
-        if off > looks / 2 {
-            let share = off * 100 / looks;
+        if off > samples / 2 {
+            let share = off * 100 / samples;
             return Err(io::Error::other(format!(
                 "the work of main was off {share} % of the time"
             )));
         }
+
         self.roll_out(if ends_first { others } else { &[] })?;
         self.roll_out(&[last])
     }
@@ -387,9 +402,11 @@ impl Session<'_> {
             let Operator { certificates, random, .. } = &mut *self.operator;
             certificates.issue_badly(self.cluster.name(*at), random)?;
         }
+
         self.pause(RELOAD)?;
         self.roll_out(&[restarted])?;
         self.settle()?;
+
         others.iter().for_each(|at| self.operator.certificates.issue(self.cluster.name(*at)));
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Arguments as pairs of a name and a value; a flag has the value `yes`.
+//! Command-line options of the harness and of its child processes.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -23,15 +23,15 @@ const FLAGS: &[&str] = &[
 /// Arguments whose value is empty if it is left out.
 const OPTIONAL: &[&str] = &["--incidents"];
 
-/// What was given.
+/// Parsed options by name. A flag has the value `yes`.
 #[derive(Debug, Default)]
 pub struct Options(BTreeMap<String, String>);
 
 impl Options {
-    /// Reads arguments; only those names are known.
+    /// Parses arguments, accepting only the options in `known`.
     ///
     /// # Errors
-    /// What is wrong, for a person.
+    /// An option is unknown or lacks its value.
     pub fn parse(
         arguments: impl IntoIterator<Item = String>,
         known: &[&str],
@@ -59,19 +59,19 @@ impl Options {
         self.0.contains_key(name)
     }
 
-    /// A value that must be there.
+    /// Returns the value of a required option.
     ///
     /// # Errors
-    /// It is missing, or not what it should be.
+    /// The option is missing or invalid.
     pub fn get<T: FromStr>(&self, name: &str) -> Result<T, String> {
         let value = self.0.get(name).ok_or(format!("{name} is missing"))?;
         value.parse().map_err(|_| format!("{name} {value}: that cannot be read"))
     }
 
-    /// A value, or what it is without.
+    /// Returns the value of an option, or `otherwise` if it is absent.
     ///
     /// # Errors
-    /// It is not what it should be.
+    /// The value is invalid.
     pub fn or<T: FromStr>(&self, name: &str, otherwise: T) -> Result<T, String> {
         if self.has(name) { self.get(name) } else { Ok(otherwise) }
     }
@@ -81,10 +81,12 @@ impl Options {
     /// The members' timing: that of `--heartbeat`, in milliseconds, or the default.
     ///
     /// # Errors
-    /// It is not a number.
+    /// The value is not a number.
     pub fn timing(&self) -> Result<Timing, String> {
-        let heartbeat = || Ok(Timing::of(Duration::from_millis(self.get("--heartbeat")?)));
-        if self.has("--heartbeat") { heartbeat() } else { Ok(Timing::default()) }
+        if !self.has("--heartbeat") {
+            return Ok(Timing::default());
+        }
+        Ok(Timing::of(Duration::from_millis(self.get("--heartbeat")?)))
     }
 }
 

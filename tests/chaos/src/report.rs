@@ -1,58 +1,65 @@
-//! The table at the end.
+//! Collects the violations of a run, and formats its summary table.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::checker::{self, SLACK, Span, Verdict, Violation};
-use crate::clocks::TRUE;
-use crate::cluster::Remains;
+use crate::clocks::EXACT;
+use crate::cluster::Recording;
 use crate::monotonic::ms;
 use crate::nemesis::{Fault, Round};
 use crate::sizes::{self, Growth};
 
-/// After healing, somebody's guard says yes within this. Four longest election timeouts and a
-/// promise are 1.35 s.
+/// The limit for a leader to become exclusive after healing. Four maximal election timeouts and a
+/// promise take 1.35 s.
 pub const LEADERLESS_MAX: u64 = 2_000_000_000;
-/// In the name of each life of a twin.
+/// The marker in the name of a twin's life.
 pub const TWIN: &str = "-twin.";
-/// A fault may be felt so long after its end, where sizes are compared.
-const ECHO: u64 = 1_000_000_000;
+/// The time after healing during which effects are still attributed to a fault.
+const AFTERMATH: u64 = 1_000_000_000;
 
-/// All that a run has shown.
+/// The results of a run.
 pub struct Report {
     rounds: Vec<Round>,
-    /// For each round, from healing to the first moment at which a guard said yes; none if it never
-    /// did again.
+    /// For each round, the time from healing to the next guard check that passed, if any did.
     leaderless: Vec<Option<u64>>,
     verdict: Verdict,
     growth: Growth,
-    /// How many members stopped by themselves.
+    /// The number of unexpected exits.
     ended: usize,
     syncs: [usize; 2],
-    /// Lives whose clock was slow, true and fast.
+    /// The numbers of lives with a slow, an exact and a fast clock.
     clocks: [usize; 3],
-    /// What was wrong, the earliest first.
+    /// The violations, earliest first.
     pub violations: Vec<Violation>,
-    /// What was wrong between a member and its twin: two processes on copies of one disk are
-    /// outside what is guaranteed (D4).
+    /// Violations that involve a twin, which is outside the guarantees (property D4).
     pub twins: Vec<Violation>,
 }
 
 impl Report {
-    /// Puts together what was checked. Twins are checked as members are if it is `strict`.
-    pub fn new(rounds: Vec<Round>, remains: &Remains, verdict: Verdict, strict: bool) -> Report {
+    /// Adds the liveness and resource checks to `verdict`. With `strict`, violations by twins count
+    /// too.
+    pub fn new(
+        rounds: Vec<Round>,
+        recording: &Recording,
+        verdict: Verdict,
+        strict: bool,
+    ) -> Report {
         let faults: Vec<Span> = rounds
             .iter()
-            .map(|round| Span { from: round.begun, to: round.healed + ECHO })
+            .map(|round| Span { from: round.begun, to: round.healed + AFTERMATH })
             .collect();
-        let growth = sizes::compare(&remains.lives, &faults);
+        let growth = sizes::compare(&recording.lives, &faults);
         let leaderless: Vec<Option<u64>> =
-            rounds.iter().map(|round| leaderless(&verdict.sure, round.healed)).collect();
+            rounds.iter().map(|round| leaderless(&verdict.exclusive, round.healed)).collect();
+
         let mut violations = verdict.violations.clone();
         violations.extend(growth.violations.clone());
-        let other_groups = remains.other_groups.values();
+        let other_groups = recording.other_groups.values();
         violations.extend(other_groups.flat_map(|lives| checker::check(lives).violations));
+
+        // The cluster must recover in time after each round.
         for (round, leaderless) in rounds.iter().zip(&leaderless) {
             let late = match (leaderless, &round.missed) {
                 (_, Some(missed)) => missed.clone(),
@@ -64,49 +71,57 @@ impl Report {
             let text = format!("after {}: {late}", names(round));
             violations.push(Violation { rule: "leader", at: round.healed, text });
         }
-        // Of two that live on copies of one disk one must stop; nothing else may stop a member.
-        let doubled = |at: u64| {
+
+        // A member may exit by itself only because of a twin.
+        let had_twin = |at: u64| {
             let mut twins = rounds.iter().filter(|round| round.faults.contains(&Fault::Twin));
-            twins.any(|round| round.begun <= at && at <= round.healed + ECHO)
+            twins.any(|round| round.begun <= at && at <= round.healed + AFTERMATH)
         };
-        for (at, text) in remains.ended.iter().filter(|(at, _)| !doubled(*at)) {
+        for (at, text) in recording.ended.iter().filter(|(at, _)| !had_twin(*at)) {
             violations.push(Violation { rule: "ended", at: *at, text: text.clone() });
         }
-        let played = |fault| {
+
+        // A disk fault that affected no sync has tested nothing.
+        let first_injection = |fault| {
             rounds
                 .iter()
                 .filter(|round| round.faults.contains(&fault))
                 .map(|round| round.begun)
                 .next()
         };
-        for (fault, met) in [Fault::DiskHang, Fault::DiskFail].into_iter().zip(remains.syncs) {
-            if let (Some(at), 0) = (played(fault), met) {
+        for (fault, affected_syncs) in
+            [Fault::DiskHang, Fault::DiskFail].into_iter().zip(recording.syncs)
+        {
+            if let (Some(at), 0) = (first_injection(fault), affected_syncs) {
                 let text = format!("{fault}: no sync of any member noticed");
                 violations.push(Violation { rule: "played", at, text });
             }
         }
+
         violations.sort_by_key(|violation| violation.at);
         let (twins, violations) =
             violations.into_iter().partition(|violation| !strict && violation.text.contains(TWIN));
+
         let clocks = [Ordering::Less, Ordering::Equal, Ordering::Greater].map(|rate| {
-            remains
+            recording
                 .lives
                 .iter()
-                .filter(|start_id| start_id.clock.unwrap_or(TRUE).cmp(&TRUE) == rate)
+                .filter(|life| life.clock.unwrap_or(EXACT).cmp(&EXACT) == rate)
                 .count()
         });
-        let (ended, syncs) = (remains.ended.len(), remains.syncs);
+        let ended = recording.ended.len();
+        let syncs = recording.syncs;
         Report { rounds, leaderless, verdict, growth, ended, syncs, clocks, violations, twins }
     }
 
-    /// Which faults were there at that moment, or had been healed less than a second before.
+    /// Names the faults that were active at `at`, or healed less than a second before.
     pub fn faults_at(&self, at: u64) -> String {
         let there =
-            self.rounds.iter().filter(|round| round.begun <= at && at <= round.healed + ECHO);
+            self.rounds.iter().filter(|round| round.begun <= at && at <= round.healed + AFTERMATH);
         there.map(names).collect::<Vec<_>>().join("; ")
     }
 
-    /// Whether work was found to go on beside a newer leader: what the control must show.
+    /// Whether E1 was violated, as it must be in a control run.
     pub fn finds_overlaps(&self) -> bool {
         self.violations.iter().any(|violation| violation.rule == "E1")
     }
@@ -116,10 +131,10 @@ fn names(round: &Round) -> String {
     round.faults.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
 }
 
-/// From `healed` to the first *yes* after it.
-fn leaderless(sure: &[u64], healed: u64) -> Option<u64> {
-    let next = sure.partition_point(|at| *at < healed);
-    Some(sure.get(next)? - healed)
+/// Returns the time from `healed` to the next guard check that passed.
+fn leaderless(exclusive: &[u64], healed: u64) -> Option<u64> {
+    let next = exclusive.partition_point(|at| *at < healed);
+    Some(exclusive.get(next)? - healed)
 }
 
 /// Percentiles in milliseconds: p50, p99, the largest.
@@ -140,6 +155,7 @@ impl fmt::Display for Report {
                 kinds.entry(*fault).or_default().push(*leaderless);
             }
         }
+
         writeln!(f, "{:<24}{:>6}   leaderless after healing, ms", "fault or action", "times")?;
         writeln!(f, "{:<24}{:>6} {:>7} {:>7} {:>7}", "", "", "p50", "p99", "max")?;
         for (fault, times) in &kinds {
@@ -152,6 +168,7 @@ impl fmt::Display for Report {
         }
         let all: Vec<u64> = self.leaderless.iter().flatten().copied().collect();
         writeln!(f, "{:<24}{:>6} {}", "all rounds", self.rounds.len(), percentiles(all))?;
+
         let overruns = &self.verdict.overruns;
         let longest = overruns.iter().copied().max().unwrap_or(0);
         writeln!(f, "acts written            {:>9}", self.verdict.acts)?;
@@ -164,6 +181,7 @@ impl fmt::Display for Report {
             overruns.len(),
             ms(longest)
         )?;
+
         let Growth { lives, rss_kib, descriptors, most, .. } = &self.growth;
         let [slow, real, fast] = self.clocks;
         writeln!(
@@ -189,6 +207,7 @@ impl fmt::Display for Report {
             "stopped by themselves   {:>9}   of two on one disk's copies one must",
             self.ended
         )?;
+
         for rule in ["E1", "F1", "S1", "leader", "size", "ended", "played"] {
             let count = self.violations.iter().filter(|violation| violation.rule == rule).count();
             writeln!(f, "violations of {rule:<10}{count:>9}")?;
@@ -216,13 +235,13 @@ mod tests {
     #[test]
     fn a_leader_elected_too_late_is_a_violation() {
         let round = |healed, missed| Round { faults: vec![Fault::Kill], begun: 0, healed, missed };
-        let verdict = Verdict { sure: vec![5, LEADERLESS_MAX + 11], ..Verdict::default() };
+        let verdict = Verdict { exclusive: vec![5, LEADERLESS_MAX + 11], ..Verdict::default() };
         let rounds = vec![
             round(10, None),
             round(11, None),
             round(LEADERLESS_MAX + 11, Some("no vote".to_owned())),
         ];
-        let report = Report::new(rounds, &Remains::default(), verdict, false);
+        let report = Report::new(rounds, &Recording::default(), verdict, false);
         let found: Vec<u64> = report.violations.iter().map(|violation| violation.at).collect();
         assert_eq!(found, [10, LEADERLESS_MAX + 11]);
     }
@@ -230,13 +249,13 @@ mod tests {
     #[test]
     fn a_member_that_exits_without_a_twin_fault_is_a_violation() {
         let round = Round { faults: vec![Fault::Twin], begun: 10, healed: 20, missed: None };
-        let ended = [15, 21 + ECHO].map(|at| (at, "a.1 ended by itself".to_owned())).to_vec();
-        let verdict = Verdict { sure: vec![20], ..Verdict::default() };
+        let ended = [15, 21 + AFTERMATH].map(|at| (at, "a.1 ended by itself".to_owned())).to_vec();
+        let verdict = Verdict { exclusive: vec![20], ..Verdict::default() };
         let report =
-            Report::new(vec![round], &Remains { ended, ..Remains::default() }, verdict, false);
+            Report::new(vec![round], &Recording { ended, ..Recording::default() }, verdict, false);
         assert_eq!(
             report.violations.iter().map(|found| (found.rule, found.at)).collect::<Vec<_>>(),
-            [("ended", 21 + ECHO)]
+            [("ended", 21 + AFTERMATH)]
         );
     }
 
@@ -249,7 +268,7 @@ mod tests {
         ];
         let verdict = Verdict { violations, ..Verdict::default() };
         let found = |strict| {
-            let report = Report::new(Vec::new(), &Remains::default(), verdict.clone(), strict);
+            let report = Report::new(Vec::new(), &Recording::default(), verdict.clone(), strict);
             (report.violations.len(), report.twins.len())
         };
         assert_eq!((found(false), found(true)), ((1, 1), (2, 0)));

@@ -1,8 +1,8 @@
-//! Events in a fixed order: the life of a `StatefulSet` by its names, and a path that swallows large
-//! packets.
+//! A fixed sequence of faults: address and DNS changes as in a `StatefulSet`, and an MTU black
+//! hole.
 //!
-//! After each event somebody leads, and every member knows who. What the work wrote is checked as
-//! after drawn faults.
+//! After each step, all members must agree on a working leader. The histories are checked as in a
+//! random run.
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, TcpListener, UdpSocket};
@@ -21,20 +21,21 @@ const MEMBERS: usize = 3;
 /// Hosts beside those of the members: the last one is the name server's.
 const OTHERS: usize = 5;
 const NAME_SERVER: u8 = 8;
-/// Longer than anything here takes on a busy machine. The C library asks a silent name server again
-/// after 5 s.
+/// The timeout of each step, generous for a busy machine. The C library retries a silent name
+/// server after 5 s.
 const PATIENCE: Duration = Duration::from_secs(40);
-/// More threads than a member has beside those that look names up, one for each peer.
+/// An upper bound on a member's threads, which allows one blocked DNS lookup for each peer.
 const THREADS_MAX: usize = 24;
 
-/// Plays it, and prints how long each event left the members without a leader that all knew.
+/// Runs the script, and prints the time to agree on a leader after each step.
 ///
 /// # Errors
-/// What is missing on this machine.
+/// This machine lacks a required program or permission.
 pub fn run(seed: u64, keeps: bool) -> Result<ExitCode, String> {
     let folder = std::env::temp_dir().join(format!("hustings-script-{}", std::process::id()));
     let hosts = (MEMBERS, OTHERS);
-    let cluster = Cluster::new(folder.clone(), hosts, &[Kind::Asks], Clocks::Bounded, seed)?;
+    let cluster = Cluster::new(folder.clone(), hosts, &[Kind::Guarded], Clocks::Bounded, seed)?;
+
     let names = Names::default();
     let socket = cluster.machine(NAME_SERVER).run(|| UdpSocket::bind(("0.0.0.0", 53)));
     let served = socket.and_then(|socket| names.serve(socket));
@@ -45,33 +46,36 @@ pub fn run(seed: u64, keeps: bool) -> Result<ExitCode, String> {
     for host in 1..NAME_SERVER {
         cluster.machine(host).resolve_by(&servers)?;
     }
-    let mut play = Play { cluster, names, wrong: Vec::new() };
-    play.cluster.named = true;
+
+    let mut script = Script { cluster, names, failures: Vec::new() };
+    script.cluster.named = true;
     println!("seed {seed}\n{:>10}  until all know one leader", "ms");
-    let played = play.names().and_then(|()| play.packets());
-    let Play { cluster, mut wrong, .. } = play;
-    wrong.extend(played.err().map(|error| error.to_string()));
-    let remains = cluster.finish();
-    wrong.extend(remains.ended.iter().map(|(_, text)| text.clone()));
-    let Verdict { violations, leaderships, acts, .. } = checker::check(&remains.lives);
+    let result = script.names().and_then(|()| script.packets());
+
+    let Script { cluster, mut failures, .. } = script;
+    failures.extend(result.err().map(|error| error.to_string()));
+    let recording = cluster.finish();
+    failures.extend(recording.ended.iter().map(|(_, text)| text.clone()));
+    let Verdict { violations, leaderships, acts, .. } = checker::check(&recording.lives);
     println!("{leaderships} leaderships, {acts} acts, {} violations", violations.len());
-    wrong.extend(violations.iter().map(ToString::to_string));
-    wrong.iter().for_each(|wrong| println!("FAILED: {wrong}"));
-    if wrong.is_empty() && !keeps {
+    failures.extend(violations.iter().map(ToString::to_string));
+
+    failures.iter().for_each(|failure| println!("FAILED: {failure}"));
+    if failures.is_empty() && !keeps {
         let _ = std::fs::remove_dir_all(&folder);
     } else {
         println!("what was written lies in {}", folder.display());
     }
-    Ok(if wrong.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-struct Play {
+struct Script {
     cluster: Cluster,
     names: Names,
-    wrong: Vec<String>,
+    failures: Vec<String>,
 }
 
-type Played = std::io::Result<()>;
+type StepResult = std::io::Result<()>;
 
 fn v4(host: u8) -> IpAddr {
     IpAddr::from([10, 97, 0, host])
@@ -81,28 +85,29 @@ fn v6(host: u8) -> IpAddr {
     silent_address(host).parse().unwrap_or(IpAddr::from([0_u8; 16]))
 }
 
-impl Play {
-    /// Waits until all know one leader that has worked since now, and says how long that took.
-    fn settle(&mut self, event: &str) -> Played {
+impl Script {
+    /// Waits until all members agree on a working leader, and prints how long that took.
+    fn settle(&mut self, event: &str) -> StepResult {
         let begun = monotonic::now();
         while !self.cluster.agrees(begun) {
-            self.cluster.look()?;
+            self.cluster.poll()?;
             if monotonic::now() - begun > monotonic::nanos(PATIENCE) {
                 println!("{:>10}  {event}", "never");
-                self.wrong.push(format!("{event}: not all know one leader within {PATIENCE:?}"));
+                self.failures.push(format!("{event}: not all know one leader within {PATIENCE:?}"));
                 return Ok(());
             }
             std::thread::sleep(Duration::from_millis(2));
         }
+
         println!("{:10.0}  {event}", ms(monotonic::now() - begun));
         Ok(())
     }
 
-    /// Lets time pass.
-    fn hold(&mut self, span: Duration) -> Played {
+    /// Polls the cluster for `span`.
+    fn hold(&mut self, span: Duration) -> StepResult {
         let until = monotonic::now() + monotonic::nanos(span);
         while monotonic::now() < until {
-            self.cluster.look()?;
+            self.cluster.poll()?;
             std::thread::sleep(Duration::from_millis(10));
         }
         Ok(())
@@ -116,32 +121,33 @@ impl Play {
         self.names.set(&format!("{}.{DOMAIN}", self.cluster.name(at)), answer);
     }
 
-    /// The name server knows where each member is.
-    fn tell_places(&self) {
+    /// Publishes each member's current address in DNS.
+    fn publish_addresses(&self) {
         for at in self.all() {
             self.answer(at, Some(Answer::Addresses(vec![v4(self.cluster.place(at))])));
         }
     }
 
-    fn start_all(&mut self) -> Played {
+    fn start_all(&mut self) -> StepResult {
         self.all().try_for_each(|at| self.cluster.start(at))
     }
 
-    /// Every connection between members ends, and new ones can be made.
-    fn reset(&mut self) -> Played {
+    /// Resets all connections between members, and then allows new ones.
+    fn reset(&mut self) -> StepResult {
         let hosts: Vec<u8> = self.all().map(|at| self.cluster.place(at)).collect();
         for from in &hosts {
             for to in hosts.iter().filter(|to| *to != from) {
                 self.cluster.links.set(*from, *to, Link { reset: true, ..Link::default() });
             }
         }
+
         self.hold(Duration::from_millis(20))?;
         self.cluster.links.heal();
         Ok(())
     }
 
-    fn names(&mut self) -> Played {
-        self.tell_places();
+    fn names(&mut self) -> StepResult {
+        self.publish_addresses();
         self.start_all()?;
         self.settle("the first start")?;
         self.move_members()?;
@@ -149,41 +155,43 @@ impl Play {
         self.fail_names()
     }
 
-    fn move_members(&mut self) -> Played {
+    fn move_members(&mut self) -> StepResult {
         for (at, host) in self.all().zip(4..) {
             self.cluster.kill(at);
             self.cluster.move_to(at, host);
             self.cluster.start(at)?;
-            // The name server learns it later.
+            // DNS lags behind the move.
             self.hold(Duration::from_millis(300))?;
-            self.tell_places();
+            self.publish_addresses();
             self.settle(&format!("{} has another address", self.cluster.name(at)))?;
         }
+
         for (at, host) in self.all().zip(1..) {
             self.cluster.kill(at);
             self.cluster.move_to(at, host);
         }
         self.start_all()?;
         self.hold(Duration::from_secs(1))?;
-        self.tell_places();
+        self.publish_addresses();
         self.settle("all have other addresses at once")
     }
 
-    fn give_addresses_away(&mut self) -> Played {
-        let (b, c) = (self.cluster.place(1), self.cluster.place(2));
+    fn give_addresses_away(&mut self) -> StepResult {
+        let b = self.cluster.place(1);
+        let c = self.cluster.place(2);
         for (at, host) in [(1, c), (2, b)] {
             self.cluster.kill(at);
             self.cluster.move_to(at, host);
         }
         self.start_all()?;
         self.hold(Duration::from_secs(1))?;
-        self.tell_places();
+        self.publish_addresses();
         self.settle("two members have each other's address")?;
 
         let left = self.leave_host()?;
         let other = self.cluster.other_cluster(0, left)?;
         self.hold(Duration::from_secs(2))?;
-        self.tell_places();
+        self.publish_addresses();
         self.settle("another cluster of the same name is where a member was")?;
         end(other);
 
@@ -195,8 +203,7 @@ impl Play {
         self.settle("another program is where a member was, and the name has both addresses")
     }
 
-    /// The first member moves, and the name server does not know it yet. Returns the host that it
-    /// left.
+    /// Moves the first member without updating DNS. Returns its former host.
     fn leave_host(&mut self) -> std::io::Result<u8> {
         let left = self.cluster.place(0);
         let taken: Vec<u8> = self.all().map(|at| self.cluster.place(at)).collect();
@@ -207,7 +214,7 @@ impl Play {
         Ok(left)
     }
 
-    fn fail_names(&mut self) -> Played {
+    fn fail_names(&mut self) -> StepResult {
         self.all().for_each(|at| self.answer(at, None));
         self.reset()?;
         self.settle("the names are gone, and so are all connections")?;
@@ -220,12 +227,14 @@ impl Play {
         self.cluster.start(0)?;
         self.hold(Duration::from_secs(8))?;
         for at in self.all() {
-            let (threads, name) = (self.cluster.threads(at), self.cluster.name(at));
+            let threads = self.cluster.threads(at);
+            let name = self.cluster.name(at);
             println!("{threads:>10}  threads of {name} after 8 s of that");
             if threads > THREADS_MAX {
-                self.wrong.push(format!("{name} has {threads} threads"));
+                self.failures.push(format!("{name} has {threads} threads"));
             }
         }
+
         for at in self.all() {
             let addresses = vec![v4(self.cluster.place(at))];
             self.answer(at, Some(Answer::Late(Duration::from_millis(800), addresses)));
@@ -241,11 +250,12 @@ impl Play {
         self.settle("names have addresses of IPv6, too, where nothing answers")
     }
 
-    /// Packets above a size vanish, and nobody is told. Meanwhile leaders proclaim 60 kB each second.
-    fn packets(&mut self) -> Played {
+    /// Drops large packets silently, while leaders proclaim 60 kB each second.
+    fn packets(&mut self) -> StepResult {
         const PACKET_MAX: u16 = 1_200;
         const VALUES: usize = 3;
-        self.tell_places();
+
+        self.publish_addresses();
         self.cluster.value = 60_000;
         self.all().for_each(|at| self.cluster.kill(at));
         let link = Link { packet_max: PACKET_MAX, ..Link::default() };
@@ -254,11 +264,12 @@ impl Play {
         }
         self.start_all()?;
         self.settle("packets above 1,200 bytes vanish")?;
+
         let begun = monotonic::now();
         while self.cluster.proclaimed() < VALUES {
-            self.cluster.look()?;
+            self.cluster.poll()?;
             if monotonic::now() - begun > monotonic::nanos(PATIENCE) {
-                self.wrong.push(format!("no {VALUES} long values within {PATIENCE:?}"));
+                self.failures.push(format!("no {VALUES} long values within {PATIENCE:?}"));
                 break;
             }
             std::thread::sleep(Duration::from_millis(10));
@@ -271,7 +282,7 @@ impl Play {
     }
 }
 
-/// What a web server says to those who do not speak its protocol.
+/// Answers every connection with HTTP 400, like an unrelated web server.
 fn speak_another_protocol(listener: &TcpListener) {
     for mut connection in listener.incoming().flatten() {
         std::thread::spawn(move || {

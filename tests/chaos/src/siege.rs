@@ -1,8 +1,7 @@
-//! Every kind of stranger at the members' port, all at once, and no other fault.
+//! The `--strangers` run: every kind of stranger loads the members' ports at once.
 //!
-//! Meanwhile the leader stays; a follower whose connections were reset hears it again; a member
-//! that was killed gets in again, while the leader has nobody but that follower; no member needs
-//! much more memory than before, or more descriptors than it may have; and the log stays readable.
+//! The leader must not change. A follower whose connections are reset must reconnect, and a killed
+//! member must rejoin. Memory, file descriptors and log volume must stay within limits.
 
 use std::fmt;
 use std::fs;
@@ -12,40 +11,40 @@ use std::process::Child;
 use std::time::Duration;
 
 use crate::authority::Authority;
-use crate::checker::{self, StartId};
-use crate::cluster::{Cluster, Remains, end};
+use crate::checker::{self, Life};
+use crate::cluster::{Cluster, Recording, end};
 use crate::history::Entry;
 use crate::monotonic::{self, ms};
 use crate::nemesis::PATIENCE;
 use crate::network::Link;
 use crate::options::Options;
-use crate::stranger::{Deeds, Plan, read_tally};
+use crate::stranger::{Counts, Plan, read_tally};
 
-/// Milliseconds between two heartbeats, unless it is said. The strangers, who would have machines of
-/// their own, may leave a small one busy for longer than the default lease lasts.
+/// The default heartbeat interval in milliseconds. Strangers share the members' CPUs, and can stall
+/// a small machine for longer than the library's default lease.
 const HEARTBEAT: u64 = 200;
-/// How many files a member may have open.
+/// A member's limit of open files.
 const FILES: u64 = 256;
-/// What a member may need more than before, in KiB.
+/// The limit of a member's memory growth, in KiB.
 const GAINED_KIB_MAX: u64 = 32 * 1024;
-/// How many lines a member may log in a minute.
+/// The limit of a member's log rate.
 const LINES_PER_MINUTE_MAX: usize = 100;
-/// How many it may log when it starts.
-const FIRST_LINES: usize = 50;
-/// For how long members are left alone before the strangers come.
+/// The extra log lines allowed for a member's start.
+const STARTUP_LINES: usize = 50;
+/// The wait before the strangers start, and before a killed member restarts.
 const CALM: Duration = Duration::from_secs(1);
-/// For how long a follower's connections are reset: longer than two heartbeats.
+/// The time for which a follower's connections are reset: longer than two heartbeats.
 const RESET: Duration = Duration::from_millis(500);
 
-/// How long strangers may take until each has begun all that it does at once.
-const GATHERING: u64 = 60_000_000_000;
+/// The timeout for all strangers to open their connections.
+const RAMP_UP_TIMEOUT: u64 = 60_000_000_000;
 
-/// A shorter run has a tenth of those that only stand there.
-const WHOLE: u64 = 30;
+/// A run of fewer seconds opens only a tenth of the idle connections.
+const FULL_LOAD_SECONDS: u64 = 30;
 
-/// How many connections strangers of each kind keep.
+/// Returns the number of connections that a stranger keeps open.
 fn connections(plan: Plan, seconds: u64) -> u64 {
-    let part = if seconds < WHOLE { 10 } else { 1 };
+    let part = if seconds < FULL_LOAD_SECONDS { 10 } else { 1 };
     match plan {
         Plan::HalfOpen => 10_000 / part,
         Plan::Greeted => 2_000 / part,
@@ -54,20 +53,20 @@ fn connections(plan: Plan, seconds: u64) -> u64 {
     }
 }
 
-/// What came of it.
+/// The results of a siege.
 pub struct Siege {
-    /// What each kind was to make at least, and did.
-    deeds: Vec<(Plan, u64, Deeds)>,
+    /// For each plan, the required number of connections or requests, and the actual counts.
+    counts: Vec<(Plan, u64, Counts)>,
     leaderships: usize,
-    /// How long it took until the follower heard its leader again, and until the member that was
-    /// killed was ready.
-    returned: [Option<u64>; 2],
+    /// The times until the follower heard its leader again, and until the killed member was ready.
+    /// `None` after a timeout.
+    recovery_times: [Option<u64>; 2],
     members: Vec<Load>,
-    /// What should not have happened.
+    /// The checks that failed.
     pub faults: Vec<String>,
 }
 
-/// What one life of a member bore.
+/// The resource usage of one life.
 struct Load {
     name: String,
     gained_kib: u64,
@@ -76,39 +75,45 @@ struct Load {
     lines_max: usize,
 }
 
-/// How members are besieged.
+/// The settings of a siege.
 #[derive(Debug, Clone, Copy)]
-pub struct Means {
+pub struct Settings {
     seconds: u64,
-    /// Milliseconds.
+    /// The heartbeat interval in milliseconds.
     heartbeat: u64,
     /// Members have certificates, and strangers have none.
     tls: bool,
 }
 
-impl Means {
-    /// What was asked for.
+impl Settings {
+    /// Reads the settings from the command line.
     ///
     /// # Errors
-    /// Something is no number.
-    pub fn read(options: &Options, seconds: u64) -> Result<Means, String> {
+    /// `--heartbeat` is not a number.
+    pub fn read(options: &Options, seconds: u64) -> Result<Settings, String> {
         let heartbeat = options.or("--heartbeat", HEARTBEAT)?;
-        Ok(Means { seconds, heartbeat, tls: options.has("--tls") })
+        Ok(Settings { seconds, heartbeat, tls: options.has("--tls") })
     }
 }
 
-/// Starts the members, lets the strangers loose, and ends them all.
+/// Starts the members and the strangers, injects a reset and a restart, and checks the results.
 ///
 /// # Errors
 /// A process cannot be started, or there is no first leader.
-pub fn run(mut cluster: Cluster, Means { seconds, heartbeat, tls }: Means) -> io::Result<Siege> {
-    let (folder, size) = (cluster.folder().to_owned(), cluster.len());
+pub fn run(
+    mut cluster: Cluster,
+    Settings { seconds, heartbeat, tls }: Settings,
+) -> io::Result<Siege> {
+    let folder = cluster.folder().to_owned();
+    let size = cluster.len();
     let recorded = folder.join("recorded");
     fs::create_dir_all(&recorded)?;
     let recorded = recorded.display().to_string();
-    let (files, heartbeat) = (FILES.to_string(), heartbeat.to_string());
+    let files = FILES.to_string();
+    let heartbeat = heartbeat.to_string();
     let arguments = ["--heartbeat", &heartbeat, "--files", &files, "--record", &recorded];
     cluster.arguments = arguments.map(str::to_owned).to_vec();
+
     let certificates = folder.join("certificates");
     let tls = match tls {
         true => {
@@ -121,44 +126,51 @@ pub fn run(mut cluster: Cluster, Means { seconds, heartbeat, tls }: Means) -> io
         false => Vec::new(),
     };
     cluster.arguments.extend(tls.clone());
+
     cluster.open_to_strangers()?;
     for at in 0..size {
         cluster.start(at)?;
     }
-    let stands = |cluster: &Cluster| cluster.newest() > 0 && (0..size).all(|at| ready(cluster, at));
-    if !cluster.wait(PATIENCE, stands)? {
+    let is_ready_to_start =
+        |cluster: &Cluster| cluster.newest() > 0 && (0..size).all(|at| ready(cluster, at));
+    if !cluster.wait(PATIENCE, is_ready_to_start)? {
         return Err(io::Error::other("the members were not ready within 10 s"));
     }
     hold(&mut cluster, CALM)?;
+
     let leader = cluster.leader().unwrap_or(0);
     let others: Vec<usize> = (0..size).filter(|at| *at != leader).collect();
     let begun = monotonic::now();
     let mut strangers = Strangers::default();
     for plan in Plan::ALL {
-        // What members said comes from the address of one.
+        // Replayed requests come from a member's address.
         let host = Cluster::host(if plan == Plan::Replay { others[0] } else { size });
         let count = connections(plan, seconds).to_string();
         let more = ["--connections", &count, "--recorded", &recorded, "--heartbeat", &heartbeat];
         let more: Vec<&str> = more.into_iter().chain(tls.iter().map(String::as_str)).collect();
         strangers.0.push(cluster.stranger_on(host, plan, &more)?);
     }
+
     let done = |plan: Plan| read_tally(&folder.join("out").join(plan.name())).unwrap_or_default();
     let gathered =
         |_: &Cluster| Plan::ALL.iter().all(|plan| done(*plan)[0] >= connections(*plan, seconds));
-    cluster.wait(GATHERING, gathered)?;
-    let (gathered, quarter) = (monotonic::now(), Duration::from_secs(seconds) / 4);
+    cluster.wait(RAMP_UP_TIMEOUT, gathered)?;
+
+    let gathered = monotonic::now();
+    let quarter = Duration::from_secs(seconds) / 4;
     hold(&mut cluster, quarter)?;
     let heard = reset(&mut cluster, leader, others[0])?;
     hold(&mut cluster, quarter)?;
     let back = restart(&mut cluster, others[1])?;
     let rest = gathered + seconds * 1_000_000_000;
     hold(&mut cluster, Duration::from_nanos(rest.saturating_sub(monotonic::now())))?;
-    let deeds = Plan::ALL.map(|plan| (plan, connections(plan, seconds), done(plan)));
+
+    let counts = Plan::ALL.map(|plan| (plan, connections(plan, seconds), done(plan)));
     drop(strangers);
-    Ok(Siege::judge(deeds.to_vec(), [heard, back], &cluster.finish(), begun, &folder))
+    Ok(Siege::judge(counts.to_vec(), [heard, back], &cluster.finish(), begun, &folder))
 }
 
-/// Ends them, whatever happens.
+/// The strangers' processes, which are killed on drop.
 #[derive(Default)]
 struct Strangers(Vec<Child>);
 
@@ -176,15 +188,17 @@ fn hold(cluster: &mut Cluster, time: Duration) -> io::Result<()> {
     cluster.wait(monotonic::nanos(time), |_| false).map(drop)
 }
 
-/// Resets what is between the two, and returns how long it takes after that until the follower has
-/// heard the leader.
+/// Resets the connections between the two. Returns the time from healing to the follower's next
+/// heartbeat.
 fn reset(cluster: &mut Cluster, leader: usize, follower: usize) -> io::Result<Option<u64>> {
-    let (one, other) = (Cluster::host(leader), Cluster::host(follower));
+    let one = Cluster::host(leader);
+    let other = Cluster::host(follower);
     for (from, to) in [(one, other), (other, one)] {
         cluster.links.set(from, to, Link { reset: true, ..Link::default() });
     }
     hold(cluster, RESET)?;
     cluster.links.heal();
+
     let healed = monotonic::now();
     let is_heard = |entry: &Entry| matches!(entry, Entry::Heard { at } if *at > healed);
     let heard = cluster.wait(PATIENCE, |cluster| cluster.wrote(follower, is_heard))?;
@@ -196,6 +210,7 @@ fn restart(cluster: &mut Cluster, at: usize) -> io::Result<Option<u64>> {
     cluster.kill(at);
     hold(cluster, CALM)?;
     cluster.start(at)?;
+
     let started = monotonic::now();
     let is_ready = cluster.wait(PATIENCE, |cluster| ready(cluster, at))?;
     Ok(is_ready.then(|| monotonic::now() - started))
@@ -203,40 +218,42 @@ fn restart(cluster: &mut Cluster, at: usize) -> io::Result<Option<u64>> {
 
 impl Siege {
     fn judge(
-        deeds: Vec<(Plan, u64, Deeds)>,
-        returned: [Option<u64>; 2],
-        remains: &Remains,
+        counts: Vec<(Plan, u64, Counts)>,
+        recovery_times: [Option<u64>; 2],
+        recording: &Recording,
         begun: u64,
         folder: &Path,
     ) -> Siege {
-        let verdict = checker::check(&remains.lives);
-        let before = remains.lives.iter().flat_map(|life| sizes(life, 0, begun));
+        let verdict = checker::check(&recording.lives);
+        let before = recording.lives.iter().flat_map(|life| sizes(life, 0, begun));
         let before = before.map(|(kib, _)| kib).max().unwrap_or(0);
         let members: Vec<Load> =
-            remains.lives.iter().map(|life| Load::of(life, begun, before, folder)).collect();
+            recording.lives.iter().map(|life| Load::of(life, begun, before, folder)).collect();
+
         let mut faults: Vec<String> = verdict.violations.iter().map(ToString::to_string).collect();
-        faults.extend(remains.ended.iter().map(|(_, what)| what.clone()));
+        faults.extend(recording.ended.iter().map(|(_, what)| what.clone()));
         let mut holds = |holds: bool, fault: String| {
             if !holds {
                 faults.push(fault);
             }
         };
         holds(verdict.leaderships == 1, format!("{} leaderships", verdict.leaderships));
-        holds(returned[0].is_some(), "the follower did not hear its leader again".to_owned());
-        holds(returned[1].is_some(), "the member that was killed did not get in".to_owned());
-        for (plan, all, [made, ..]) in &deeds {
+        holds(recovery_times[0].is_some(), "the follower did not hear its leader again".to_owned());
+        holds(recovery_times[1].is_some(), "the member that was killed did not get in".to_owned());
+        for (plan, all, [made, ..]) in &counts {
             holds(made >= all, format!("{}: made {made} of {all}", plan.name()));
         }
         for Load { name, gained_kib, lines, lines_max, .. } in &members {
             holds(*gained_kib <= GAINED_KIB_MAX, format!("{name} gained {gained_kib} KiB"));
             holds(lines <= lines_max, format!("{name} logged {lines} lines"));
         }
-        Siege { deeds, leaderships: verdict.leaderships, returned, members, faults }
+
+        Siege { counts, leaderships: verdict.leaderships, recovery_times, members, faults }
     }
 }
 
-/// What a life held from one moment to another: KiB, and descriptors.
-fn sizes(life: &StartId, from: u64, to: u64) -> impl Iterator<Item = (u64, u64)> {
+/// Returns a life's samples of memory (KiB) and descriptors in a period.
+fn sizes(life: &Life, from: u64, to: u64) -> impl Iterator<Item = (u64, u64)> {
     life.entries.iter().filter_map(move |entry| match *entry {
         Entry::Size { at, rss_kib, descriptors } if (from..to).contains(&at) => {
             Some((rss_kib, descriptors))
@@ -246,7 +263,7 @@ fn sizes(life: &StartId, from: u64, to: u64) -> impl Iterator<Item = (u64, u64)>
 }
 
 impl Load {
-    fn of(life: &StartId, begun: u64, before: u64, folder: &Path) -> Load {
+    fn of(life: &Life, begun: u64, before: u64, folder: &Path) -> Load {
         let most = |which: fn((u64, u64)) -> u64| sizes(life, begun, u64::MAX).map(which).max();
         let output = fs::read_to_string(folder.join("out").join(&life.name)).unwrap_or_default();
         let lines = output.lines().filter(|line| line.contains(" hustings::")).count();
@@ -257,7 +274,7 @@ impl Load {
             gained_kib: most(|(kib, _)| kib).unwrap_or(0).saturating_sub(before),
             descriptors: most(|(_, descriptors)| descriptors).unwrap_or(0),
             lines,
-            lines_max: FIRST_LINES + LINES_PER_MINUTE_MAX * usize::try_from(minutes).unwrap_or(1),
+            lines_max: STARTUP_LINES + LINES_PER_MINUTE_MAX * usize::try_from(minutes).unwrap_or(1),
         }
     }
 }
@@ -266,10 +283,11 @@ impl fmt::Display for Siege {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let columns = ["made", "answered", "granted", "ended"];
         writeln!(f, "\n{:<14}{}", "strangers", columns.map(|name| format!("{name:>11}")).concat())?;
-        for (plan, _, deeds) in &self.deeds {
-            let deeds = deeds.map(|count| format!("{count:>11}")).concat();
-            writeln!(f, "{:<14}{deeds}", plan.name())?;
+        for (plan, _, counts) in &self.counts {
+            let counts = counts.map(|count| format!("{count:>11}")).concat();
+            writeln!(f, "{:<14}{counts}", plan.name())?;
         }
+
         writeln!(f, "\nleaderships {:>13}   one is right", self.leaderships)?;
         let after = |time: Option<u64>| {
             time.map_or("never".to_owned(), |time| format!("{:.0} ms", ms(time)))
@@ -277,13 +295,14 @@ impl fmt::Display for Siege {
         writeln!(
             f,
             "leader heard {:>12}   after a follower's connections were reset",
-            after(self.returned[0])
+            after(self.recovery_times[0])
         )?;
         writeln!(
             f,
             "ready {:>19}   after a member was killed and started",
-            after(self.returned[1])
+            after(self.recovery_times[1])
         )?;
+
         writeln!(
             f,
             "\n{:<8}{:>11}{:>13}{:>11}",

@@ -1,4 +1,4 @@
-//! Who is no member, and speaks all the same.
+//! A non-member process that sends invalid or excessive traffic to the test's members.
 
 mod raw;
 mod tally;
@@ -26,37 +26,38 @@ use tokio::task::JoinSet;
 use crate::member::CLUSTER;
 use crate::options::{self, Options};
 use tally::Tally;
-pub use tally::{Deeds, read as read_tally};
+pub use tally::{Counts, read as read_tally};
 
-/// What it is up to.
+/// The kind of traffic that a stranger sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Plan {
-    /// Says that it leads, with a newer record that lists itself alone.
+    /// Claims leadership, with a newer record that lists only itself.
     Record,
-    /// Says everything that a member may say, of another cluster, as fast as it is answered.
+    /// Sends every kind of request under another cluster's name, without pausing.
     Flood,
-    /// Names terms that nobody can have reached.
+    /// Sends terms far above the cluster's.
     Terms,
-    /// Connects, begins to speak, and goes no further.
+    /// Connects, and sends at most a part of the HTTP/2 preface.
     HalfOpen,
-    /// Says again what members have said.
+    /// Replays the members' recorded requests.
     Replay,
-    /// Greets as HTTP/2 wants it, and says nothing more.
+    /// Sends the HTTP/2 preface and settings, and then stays idle.
     Greeted,
     /// Sends requests that never end.
     Bodies,
-    /// Asks, and does not read the answers.
+    /// Sends requests, and does not read the responses.
     SlowReader,
-    /// Takes each request back as soon as it is sent (CVE-2023-44487).
+    /// Resets each HTTP/2 stream right after opening it (CVE-2023-44487).
     Resets,
-    /// Connects, greets and leaves, again and again.
+    /// Connects, sends the preface and disconnects, in a loop.
     Handshakes,
-    /// Agrees on plain frames, and sends one that never ends, or nonsense without reading the answers.
+    /// Negotiates plain frames. Then sends an incomplete frame, or invalid frames without reading
+    /// the replies.
     Frames,
 }
 
 impl Plan {
-    /// All of them.
+    /// Every plan.
     pub const ALL: [Plan; 11] = [
         Plan::HalfOpen,
         Plan::Greeted,
@@ -71,7 +72,7 @@ impl Plan {
         Plan::Replay,
     ];
 
-    /// Its name among the arguments, and in the table.
+    /// Returns the plan's name for `--plan` and for the report.
     pub fn name(self) -> &'static str {
         match self {
             Plan::Record => "record",
@@ -90,8 +91,8 @@ impl Plan {
 }
 
 impl Plan {
-    /// Whether it says whole requests.
-    fn speaks(self) -> bool {
+    /// Whether the plan sends well-formed election requests.
+    fn sends_requests(self) -> bool {
         matches!(self, Plan::Record | Plan::Flood | Plan::Terms | Plan::Replay)
     }
 }
@@ -116,64 +117,74 @@ const KNOWN: &[&str] = &[
     "--certificates",
 ];
 const NAME: &str = "stranger";
-/// How many connections are held, unless it is said.
-const HELD: usize = 900;
-/// Questions to each member that wait at once.
-const AT_ONCE: usize = 16;
+/// The default of `--connections`.
+const CONNECTIONS: usize = 900;
+/// The number of requests in flight for each member.
+const IN_FLIGHT: usize = 16;
 const DEADLINE: Duration = Duration::from_millis(300);
 
-/// Goes on until it is killed.
+/// Runs a stranger until it is killed.
 ///
 /// # Errors
-/// It cannot start.
+/// The stranger cannot start.
 pub fn run(arguments: impl Iterator<Item = String>) -> Result<std::process::ExitCode, BoxError> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let options = Options::parse(arguments, KNOWN)?;
     let plan: Plan = options.get("--plan")?;
     let peers = options::peers(&options.get::<String>("--peers")?);
-    let tally = Tally::told();
+    let tally = Tally::start_reporting();
+
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     runtime.block_on(async {
-        if !plan.speaks() {
+        if !plan.sends_requests() {
             let tls = match options.has("--certificates") {
                 true => {
                     Some(raw::tls(&options.get::<PathBuf>("--certificates")?.join(&peers[0].0))?)
                 }
                 false => None,
             };
-            let connections = options.or("--connections", HELD)?;
+            let connections = options.or("--connections", CONNECTIONS)?;
             return raw::run(plan, (&peers, tls), connections, &tally).await;
         }
+
         let of: NodeId = NodeId::new(options.get::<String>("--of")?)?;
         let mut copy =
             FileStorage::open(options.get::<PathBuf>("--copy")?, &ClusterId::new(CLUSTER)?, &of)?;
         let state = copy.load(&GroupId::default())?.ok_or("the copy is empty")?;
+
         let node = NodeId::new(NAME)?;
         let peers = peers.into_iter().map(|(name, address)| Ok((NodeId::new(name)?, address)));
         let config = GrpcConfig {
             node,
-            // Nobody is to call back.
+            // Members never connect to a stranger.
             listen: "127.0.0.1:0".to_owned(),
             peers: peers.collect::<Result<_, BoxError>>()?,
             security: Security::Insecure,
             backoff_max: Duration::from_millis(50),
         };
+
         let stranger = Stranger::new(plan, &state, &options.timing()?)?;
         if plan == Plan::Replay {
             let recorded = recorded(&options.get::<PathBuf>("--recorded")?)?;
-            return speak(recorded.into_iter().cycle(), Duration::from_millis(1), config, &tally)
-                .await;
+            return send_requests(
+                recorded.into_iter().cycle(),
+                Duration::from_millis(1),
+                config,
+                &tally,
+            )
+            .await;
         }
+
         let members: Vec<NodeId> = config.peers.iter().map(|(node, _)| node.clone()).collect();
         let rounds = (0..).flat_map(|round| members.iter().map(move |member| (round, member)));
         let requests = rounds.map(|(round, member)| stranger.request(round, member));
         let pause = if plan == Plan::Flood { 0 } else { 1 };
-        speak(requests, Duration::from_millis(pause), config, &tally).await
+        send_requests(requests, Duration::from_millis(pause), config, &tally).await
     })
 }
 
-/// What members have said, as it was written down.
+/// Reads the requests that the members' transports have recorded.
 fn recorded(folder: &Path) -> Result<Vec<Request>, BoxError> {
     let mut requests = Vec::new();
     for file in std::fs::read_dir(folder)? {
@@ -191,22 +202,24 @@ fn recorded(folder: &Path) -> Result<Vec<Request>, BoxError> {
     if requests.is_empty() { Err("nothing was recorded".into()) } else { Ok(requests) }
 }
 
-/// Asks one after the other, some at once, for as long as there are any.
-async fn speak(
+/// Sends `requests` with limited concurrency, and counts the outcomes.
+async fn send_requests(
     requests: impl Iterator<Item = Request>,
     pause: Duration,
     config: GrpcConfig,
     tally: &Tally,
 ) -> Result<std::process::ExitCode, BoxError> {
     let (inbox, mut heard) = contract::inbox();
-    let at_once = AT_ONCE * config.peers.len();
+    let at_once = IN_FLIGHT * config.peers.len();
     let transport = Arc::new(GrpcTransport::new(config));
     transport.start(inbox).await?;
     tokio::spawn(async move { while heard.next().await.is_some() {} });
+
     let mut calls = JoinSet::new();
     for request in requests {
         let transport = transport.clone();
         calls.spawn(async move { transport.call(request, TraceContext::NONE, DEADLINE).await });
+
         if calls.len() >= at_once
             && let Some(Ok(answer)) = calls.join_next().await
         {
@@ -251,13 +264,14 @@ impl Stranger {
     }
 
     fn request(&self, round: usize, to: &NodeId) -> Request {
-        let (term, body) = self.question(round);
+        let (term, body) = self.term_and_body(round);
         let id = RequestId(u64::try_from(round).unwrap_or(0) + 1);
-        let (from, to) = (self.identity.clone(), to.clone());
+        let from = self.identity.clone();
+        let to = to.clone();
         Request { from, to, id, term, body, newer_start: None }
     }
 
-    fn question(&self, round: usize) -> (Term, RequestBody) {
+    fn term_and_body(&self, round: usize) -> (Term, RequestBody) {
         let far = [u64::MAX, u64::MAX - 1, self.term.0 + (1 << 32) + 2, self.term.0 + 1000];
         match self.plan {
             Plan::Record => {
@@ -285,6 +299,7 @@ impl Stranger {
             members: vec![own],
             proclaimed: self.record.proclaimed.clone(),
         };
+
         match which {
             0 => RequestBody::AppendEntries {
                 promise: Duration::from_millis(150),

@@ -1,5 +1,5 @@
-//! What a leader does here: it writes down when it acts, and when its guard says that it is the
-//! only leader.
+//! The leader-only workloads. Each records in the history when it acts, and when its guard
+//! (`Leadership::is_exclusive`) confirms that it is the only leader.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -13,41 +13,42 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::history::{Entry, History};
 use crate::monotonic;
 
-/// How long an act takes, and how long is between two.
+/// The duration of an act.
 const ACT: Duration = Duration::from_millis(3);
+/// The pause between two acts.
 const PAUSE: Duration = Duration::from_millis(2);
-/// How often work that does not act asks its guard.
+/// The interval at which [`Kind::CheckOnly`] checks its guard.
 pub const TICK: Duration = Duration::from_millis(20);
-/// How long work that ignores its guard goes on.
-const DEAF: Duration = Duration::from_millis(1500);
+/// The time for which [`Kind::IgnoresGuard`] keeps acting after cancellation.
+const OVERRUN: Duration = Duration::from_millis(1500);
 
 /// The kinds of work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Asks its guard before each act.
-    Asks,
-    /// Waits for tasks that act until they are told to end.
-    Waits,
-    /// Asks its guard, and gives leadership away after a while.
-    Fair,
-    /// Never listens: the control.
-    Deaf,
-    /// Only asks its guard, until it is told to end. It needs little CPU and never resigns.
-    Ticks,
+    /// Checks its guard before each act.
+    Guarded,
+    /// Spawns tasks that act until they are cancelled, and waits for them.
+    WithTasks,
+    /// Checks its guard before each act, and resigns or transfers leadership after a random time.
+    Resigning,
+    /// Keeps acting after it has lost leadership. The checker must report this.
+    IgnoresGuard,
+    /// Checks its guard until it is cancelled, and never acts or resigns. Needs little CPU.
+    CheckOnly,
 }
 
 impl Kind {
-    /// What a member may be given.
-    pub const SOUND: [Kind; 3] = [Kind::Asks, Kind::Waits, Kind::Fair];
+    /// The correct workloads, from which an ordinary run draws one for each life.
+    pub const CORRECT: [Kind; 3] = [Kind::Guarded, Kind::WithTasks, Kind::Resigning];
 
-    /// Its name among the arguments.
+    /// Returns the value of `--kind` that selects this workload.
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Asks => "asks",
-            Kind::Waits => "waits",
-            Kind::Fair => "fair",
-            Kind::Deaf => "deaf",
-            Kind::Ticks => "ticks",
+            Kind::Guarded => "asks",
+            Kind::WithTasks => "waits",
+            Kind::Resigning => "fair",
+            Kind::IgnoresGuard => "deaf",
+            Kind::CheckOnly => "ticks",
         }
     }
 }
@@ -56,7 +57,8 @@ impl FromStr for Kind {
     type Err = ();
 
     fn from_str(name: &str) -> Result<Kind, ()> {
-        let all = [Kind::Asks, Kind::Waits, Kind::Fair, Kind::Deaf, Kind::Ticks];
+        let all =
+            [Kind::Guarded, Kind::WithTasks, Kind::Resigning, Kind::IgnoresGuard, Kind::CheckOnly];
         all.into_iter().find(|kind| kind.name() == name).ok_or(())
     }
 }
@@ -64,7 +66,7 @@ impl FromStr for Kind {
 /// Works whenever this node leads, until the elector stops.
 ///
 /// # Errors
-/// It has stopped.
+/// The elector has stopped.
 pub async fn run(
     elector: &Elector,
     kind: Kind,
@@ -73,18 +75,19 @@ pub async fn run(
 ) -> Result<(), LeadError> {
     let mut random = StdRng::seed_from_u64(seed);
     loop {
-        let patience = Duration::from_millis(random.random_range(300..2000));
+        let tenure = Duration::from_millis(random.random_range(300..2000));
         let hands_over = random.random_bool(0.5);
+
         elector
             .while_leader(|lead| {
                 let worker = Worker { lead, history: history.clone() };
                 async move {
                     match kind {
-                        Kind::Asks => worker.ask_and_act().await,
-                        Kind::Waits => worker.wait_for_children().await,
-                        Kind::Fair => worker.give_away(patience, hands_over).await,
-                        Kind::Deaf => worker.ignore_the_guard().await,
-                        Kind::Ticks => worker.ask_until_told(TICK).await,
+                        Kind::Guarded => worker.act_while_exclusive().await,
+                        Kind::WithTasks => worker.wait_for_children().await,
+                        Kind::Resigning => worker.act_then_resign(tenure, hands_over).await,
+                        Kind::IgnoresGuard => worker.ignore_the_guard().await,
+                        Kind::CheckOnly => worker.check_until_cancelled(TICK).await,
                     }
                     Ok::<(), BoxError>(())
                 }
@@ -110,19 +113,20 @@ impl Worker {
         self.lead.fence().get()
     }
 
-    /// When the guard said that this process is the only leader, if it does.
-    fn ask(&self) -> Option<u64> {
+    /// Checks the guard. If this process is the only leader, records that and returns the time.
+    fn check_guard(&self) -> Option<u64> {
         let before = monotonic::now();
-        let alone = self.lead.is_exclusive();
+        let is_exclusive = self.lead.is_exclusive();
         let after = monotonic::now();
-        if alone {
+
+        if is_exclusive {
             self.history.write(Entry::Yes { fence: self.fence(), before, after });
         }
-        alone.then_some(after)
+        is_exclusive.then_some(after)
     }
 
-    async fn ask_and_act(&self) {
-        while let Some(at) = self.ask() {
+    async fn act_while_exclusive(&self) {
+        while let Some(at) = self.check_guard() {
             let act = self.history.act(self.fence(), at);
             sleep(ACT).await;
             drop(act);
@@ -133,44 +137,50 @@ impl Worker {
     async fn wait_for_children(&self) {
         let mut children = JoinSet::new();
         for _ in 0..3 {
-            children.spawn(act_until_told(self.history.clone(), self.fence(), self.lead.token()));
+            children.spawn(act_until_cancelled(
+                self.history.clone(),
+                self.fence(),
+                self.lead.token(),
+            ));
         }
-        self.ask_until_told(ACT + PAUSE).await;
+
+        self.check_until_cancelled(ACT + PAUSE).await;
         while children.join_next().await.is_some() {}
     }
 
-    async fn ask_until_told(&self, interval: Duration) {
+    async fn check_until_cancelled(&self, interval: Duration) {
         let token = self.lead.token();
         while !token.is_cancelled() {
-            self.ask();
+            self.check_guard();
             let _ = timeout(interval, token.cancelled()).await;
         }
     }
 
-    async fn give_away(&self, patience: Duration, hands_over: bool) {
-        let _ = timeout(patience, self.ask_and_act()).await;
+    async fn act_then_resign(&self, tenure: Duration, hands_over: bool) {
+        let _ = timeout(tenure, self.act_while_exclusive()).await;
         if hands_over {
-            // Begins at once; it waits for this work to end, so that this work must not wait for
-            // it.
+            // The transfer starts without being awaited. It waits for this work to end, so awaiting
+            // it here would deadlock.
             drop(self.lead.transfer_to(None));
-            let _ = timeout(patience, self.ask_and_act()).await;
+            let _ = timeout(tenure, self.act_while_exclusive()).await;
         }
     }
 
     async fn ignore_the_guard(&self) {
-        tokio::spawn(act_on(self.history.clone(), self.fence(), self.lead.token()));
-        while self.ask().is_some() {
+        tokio::spawn(act_past_cancellation(self.history.clone(), self.fence(), self.lead.token()));
+        while self.check_guard().is_some() {
             sleep(ACT + PAUSE).await;
         }
     }
 }
 
-async fn act_until_told(history: History, fence: u64, token: CancelToken) {
+async fn act_until_cancelled(history: History, fence: u64, token: CancelToken) {
     loop {
         let at = monotonic::now();
         if token.is_cancelled() {
             return;
         }
+
         let act = history.act(fence, at);
         sleep(ACT).await;
         drop(act);
@@ -178,15 +188,16 @@ async fn act_until_told(history: History, fence: u64, token: CancelToken) {
     }
 }
 
-async fn act_on(history: History, fence: u64, token: CancelToken) {
-    let mut told = None;
-    while told.is_none_or(|told: Instant| told.elapsed() < DEAF) {
+async fn act_past_cancellation(history: History, fence: u64, token: CancelToken) {
+    let mut cancelled_at = None;
+    while cancelled_at.is_none_or(|cancelled_at: Instant| cancelled_at.elapsed() < OVERRUN) {
         let act = history.act(fence, monotonic::now());
         sleep(ACT).await;
         drop(act);
         sleep(PAUSE).await;
+
         if token.is_cancelled() {
-            told.get_or_insert_with(Instant::now);
+            cancelled_at.get_or_insert_with(Instant::now);
         }
     }
 }

@@ -1,18 +1,18 @@
-//! What an operator changes: who the members are, and how each is configured.
+//! Changes to the membership and to each member's configuration.
 
 use std::collections::BTreeMap;
 
 use rustix::process::Signal;
 
 use super::{Cluster, Member, PORT};
-use crate::checker::StartId;
+use crate::checker::Life;
 use crate::history::Entry;
 use crate::network;
 
 /// A member's own configuration. It stays as it is when the cluster changes.
 #[derive(Debug, Clone, Default)]
 pub struct Configuration {
-    /// Names and addresses, as they were when it was written.
+    /// The names and addresses of the members when it was configured.
     pub peers: Vec<(&'static str, String)>,
     /// Whether it has `join_existing`.
     pub joins: bool,
@@ -22,7 +22,7 @@ pub struct Configuration {
     pub fence_floor: u64,
     /// The name of its cluster, unless it is the usual one.
     pub cluster: Option<&'static str>,
-    /// How many seconds its wall clock is ahead.
+    /// The offset of its wall clock, in seconds.
     pub wall_ahead_s: i32,
 }
 
@@ -66,7 +66,7 @@ impl Cluster {
 
     /// Whether any member has been started.
     pub fn has_started(&self) -> bool {
-        !self.chapters.is_empty()
+        !self.readers.is_empty()
     }
 
     /// The configuration for a member's next start.
@@ -84,18 +84,18 @@ impl Cluster {
         self.signal(at, Signal::USR2);
     }
 
-    /// Puts a member with a new name on that host, as the last one. It does not run yet.
-    pub fn enlist(&mut self, host: u8) -> usize {
+    /// Appends a member with a new name on `host`, without starting it. Returns its index.
+    pub fn add_member(&mut self, host: u8) -> usize {
         let name = format!("m{}", self.members.len() + self.retired.len() + 1).leak();
         self.members.push(Member::new(name, host));
         self.members.len() - 1
     }
 
-    /// Kills a member for good. Those behind it move up.
+    /// Kills and removes a member. The indices of later members fall by one.
     pub fn retire(&mut self, at: usize) {
         self.kill(at);
-        let orders = self.orders(at);
-        self.retired.push(orders);
+        let disk_control_file = self.disk_control_file(at);
+        self.retired.push(disk_control_file);
         self.members.remove(at);
         self.newest = self
             .newest
@@ -104,10 +104,10 @@ impl Cluster {
 
     /// The highest fence under which work has acted, in any group.
     pub fn highest_fence(&mut self) -> u64 {
-        let others = self.other_groups.iter_mut().map(|(_, _, chapter)| chapter);
-        let entries = self.chapters.iter_mut().chain(others).flat_map(|chapter| {
-            chapter.read_on();
-            &chapter.start_id.entries
+        let others = self.other_groups.iter_mut().map(|(_, _, reader)| reader);
+        let entries = self.readers.iter_mut().chain(others).flat_map(|reader| {
+            reader.read_new();
+            &reader.life.entries
         });
         let fences = entries.filter_map(|entry| match entry {
             Entry::Yes { fence, .. } | Entry::Begin { fence, .. } => Some(*fence),
@@ -116,12 +116,13 @@ impl Cluster {
         fences.max().unwrap_or(0)
     }
 
-    /// What work wrote in each group beside `main`, with the times at which its process stood still.
-    pub(super) fn lives_in_other_groups(&mut self) -> BTreeMap<String, Vec<StartId>> {
-        let mut groups: BTreeMap<String, Vec<StartId>> = BTreeMap::new();
-        for (group, of_main, mut chapter) in std::mem::take(&mut self.other_groups) {
-            chapter.read_on();
-            let (mut life, main) = (chapter.start_id, &self.chapters[of_main].start_id);
+    /// Returns the histories of each additional group, with the stalls copied from `main`.
+    pub(super) fn lives_in_other_groups(&mut self) -> BTreeMap<String, Vec<Life>> {
+        let mut groups: BTreeMap<String, Vec<Life>> = BTreeMap::new();
+        for (group, of_main, mut reader) in std::mem::take(&mut self.other_groups) {
+            reader.read_new();
+            let mut life = reader.life;
+            let main = &self.readers[of_main].life;
             life.stops.clone_from(&main.stops);
             life.entries.extend(main.entries.iter().filter(|it| matches!(it, Entry::Gap { .. })));
             groups.entry(group).or_default().push(life);

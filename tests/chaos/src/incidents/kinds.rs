@@ -25,7 +25,7 @@ const FOLLOWERS: Roles = !L;
 /// One action of the harness.
 #[derive(Debug, Clone, Copy)]
 pub enum Step {
-    /// Milliseconds.
+    /// Waits this many milliseconds.
     Wait(u64),
     Repeat(u32, &'static [Step]),
     Start(Roles),
@@ -45,9 +45,9 @@ pub enum Step {
     Cut(Roles, Roles),
     /// Packets from the first set to the second vanish.
     Drop(Roles, Roles),
-    /// So many percent of the packets from and to these members vanish.
+    /// Drops this percentage of the packets from and to these members.
     Loss(Roles, u8),
-    /// Every packet takes so many milliseconds.
+    /// Delays every packet by this many milliseconds.
     Delay(u64),
     /// Ends every fault of the network.
     Heal,
@@ -64,7 +64,7 @@ pub enum Step {
     Swap(Roles, Roles),
     /// These members get a certificate of another CA, and trust only that.
     ForeignCa(Roles),
-    /// From their next start, the wall clock of these members is so many seconds ahead.
+    /// From their next start, the wall clock of these members is this many seconds ahead.
     WallClock(Roles, i32),
     /// Waits for a leader and a sign of life of each member, and assigns the roles.
     Settle,
@@ -95,7 +95,7 @@ impl Kind {
         Kind { undecidable: Some(reason), ..self }
     }
 
-    /// Whether a step, other than a repeated one, is such.
+    /// Whether any step outside a `Repeat` matches.
     pub fn has(&self, is: fn(&Step) -> bool) -> bool {
         self.steps.iter().any(is)
     }

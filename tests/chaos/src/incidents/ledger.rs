@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use super::truth::{Fault, Names, Outage, Truth};
 use super::work::Work;
 
-/// A cause that strikes the same members three times has another name.
+/// The cause that a fault becomes when it hits the same members three times.
 const REPEATED: [(&str, &str); 3] =
     [("crash", "restart_loop"), ("paused", "starved_cpu"), ("cut", "flapping_link")];
-/// How long after its end a fault can still cost a leader its place.
+/// The time after a fault's end during which it can still depose a leader.
 const AFTERMATH_S: f64 = 3.0;
 /// An end state younger than this may not have reached the evidence.
 const STEADY_S: f64 = 1.0;
 
-/// What has been done so far.
+/// The faults injected so far, and their effects on the members.
 #[derive(Debug, Clone, Default)]
 pub struct Ledger {
     pub members: Names,
@@ -28,7 +28,7 @@ pub struct Ledger {
     pub cuts: BTreeSet<(String, String)>,
     /// Callers that have a wrong address for a member.
     pub misdialled: BTreeSet<(String, String)>,
-    /// Who was gone while no majority could talk; `None` if one always could.
+    /// The members that were unavailable while there was no quorum. `None` if there always was one.
     pub gone: Option<Names>,
 }
 
@@ -37,7 +37,7 @@ impl Ledger {
         self.faults.push(Fault { cause: cause.to_owned(), members, receivers, from_s, to_s: None });
     }
 
-    /// One fault for each member, so that each can end by itself.
+    /// Records a separate fault for each member, so that each can end independently.
     pub fn strike(&mut self, cause: &str, members: &Names, at_s: f64) {
         for member in members {
             self.inject(cause, Names::from([member.clone()]), Names::new(), at_s);
@@ -45,7 +45,8 @@ impl Ledger {
     }
 
     pub fn imply(&mut self, cause: &str, members: &Names) {
-        let (cause, members) = (cause.to_owned(), members.clone());
+        let cause = cause.to_owned();
+        let members = members.clone();
         self.implied.push(Fault { cause, members, ..Fault::default() });
     }
 
@@ -58,7 +59,7 @@ impl Ledger {
         }
     }
 
-    /// Notes who is gone if no member can talk to a majority now.
+    /// Updates `gone` if no member can reach a majority now.
     pub fn count_votes(&mut self) {
         let votes = |name: &&String| !self.down.contains(*name) && !self.disabled.contains(*name);
         let reach = |from: &String| {
@@ -70,12 +71,14 @@ impl Ledger {
                 .filter(|to| self.passes(from, to))
                 .count()
         };
+
         if self.members.iter().filter(votes).all(|name| reach(name) <= self.members.len() / 2) {
             let cut = self.lasting().filter(|it| it.cause == "cut").flat_map(Fault::involved);
             let gone: Names = cut.chain(&self.down).chain(&self.disabled).cloned().collect();
             self.gone.get_or_insert_default().extend(gone);
         }
-        // Of two running members, nothing tells which one is cut off: their link is cut.
+
+        // With two running members, a cut cannot be attributed to either, so both may be named.
         let running: Names = self.members.difference(&self.down).cloned().collect();
         if running.len() == 2 && self.lasting().any(|it| it.cause == "cut") {
             self.imply("cut", &running);
@@ -91,11 +94,12 @@ impl Ledger {
         self.faults.iter().filter(|fault| fault.to_s.is_none())
     }
 
-    /// Fills in what happened until the end of that work.
+    /// Completes `truth` from the injected faults and the work's histories.
     pub fn conclude(mut self, work: &Work<'_>, truth: &mut Truth) {
         truth.leader =
             work.leader().map(|it| it.member.clone()).filter(|name| !self.down.contains(name));
-        (truth.bootstrap, truth.outages) = (work.bootstrap(), work.outages(truth.leader.is_some()));
+        truth.bootstrap = work.bootstrap();
+        truth.outages = work.outages(truth.leader.is_some());
         self.end_state(work, truth);
         truth.disturbances.extend(work.stalls());
         truth.disturbances.extend(self.unexplained(work, truth));
@@ -111,8 +115,10 @@ impl Ledger {
         if work.leaderships.windows(2).any(|pair| pair[1].fence > pair[0].fence + 1) {
             self.imply("split_vote", &self.members.clone());
         }
+
         self.name_repetitions();
-        (truth.faults, truth.implied) = (merged(self.faults), self.implied);
+        truth.faults = merged(self.faults);
+        truth.implied = self.implied;
         truth.members = self.members;
     }
 
@@ -124,6 +130,7 @@ impl Ledger {
         truth.missing = self.members.iter().filter(is_apart).chain(&self.down).cloned().collect();
         let involved = self.lasting().flat_map(Fault::involved).chain(&self.disabled);
         truth.impaired.extend(involved.filter(|name| !truth.missing.contains(*name)).cloned());
+
         let status: &[&str] = match truth.leader {
             None if self.down == self.members => &["stopped"],
             None => &["leaderless"],
@@ -142,9 +149,11 @@ impl Ledger {
             let until = fault.to_s.map_or(f64::MAX, |to| to + AFTERMATH_S);
             hits && fault.from_s <= outage.from_s + outage.max_s && outage.from_s <= until
         };
+
         let mut found = Vec::new();
         for (led, outage) in work.leaderships.iter().zip(&truth.outages) {
-            let (leader, at) = (&led.member, outage.from_s);
+            let leader = &led.member;
+            let at = outage.from_s;
             if !self.faults.iter().any(|fault| explains(fault, leader, outage)) {
                 found.push(format!("{leader} lost its leadership at {at:.1} s without a fault"));
             }
@@ -162,7 +171,9 @@ impl Ledger {
             let same =
                 all.iter().filter(|it| (&it.cause, &it.members) == (&fault.cause, &fault.members));
             let repeated = REPEATED.iter().find(|(once, _)| *once == fault.cause);
-            if let Some((_, often)) = repeated.filter(|_| same.count() >= 3) {
+            if let Some((_, often)) = repeated
+                && same.count() >= 3
+            {
                 self.implied.push(fault.clone());
                 fault.cause = (*often).to_owned();
             }
@@ -170,7 +181,7 @@ impl Ledger {
     }
 }
 
-/// One fault for each cause. It is over when all its parts are.
+/// Merges the faults of each cause into one, which ends with the last of them.
 pub fn merged(faults: Vec<Fault>) -> Vec<Fault> {
     let mut merged: Vec<Fault> = Vec::new();
     for fault in faults {
@@ -188,7 +199,7 @@ pub fn merged(faults: Vec<Fault>) -> Vec<Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checker::StartId;
+    use crate::checker::Life;
     use crate::history::Entry;
 
     const S: u64 = 1_000_000_000;
@@ -197,7 +208,7 @@ mod tests {
     fn after_a_kill_of(victim: &str) -> Truth {
         let life = |name: &str, fence, times: [u64; 2]| {
             let yes = times.map(|at| Entry::Yes { fence, before: at * S, after: at * S });
-            StartId { name: name.to_owned(), entries: yes.to_vec(), ..StartId::default() }
+            Life { name: name.to_owned(), entries: yes.to_vec(), ..Life::default() }
         };
         let lives = [life("a.1", 1, [1, 5]), life("b.1", 2, [6, 20])];
         let (members, down) =

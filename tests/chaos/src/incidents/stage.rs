@@ -13,23 +13,23 @@ use super::{HEARTBEAT, SIGN_OF_LIFE, SPANS, TRUTH};
 use crate::authority::Authority;
 use crate::clocks::Clocks;
 use crate::cluster::{Cluster, PORT};
-use crate::disk::UserCommand;
+use crate::disk::DiskFault;
 use crate::monotonic::{self, nanos};
 use crate::network::Link;
 use crate::{journal, work};
 
 /// Long enough for a sign of life of every member to be exported.
 const CALM: Duration = SIGN_OF_LIFE.saturating_add(Duration::from_millis(1500));
-/// How long members may take to elect their first leader, to exit, or to meet after a fault.
+/// The timeout for members to elect a first leader, to exit, or to agree after a fault.
 const PATIENCE: Duration = Duration::from_secs(30);
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const WRONG_CLUSTER: &str = "choas";
 
 struct Stage {
     cluster: Cluster,
     ledger: Ledger,
     /// The member in each role.
-    cast: Vec<usize>,
+    members_by_role: Vec<usize>,
     origin: u64,
     /// When the last running members were killed or paused, and the ledger just before.
     blind: Option<(u64, Ledger)>,
@@ -38,8 +38,13 @@ struct Stage {
 /// Stages the incident in `scratch`, and writes its recording to `into`.
 pub fn record(kind: &Kind, scratch: &Path, into: &Path) -> io::Result<()> {
     let hosts = (kind.members, 0);
-    let cluster =
-        Cluster::new(scratch.into(), hosts, &[work::Kind::Ticks], Clocks::Real, crate::chance());
+    let cluster = Cluster::new(
+        scratch.into(),
+        hosts,
+        &[work::Kind::CheckOnly],
+        Clocks::Real,
+        crate::random_seed(),
+    );
     let mut stage = Stage::new(cluster.map_err(io::Error::other)?, kind);
     if kind.is_running {
         stage.play(&[Step::Start(ALL), Step::Settle])?;
@@ -53,11 +58,13 @@ pub fn record(kind: &Kind, scratch: &Path, into: &Path) -> io::Result<()> {
     let copied_unix_ns = nanos(SystemTime::UNIX_EPOCH.elapsed().map_err(io::Error::other)?);
     stage.copy_evidence(into)?;
     let Stage { cluster, ledger, origin, blind, .. } = stage;
-    let remains = cluster.finish();
+    let recording = cluster.finish();
+
     let undecidable = kind.undecidable.map(str::to_owned);
     let mut truth =
         Truth { name: kind.name.to_owned(), copied_unix_ns, undecidable, ..Truth::default() };
-    truth.disturbances.extend(remains.ended.into_iter().map(|(_, text)| text));
+    truth.disturbances.extend(recording.ended.into_iter().map(|(_, text)| text));
+
     let (end, mut ledger) = match blind {
         Some((at, before)) => {
             truth.unseen = merged(ledger.faults[before.faults.len()..].to_vec());
@@ -68,23 +75,25 @@ pub fn record(kind: &Kind, scratch: &Path, into: &Path) -> io::Result<()> {
         None => (copied, ledger),
     };
     truth.end_s = between(origin, end);
-    let has_lived = |name: &String| remains.lives.iter().any(|life| member(life) == name);
+
+    let has_lived = |name: &String| recording.lives.iter().any(|life| member(life) == name);
     let unstarted: Names = ledger.members.iter().filter(|name| !has_lived(name)).cloned().collect();
     // The quorum of a bootstrap is every member.
     ledger.strike("no_quorum", &unstarted, 0.0);
-    ledger.conclude(&Work::new(&remains.lives, origin, end), &mut truth);
+    ledger.conclude(&Work::new(&recording.lives, origin, end), &mut truth);
     fs::write(into.join(TRUTH), serde_json::to_string_pretty(&truth)? + "\n")
 }
 
 impl Stage {
     fn new(mut cluster: Cluster, kind: &Kind) -> Stage {
-        let cast: Vec<usize> = (0..cluster.len()).collect();
+        let members_by_role: Vec<usize> = (0..cluster.len()).collect();
         let peers: Vec<_> =
-            cast.iter().map(|at| (cluster.name(*at), cluster.address(*at))).collect();
-        cast.iter().for_each(|at| cluster.configuration(*at).peers.clone_from(&peers));
+            members_by_role.iter().map(|at| (cluster.name(*at), cluster.address(*at))).collect();
+        members_by_role.iter().for_each(|at| cluster.configuration(*at).peers.clone_from(&peers));
+
         let heartbeat = HEARTBEAT.as_millis().to_string();
-        let (pulse, folder) =
-            ((HEARTBEAT / 4).as_millis().to_string(), cluster.folder().to_owned());
+        let pulse = (HEARTBEAT / 4).as_millis().to_string();
+        let folder = cluster.folder().to_owned();
         let spans = folder.join(SPANS).display().to_string();
         let mut arguments = vec!["--heartbeat", &heartbeat, "--fastest-heartbeat", &heartbeat];
         arguments.extend(["--pulse", &pulse, "--spans", &spans]);
@@ -92,6 +101,7 @@ impl Stage {
         if !kind.has(|step| matches!(step, Step::DiskHangs(_) | Step::DiskFails(_))) {
             arguments.push("--idle");
         }
+
         let certificates = folder.join("certificates");
         let shown = certificates.display().to_string();
         if kind.has(|step| matches!(step, Step::ForeignCa(_))) {
@@ -100,20 +110,24 @@ impl Stage {
             arguments.extend(["--certificates", &shown]);
         }
         cluster.arguments = arguments.into_iter().map(str::to_owned).collect();
+
         let members: Names = peers.iter().map(|(name, _)| (*name).to_owned()).collect();
         let ledger = Ledger { down: members.clone(), members, ..Ledger::default() };
-        Stage { cluster, ledger, cast, origin: monotonic::now(), blind: None }
+        Stage { cluster, ledger, members_by_role, origin: monotonic::now(), blind: None }
     }
 
     fn play(&mut self, steps: &[Step]) -> io::Result<()> {
         for step in steps {
-            let (begun, before) = (monotonic::now(), self.ledger.clone());
+            let begun = monotonic::now();
+            let before = self.ledger.clone();
             self.step(*step)?;
+
             if self.ledger.down != self.ledger.members {
                 self.blind = None;
             } else if matches!(step, Step::Kill(_) | Step::Pause(_)) {
                 self.blind = Some((begun, before));
             }
+
             // A configuration has no effect before a start.
             if !self.ledger.faults.is_empty() && self.cluster.has_started() {
                 self.ledger.count_votes();
@@ -129,7 +143,7 @@ impl Stage {
             Step::Settle => self.settle()?,
             Step::Start(who) => {
                 self.at(who).into_iter().try_for_each(|at| self.cluster.start(at))?;
-                self.back(&["crash", "planned"], who);
+                self.mark_running(&["crash", "planned"], who);
             }
             Step::Kill(who) => self.kill("crash", who),
             Step::Pause(who) => {
@@ -137,7 +151,7 @@ impl Stage {
             }
             Step::Resume(who) => {
                 self.at(who).into_iter().for_each(|at| self.cluster.resume(at));
-                self.back(&["paused"], who);
+                self.mark_running(&["paused"], who);
             }
             Step::Stop(who) => {
                 self.take_down("planned", who)
@@ -148,8 +162,9 @@ impl Stage {
                 }
             }
             Step::Transfer => {
-                let (leader, now) = (self.names(1), self.now());
-                self.cluster.transfer(self.cast[0]);
+                let leader = self.names(1);
+                let now = self.now();
+                self.cluster.transfer(self.members_by_role[0]);
                 self.ledger.strike("planned", &leader, now);
                 self.ledger.end(&["planned"], &leader, now);
             }
@@ -161,10 +176,10 @@ impl Stage {
             Step::Cut(..) | Step::Drop(..) | Step::Loss(..) | Step::Delay(_) | Step::Heal => {
                 self.change_network(step);
             }
-            Step::DiskHangs(who) => self.break_disks("slow_disk", who, UserCommand::Hang),
-            Step::DiskFails(who) => self.break_disks("failed_disk", who, UserCommand::Fail),
+            Step::DiskHangs(who) => self.break_disks("slow_disk", who, DiskFault::Hang),
+            Step::DiskFails(who) => self.break_disks("failed_disk", who, DiskFault::Fail),
             Step::DiskRecovers(who) => {
-                self.at(who).into_iter().for_each(|at| self.cluster.order(at, None));
+                self.at(who).into_iter().for_each(|at| self.cluster.set_disk_fault(at, None));
                 self.enable(&["slow_disk", "failed_disk"], &self.names(who));
             }
             Step::Wipe(who) => {
@@ -190,13 +205,14 @@ impl Stage {
     }
 
     fn change_network(&mut self, step: Step) {
-        let (sound, now) = (Link::default(), self.now());
+        let sound = Link::default();
+        let now = self.now();
         let mut receivers = Names::new();
         let (cause, about) = match step {
             Step::Cut(one, other) => {
                 self.link(one, other, Link { cut: true, ..sound });
                 self.link(other, one, Link { cut: true, ..sound });
-                let is_one_link = self.at(one | other).len() < self.cast.len();
+                let is_one_link = self.at(one | other).len() < self.members_by_role.len();
                 ("cut", if is_one_link { one | other } else { one })
             }
             Step::Drop(from, to) => {
@@ -227,8 +243,9 @@ impl Stage {
         for from in self.at(senders) {
             for to in self.at(receivers).into_iter().filter(|to| *to != from) {
                 self.cluster.links.set(self.cluster.place(from), self.cluster.place(to), link);
-                let pair = (self.name(from), self.name(to));
-                self.ledger.cuts.extend(link.cut.then_some(pair));
+                if link.cut {
+                    self.ledger.cuts.insert((self.name(from), self.name(to)));
+                }
             }
         }
     }
@@ -237,7 +254,8 @@ impl Stage {
         let name = self.name(at);
         match step {
             Step::Address(_, others) | Step::Swap(_, others) => {
-                let (others, names) = (self.at(others), self.names(others));
+                let names = self.names(others);
+                let others = self.at(others);
                 for (other, partner) in others.iter().zip(others.iter().rev()) {
                     let address = self.cluster.address(*partner);
                     self.cluster.configuration(at).peers[*other].1 = match step {
@@ -270,14 +288,14 @@ impl Stage {
         self.at(who)
     }
 
-    fn back(&mut self, causes: &[&str], who: Roles) {
+    fn mark_running(&mut self, causes: &[&str], who: Roles) {
         let names = self.names(who);
         self.ledger.end(causes, &names, self.now());
         self.ledger.down.retain(|name| !names.contains(name));
     }
 
-    fn break_disks(&mut self, cause: &str, who: Roles, order: UserCommand) {
-        self.at(who).into_iter().for_each(|at| self.cluster.order(at, Some(order)));
+    fn break_disks(&mut self, cause: &str, who: Roles, fault: DiskFault) {
+        self.at(who).into_iter().for_each(|at| self.cluster.set_disk_fault(at, Some(fault)));
         self.ledger.strike(cause, &self.names(who), self.now());
         self.ledger.disabled.extend(self.names(who));
     }
@@ -291,8 +309,9 @@ impl Stage {
         let begun = monotonic::now();
         self.expect("a first leader that all know", |cluster| cluster.agrees(begun))?;
         self.hold(CALM)?;
+
         let leader = self.cluster.leader();
-        self.cast.sort_by_key(|at| Some(*at) != leader);
+        self.members_by_role.sort_by_key(|at| Some(*at) != leader);
         Ok(())
     }
 
@@ -303,12 +322,13 @@ impl Stage {
         };
         let wiped: Vec<usize> =
             self.at(ALL).into_iter().filter(|at| is_lost(&self.name(*at))).collect();
-        if wiped.len() <= self.cast.len() / 2 {
+        if wiped.len() <= self.members_by_role.len() / 2 {
             for at in wiped {
-                self.expect("a new disk to be admitted", |cluster| cluster.is_named(at))?;
+                self.expect("a new disk to be admitted", |cluster| cluster.may_vote(at))?;
                 self.enable(&["lost_disk"], &Names::from([self.name(at)]));
             }
         }
+
         if self.ledger.down.is_empty()
             && self.ledger.faults.iter().all(|fault| fault.to_s.is_some())
         {
@@ -320,7 +340,7 @@ impl Stage {
 
     fn hold(&mut self, span: Duration) -> io::Result<()> {
         std::thread::sleep(span);
-        self.cluster.look()
+        self.cluster.poll()
     }
 
     fn expect(&mut self, what: &str, is: impl Fn(&mut Cluster) -> bool) -> io::Result<()> {
@@ -329,12 +349,12 @@ impl Stage {
             if monotonic::now() > until {
                 return Err(io::Error::other(format!("waited {PATIENCE:?} in vain for {what}")));
             }
-            self.hold(LOOK)?;
+            self.hold(POLL_INTERVAL)?;
         }
         Ok(())
     }
 
-    /// One journal for each member that has started, with all its lives, and the spans of all.
+    /// Copies the spans, and joins the journals of each member's lives into one file.
     fn copy_evidence(&self, into: &Path) -> io::Result<()> {
         let folder = self.cluster.folder();
         for name in &self.ledger.members {
@@ -349,8 +369,9 @@ impl Stage {
         fs::copy(folder.join(SPANS), into.join(SPANS)).map(drop)
     }
 
+    /// Returns the indices of the members in these roles.
     fn at(&self, who: Roles) -> Vec<usize> {
-        let roles = self.cast.iter().enumerate();
+        let roles = self.members_by_role.iter().enumerate();
         roles.filter(|(role, _)| who & (1 << role) != 0).map(|(_, at)| *at).collect()
     }
 

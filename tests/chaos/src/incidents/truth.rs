@@ -1,5 +1,5 @@
-//! What really happened in an incident. It comes from the harness's own actions and from what the
-//! members' work wrote, never from a journal or a span.
+//! The ground truth of an incident. It comes from the harness's own actions and from the work's
+//! histories, never from a journal or a span.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -18,27 +18,30 @@ pub struct Truth {
     pub copied_unix_ns: u64,
     /// When the evidence was copied, or when the last member ceased to run.
     pub end_s: f64,
-    /// What was injected, and must be named.
+    /// The injected faults, which `why` must name.
     pub faults: Vec<Fault>,
-    /// What is true as well and may be named, with any of its members: a crash in a restart loop.
+    /// Other true causes that `why` may name, with any of their members, such as a crash in a
+    /// restart loop.
     pub implied: Vec<Fault>,
-    /// Faults that ended the last running members. The rest of the truth is that just before them.
+    /// Faults that ended the last running members. The other fields describe the state just before
+    /// them.
     pub unseen: Vec<Fault>,
-    /// Why no evidence can show the cause of the unseen faults, or of those that are not over.
+    /// The reason, if any, why no evidence can show the cause of the unseen or ongoing faults.
     pub undecidable: Option<String>,
     /// From the first start to the first leader, or to the end.
     pub bootstrap: Outage,
     /// Each later time without a leader.
     pub outages: Vec<Outage>,
-    /// The right words for the end state: `healthy`, `degraded`, `leaderless` or `stopped`.
+    /// The acceptable end states: `healthy`, `degraded`, `leaderless` or `stopped`.
     pub status: Names,
-    /// Whose work ran at the end.
+    /// The member whose work ran at the end.
     pub leader: Option<String>,
-    /// Who is down at the end, or out of the leader's reach.
+    /// The members that are down or out of the leader's reach at the end.
     pub missing: Names,
-    /// Who may be called missing as well, since a lasting or unseen fault involves it.
+    /// Members that may also be reported as missing, because an ongoing or unseen fault involves
+    /// them.
     pub impaired: Names,
-    /// What the harness saw and did not inject. Such a recording is not scored.
+    /// Faults that the harness observed but did not inject. A recording with any is not scored.
     pub disturbances: Vec<String>,
 }
 
@@ -47,9 +50,9 @@ pub struct Truth {
 pub struct Fault {
     /// The code of the cause.
     pub cause: String,
-    /// Of a one-way cut, the senders.
+    /// The affected members. For a one-way cut, the senders.
     pub members: Names,
-    /// Of a one-way cut.
+    /// The receivers of a one-way cut.
     #[serde(default, skip_serializing_if = "Names::is_empty")]
     pub receivers: Names,
     pub from_s: f64,
@@ -90,7 +93,7 @@ impl Fault {
     }
 }
 
-/// `[a b]`
+/// Formats names as `[a b]`.
 pub fn list(names: &Names) -> String {
     format!("[{}]", names.iter().map(String::as_str).collect::<Vec<_>>().join(" "))
 }
@@ -118,10 +121,12 @@ impl fmt::Display for Truth {
             let end = fault.to_s.map_or("not over".to_owned(), |to| format!("until {to:.1} s"));
             write!(f, "{fault} from {:.1} s, {end}; ", fault.from_s)?;
         }
+
         self.unseen.iter().try_for_each(|fault| write!(f, "{fault} at the end, unseen; "))?;
         let unfinished = Some(&self.bootstrap).filter(|it| !it.is_over);
         let mut outages = unfinished.into_iter().chain(&self.outages);
         outages.try_for_each(|outage| write!(f, "no leader for {outage}; "))?;
+
         let leader = self.leader.as_deref().unwrap_or("nobody");
         write!(f, "ends {}, {leader} leads, {} missing", list(&self.status), list(&self.missing))
     }

@@ -11,20 +11,20 @@ use super::truth::{Fault, Names, Outage, Truth, list};
 #[cfg(test)]
 mod tests;
 
-/// How far an event and the work's record of it may be apart, as they come from different threads.
+/// The allowed difference between an event's time and the work's record of it on another thread.
 const SLACK_S: f64 = 0.05;
 const UNKNOWN: &str = "unknown";
 
-/// How good a reading is.
+/// The accuracy of an explanation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Grade {
     Right,
-    /// It says less than the evidence could show, and nothing false.
+    /// Nothing is false, but the evidence could show more.
     Unknown,
     False,
 }
 
-/// What is wrong with a reading.
+/// The false and the undecided statements of an explanation.
 #[derive(Debug, Default)]
 pub struct Verdict {
     pub falsehoods: Vec<String>,
@@ -63,10 +63,13 @@ impl Verdict {
         let mut verdict = Verdict::default();
         match Answer::deserialize(json) {
             Ok(answer) => {
-                answer.findings().for_each(|finding| verdict.happened(finding, truth));
-                truth.faults.iter().for_each(|fault| verdict.is_named(fault, &answer, truth));
-                verdict.end_state(&answer, truth);
-                verdict.times(&answer, truth);
+                answer.findings().for_each(|finding| verdict.check_finding(finding, truth));
+                truth
+                    .faults
+                    .iter()
+                    .for_each(|fault| verdict.check_fault_is_named(fault, &answer, truth));
+                verdict.check_end_state(&answer, truth);
+                verdict.check_times(&answer, truth);
             }
             Err(error) => {
                 verdict.falsehoods.push(format!("the JSON is not as documented: {error}"))
@@ -83,7 +86,8 @@ impl Verdict {
         }
     }
 
-    fn happened(&mut self, finding: &Finding, truth: &Truth) {
+    /// Checks that a finding matches a real fault.
+    fn check_finding(&mut self, finding: &Finding, truth: &Truth) {
         let true_faults = || truth.faults.iter().chain(&truth.implied).chain(&truth.unseen);
         let is_true = if finding.cause == UNKNOWN {
             // Every cluster had a cold start, which must not excuse a suspicion of a member.
@@ -100,6 +104,7 @@ impl Verdict {
             let parts: BTreeSet<Part> = same.iter().flat_map(|it| parts(it)).collect();
             !same.is_empty() && finding.parts().is_subset(&parts)
         };
+
         if !is_true {
             let Finding { cause, about, candidates } = finding;
             let among =
@@ -108,7 +113,8 @@ impl Verdict {
         }
     }
 
-    fn is_named(&mut self, fault: &Fault, answer: &Answer, truth: &Truth) {
+    /// Checks that the answer names an injected fault, with all its members.
+    fn check_fault_is_named(&mut self, fault: &Fault, answer: &Answer, truth: &Truth) {
         let same = || answer.findings().filter(|it| it.cause == fault.cause);
         let named: BTreeSet<Part> = same().flat_map(Finding::parts).collect();
         // A slow network is about no member in particular.
@@ -117,6 +123,7 @@ impl Verdict {
         if left.is_empty() || is_general {
             return;
         }
+
         let open = answer.findings().filter(|it| it.cause == UNKNOWN);
         let open: Vec<&Finding> = open.filter(|it| it.candidates.contains(&fault.cause)).collect();
         let suspects: Names = open.iter().flat_map(|it| it.members()).collect();
@@ -128,7 +135,7 @@ impl Verdict {
         }
     }
 
-    fn end_state(&mut self, answer: &Answer, truth: &Truth) {
+    fn check_end_state(&mut self, answer: &Answer, truth: &Truth) {
         let State { status, leader, missing } = &answer.state;
         if answer.nothing_to_do && !truth.is_whole() {
             self.falsehoods.push("nothing to do, but the cluster is not whole".to_owned());
@@ -136,6 +143,7 @@ impl Verdict {
         if !missing.iter().all(|it| truth.missing.contains(it) || truth.impaired.contains(it)) {
             self.falsehoods.push(format!("not all of {} are missing", list(missing)));
         }
+
         if status == UNKNOWN {
             // Members that vanish together leave their state open.
             if truth.unseen.is_empty() {
@@ -146,6 +154,7 @@ impl Verdict {
             }
             return;
         }
+
         if !truth.status.contains(status) {
             self.falsehoods.push(format!("the end state is not {status}"));
         }
@@ -158,10 +167,12 @@ impl Verdict {
         }
     }
 
-    fn times(&mut self, answer: &Answer, truth: &Truth) {
+    /// Checks whether the incident is reported as over, and the length of its outage.
+    fn check_times(&mut self, answer: &Answer, truth: &Truth) {
         let is_of_start = answer.cause.as_ref().is_some_and(|it| it.cause == "cold_start");
         let is_bootstrap = !truth.bootstrap.is_over || is_of_start;
         let newest = truth.outages.last().copied().or(is_bootstrap.then_some(truth.bootstrap));
+
         // An incident with an outage ends with that, and any other with its faults.
         let is_over = newest.map_or(truth.faults_are_over(), |outage| outage.is_over);
         // The last fault, which nobody recorded, is not over either.
@@ -171,6 +182,7 @@ impl Verdict {
             let text = if is_over { "it is over" } else { "it is not over" };
             self.falsehoods.push(text.to_owned());
         }
+
         let stated = answer.leaderless_min_s.zip(answer.leaderless_s);
         let fits = |outage: Outage, (min, max): (f64, f64)| {
             let contains =
@@ -179,7 +191,7 @@ impl Verdict {
         };
         let is_right = match (newest, stated) {
             (None, None) => answer.leaderless_s.is_none(),
-            // Repeated faults may be told as one incident.
+            // Repeated faults may be reported as one incident.
             (Some(newest), Some(stated)) => {
                 let all = truth.outages.iter().copied().reduce(|sum, it| Outage {
                     min_s: sum.min_s + it.min_s,
@@ -190,9 +202,10 @@ impl Verdict {
             }
             _ => false,
         };
+
         if !is_right {
-            let told = |(min, max)| format!("no leader for {min:.2} to {max:.2} s");
-            let stated = stated.map_or("a leader stayed".to_owned(), told);
+            let describe = |(min, max)| format!("no leader for {min:.2} to {max:.2} s");
+            let stated = stated.map_or("a leader stayed".to_owned(), describe);
             let real = newest.map_or("a leader stayed".to_owned(), |it| it.to_string());
             self.falsehoods.push(format!("it says {stated}; really {real}"));
         }

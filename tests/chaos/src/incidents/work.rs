@@ -1,11 +1,11 @@
-//! Who led when, from what the members' work wrote.
+//! Derives leaderships and outages from the work's histories.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::truth::Outage;
 use super::{HEARTBEAT, SIGN_OF_LIFE};
-use crate::checker::StartId;
+use crate::checker::Life;
 use crate::history::Entry;
 use crate::member::EXPORT_DELAY;
 use crate::monotonic::nanos;
@@ -27,19 +27,19 @@ pub struct Leadership {
 
 /// All lives of an incident, from its first start to its end.
 pub struct Work<'a> {
-    lives: &'a [StartId],
+    lives: &'a [Life],
     origin: u64,
     end: u64,
     pub leaderships: Vec<Leadership>,
 }
 
 /// The member of which this is a life.
-pub fn member(life: &StartId) -> &str {
+pub fn member(life: &Life) -> &str {
     life.name.split('.').next().unwrap_or_default()
 }
 
 impl<'a> Work<'a> {
-    pub fn new(lives: &'a [StartId], origin: u64, end: u64) -> Work<'a> {
+    pub fn new(lives: &'a [Life], origin: u64, end: u64) -> Work<'a> {
         let mut by_fence = BTreeMap::new();
         for life in lives {
             for entry in life.entries.iter().filter(|entry| entry.at() <= end) {
@@ -47,7 +47,8 @@ impl<'a> Work<'a> {
                 by_fence.entry(fence).or_insert((life, after, after)).2 = after;
             }
         }
-        let leadership = |(fence, (life, first, last)): (u64, (&StartId, u64, u64))| {
+
+        let leadership = |(fence, (life, first, last)): (u64, (&Life, u64, u64))| {
             let knows = life.entries.iter().filter(|entry| matches!(entry, Entry::Knows { .. }));
             let changes = knows.chain(life.entries.last()).map(Entry::at);
             let ends = changes.chain(life.stops.iter().map(|stop| stop.from));
@@ -62,12 +63,13 @@ impl<'a> Work<'a> {
         between(self.origin, at)
     }
 
-    /// Who worked at the end.
+    /// Returns the leadership whose work ran at the end.
     pub fn leader(&self) -> Option<&Leadership> {
         self.leaderships.last().filter(|it| it.last + nanos(WORKS) > self.end)
     }
 
-    /// The time before the first leader. It surely counts once every first life has written.
+    /// Returns the outage before the first leader. Its lower bound counts from when all first lives
+    /// had written an entry.
     pub fn bootstrap(&self) -> Outage {
         let first_lives = self.lives.iter().filter(|life| life.name.ends_with(".1"));
         let started = first_lives.filter_map(|life| life.entries.first()).map(Entry::at).max();
@@ -110,15 +112,17 @@ impl<'a> Work<'a> {
         entries.any(|entry| matches!(entry, Entry::Heard { at } if recent.contains(at)))
     }
 
-    /// Each time that a process stood still for a heartbeat, although the harness had not paused it.
+    /// Describes each stall longer than a heartbeat that the harness did not inject.
     pub fn stalls(&self) -> Vec<String> {
-        let of_life = |life: &'a StartId| {
+        let of_life = |life: &'a Life| {
             life.entries.iter().filter_map(move |entry| {
                 let Entry::Gap { from, to } = *entry else { return None };
                 let overlaps =
                     life.stops.iter().map(|it| it.to.min(to).saturating_sub(it.from.max(from)));
                 let unasked = (to - from).saturating_sub(overlaps.sum());
-                let (name, length, at) = (&life.name, between(0, unasked), self.seconds(from));
+                let name = &life.name;
+                let length = between(0, unasked);
+                let at = self.seconds(from);
                 (to < self.end && unasked > nanos(HEARTBEAT))
                     .then(|| format!("{name} stalled for {length:.2} s at {at:.1} s"))
             })
@@ -139,8 +143,8 @@ mod tests {
 
     const S: u64 = 1_000_000_000;
 
-    fn life(name: &str, entries: Vec<Entry>, stops: Vec<Span>) -> StartId {
-        StartId { name: name.to_owned(), clock: None, entries, stops }
+    fn life(name: &str, entries: Vec<Entry>, stops: Vec<Span>) -> Life {
+        Life { name: name.to_owned(), clock: None, entries, stops }
     }
 
     fn yes(fence: u64, at: u64) -> Entry {

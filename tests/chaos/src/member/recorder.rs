@@ -1,4 +1,4 @@
-//! A member's transport that writes down what it sends, for a stranger to say again.
+//! A transport that records its requests, for a stranger to replay.
 
 use std::fs::File;
 use std::io::Write;
@@ -15,17 +15,17 @@ use hustings::wire::encode_request;
 
 use crate::options::{self, Options};
 
-/// The first elections, and the heartbeats after them.
+/// Enough requests to cover the first elections and the heartbeats after them.
 const REQUESTS_MAX: usize = 500;
 
-/// The built-in transport, and a file.
+/// Wraps the built-in transport, and appends each request to a file with a length prefix.
 pub struct Recorder {
     transport: GrpcTransport,
     file: File,
     written: AtomicUsize,
 }
 
-/// One for the member `name`, with a file for this life in the folder `--record`.
+/// Creates the transport of member `name`, with a new file in the directory `--record`.
 pub fn open(options: &Options, name: &str) -> Result<Recorder, BoxError> {
     let peers = options::peers(&options.get::<String>("--peers")?).into_iter();
     let security = match options.has("--certificates") {
@@ -34,6 +34,7 @@ pub fn open(options: &Options, name: &str) -> Result<Recorder, BoxError> {
         )?),
         false => Security::Insecure,
     };
+
     let transport = GrpcTransport::new(GrpcConfig {
         node: NodeId::new(name)?,
         listen: options.get("--listen")?,
@@ -41,9 +42,10 @@ pub fn open(options: &Options, name: &str) -> Result<Recorder, BoxError> {
             .map(|(node, address)| Ok((NodeId::new(node)?, address)))
             .collect::<Result<_, BoxError>>()?,
         security,
-        // As an elector has it.
+        // The same limit as an elector's own transport.
         backoff_max: options.timing()?.election_timeout_min * 2 / 5,
     });
+
     let life = format!("{name}.{}", std::process::id());
     let file = File::create(options.get::<PathBuf>("--record")?.join(life))?;
     Ok(Recorder { transport, file, written: AtomicUsize::new(0) })

@@ -15,7 +15,7 @@ use opentelemetry_sdk::trace::{
 
 use crate::options::Options;
 
-/// How long a span waits for its batch, as with `hustings::telemetry::init`.
+/// The batch delay, as in `hustings::telemetry::init`.
 pub const EXPORT_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Debug)]
@@ -34,6 +34,7 @@ pub fn provider(options: &Options) -> Result<Option<SdkTracerProvider>, BoxError
     if !options.has("--spans") {
         return Ok(None);
     }
+
     let file =
         File::options().create(true).append(true).open(options.get::<PathBuf>("--spans")?)?;
     let batches = BatchConfigBuilder::default().with_scheduled_delay(EXPORT_DELAY).build();

@@ -27,14 +27,14 @@ impl Certificates {
         |it| it.other = None,
     ];
 
-    /// With a new CA, and the operator's certificate.
+    /// Creates a CA, and issues the operator's certificate.
     pub fn new(folder: PathBuf) -> Certificates {
         let certificates = Certificates { folder, issuer: Authority::new(), other: None };
         certificates.issue(OPERATOR);
         certificates
     }
 
-    /// What makes a member use them.
+    /// Returns the arguments that make a member use these certificates.
     pub fn arguments(&self) -> [String; 2] {
         ["--certificates".to_owned(), self.folder.display().to_string()]
     }
@@ -55,12 +55,13 @@ impl Certificates {
             3 => ("does not match its key", (good().0, good().1)),
             _ => ("is truncated", (good().0[..200].to_owned(), good().1)),
         };
+
         println!("{:11}the certificate of {name} {what}", "");
         fs::write(self.folder.join(name).join("tls.crt"), certificate)?;
         fs::write(self.folder.join(name).join("tls.key"), key)
     }
 
-    /// How the operator connects.
+    /// Returns the operator's TLS settings.
     pub fn security(&self) -> io::Result<Security> {
         Tls::from_directory(self.folder.join(OPERATOR)).map(Security::Tls).map_err(io::Error::other)
     }

@@ -1,4 +1,4 @@
-//! How the operator asks members for their status, gives them commands, and waits.
+//! The operator's status requests, admin commands and waits.
 
 use std::io;
 use std::time::Duration;
@@ -11,11 +11,10 @@ use super::{MAIN, Session};
 use crate::monotonic::{self, ms};
 use crate::nemesis::PATIENCE;
 
-/// How often the operator asks: each question costs a member a TLS handshake.
-const LOOK: Duration = Duration::from_millis(50);
-/// How long it waits for a status, and for the answer to a command.
-const ASK: Duration = Duration::from_secs(2);
-const ORDER: Duration = Duration::from_secs(8);
+/// The polling interval. Each request costs a member a TLS handshake.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl Session<'_> {
     pub(super) fn node(&self, at: usize) -> io::Result<NodeId> {
@@ -33,8 +32,8 @@ impl Session<'_> {
         group: &str,
         call: impl AsyncFnOnce(&str, &GroupId, &Security) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let (address, security) =
-            (self.cluster.address(at), self.operator.certificates.security()?);
+        let address = self.cluster.address(at);
+        let security = self.operator.certificates.security()?;
         let group = GroupId::new(group).map_err(io::Error::other)?;
         self.cluster.machine(self.cluster.operators_host()).run(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -44,7 +43,9 @@ impl Session<'_> {
 
     fn status(&self, at: usize, group: &str) -> io::Result<Status> {
         self.call(at, group, async |address, group, security| {
-            status::ask(address, Some(group), security, ASK).await.map_err(io::Error::other)
+            status::ask(address, Some(group), security, STATUS_TIMEOUT)
+                .await
+                .map_err(io::Error::other)
         })
     }
 
@@ -52,7 +53,8 @@ impl Session<'_> {
     pub(super) fn order(&self, at: usize, group: &str, order: &Order) -> io::Result<String> {
         let order = order.clone();
         self.call(at, group, async move |address, group, security| {
-            let answer = status::order(address, Some(group), security, &order, ORDER).await;
+            let answer =
+                status::order(address, Some(group), security, &order, COMMAND_TIMEOUT).await;
             answer.map_err(io::Error::other)
         })
     }
@@ -76,6 +78,7 @@ impl Session<'_> {
                     );
                     return None;
                 }
+
                 let Err(error) = session.order(leader, &group, order) else { return Some(()) };
                 last = error.to_string();
                 last.contains(if removes { "is not a member" } else { "is a member already" })
@@ -95,7 +98,7 @@ impl Session<'_> {
         })
     }
 
-    /// SIGTERM.
+    /// Sends SIGTERM and waits for the exit.
     pub(super) fn stop(&mut self, at: usize) -> io::Result<()> {
         self.cluster.terminate(at);
         let what = format!("{} to leave", self.cluster.name(at));
@@ -111,14 +114,15 @@ impl Session<'_> {
     pub(super) fn settle(&mut self) -> io::Result<()> {
         self.groups().iter().try_for_each(|group| {
             let what = format!("all members to be ready and work to run in group {group}");
-            self.wait(&what, |session| session.is_sound(group)?.then_some(()))
+            self.wait(&what, |session| session.is_healthy(group)?.then_some(()))
         })
     }
 
-    fn is_sound(&self, group: &str) -> Option<bool> {
+    fn is_healthy(&self, group: &str) -> Option<bool> {
         let all = self.members().into_iter().map(|at| self.status(at, group).ok());
         let all: Vec<Status> = all.collect::<Option<_>>()?;
         let leader = all.iter().find(|status| status.working == "yes")?;
+
         let takes_part = |status: &Status| {
             let seen = leader.member(&status.node);
             status.ready
@@ -132,7 +136,7 @@ impl Session<'_> {
         self.cluster.wait(monotonic::nanos(span), |_| false).map(drop)
     }
 
-    /// Waits for something, for at most twice the nemesis's patience.
+    /// Polls until `found` returns a value, for at most twice [`PATIENCE`].
     pub(super) fn wait<T>(
         &mut self,
         what: &str,
@@ -143,8 +147,9 @@ impl Session<'_> {
             if let Some(found) = found(self) {
                 return Ok(found);
             }
-            self.pause(LOOK)?;
+            self.pause(POLL_INTERVAL)?;
         }
+
         let seconds = ms(2 * PATIENCE) / 1e3;
         Err(io::Error::other(format!(
             "waited {seconds:.0} s in vain for {what}{}",
@@ -152,7 +157,7 @@ impl Session<'_> {
         )))
     }
 
-    /// What each member reports of each group, one line each.
+    /// Formats each member's status in each group, one per line.
     fn describe(&self) -> String {
         let line = |at: usize, group: &str| {
             let report = self.status(at, group).map(|status| {
@@ -163,6 +168,7 @@ impl Session<'_> {
             let report = report.unwrap_or_else(|error| error.to_string());
             format!("\n    {}/{group}: {report}", self.cluster.name(at))
         };
+
         let of_group = |group: &String| {
             self.members().into_iter().map(|at| line(at, group)).collect::<String>()
         };

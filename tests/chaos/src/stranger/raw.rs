@@ -1,4 +1,4 @@
-//! Strangers that say no whole request: sockets, and frames written by hand.
+//! Strangers that work below the election protocol, with raw sockets and hand-written frames.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -22,11 +22,11 @@ use super::{Plan, Tally};
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const ELECTION: &str = "/hustings.v1.Election/AppendEntries";
-/// How long a stranger waits for a connection.
+/// The connect timeout.
 const CONNECT_MAX: Duration = Duration::from_secs(3);
-/// Resets that are sent in one go.
+/// The number of resets or frames in one write.
 const BATCH: u32 = 64;
-/// What a body claims, and does not quite send. Any honest one is shorter.
+/// The declared length of an incomplete body.
 const BODY: u32 = 64 * 1024;
 
 /// A connection, in plaintext or not.
@@ -34,14 +34,14 @@ trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 type Stream = Box<dyn Duplex>;
 
-/// A frame: its kind, flags, stream and content.
+/// Encodes an HTTP/2 frame.
 fn frame(kind: u8, flags: u8, stream: u32, content: &[u8]) -> Vec<u8> {
     let len = u32::try_from(content.len()).unwrap_or(0).to_be_bytes();
     let head = [&len[1..], &[kind, flags], &stream.to_be_bytes()].concat();
     [&head, content].concat()
 }
 
-/// The preface, and settings: each a number and a value.
+/// Encodes the HTTP/2 preface and a SETTINGS frame.
 fn greeting(settings: &[(u16, u32)]) -> Vec<u8> {
     let content: Vec<u8> = settings
         .iter()
@@ -50,7 +50,7 @@ fn greeting(settings: &[(u16, u32)]) -> Vec<u8> {
     [PREFACE, &frame(4, 0, 0, &content)].concat()
 }
 
-/// The headers of a request (HPACK with its static table): `GET` ends with them.
+/// Encodes a HEADERS frame with HPACK's static table. For a `GET`, it also ends the stream.
 fn headers(stream: u32, is_get: bool, path: &str) -> Vec<u8> {
     let text = |text: &str| [&[u8::try_from(text.len()).unwrap_or(0)], text.as_bytes()].concat();
     let method = if is_get { 0x82 } else { 0x83 };
@@ -59,7 +59,8 @@ fn headers(stream: u32, is_get: bool, path: &str) -> Vec<u8> {
     frame(1, if is_get { 5 } else { 4 }, stream, &content)
 }
 
-/// Speaks TLS to members, and shows no certificate. The folder is that of one of them.
+/// Returns a connector without a client certificate, which trusts the CA in a member's TLS
+/// directory.
 pub fn tls(folder: &Path) -> Result<TlsConnector, BoxError> {
     let mut authorities = RootCertStore::empty();
     authorities.add(CertificateDer::from_pem_file(folder.join("ca.crt"))?)?;
@@ -69,8 +70,7 @@ pub fn tls(folder: &Path) -> Result<TlsConnector, BoxError> {
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-/// Keeps so many connections, each begun again some time after its end. With TLS a stranger comes as
-/// far as one without a certificate can.
+/// Keeps `connections` connections open, reopening each after a pause when it closes.
 pub async fn run(
     plan: Plan,
     (peers, tls): (&[(String, String)], Option<TlsConnector>),
@@ -79,11 +79,12 @@ pub async fn run(
 ) -> Result<ExitCode, BoxError> {
     let mut tasks = JoinSet::new();
     for (at, (name, address)) in peers.iter().cycle().take(connections).enumerate() {
-        let (address, tally) = (address.parse()?, tally.clone());
+        let address = address.parse()?;
+        let tally = tally.clone();
         let tls = tls.clone().map(|tls| (tls, name.clone()));
         tasks.spawn(async move {
             loop {
-                keep(plan, at, (address, tls.as_ref()), &tally).await;
+                run_connection(plan, at, (address, tls.as_ref()), &tally).await;
                 sleep(pause(plan)).await;
             }
         });
@@ -101,27 +102,27 @@ fn pause(plan: Plan) -> Duration {
     }
 }
 
-type Whom<'a> = (SocketAddr, Option<&'a (TlsConnector, String)>);
+type Target<'a> = (SocketAddr, Option<&'a (TlsConnector, String)>);
 
-async fn keep(plan: Plan, at: usize, whom: Whom<'_>, tally: &Tally) {
+async fn run_connection(plan: Plan, at: usize, target: Target<'_>, tally: &Tally) {
     tally.add(|tally| &tally.made);
-    if let Ok(Ok(stream)) = timeout(CONNECT_MAX, connect(plan, whom)).await {
+    if let Ok(Ok(stream)) = timeout(CONNECT_MAX, connect(plan, target)).await {
         let _ = match plan {
             Plan::SlowReader => ask_and_leave_unread(stream).await,
             Plan::Resets => reset(stream, tally).await,
             Plan::Bodies => send_bodies(stream, tally).await,
             Plan::Handshakes => greet_and_leave(stream).await,
             Plan::Frames => send_plain_frames(stream, at.is_multiple_of(2), tally).await,
-            Plan::Greeted => say(stream, &greeting(&[]), tally).await,
-            _ => say(stream, [&b""[..], &PREFACE[..10], b"\0"][at % 3], tally).await,
+            Plan::Greeted => send_and_wait(stream, &greeting(&[]), tally).await,
+            _ => send_and_wait(stream, [&b""[..], &PREFACE[..10], b"\0"][at % 3], tally).await,
         };
     }
     tally.add(|tally| &tally.ended);
 }
 
-async fn connect(plan: Plan, (address, tls): Whom<'_>) -> Result<Stream, BoxError> {
+async fn connect(plan: Plan, (address, tls): Target<'_>) -> Result<Stream, BoxError> {
     let stream = TcpStream::connect(address).await?;
-    // Whichever end closes it: no port waits for packets that are late.
+    // Skip TIME_WAIT, so that the port is free as soon as the connection closes.
     let _ = stream.set_zero_linger();
     Ok(match tls {
         Some((tls, name)) if plan != Plan::HalfOpen => {
@@ -131,10 +132,11 @@ async fn connect(plan: Plan, (address, tls): Whom<'_>) -> Result<Stream, BoxErro
     })
 }
 
-/// Says something, and waits for the end.
-async fn say(mut stream: Stream, words: &[u8], tally: &Tally) -> Result<(), BoxError> {
+/// Sends bytes, and reads until the connection closes.
+async fn send_and_wait(mut stream: Stream, words: &[u8], tally: &Tally) -> Result<(), BoxError> {
     stream.write_all(words).await?;
-    let (mut buffer, mut is_answered) = ([0; 64], false);
+    let mut buffer = [0; 64];
+    let mut is_answered = false;
     while stream.read(&mut buffer).await? > 0 {
         if !std::mem::replace(&mut is_answered, true) {
             tally.add(|tally| &tally.answered);
@@ -155,7 +157,8 @@ async fn send_plain_frames(
     let head = |len: u32| [&[1][..], &[0; 10], &len.to_be_bytes()].concat();
     stream.write_all(&greeting(&[(0xf857, 1)])).await?;
     if endless {
-        return say(stream, &[head(BODY), vec![0; BODY as usize - 1]].concat(), tally).await;
+        return send_and_wait(stream, &[head(BODY), vec![0; BODY as usize - 1]].concat(), tally)
+            .await;
     }
     loop {
         stream.write_all(&head(0).repeat(BATCH as usize)).await?;
@@ -163,7 +166,7 @@ async fn send_plain_frames(
     }
 }
 
-/// Has many answers made, and room for none of them. Its pings notice the end.
+/// Sends requests with a flow-control window of zero. Pings then detect when the connection closes.
 async fn ask_and_leave_unread(mut stream: Stream) -> Result<(), BoxError> {
     const WINDOW: u16 = 4;
     stream.write_all(&greeting(&[(WINDOW, 0)])).await?;
@@ -194,7 +197,7 @@ async fn reset(mut stream: Stream, tally: &Tally) -> Result<(), BoxError> {
     Ok(())
 }
 
-/// As many requests as the member takes at once, each of which lacks its last byte.
+/// Opens as many requests as the member allows, each without its last byte.
 async fn send_bodies(stream: Stream, tally: &Tally) -> Result<(), BoxError> {
     let (mut sender, connection) = h2::client::handshake(stream).await?;
     let mut tasks = JoinSet::new();

@@ -1,5 +1,4 @@
-//! What a stranger did, and what came of it: told on its output, again and again, since it is
-//! killed in the end.
+//! A stranger's counters. It prints them periodically, because it ends by being killed.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,10 +7,10 @@ use std::time::Duration;
 
 use hustings::message::{CallError, Reply, Verdict};
 
-const EVERY: Duration = Duration::from_millis(250);
-const WORD: &str = "tally ";
+const PRINT_INTERVAL: Duration = Duration::from_millis(250);
+const PREFIX: &str = "tally ";
 
-/// Counts while it goes on.
+/// The counts of a stranger's attempts and their outcomes.
 #[derive(Debug, Default)]
 pub struct Tally {
     /// Connections, or requests.
@@ -24,32 +23,32 @@ pub struct Tally {
     pub ended: AtomicU64,
 }
 
-/// What was counted: made, answered, granted, ended.
-pub type Deeds = [u64; 4];
+/// A snapshot of a [`Tally`]: made, answered, granted, ended.
+pub type Counts = [u64; 4];
 
 impl Tally {
-    /// One that a thread tells.
-    pub fn told() -> Arc<Tally> {
+    /// Returns a new tally, and starts the thread that prints it.
+    pub fn start_reporting() -> Arc<Tally> {
         let tally = Arc::<Tally>::default();
-        let told = tally.clone();
+        let shared = tally.clone();
         std::thread::spawn(move || {
             loop {
-                let Tally { made, answered, granted, ended } = &*told;
+                let Tally { made, answered, granted, ended } = &*shared;
                 let [made, answered, granted, ended] =
                     [made, answered, granted, ended].map(|count| count.load(Ordering::Relaxed));
-                println!("{WORD}{made} {answered} {granted} {ended}");
-                std::thread::sleep(EVERY);
+                println!("{PREFIX}{made} {answered} {granted} {ended}");
+                std::thread::sleep(PRINT_INTERVAL);
             }
         });
         tally
     }
 
-    /// Counts one more.
+    /// Increments the selected counter.
     pub fn add(&self, count: impl Fn(&Tally) -> &AtomicU64) {
         count(self).fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts what came of a request.
+    /// Counts a request and its outcome.
     pub fn note(&self, answer: &Result<Reply, CallError>) {
         self.add(|tally| &tally.made);
         match answer {
@@ -64,10 +63,10 @@ impl Tally {
     }
 }
 
-/// The newest count in an output.
-pub fn read(output: &Path) -> Option<Deeds> {
+/// Reads the latest counts from a stranger's output file.
+pub fn read(output: &Path) -> Option<Counts> {
     let text = std::fs::read_to_string(output).ok()?;
-    text.lines().rev().filter_map(|line| line.strip_prefix(WORD)).find_map(|line| {
+    text.lines().rev().filter_map(|line| line.strip_prefix(PREFIX)).find_map(|line| {
         let counts: Vec<u64> = line.split(' ').filter_map(|count| count.parse().ok()).collect();
         counts.try_into().ok()
     })
