@@ -32,7 +32,7 @@ static WATCHED: Watched = Watched;
 
 impl Watched {
     fn note(size: usize) {
-        // A thread that ends may allocate when its locals are gone; nobody asks about it any more.
+        // An exiting thread may allocate after its thread-locals are destroyed.
         let _ = LARGEST.try_with(|largest| largest.set(largest.get().max(size)));
     }
 }

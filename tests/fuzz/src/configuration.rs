@@ -1,5 +1,5 @@
-//! The configuration of an operator: times, names, addresses, the environment. It is refused with a
-//! reason, or a node can run with it.
+//! Fuzzes configuration: timings, names, addresses and environment variables. Each must be usable,
+//! or be rejected with a reason.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use hustings::types::{ClusterId, DiskId, GroupId, Incarnation, NodeId, Time, Tra
 
 use crate::cursor::Cursor;
 
-/// How many steps a node must survive with a configuration.
+/// The number of ticks for which a node runs with each configuration.
 const STEPS_MAX: usize = 24;
 
 pub(crate) fn check(data: &[u8]) {
@@ -23,7 +23,8 @@ pub(crate) fn check(data: &[u8]) {
     }
 }
 
-/// Whatever validates does not panic, does not spin, and elects itself where it is alone.
+/// Asserts that a node with a valid configuration does not panic or spin, and elects itself if it
+/// is alone.
 fn run(bytes: &mut Cursor<'_>) {
     let Some(config) = config(bytes) else { return };
     let timing = &config.timing;
@@ -32,16 +33,21 @@ fn run(bytes: &mut Cursor<'_>) {
         timing.lease_of(timing.promise),
         timing.outlasting(timing.promise_max),
     ));
+
     if let Err(error) = config.validate() {
         assert!(!error.to_string().is_empty() && !error.code().is_empty());
         return;
     }
+
     let alone = config.members.len() == 1;
     let mut state = HardState::new(DiskId(7), config.timing.promise_max);
     state.incarnation = Incarnation(1);
-    let (mut now, mut out) = (Time(1 + bytes.number() % (1 << 60)), Output::default());
-    let (me, volatile) = (config.node.clone(), config.volatile);
+    let mut now = Time(1 + bytes.number() % (1 << 60));
+    let mut out = Output::default();
+    let me = config.node.clone();
+    let volatile = config.volatile;
     let mut node = Node::new(config, state, bytes.number(), now, &mut out);
+
     let mut due_again = 0;
     for _ in 0..STEPS_MAX {
         while let Some(persist) = out.persist.take() {
@@ -49,6 +55,7 @@ fn run(bytes: &mut Cursor<'_>) {
         }
         out.events.iter().for_each(|event| assert!(!event.to_string().is_empty()));
         out.clear();
+
         due_again = if node.deadline() > now { 0 } else { due_again + 1 };
         assert!(due_again < 8, "ticked {due_again} times at {now}, and due again: {node:?}");
         now = now.max(node.deadline());
@@ -57,6 +64,7 @@ fn run(bytes: &mut Cursor<'_>) {
         }
         node.step(now, Input::Tick, &mut out);
     }
+
     assert!(!alone || volatile || node.leader() == Some(&me), "a cluster of one has no leader");
 }
 
@@ -70,6 +78,7 @@ fn config(bytes: &mut Cursor<'_>) -> Option<Config> {
     }
     let node = members.first().cloned().unwrap_or(NodeId::new("a").ok()?);
     let mut config = Config::new(ClusterId::new("fuzz").ok()?, node, members);
+
     config.timing = match bytes.below(3) {
         0 => Timing::default(),
         1 => Timing::of(bytes.duration()),
@@ -88,13 +97,14 @@ fn config(bytes: &mut Cursor<'_>) -> Option<Config> {
             _ => timing.drift_ppm = u32::try_from(bytes.number() % (1 << 32)).expect("below 2^32"),
         }
     }
+
     config.priority = bytes.byte();
     config.volatile = bytes.flag();
     config.trust_connection_refused = bytes.flag();
     Some(config)
 }
 
-/// One text, read as everything that a text can be.
+/// Feeds one string to every parser of names, ids and addresses.
 fn texts(text: &str) {
     if let Ok(name) = NodeId::new(text) {
         assert_eq!(name.as_str(), text);
@@ -111,7 +121,7 @@ fn texts(text: &str) {
     check_address(text);
 }
 
-/// `NAME=value` lines and a service's name.
+/// Fuzzes the `OTEL_*` variables and the endpoint.
 fn environment(bytes: &mut Cursor<'_>) {
     const NAMES: [&str; 17] = [
         "OTEL_EXPORTER_OTLP_ENDPOINT",
@@ -132,12 +142,14 @@ fn environment(bytes: &mut Cursor<'_>) {
         "OTEL_EXPORTER_OTLP_INSECURE",
         "OTEL_TRACES_SAMPLER",
     ];
+
     let mut variables = Vec::new();
     for _ in 0..bytes.byte() % 5 {
         let name = NAMES[bytes.below(NAMES.len())];
         let len = usize::from(bytes.byte() % 32);
         variables.push((name, bytes.text(len)));
     }
+
     let endpoint = bytes.flag().then(|| bytes.text(16));
     let read = |name: &str| {
         variables.iter().find(|(known, _)| *known == name).map(|(_, value)| value.clone())

@@ -48,7 +48,7 @@ impl<'a> Cursor<'a> {
         u64::from_le_bytes(bytes)
     }
 
-    /// Small numbers cost one byte, all others are possible.
+    /// Reads any number. Small and boundary values take few bytes.
     pub(crate) fn number(&mut self) -> u64 {
         match self.byte() {
             small @ 0..=239 => u64::from(small),
@@ -59,7 +59,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Of the orders of magnitude that matter, and of those that should not.
+    /// Reads a duration: usually a realistic one, sometimes an extreme.
     pub(crate) fn duration(&mut self) -> Duration {
         match self.byte() {
             0 => Duration::ZERO,

@@ -1,10 +1,9 @@
 //! Drives one node by bytes: how it starts, which messages it gets, what its disk does, when it ticks
 //! and when it dies.
 //!
-//! Every message passes through the wire's form, both ways; in some lives it comes as it was built,
-//! with every field at its extremes, as from a transport with a format of its own. The disk is
-//! honest: what is `Persisted` is there after a crash, so that the properties that a single node
-//! can break are asserted for the whole life, across restarts.
+//! Messages are encoded and decoded in both directions. Some inputs bypass the codec and use
+//! extreme field values, as a custom transport could. The disk keeps everything that was
+//! `Persisted`, so the single-node properties are asserted across restarts.
 
 mod bench;
 mod messages;

@@ -1,4 +1,5 @@
-//! Bytes from a custom transport: they reach the member as one request, or are refused unseen.
+//! Fuzzes `ByteTransport::receive`: the bytes reach the member as one request, or are rejected
+//! before it.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};

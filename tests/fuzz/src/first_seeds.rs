@@ -1,5 +1,5 @@
-//! The seeds that are made, not found, and libFuzzer's words:
-//! `cargo run -p hustings-fuzz --bin first_seeds` writes them anew.
+//! Generates the initial seed corpus and libFuzzer's dictionaries: `cargo run -p hustings-fuzz
+//! --bin first_seeds`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -48,7 +48,7 @@ fn write(target: &str, seeds: Vec<Vec<u8>>) {
     }
 }
 
-/// The words of the seeds, for libFuzzer to put in: it does not guess long ones.
+/// Writes the seeds' words as a dictionary, because libFuzzer does not guess long ones.
 fn words(target: &str, seeds: Vec<Vec<u8>>) {
     let mut words = BTreeSet::new();
     for seed in seeds {
@@ -58,6 +58,7 @@ fn words(target: &str, seeds: Vec<Vec<u8>>) {
             text.split(ends).filter(|word| (2..40).contains(&word.len())).map(str::to_owned),
         );
     }
+
     let plain = |word: &String| !word.trim_matches('"').is_empty() && !word.contains('\\');
     let line = |word: &String| format!("\"{}\"\n", word.replace('"', "\\x22"));
     let text: String = words.iter().filter(|word| plain(word)).map(line).collect();
@@ -75,7 +76,8 @@ fn record() -> Arc<Record> {
         disk: DiskId(disk),
         voter: name != "c",
     });
-    let (id, parent) = (RecordId { term: Term(2), index: 5 }, RecordId { term: Term(1), index: 4 });
+    let id = RecordId { term: Term(2), index: 5 };
+    let parent = RecordId { term: Term(1), index: 4 };
     Arc::new(Record { id, parent, members: members.to_vec(), proclaimed: Bytes::from_static(b"x") })
 }
 
@@ -104,7 +106,8 @@ fn messages() -> Vec<Vec<u8>> {
     let election = TraceContext { trace_id: 1 << 80 | 7, span_id: 5, flags: 1 };
     let last = Some(RecordId { term: Term(2), index: 5 });
     let promise = Duration::from_millis(150);
-    let questions = [
+
+    let request_bodies = [
         RequestBody::PreVote { last },
         RequestBody::RequestVote { last, transfer: Some((from.instance(), Term(4))) },
         RequestBody::AppendEntries {
@@ -128,7 +131,8 @@ fn messages() -> Vec<Vec<u8>> {
         RequestBody::TimeoutNow,
         RequestBody::Resign,
     ];
-    let answers = [
+
+    let reply_bodies = [
         ReplyBody::None,
         ReplyBody::Vote {
             remainder: promise,
@@ -145,6 +149,7 @@ fn messages() -> Vec<Vec<u8>> {
         },
         ReplyBody::TimeoutNow { election },
     ];
+
     let request = |body| {
         let mut bytes = Vec::new();
         let request = Request {
@@ -158,6 +163,7 @@ fn messages() -> Vec<Vec<u8>> {
         encode_request(&request, &mut bytes);
         bytes
     };
+
     let reply = |body| {
         let mut bytes = Vec::new();
         let reply = Reply {
@@ -179,7 +185,8 @@ fn messages() -> Vec<Vec<u8>> {
         encode_reply(&reply, &mut bytes);
         bytes
     };
-    questions.into_iter().map(request).chain(answers.into_iter().map(reply)).collect()
+
+    request_bodies.into_iter().map(request).chain(reply_bodies.into_iter().map(reply)).collect()
 }
 
 /// The message and its repeat, among frames of every other kind.
@@ -200,18 +207,19 @@ fn frames(message: &[u8]) -> Vec<u8> {
     .concat()
 }
 
-/// One line of each kind of event that a cluster with troubles brings about.
+/// Returns a journal line for each kind of event that a simulated cluster emits under faults.
 fn lines() -> Vec<Vec<u8>> {
-    let mut told = BTreeSet::new();
+    let mut seen = BTreeSet::new();
     let mut lines = vec![
         br#"{"v":1,"dropped":12}"#.to_vec(),
         br#"{"v":1,"run":{"library":"0.1.0","protocol":1,"cluster":"c","founding":7,"group":"main","node":"a","disk":"00000000000000000000000000000005","incarnation":2,"wall_unix_ns":1700000000000000000,"at":5}}"#.to_vec(),
     ];
-    for event in troubles() {
+
+    for event in events_under_faults() {
         let kind = serde_json::to_value(&event.kind).expect("an event");
         let kind = kind["event"].as_str().expect("a name").to_owned();
         let rare = matches!(&event.kind, EventKind::ElectionStarted { waited: Some(_), .. });
-        if told.insert((kind, rare)) {
+        if seen.insert((kind, rare)) {
             lines.push(
                 format!(
                     "{{\"v\":1,\"event\":{}}}\n",
@@ -224,20 +232,21 @@ fn lines() -> Vec<Vec<u8>> {
     lines
 }
 
-fn troubles() -> Vec<Event> {
+fn events_under_faults() -> Vec<Event> {
     use hustings::node::Input;
     let mut cluster =
         Cluster::new(3, &["a", "b", "c"], &Timing::default(), Detail::Events).expect("names");
     let second = Duration::from_secs(1);
     (0..3).for_each(|at| cluster.start(at));
     cluster.run_for(second);
+
     let leads = |cluster: &Cluster| (0..3).find(|at| cluster.is_exclusive(*at));
-    for trouble in 0..8 {
+    for fault in 0..8 {
         let Some(leader) = leads(&cluster) else {
             cluster.run_for(second);
             continue;
         };
-        match trouble {
+        match fault {
             0 => cluster.input(leader, Input::Transfer(None)),
             1 => cluster.input(leader, Input::Resign),
             2 => cluster.input(leader, Input::Proclaim(Bytes::from_static(b"x"))),
@@ -247,6 +256,7 @@ fn troubles() -> Vec<Event> {
             6 => cluster.fail_disk(leader),
             _ => cluster.input(leader, Input::Shutdown),
         }
+
         cluster.run_for(second);
         (0..3)
             .filter(|at| cluster.node(*at).is_none())
@@ -258,12 +268,13 @@ fn troubles() -> Vec<Event> {
     cluster.events().to_vec()
 }
 
-/// The library's own stories, without what was told and as far as they fit.
+/// Returns every third test story, without its expected output and shortened to 700 bytes.
 fn stories() -> Vec<Vec<u8>> {
     let directory = here().join("../stories");
     let mut files: Vec<PathBuf> =
         fs::read_dir(directory).expect("stories").map(|e| e.expect("an entry").path()).collect();
     files.sort();
+
     let script = |file: &PathBuf| {
         let text = fs::read_to_string(file).expect("a story");
         let mut script = String::new();
@@ -291,11 +302,12 @@ fn slots() -> Vec<Vec<u8>> {
     state.voted_for = Some(node("b"));
     state.votes_above = Some(Term(1));
     let full = encode(&owner, 2, &state);
+
     let plain = |first: &[u8], second: &[u8]| {
         let len = u16::try_from(first.len()).expect("short").to_le_bytes();
         [&[0], &len[..], first, second].concat()
     };
-    // Version, two sequences, whether the owner is written for it; then the state.
+    // The mode, the version, two sequence numbers and the flag for a valid owner; then the state.
     let sealed = [&[1, 0, 3, 2, 1], &full[28 + 4 + 1 + 5 + 2..]].concat();
     vec![
         plain(&full, &empty),
@@ -325,7 +337,8 @@ fn configurations() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// Three members, founded, past the quarantine, elected: then one act after another.
+/// Returns inputs for `decode_then_step`. Most start as the leader of three members, followed by
+/// action codes.
 fn lives() -> Vec<Vec<u8>> {
     let elected = [2, 2, 4 | 8 | 16];
     let lives: [&[u8]; 8] = [

@@ -1,5 +1,5 @@
-//! Plain frames to a running member, in virtual time: on a connection to its port, and on its own to
-//! a peer. None of its tasks panics, it greets whoever comes next, and it can leave.
+//! Sends arbitrary plain frames to a running member in virtual time, on an inbound and an outbound
+//! connection. No task may panic, and the member must still accept connections and shut down.
 
 use std::cell::Cell;
 use std::io;
@@ -21,38 +21,43 @@ pub(crate) fn check(data: &[u8]) {
     let before = panics();
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().expect("a runtime");
-    let told = runtime.block_on(async { timeout(60_000 * MS, tell(data)).await });
-    told.expect("nothing hangs").expect("the member goes on");
+    let result = runtime.block_on(async { timeout(60_000 * MS, feed(data)).await });
+    result.expect("nothing hangs").expect("the member goes on");
     assert_eq!(panics(), before, "a task of the member has panicked");
 }
 
-async fn tell(data: &[u8]) -> Result<(), BoxError> {
-    let ((port, inbound), (peer, outbound)) = (line(), line());
-    let sockets = Arc::new(Lines { inbound, outbound });
+async fn feed(data: &[u8]) -> Result<(), BoxError> {
+    let (port, inbound) = backlog();
+    let (peer, outbound) = backlog();
+    let sockets = Arc::new(FakeSockets { inbound, outbound });
     let builder = Elector::builder().cluster("fuzz").node("b").listen("127.0.0.1:2").volatile();
     let builder = builder.peers([("a", "127.0.0.1:1"), ("b", "127.0.0.1:2")]);
     let machine = Machine { seed: 1, clock_ppm: 0, disk_takes: MS, sockets };
     let elector = machine.carry(builder).start().await?;
+
     let mut streams = [open(&peer, ACCEPT).await?, open(&port, OFFER).await?];
-    // Until it has asked its peer something.
+    // Wait for the first byte of the member's first request.
     streams[0].read_exact(&mut [0; OFFER.len() + 1]).await?;
+
     let (first, second) = data.split_at(data.len() / 2);
     for part in [first, second] {
         for stream in &mut streams {
-            // It may have hung up.
+            // The member may have closed the connection.
             let _ = stream.write_all(part).await;
         }
         sleep(5 * MS).await;
     }
+
     let mut greeting = [0; ACCEPT.len()];
     open(&port, OFFER).await?.read_exact(&mut greeting).await?;
     assert_eq!(greeting, ACCEPT);
+
     drop(streams);
     elector.shutdown().await;
     Ok(())
 }
 
-/// How often this thread has panicked: a runtime keeps that to itself.
+/// Returns the number of panics on this thread, including those that the runtime catches.
 fn panics() -> usize {
     thread_local!(static PANICS: Cell<usize> = const { Cell::new(0) });
     static COUNTED: Once = Once::new();
@@ -68,24 +73,24 @@ fn panics() -> usize {
 
 type Opener = mpsc::UnboundedSender<DuplexStream>;
 
-/// Makes a connection for the member to take, and greets on it.
-async fn open(line: &Opener, greeting: &[u8]) -> Result<DuplexStream, BoxError> {
+/// Queues a connection for the member, and writes `greeting` to it.
+async fn open(backlog: &Opener, greeting: &[u8]) -> Result<DuplexStream, BoxError> {
     let (mut near, far) = duplex(64 * 1024);
-    line.send(far)?;
+    backlog.send(far)?;
     near.write_all(greeting).await?;
     Ok(near)
 }
 
-/// Connections that wait for the member.
+/// A queue of connections for the member to accept or dial.
 #[derive(Debug, Clone)]
-struct Line(Arc<Mutex<mpsc::UnboundedReceiver<DuplexStream>>>);
+struct Backlog(Arc<Mutex<mpsc::UnboundedReceiver<DuplexStream>>>);
 
-fn line() -> (Opener, Line) {
+fn backlog() -> (Opener, Backlog) {
     let (opener, opened) = mpsc::unbounded_channel();
-    (opener, Line(Arc::new(Mutex::new(opened))))
+    (opener, Backlog(Arc::new(Mutex::new(opened))))
 }
 
-impl Listening for Line {
+impl Listening for Backlog {
     fn local_addr(&self) -> io::Result<SocketAddr> {
         Ok((Ipv4Addr::LOCALHOST, 2).into())
     }
@@ -99,12 +104,12 @@ impl Listening for Line {
 }
 
 #[derive(Debug)]
-struct Lines {
-    inbound: Line,
-    outbound: Line,
+struct FakeSockets {
+    inbound: Backlog,
+    outbound: Backlog,
 }
 
-impl Sockets for Lines {
+impl Sockets for FakeSockets {
     fn lookup<'a>(&'a self, _: &'a str, port: u16) -> Answer<'a, Vec<SocketAddr>> {
         Box::pin(async move { Ok(vec![(Ipv4Addr::LOCALHOST, port).into()]) })
     }

@@ -1,14 +1,14 @@
-//! A journal: every line is printed or refused, and an event that was read can be written and read
-//! again.
+//! Fuzzes the journal reader. Every line is parsed or rejected, and a parsed line survives a round
+//! trip.
 
 use hustings::observer::journal::{Line, read_from};
 
 pub(crate) fn check(data: &[u8]) {
     let lines = data.split(|byte| *byte == b'\n').count();
-    let mut told = 0;
+    let mut results = 0;
     for line in read_from("fuzz", data) {
-        told += 1;
-        assert!(told <= lines, "more was told than there are lines");
+        results += 1;
+        assert!(results <= lines, "more was told than there are lines");
         match line {
             Ok(Line::Event(event)) => {
                 assert!(!event.to_string().is_empty());

@@ -18,7 +18,7 @@ mod wire_decode;
 
 pub use allocations::{ALLOCATION_MAX, guarded};
 
-/// A target: what is fed, and what is asserted.
+/// A fuzz target.
 #[derive(Debug, Clone, Copy)]
 pub struct Target {
     /// Its name, and that of the directory of its seeds.
@@ -45,7 +45,7 @@ pub fn target(name: &str) -> Option<Target> {
 }
 
 impl Target {
-    /// Takes one input.
+    /// Runs the target on one input.
     ///
     /// # Panics
     /// If an assertion failed: a bug was found.

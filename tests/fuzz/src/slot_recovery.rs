@@ -1,9 +1,8 @@
-//! Two slots of a state file: whatever they hold, the newest intact state is found or the start is
-//! refused.
+//! Fuzzes recovery from the two slots of a state file. It must find the newest intact state, or
+//! refuse to start.
 //!
-//! The first byte says how the rest is meant: as two slots as they are, as the body of a slot whose
-//! header and checksum are right (what no damage could make, and a newer release could), or as
-//! damage to an image that the library wrote.
+//! The first byte selects how the rest is used: as two raw slots, as a body behind a valid header
+//! and checksum (as a newer release could write), or as damage to slots that the library wrote.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,25 +25,26 @@ const CHECKED_FROM: usize = 12;
 pub(crate) fn check(data: &[u8]) {
     let mut bytes = Cursor::new(data);
     match bytes.byte() % 4 {
-        0 => as_they_are(&mut bytes),
+        0 => raw(&mut bytes),
         1 => sealed(&mut bytes),
         _ => damaged(&mut bytes),
     }
 }
 
-fn as_they_are(bytes: &mut Cursor<'_>) {
+fn raw(bytes: &mut Cursor<'_>) {
     let len = usize::from(bytes.u16());
     let first = bytes.take(len);
     let slots = [first, bytes.rest()].map(decode);
     recover(slots);
 }
 
-/// The two slots share what follows, with sequences of their own.
+/// Wraps one arbitrary body in two valid frames with independent sequence numbers.
 fn sealed(bytes: &mut Cursor<'_>) {
     let version = if bytes.byte() < 240 { VERSION } else { bytes.u16() };
     let sequences = [bytes.number(), bytes.number()];
     let owner = bytes.flag();
     let body = bytes.rest();
+
     let slots = sequences.map(|sequence| {
         let mut frame = b"hustings".to_vec();
         frame.extend([0; 8]);
@@ -52,10 +52,11 @@ fn sealed(bytes: &mut Cursor<'_>) {
         frame.extend([0; 2]);
         frame.extend(sequence.to_le_bytes());
         if owner {
-            // Right away to the state: the names are simple.
+            // Supply a valid owner, so that the input reaches the state's decoder.
             ["fuzz", "main", "a"].iter().for_each(|name| put_name(&mut frame, name));
         }
         frame.extend(body);
+
         let len = u32::try_from(frame.len() - HEADER_LEN).expect("short");
         frame[CHECKED_FROM..CHECKED_FROM + 4].copy_from_slice(&len.to_le_bytes());
         let sum = crc32fast::hash(&frame[CHECKED_FROM..]);
@@ -70,7 +71,7 @@ fn put_name(frame: &mut Vec<u8>, name: &str) {
     frame.extend(name.as_bytes());
 }
 
-/// What is read can be written, and is read as the same then.
+/// Asserts that each decoded slot survives a round trip, and that recovery picks the newest.
 fn recover(slots: [Result<Slot, SlotError>; 2]) {
     for slot in slots.iter().flatten() {
         let frame = encode(&slot.owner, slot.sequence, &slot.state);
@@ -81,6 +82,7 @@ fn recover(slots: [Result<Slot, SlotError>; 2]) {
         );
         assert_eq!(decode(&frame).as_ref(), Ok(slot));
     }
+
     let known: Vec<u64> = slots.iter().flatten().map(|slot| slot.sequence).collect();
     match newest(Path::new("fuzz"), &owner(), slots) {
         Ok(Newest { at, slot, .. }) => {
@@ -98,12 +100,14 @@ fn damaged(bytes: &mut Cursor<'_>) {
     let states = [state(5, bytes), state(6, bytes), state(7, bytes)];
     let written = |number: usize| encode(&owner, 5 + number as u64, &states[number]);
     let mut slots = [written(0), written(1)];
-    // How far the write of 7 came, if there was one.
+
+    // The write of state 7 may be absent, torn or complete.
     let next = written(2);
     let torn_at = (usize::from(bytes.u16()) % (next.len() * 2)).min(next.len());
     slots[0] = overwritten(&slots[0], &next, torn_at);
+
     let intact = slots.clone();
-    let mut hurt = [torn_at > 0 && torn_at < next.len(), false];
+    let mut is_damaged = [torn_at > 0 && torn_at < next.len(), false];
     while !bytes.is_over() {
         let slot = bytes.below(2);
         let at = usize::from(bytes.u16()) % slots[slot].len();
@@ -112,20 +116,22 @@ fn damaged(bytes: &mut Cursor<'_>) {
             slots[slot].truncate(at);
             slots[slot].push(0);
         }
-        hurt[slot] |= slots[slot] != intact[slot];
+        is_damaged[slot] |= slots[slot] != intact[slot];
     }
+
     if (0..2).any(|at| slots[at] != intact[at] && is_forged(&slots[at])) {
         // Damage that the checksum does not see: one in 2^32.
         return;
     }
-    // The largest state that a slot which nobody hurt holds; what was not acknowledged may be found
-    // or not.
+
+    // Recovery must find at least the newest state in an undamaged slot.
     let first = if torn_at == next.len() { 2 } else { 0 };
-    let whole = [(0, first), (1, 1)]
+    let newest_intact = [(0, first), (1, 1)]
         .into_iter()
-        .filter(|(at, _)| !hurt[*at])
+        .filter(|(at, _)| !is_damaged[*at])
         .map(|(_, number)| number)
         .max();
+
     match newest(Path::new("fuzz"), &owner, slots.map(|slot| decode(&slot))) {
         Ok(Newest { slot, .. }) => {
             let number = usize::try_from(slot.sequence - 5).expect("a state that was written");
@@ -133,22 +139,26 @@ fn damaged(bytes: &mut Cursor<'_>) {
                 number <= 2 && slot.state == states[number],
                 "a state that nobody wrote: {slot:?}"
             );
-            assert!(Some(number) >= whole, "state {number} is older than an intact one, {whole:?}");
+            assert!(
+                Some(number) >= newest_intact,
+                "state {number} is older than an intact one, {newest_intact:?}"
+            );
         }
-        Err(StorageError::Corrupt { .. }) => assert!(whole.is_none(), "state {whole:?} is intact"),
+        Err(StorageError::Corrupt { .. }) => {
+            assert!(newest_intact.is_none(), "state {newest_intact:?} is intact")
+        }
         Err(other) => panic!("damage looks like something else: {other}"),
     }
 }
 
-/// A write that broke off: the beginning of the new frame, and the rest of what was there.
+/// Simulates a torn write: the first `len` bytes of the new frame, and the rest of the old one.
 fn overwritten(old: &[u8], new: &[u8], len: usize) -> Vec<u8> {
     let mut slot = new[..len].to_vec();
     slot.extend(old.iter().skip(len));
     slot
 }
 
-/// Whether the checksum is right, counted without the library's code. The bytes behind the frame do
-/// not matter.
+/// Whether the checksum is valid, computed without the library. Bytes after the frame are ignored.
 fn is_forged(slot: &[u8]) -> bool {
     let Some(header) = slot.get(..HEADER_LEN) else { return false };
     let number = |at: usize| {

@@ -1,4 +1,5 @@
-//! A story is parsed, or refused with a place that exists. It is not run: that could take for ever.
+//! Fuzzes the story parser. An error must point into the text. Stories are not run, since they may
+//! not end.
 
 use hustings::sim::story::Story;
 

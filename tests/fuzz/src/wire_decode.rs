@@ -1,4 +1,4 @@
-//! A message between nodes: whatever can be decoded can be encoded, and decodes to the same.
+//! Fuzzes the wire codec. Every message that decodes must survive a round trip.
 
 use hustings::wire::{
     FRAME_LEN_MAX, WireError, decode_reply, decode_request, encode_reply, encode_request,
@@ -18,6 +18,7 @@ pub(crate) fn check(data: &[u8]) {
         }
         Err(error) => check_error(&error, data),
     }
+
     match decode_reply(data) {
         Ok(reply) => {
             let mut bytes = Vec::new();
@@ -39,7 +40,7 @@ pub(crate) fn check(data: &[u8]) {
     }
 }
 
-/// An error is short, whatever the sender put in: it goes into a log.
+/// Asserts that an error stays short for any input, because it is logged.
 pub(crate) fn check_error(error: &WireError, data: &[u8]) {
     let shown = error.to_string();
     assert!(!error.code().is_empty() && !shown.is_empty());

@@ -1,6 +1,5 @@
-//! A search of our own beside `stateright`'s: breadth first, eight bytes a state and no paths. It
-//! says whether something is wrong, and how large the space is; what led to it is for `stateright`
-//! to show.
+//! A breadth-first search that needs less memory than `stateright`: eight bytes per visited state.
+//! It keeps no paths, so use `stateright` to get a counterexample.
 
 use std::collections::{BTreeSet, HashSet};
 use std::hash::{BuildHasherDefault, Hasher};
@@ -9,35 +8,37 @@ use crate::state::State;
 use crate::{Protocol, World};
 use stateright::{Expectation, Model};
 
-/// What a search found.
+/// The result of a search.
 #[derive(Debug, Clone, Default)]
 pub struct Found {
-    /// How many states there are.
+    /// The number of distinct states.
     pub states: usize,
-    /// How many steps were taken.
+    /// The number of transitions explored.
     pub steps: usize,
-    /// How many steps the farthest state is from the beginning.
+    /// The largest distance of a state from the initial one.
     pub depth: usize,
     /// Whether every state was seen.
     pub complete: bool,
     /// Properties that do not hold.
     pub broken: BTreeSet<&'static str>,
-    /// What was to be reached, and was.
+    /// The `sometimes` properties that some state satisfies.
     pub reached: BTreeSet<&'static str>,
-    /// What was to be reached, and was not.
+    /// The `sometimes` properties that no state satisfies.
     pub missing: BTreeSet<&'static str>,
 }
 
-/// Visits every state, level by level, until a property breaks. `level_done` hears how many states
-/// the next level has.
+/// Visits every state, level by level, until a property breaks. After each level, calls
+/// `level_done` with the size of the next.
 pub fn search(protocol: &Protocol, mut level_done: impl FnMut(&Found, usize)) -> Found {
-    let (mut always, mut sometimes) = (Vec::new(), Vec::new());
+    let mut always = Vec::new();
+    let mut sometimes = Vec::new();
     for property in protocol.properties() {
         match property.expectation {
             Expectation::Always => always.push((property.name, property.condition)),
             _ => sometimes.push((property.name, property.condition)),
         }
     }
+
     let mut found =
         Found { missing: sometimes.iter().map(|(name, _)| *name).collect(), ..Found::default() };
     let beginning = protocol.setup.canonical(&protocol.setup.beginning()).pack();
@@ -45,6 +46,7 @@ pub fn search(protocol: &Protocol, mut level_done: impl FnMut(&Found, usize)) ->
     seen.insert(fingerprint(&beginning));
     let mut level = vec![beginning];
     let mut steps = Vec::new();
+
     while !level.is_empty() {
         let mut next = Vec::new();
         for state in level.drain(..) {
@@ -55,6 +57,7 @@ pub fn search(protocol: &Protocol, mut level_done: impl FnMut(&Found, usize)) ->
                 found.missing.remove(name);
                 found.reached.insert(*name);
             }
+
             let world: World = state.unpack();
             protocol.setup.steps(&world, &mut steps);
             for step in steps.drain(..) {
@@ -65,6 +68,7 @@ pub fn search(protocol: &Protocol, mut level_done: impl FnMut(&Found, usize)) ->
                 }
             }
         }
+
         found.states = seen.len();
         level_done(&found, next.len());
         if !found.broken.is_empty() {
@@ -73,11 +77,12 @@ pub fn search(protocol: &Protocol, mut level_done: impl FnMut(&Found, usize)) ->
         found.depth += usize::from(!next.is_empty());
         level = next;
     }
+
     found.complete = true;
     found
 }
 
-/// 64 bits of a state. Of n states two have the same with a probability of about n²/2⁶⁵: one in
+/// Hashes a state to 64 bits. Among n states, a collision has a probability of about n²/2⁶⁵: one in
 /// 3,700 for 10⁸.
 fn fingerprint(state: &State) -> u64 {
     let mut mixed = 0x9e37_79b9_7f4a_7c15_u64;
@@ -89,7 +94,7 @@ fn fingerprint(state: &State) -> u64 {
     mixed
 }
 
-/// Fingerprints are mixed already.
+/// A pass-through hasher, because fingerprints are already hashes.
 #[derive(Debug, Default)]
 struct Identity(u64);
 

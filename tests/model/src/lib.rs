@@ -1,8 +1,7 @@
-//! The one-record protocol as a model of its own, checked in every state that its bounds permit.
+//! An exhaustive, bounded model check of the one-record protocol.
 //!
-//! **It shares no code with the library.** A model that did would prove nothing about it: this one
-//! was written from the rules (PROPERTIES S, L, A1, D), and says whether *they* are right. That the
-//! library keeps them is for the simulator.
+//! **The model shares no code with the library.** It is written from the rules (properties S, L, A1
+//! and D), and checks the rules themselves. The simulator checks that the library follows them.
 //!
 //! ```text
 //! cargo test -p hustings-model                                                    # small bounds, complete, and every fault
@@ -10,39 +9,40 @@
 //! cargo run --release -p hustings-model -- --terms 3 --crashes 1 --wipes 1 --records 2          # and a lost disk
 //! ```
 //!
-//! # What a state is
-//! For each server what its memory holds (term, vote, record, whether its disk was named), what its
-//! disk holds, its role, and which of its disks it has; for each term what its leader created and
-//! committed. Writes are steps of their own, and crashes come between any two: memory and disk
-//! differ as long as a write is under way.
+//! # State
+//! Each server has a hard state in memory and one on disk, a role, and a disk generation. Each term
+//! has the records that its leader created and committed. A write is a separate step and a crash
+//! can come between any two steps, so memory and disk differ while a write is pending.
 //!
-//! # How messages are kept
-//! Every message may be lost, delayed without end, duplicated, and overtaken. So a message is a
-//! fact that stays true once it was sent, and it is kept where the fact is:
-//! - *RequestVote* is the candidate itself: role, term and record do not change while it stands.
-//!   Requests of candidacies that are over are not kept: a reply to them counts for nothing, and a
-//!   voter that was not asked can do all that one can which gave its vote to nobody's use.
-//! - *Grants and acks* stay with whom they are for, as long as that leadership lasts: replies to
-//!   another incarnation or round count for nothing. They are there as soon as they may be sent;
-//!   one that is lost is one that nobody uses.
-//! - *AppendEntries* are the records themselves: sent to all when created, readable ever after by
-//!   whoever is behind. A refusal's record (A1) may be any that was ever created. With the record
-//!   comes its term: learning from a leader and adopting from a refusal differ only in whether the
-//!   own term is the lower one.
-//! - *What is committed* is told by the term's count of committed records.
+//! A replacement disk is *amnesiac*, and does not vote. A leader *names* it in a record, and it is
+//! *cured* when it learns that this record is committed.
 //!
-//! # Where it permits more than the protocol
-//! Whoever holds a vote campaigns at any time, in any later term: timeouts, pre-votes, transfers,
-//! evidence, promises and quarantines only delay, and every grant may be an early one. A leader
-//! proposes a change or a naming without being exclusive, and adds a voter without waiting for its
-//! acks. A step that leaves a leadership (standing, voting, learning) may be taken by whoever is in
-//! it. What holds here holds with all of that forbidden.
+//! # Messages
+//! Any message may be lost, delayed indefinitely, duplicated or reordered. A sent message therefore
+//! stays deliverable, and the model derives it from the state instead of keeping a queue:
+//! - *RequestVote* is the candidate's role, term and record, which are constant during a candidacy.
+//!   Requests of past candidacies are dropped: their replies would be ignored, and a voter that was
+//!   never asked can do everything that one with a wasted vote can.
+//! - *Grants and acks* are stored at their recipient as soon as they may be sent, until its role
+//!   ends: replies to another incarnation or round are ignored. A lost one is one that is not used.
+//! - *AppendEntries* are the records themselves, which any server that is behind can learn at any
+//!   time. A refusal (A1) may carry any record ever created. A record brings its term, so learning
+//!   from a leader and adopting from a refusal differ only in whether the server's term is lower.
+//! - *The commit index* is each term's count of committed records.
 //!
-//! # What it cannot see
-//! Time: promises, leases and who is exclusive. [`leases`] is a model of those. A disk that returns after it was
-//! replaced. More than five servers, four terms, three records of a term, three disks of a server.
-//! Two of 10⁸ states may have the same 64-bit fingerprint, with a probability of about one in
-//! 3,700; then one of them is not looked at.
+//! # Over-approximation
+//! The model allows more than the protocol, so a safety property that holds here also holds there.
+//! A voter may campaign at any time, in any later term: timeouts, pre-votes, transfers, evidence,
+//! promises and quarantines only delay, and every grant may be an early one. A leader proposes a
+//! change or names a disk without being exclusive, and adds a voter without waiting for its acks.
+//! It may also take any step that ends its leadership: campaigning, voting or learning.
+//!
+//! # Limits
+//! - There is no time. [`leases`] models promises, leases and exclusivity.
+//! - A replaced disk never returns.
+//! - There are at most five servers, four terms, three records per term and three disks per server.
+//! - Among 10⁸ states, two share a 64-bit fingerprint with a probability of about one in 3,700.
+//!   One of them is then not explored.
 
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
@@ -61,54 +61,53 @@ pub use rules::{Action, Change};
 pub use state::{State, World};
 use stateright::{Model, Property};
 
-/// What the model may do.
+/// The bounds and options of the model.
 #[derive(Debug, Clone)]
 pub struct Setup {
-    /// How many voters the first record has.
+    /// The number of voters in the first record.
     pub voters: u8,
     /// Whether one more server waits to be added.
     pub spare: bool,
     /// The last term.
     pub terms: u8,
-    /// How many records a leader creates at most, its no-op included.
+    /// The maximum number of records per leader, including its no-op.
     pub records: u8,
-    /// How many crashes; `None` for any number.
+    /// The maximum number of crashes, or `None` for no limit.
     pub crashes: Option<u8>,
-    /// How many disks are lost.
+    /// The maximum number of lost disks.
     pub wipes: u8,
     /// A bit for every server whose disk may be lost.
     pub lost: u8,
-    /// How many voters are added or removed.
+    /// The maximum number of voters added or removed.
     pub changes: u8,
-    /// Whether servers that neither stand nor lead write at once. Before its write ends such a
-    /// server has told nobody of its step, so that it might as well not have taken it: fewer
-    /// states, and nothing lost but faults of writing.
+    /// Whether followers persist at once. A follower sends nothing until its write completes, so
+    /// this reduces the state space and hides only durability bugs.
     pub prompt: bool,
-    /// Whether states that differ in the names of the servers are one.
+    /// Whether states that differ only by a permutation of the servers count as one.
     pub symmetry: bool,
-    /// Whether it is remembered how a record was learned.
+    /// Whether to track if a record was adopted from a refusal.
     pub witness: bool,
-    /// For each term a bit for every server that may stand in it.
+    /// For each term, a bit for every server that may campaign in it.
     pub candidates: [u8; state::TERMS_MAX],
-    /// What a stranger has made up, if there is one: nobody honest stands in the term of its
-    /// record.
+    /// A non-member's forged record, if any. No member campaigns in its term.
     pub stranger: Option<Forgery>,
-    /// A rule that is not kept.
+    /// An injected bug.
     pub fault: Option<Fault>,
 }
 
-/// A record that no leader created, of the second term and thus newer than any of the first. Its
-/// maker is the spare server, which no record lists. Who spoke in a member's name *and* wrote a
-/// record of the members could not be told from a member: that takes authentication.
+/// A record of term 2, forged by the spare server, which no real record lists.
+///
+/// A forgery that uses a member's name *and* lists the members is not modelled: only authentication
+/// can detect it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Forgery {
-    /// It says who it is, and names itself beside the members.
+    /// Sent under the forger's own name, and adds the forger to the members.
     OwnName,
-    /// It says to be a member, and names itself alone.
+    /// Sent under a member's name, and lists only the forger.
     MembersName,
 }
 
-/// A rule that the model forgets.
+/// A bug that can be injected into the model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// S2: a vote is forgotten at a restart.
@@ -137,11 +136,11 @@ pub enum Fault {
     BackwardAdoption,
     /// A1: the term does not rise with the record.
     AdoptionWithoutTerm,
-    /// A1: a leader adopts, and goes on.
+    /// A1: a leader adopts a record without stepping down.
     LeaderAdopts,
-    /// S13: a sender that no record lists is believed for the newer record that it claims.
+    /// S13: an unlisted sender is trusted because it claims a newer record.
     StrangerAdmitted,
-    /// S13: a record is taken from whoever is listed, whatever members it names.
+    /// S13: a listed sender's record is accepted, whatever members it names.
     ForeignRecordAccepted,
     /// D2: a disk that nothing names votes.
     AmnesiacVotes,
@@ -151,12 +150,12 @@ pub enum Fault {
     SuccessorCountsNamed,
     /// D2: a disk is cured before the record that names it is committed.
     NamedBeforeCommit,
-    /// D2: a disk that was named later votes in the term in which it was, and in earlier ones.
+    /// D2: a replacement disk votes in the term in which it was named, or in an earlier one.
     FloorIgnored,
 }
 
 impl Fault {
-    /// All of them.
+    /// Every fault.
     pub const ALL: [Fault; 21] = [
         Fault::VolatileVote,
         Fault::VoteBeforeDurable,
@@ -204,14 +203,14 @@ impl Setup {
         }
     }
 
-    /// How many servers there are.
+    /// Returns the number of servers, including the spare.
     #[must_use]
     pub fn servers(&self) -> usize {
         usize::from(self.voters) + usize::from(self.spare)
     }
 }
 
-/// The model, for one search: what it was to show, it shows once.
+/// The model for one search. Not reusable, because it reports each `sometimes` property only once.
 #[derive(Debug, Clone)]
 pub struct Protocol {
     /// Its bounds.

@@ -1,5 +1,4 @@
-//! Checks the protocol within the bounds that the arguments give, and says how many states that
-//! took.
+//! Runs the model checker within the bounds on the command line, and prints the results.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -33,7 +32,7 @@ usage: hustings-model [--servers 3] [--spare] [--terms 3] [--crashes 0|any] [--w
   --engine      packed needs less memory, and shows no path
   --leases      promises among three servers instead: --changes is how often leaders change their length, --crashes how many restarts";
 
-/// How often it says how far it is.
+/// The interval between progress reports.
 const PROGRESS: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
@@ -101,6 +100,7 @@ impl Command {
                 _ => return Err(format!("unknown argument: {argument}")),
             }
         }
+
         match command.setup.servers() {
             6.. => Err("there are at most five servers, the spare one included".into()),
             _ => Ok(command),
@@ -135,6 +135,7 @@ impl Command {
                 found.depth
             );
         });
+
         let explore::Found { states, steps, depth, .. } = found;
         println!(
             "{states} states, {steps} steps, depth {depth}, {:.1?}{}",
@@ -148,7 +149,7 @@ impl Command {
     }
 }
 
-/// Looks at every state, or until something is found, and tells it.
+/// Explores all states, or stops at the discoveries in `until`, and prints each property's result.
 fn check<M>(model: M, until: HasDiscoveries, threads: usize) -> ExitCode
 where
     M: Model + Send + Sync + 'static,
@@ -158,13 +159,14 @@ where
     let began = Instant::now();
     let properties = model.properties();
     let checker = model.checker().threads(threads).finish_when(until).spawn_bfs();
-    let mut tell_at = PROGRESS;
+
+    let mut report_at = PROGRESS;
     while !checker.is_done() {
         std::thread::sleep(Duration::from_millis(20));
-        if began.elapsed() < tell_at {
+        if began.elapsed() < report_at {
             continue;
         }
-        tell_at += PROGRESS;
+        report_at += PROGRESS;
         eprintln!(
             "{:.0?}: {} states, depth {}",
             began.elapsed(),
@@ -172,10 +174,13 @@ where
             checker.max_depth()
         );
     }
+
     let checker = checker.join();
-    let (states, steps, depth) =
-        (checker.unique_state_count(), checker.state_count(), checker.max_depth());
+    let states = checker.unique_state_count();
+    let steps = checker.state_count();
+    let depth = checker.max_depth();
     println!("{states} states, {steps} steps, depth {depth}, {:.1?}{}", began.elapsed(), memory());
+
     let found = checker.discoveries();
     let mut failed = false;
     for property in properties {
@@ -208,7 +213,7 @@ fn number(text: &str, permitted: std::ops::RangeInclusive<u8>) -> Result<u8, Str
     number.ok_or(format!("{text} is no number from {least} to {most}"))
 }
 
-/// The most memory that this process had, where the system says so.
+/// Formats the peak memory of this process, if the system reports it.
 fn memory() -> String {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

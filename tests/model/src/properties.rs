@@ -1,4 +1,4 @@
-//! What must hold in every state, and what must be reached in some.
+//! The model's invariants, and the situations that a search must reach.
 
 use std::sync::atomic::Ordering;
 
@@ -20,7 +20,7 @@ pub enum Breach {
     S2,
     /// A durable vote changed within its term, or the term decreased (S4, S5).
     S5,
-    /// Two records of one name.
+    /// Two different records with the same id.
     L1,
     /// The record of a disk became an older one.
     L2,
@@ -62,14 +62,13 @@ pub const NAMED_VOTERS: &str = "D2 an amnesiac does not vote";
 /// S13.
 pub const NO_STRANGER: &str = "S13 nobody goes by what a stranger made up";
 
-/// The properties of the safety that users see: a model that breaks a rule must sooner or later
-/// break one of these.
+/// The safety properties that users can observe. An injected bug must eventually break one of them.
 pub const HARM: [&str; 3] = [ONE_LEADER, CONTAINED, ONE_HISTORY];
 
 type Condition = fn(&Protocol, &State) -> bool;
 type Expected = fn(&Setup) -> bool;
 
-/// What must hold in every state.
+/// The invariants.
 const ALWAYS: &[(&str, Condition)] = &[
     (ONE_LEADER, |_, state| {
         let world = state.unpack();
@@ -123,7 +122,7 @@ fn committed_are_one_chain(terms: u8, world: &World) -> bool {
     })
 }
 
-/// Any quorum of a record's voters meets any of its parent's.
+/// Whether every quorum of each record intersects every quorum of its parent.
 fn neighbours_meet(protocol: &Protocol, world: &World) -> bool {
     let members = |record| protocol.setup.members(world, record);
     let records = (1..=protocol.setup.terms).flat_map(|term| {
@@ -131,13 +130,14 @@ fn neighbours_meet(protocol: &Protocol, world: &World) -> bool {
             .map(move |place| record_id(term, place))
     });
     records.into_iter().all(|record| {
-        let (new, old) = (members(record), members(world.parent(record)));
+        let new = members(record);
+        let old = members(world.parent(record));
         let together = (new.voter_set() | old.voter_set()).count_ones();
         (new.voters() / 2 + 1) + (old.voters() / 2 + 1) > together
     })
 }
 
-/// What some state must show, and from which bounds on it can be expected.
+/// The situations to reach: a name, whether the bounds allow it, and its condition.
 const SOMETIMES: &[(&str, Expected, Condition)] = &[
     (
         "a leader of the last term",
@@ -272,8 +272,7 @@ const SOMETIMES: &[(&str, Expected, Condition)] = &[
     ),
 ];
 
-/// The n-th of them, which says yes once: the searches ask of every state, and the first answer is
-/// enough.
+/// Evaluates `SOMETIMES[N]` only until it first holds, since one example is enough.
 fn once<const N: usize>(protocol: &Protocol, state: &State) -> bool {
     let bit = 1 << N;
     if protocol.shown.load(Ordering::Relaxed) & bit != 0 || !SOMETIMES[N].2(protocol, state) {
@@ -287,7 +286,7 @@ const ONCE: [Condition; SOMETIMES.len()] = [
     once::<8>, once::<9>, once::<10>, once::<11>,
 ];
 
-/// Everything that is asked of that protocol.
+/// Returns all properties that apply within the protocol's bounds.
 pub(crate) fn all(protocol: &Protocol) -> Vec<Property<Protocol>> {
     let always = ALWAYS.iter().map(|(name, condition)| Property::always(name, *condition));
     let expected =

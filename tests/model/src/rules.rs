@@ -1,4 +1,4 @@
-//! The steps of the protocol, each with what permits it.
+//! The protocol's transitions and their preconditions.
 
 use crate::state::{
     DISKS_MAX, FIRST, Members, NONE, RecordId, Role, SERVERS_MAX, Server, State, World, place_of,
@@ -6,17 +6,17 @@ use crate::state::{
 };
 use crate::{Breach, Fault, Forgery, Setup};
 
-/// The term of what a stranger makes up.
+/// The term of the forged record.
 pub(crate) const STRANGERS_TERM: u8 = 2;
 
-/// What one leader wants to change in its record.
+/// A membership change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
-    /// That server votes no more.
+    /// Removes a voter.
     Remove(u8),
-    /// That server votes from now on.
+    /// Adds a voter.
     Add(u8),
-    /// That server has that disk in the place of its lost one (D2).
+    /// Replaces a server's lost disk with the given generation (D2).
     Name(u8, u8),
 }
 
@@ -25,38 +25,36 @@ pub enum Change {
 pub enum Action {
     /// A server enters a later term as candidate, votes for itself in memory, and asks everyone.
     Campaign {
-        /// Who.
+        /// The candidate.
         server: u8,
-        /// Which term: any later one, as if it had heard of the one before.
+        /// Any later term, as if the server had heard of the one before.
         term: u8,
     },
-    /// A write ends: the disk holds what the memory holds, and the answers that waited for it
-    /// leave.
+    /// A write completes, and the replies that waited for it are sent.
     Persist(u8),
     /// A RequestVote reaches a voter that grants it.
     Vote {
-        /// Who grants.
+        /// The server that grants the vote.
         voter: u8,
-        /// Whom.
+        /// The server that receives it.
         candidate: u8,
     },
     /// A candidate has its quorum and its own vote on disk: it leads, and creates its no-op.
     Lead(u8),
-    /// A newer record reaches a server: from its leader, or (A1) from the refusal of whoever holds
-    /// it.
+    /// A server receives a newer record, from its leader or in a refusal (A1).
     Learn {
-        /// Who.
+        /// The recipient.
         server: u8,
-        /// What.
+        /// The record.
         record: RecordId,
     },
     /// A leader finds its newest record durable on a quorum.
     Commit(u8),
     /// A leader creates a record that changes the members.
     Change {
-        /// Who.
+        /// The leader.
         leader: u8,
-        /// What.
+        /// The change.
         change: Change,
     },
     /// An amnesiac is told that the record which it holds, and which names its disk, is committed.
@@ -70,16 +68,15 @@ pub enum Action {
     /// [`Fault::BackwardAdoption`], [`Fault::AdoptionWithoutTerm`], [`Fault::LeaderAdopts`]: the
     /// rule A1 broken.
     LearnWrongly {
-        /// Who.
+        /// The recipient.
         server: u8,
-        /// What.
+        /// The record.
         record: RecordId,
     },
 }
 
 impl Setup {
-    /// The world at the beginning: every server was there at the founding, and its disk holds the
-    /// first record.
+    /// Returns the initial state, in which every server has the first record on disk.
     #[must_use]
     pub fn beginning(&self) -> World {
         let mut world = World::default();
@@ -88,6 +85,7 @@ impl Setup {
             server.memory.named = u8::from(at < usize::from(self.voters));
             server.disk = server.memory;
         }
+
         if let Some(forgery) = self.stranger {
             let maker = usize::from(self.voters);
             let beside = match forgery {
@@ -95,8 +93,9 @@ impl Setup {
                 Forgery::MembersName => Members::default(),
             };
             let leadership = &mut world.leaderships[usize::from(STRANGERS_TERM) - 1];
-            (leadership.created, leadership.base, leadership.members[0]) =
-                (1, FIRST, beside.with_voter(maker, true));
+            leadership.created = 1;
+            leadership.base = FIRST;
+            leadership.members[0] = beside.with_voter(maker, true);
         }
         world
     }
@@ -113,7 +112,7 @@ impl Setup {
         }
     }
 
-    /// Everything that can happen next.
+    /// Appends all enabled steps to `steps`.
     pub fn steps(&self, world: &World, steps: &mut Vec<Action>) {
         if world.has_broken(Breach::S1) || world.has_broken(Breach::L1) {
             return;
@@ -123,8 +122,7 @@ impl Setup {
         }
     }
 
-    /// The one of all worlds that differ from this one only in the names of the servers which
-    /// stands for them.
+    /// With `symmetry`, returns the smallest state among all permutations of the servers.
     #[must_use]
     pub fn canonical(&self, world: &World) -> World {
         if !self.symmetry {
@@ -136,7 +134,8 @@ impl Setup {
         least.1
     }
 
-    /// Tries every permutation of the first voters, who began alike; the spare did not.
+    /// Tries every permutation of the initial voters. The spare starts differently and is not
+    /// permuted.
     fn rename_from(
         &self,
         at: usize,
@@ -152,6 +151,7 @@ impl Setup {
             }
             return;
         }
+
         for other in at..usize::from(self.voters) {
             to.swap(at, other);
             self.rename_from(at + 1, to, world, least);
@@ -162,6 +162,7 @@ impl Setup {
     fn steps_of(&self, world: &World, at: usize, steps: &mut Vec<Action>) {
         let server = &world.servers[at];
         let name = at as u8;
+
         if self.may_campaign(world, at) {
             let terms = server.memory.term + 1..=self.terms;
             let permitted =
@@ -171,9 +172,11 @@ impl Setup {
                 permitted.filter(|term| self.stranger.is_none() || *term != STRANGERS_TERM);
             steps.extend(permitted.map(|term| Action::Campaign { server: name, term }));
         }
+
         if server.memory != server.disk {
             steps.push(Action::Persist(name));
         }
+
         let candidates =
             (0..self.servers()).filter(|candidate| self.would_vote(world, at, *candidate));
         steps.extend(
@@ -182,6 +185,7 @@ impl Setup {
         if self.may_lead(world, at) {
             steps.push(Action::Lead(name));
         }
+
         self.learning_steps(world, at, steps);
         if self.may_commit(world, at) {
             steps.push(Action::Commit(name));
@@ -190,22 +194,24 @@ impl Setup {
         if self.may_be_cured(world, at) {
             steps.push(Action::Cure(name));
         }
+
         let loses = server.memory != server.disk || server.role != Role::Follower;
         if loses && self.crashes.is_none_or(|most| world.crashes < most) {
             steps.push(Action::Crash(name));
         }
+
         let wipes: u8 = world.servers.iter().map(|server| server.generation).sum();
         let may_lose = self.lost >> at & 1 == 1;
         if may_lose && wipes < self.wipes && usize::from(server.generation) + 1 < DISKS_MAX {
             steps.push(Action::Wipe(name));
         }
+
         if self.fault == Some(Fault::OlderTermCommitted) && self.may_commit_inherited(world, at) {
             steps.push(Action::CommitInherited(name));
         }
     }
 
-    /// A leader that stands again has stepped down first; to which term, and when, is nobody's to
-    /// restrict.
+    /// A leader may campaign too, which implies that it steps down first.
     fn may_campaign(&self, world: &World, at: usize) -> bool {
         let server = &world.servers[at];
         let names = self.members(world, server.memory.record).names(at, server.generation);
@@ -216,30 +222,31 @@ impl Setup {
         world.servers[at].disk.named == 0 && self.fault != Some(Fault::AmnesiacVotes)
     }
 
-    /// D2: a disk that was named later votes only above the term in which it was.
+    /// D2: a replacement disk votes only above the term in which it was named.
     fn clears_floor(&self, named: u8, term: u8) -> bool {
         term >= named || self.fault == Some(Fault::FloorIgnored)
     }
 
-    /// §5.4.1 and D2. That the candidate's record is at least as new makes a check of its disk
-    /// superfluous: it is the same record, which names the candidate, or a newer one, which
-    /// decides.
+    /// §5.4.1 and D2. The candidate's disk needs no check: its record is either the voter's, which
+    /// names that disk, or a newer one, which takes precedence.
     fn would_grant(&self, world: &World, voter: usize, candidate: usize) -> bool {
-        let (voter, its) = (&world.servers[voter], voter);
-        let asks = world.servers[candidate].memory;
-        let named = self.members(world, voter.memory.record).names(its, voter.generation);
+        let voter_at = voter;
+        let voter = &world.servers[voter_at];
+        let request = world.servers[candidate].memory;
+        let named = self.members(world, voter.memory.record).names(voter_at, voter.generation);
         let named = named || self.fault == Some(Fault::NonVoterCounted);
-        let free = asks.term > voter.memory.term || voter.memory.voted_for == 0;
+        let free = request.term > voter.memory.term || voter.memory.voted_for == 0;
         let free = free || voter.memory.voted_for == candidate as u8 + 1;
         let behind =
-            asks.record < voter.memory.record && self.fault != Some(Fault::RecordCheckIgnored);
-        its != candidate
+            request.record < voter.memory.record && self.fault != Some(Fault::RecordCheckIgnored);
+
+        voter_at != candidate
             && world.servers[candidate].role == Role::Candidate
             && voter.memory.record != NONE
             && named
-            && !self.is_amnesiac(world, its)
-            && self.clears_floor(voter.disk.named, asks.term)
-            && asks.term >= voter.memory.term
+            && !self.is_amnesiac(world, voter_at)
+            && self.clears_floor(voter.disk.named, request.term)
+            && request.term >= voter.memory.term
             && free
             && !behind
     }
@@ -249,11 +256,13 @@ impl Setup {
         if !self.would_grant(world, voter, candidate) {
             return false;
         }
-        let (server, asks) = (&world.servers[voter], &world.servers[candidate]);
-        let voted = server.memory.term == asks.memory.term && server.memory.voted_for != 0;
-        let is_durable =
-            server.disk.term == asks.memory.term && server.disk.voted_for == candidate as u8 + 1;
-        !voted || (is_durable && asks.heard_from(voter, server.generation) == 0)
+
+        let server = &world.servers[voter];
+        let requester = &world.servers[candidate];
+        let term = requester.memory.term;
+        let voted = server.memory.term == term && server.memory.voted_for != 0;
+        let is_durable = server.disk.term == term && server.disk.voted_for == candidate as u8 + 1;
+        !voted || (is_durable && requester.heard_from(voter, server.generation) == 0)
     }
 
     fn may_lead(&self, world: &World, at: usize) -> bool {
@@ -264,6 +273,7 @@ impl Setup {
         if server.role != Role::Candidate || !own {
             return false;
         }
+
         let members = self.members(world, server.memory.record);
         let granted = |voter: usize| server.heard_from(voter, members.generation(voter)) > 0;
         let votes =
@@ -289,6 +299,7 @@ impl Setup {
         if self.may_learn_wrongly(world, at, FIRST) {
             steps.push(Action::LearnWrongly { server: name, record: FIRST });
         }
+
         for term in 1..=self.terms {
             for place in 0..world.leaderships[usize::from(term) - 1].created {
                 let record = record_id(term, place);
@@ -302,17 +313,20 @@ impl Setup {
         }
     }
 
-    /// S13: what a stranger made up is taken from a listed sender only, and only if its quorums
-    /// must meet those that the server goes by; or from a listed member that goes by it.
+    /// S13: a forged record is accepted from a listed sender if its quorums intersect those of the
+    /// server's own record, or from a voter that already holds it.
     fn is_admitted(&self, world: &World, at: usize, record: RecordId) -> bool {
-        let Some(forgery) = self.stranger.filter(|_| term_of(record) == STRANGERS_TERM) else {
+        let Some(forgery) = self.stranger else { return true };
+        if term_of(record) != STRANGERS_TERM {
             return true;
-        };
+        }
+
         let mine = self.members(world, world.servers[at].memory.record);
         let theirs = self.members(world, record);
         let shared = (mine.voter_set() & theirs.voter_set()).count_ones();
         let meets =
             self.quorum(mine) + self.quorum(theirs) + shared > mine.voters() + theirs.voters();
+
         let credible = meets || self.fault == Some(Fault::ForeignRecordAccepted);
         let listed = forgery == Forgery::MembersName || self.fault == Some(Fault::StrangerAdmitted);
         let holds = |other: usize| {
@@ -339,7 +353,8 @@ impl Setup {
         }
     }
 
-    /// L4, L5: its own record, durable on a quorum of the disks that it names.
+    /// L4, L5: a leader commits its own record once that is durable on a quorum of the disks that
+    /// it names.
     fn may_commit(&self, world: &World, at: usize) -> bool {
         let leader = &world.servers[at];
         let record = leader.memory.record;
@@ -349,6 +364,7 @@ impl Setup {
         if world.leaderships[usize::from(leader.memory.term) - 1].committed > place_of(record) {
             return false;
         }
+
         let members = self.members(world, record);
         let holders = (0..self.servers()).filter(|server| {
             let own =
@@ -359,8 +375,7 @@ impl Setup {
         holders.count() as u32 >= self.quorum(members)
     }
 
-    /// What a leader that forgot L4 would do: as `may_commit`, with the record that its no-op
-    /// replaced.
+    /// Like `may_commit`, for the record that the leader's no-op replaced. This violates L4.
     fn may_commit_inherited(&self, world: &World, at: usize) -> bool {
         let leader = &world.servers[at];
         let base = match leader.role {
@@ -372,6 +387,7 @@ impl Setup {
         {
             return false;
         }
+
         let members = self.members(world, base);
         let holds = |server: &usize| {
             let held = &world.servers[*server];
@@ -382,20 +398,22 @@ impl Setup {
         (0..self.servers()).filter(holds).count() as u32 >= self.quorum(members)
     }
 
-    /// L6: nothing is in flight, and a record of its own term is committed. That it is exclusive
-    /// too is not asked for here: the model is more permissive.
+    /// L6: a change requires a committed record of the leader's term, and none in flight. Unlike
+    /// the protocol, the model does not require exclusivity.
     fn change_steps(&self, world: &World, at: usize, steps: &mut Vec<Action>) {
         let leader = &world.servers[at];
         let record = leader.memory.record;
         if leader.role != Role::Leader || term_of(record) != leader.memory.term {
             return;
         }
+
         let leadership = &world.leaderships[usize::from(leader.memory.term) - 1];
         let settled = leadership.committed > place_of(record)
             || self.fault == Some(Fault::ChangeBeforeCommit);
         if !settled || leadership.created >= self.records {
             return;
         }
+
         let members = self.members(world, record);
         let mut propose = |change| steps.push(Action::Change { leader: at as u8, change });
         for server in 0..self.servers() {
@@ -403,6 +421,7 @@ impl Setup {
             let newest = world.servers[server].generation;
             (members.generation(server) + 1..=newest)
                 .for_each(|disk| propose(Change::Name(name, disk)));
+
             if self.changes_made(world) >= self.changes {
                 continue;
             }
@@ -435,6 +454,7 @@ impl Setup {
         if server.memory.named != 0 || record <= FIRST || record != server.memory.record {
             return false;
         }
+
         let committed =
             world.leaderships[usize::from(term_of(record)) - 1].committed > place_of(record);
         let committed = committed || self.fault == Some(Fault::NamedBeforeCommit);
@@ -442,7 +462,7 @@ impl Setup {
         committed && listed && term_of(record) == server.memory.term
     }
 
-    /// The world after a step that [`Setup::steps`] gave.
+    /// Returns the state after a step from [`Setup::steps`].
     #[must_use]
     pub fn after(&self, world: &World, step: Action) -> World {
         let mut world = *world;
@@ -469,14 +489,14 @@ impl Setup {
                 self.learn_wrongly(&mut world, usize::from(server), record)
             }
         }
+
         if self.prompt {
             self.write_promptly(&mut world);
         }
         world
     }
 
-    /// With [`Setup::prompt`], whoever neither stands nor leads writes before it does anything
-    /// else.
+    /// Completes the pending writes of all followers, for [`Setup::prompt`].
     fn write_promptly(&self, world: &mut World) {
         for at in 0..self.servers() {
             let server = &world.servers[at];
@@ -488,16 +508,19 @@ impl Setup {
 
     fn persist(&self, world: &mut World, at: usize) {
         let server = &mut world.servers[at];
-        let (memory, disk) = (server.memory, server.disk);
+        let memory = server.memory;
+        let disk = server.disk;
         let another =
             memory.term == disk.term && disk.voted_for != 0 && disk.voted_for != memory.voted_for;
         server.disk = memory;
+
         if memory.term < disk.term || another {
             world.break_rule(Breach::S5);
         }
         if memory.record < disk.record {
             world.break_rule(Breach::L2);
         }
+
         let candidate = usize::from(memory.voted_for);
         if candidate > 0 && world.servers[candidate - 1].memory.term == memory.term {
             self.grant(world, at, candidate - 1);
@@ -511,19 +534,21 @@ impl Setup {
         server.follow();
         server.memory.advance(term);
         server.memory.voted_for = candidate as u8 + 1;
+
         let durable = server.disk.term == term && server.disk.voted_for == candidate as u8 + 1;
         if durable || self.fault == Some(Fault::VoteBeforeDurable) {
             self.grant(world, voter, candidate);
         }
     }
 
-    /// A grant leaves, if the request that is out deserves it; it counts in that candidacy only.
+    /// Sends a grant for the current candidacy, if the voter would still grant it.
     fn grant(&self, world: &mut World, voter: usize, candidate: usize) {
         if !self.would_grant(world, voter, candidate) {
             return;
         }
-        let (generation, named) =
-            (world.servers[voter].generation, world.servers[voter].disk.named);
+
+        let generation = world.servers[voter].generation;
+        let named = world.servers[voter].disk.named;
         let term = world.servers[candidate].memory.term;
         let elsewhere = (0..self.servers()).any(|other| {
             let other = &world.servers[other];
@@ -533,6 +558,7 @@ impl Setup {
         });
         let repeated = world.servers[candidate].heard_from(voter, generation) > 0;
         world.servers[candidate].hear(voter, generation, 1);
+
         if elsewhere && !repeated {
             world.break_rule(Breach::S2);
         }
@@ -541,7 +567,7 @@ impl Setup {
         }
     }
 
-    /// A server that holds a record of its leader says so, unless its disk does not count.
+    /// Acknowledges the leader's record, unless this server's disk does not count.
     fn ack(&self, world: &mut World, at: usize) {
         let server = world.servers[at];
         let from_memory = self.fault == Some(Fault::AckFromMemory);
@@ -550,6 +576,7 @@ impl Setup {
         if term_of(record) != term || term == 0 || !self.counts(world, at, record) {
             return;
         }
+
         let leader = (0..self.servers()).find(|leader| {
             let leader = &world.servers[*leader];
             leader.role == Role::Leader && leader.memory.term == term
@@ -559,8 +586,7 @@ impl Setup {
         }
     }
 
-    /// D2: until a new disk is cured, neither the record that names it counts it nor one that
-    /// follows.
+    /// D2: a replacement disk counts towards no commit until it is cured.
     fn counts(&self, world: &World, at: usize, record: RecordId) -> bool {
         let server = &world.servers[at];
         let names = |record| self.members(world, record).names(at, server.generation);
@@ -578,15 +604,17 @@ impl Setup {
         let members = self.members(world, memory.record);
         let leadership = &mut world.leaderships[usize::from(memory.term) - 1];
         if leadership.leader != 0 {
-            // And a second content of the record (T, 0): nothing that comes after this is worth
-            // looking at.
+            // A second leader also creates a second record (T, 0). The search does not continue
+            // from here.
             world.break_rule(Breach::L1);
             return world.break_rule(Breach::S1);
         }
+
         leadership.leader = at as u8 + 1;
         leadership.base = memory.record;
         leadership.created = 1;
         leadership.members[0] = members;
+
         let leader = &mut world.servers[at];
         leader.role = Role::Leader;
         leader.heard = 0;
@@ -645,17 +673,20 @@ impl Setup {
         let record = leader.memory.record;
         leader.memory.record = record + 1;
         let term = usize::from(leader.memory.term);
+
         let members = self.members(world, record);
         let changed = match change {
             Change::Remove(server) => members.with_voter(usize::from(server), false),
             Change::Add(server) => members.with_voter(usize::from(server), true),
             Change::Name(server, disk) => members.with_disk(usize::from(server), disk),
         };
+
         let leadership = &mut world.leaderships[term - 1];
         let unsettled = leadership.committed <= place_of(record);
         let named_twice = place_of(record) + 1 != leadership.created;
         leadership.members[usize::from(leadership.created)] = changed;
         leadership.created += 1;
+
         if unsettled {
             world.break_rule(Breach::L6);
         }
@@ -709,7 +740,7 @@ impl World {
         }
     }
 
-    /// Whether the first record is the second one, or one of those that it descends from.
+    /// Whether `record` equals `ancestor` or descends from it.
     #[must_use]
     pub fn contains(&self, ancestor: RecordId, mut record: RecordId) -> bool {
         while record > ancestor {

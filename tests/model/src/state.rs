@@ -1,29 +1,27 @@
-//! What is in a state, and how it is packed: ten words, cheap to hash and to keep by the hundred
-//! million.
+//! The model's state, and its packed form of ten words, which is cheap to hash and to store.
 
 use std::hash::{Hash, Hasher};
 
-/// The most servers.
+/// The maximum number of servers.
 pub const SERVERS_MAX: usize = 5;
-/// The most disks that one server has, one after the other.
+/// The maximum number of successive disks of one server.
 pub const DISKS_MAX: usize = 3;
-/// The most terms.
+/// The maximum number of terms.
 pub const TERMS_MAX: usize = 4;
-/// The most records that one leader creates, its no-op included.
+/// The maximum number of records per leader, including its no-op.
 pub const RECORDS_MAX: usize = 3;
 
-/// Names a record: 0 is none, 1 the first, then three for each term, so that the later one is the
-/// greater.
+/// A record's id: 0 for none, 1 for the first record, then three for each term in ascending order.
 ///
-/// The index is counted within the term. That orders records as the paper does, as long as a term
-/// has one leader, which is checked beside it.
+/// The index counts within the term. This orders records as the paper does, provided that each term
+/// has one leader, which is checked separately.
 pub type RecordId = u8;
-/// No record: what a new disk holds.
+/// No record, as on a new disk.
 pub const NONE: RecordId = 0;
-/// The first record, which every server was born with.
+/// The record with which every server starts.
 pub const FIRST: RecordId = 1;
 
-/// The record of that place in that term.
+/// Returns the id of the record at index `place` within `term`.
 #[must_use]
 pub const fn record_id(term: u8, place: u8) -> RecordId {
     2 + (term - 1) * RECORDS_MAX as u8 + place
@@ -41,12 +39,12 @@ pub const fn place_of(record: RecordId) -> u8 {
     if record <= FIRST { 0 } else { (record - 2) % RECORDS_MAX as u8 }
 }
 
-/// What a disk holds, or the memory above it.
+/// A server's hard state, on disk or in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Hard {
     /// The current term.
     pub term: u8,
-    /// Who has the vote in it, as the server's number plus one; 0 for nobody.
+    /// The index of the server voted for, plus one. 0 means no vote.
     pub voted_for: u8,
     /// The newest record.
     pub record: RecordId,
@@ -69,7 +67,7 @@ impl Hard {
         Hard { term: take(0, 7), voted_for: take(3, 7), record: take(6, 15), named: take(10, 7) }
     }
 
-    /// Enters a term, if it is a later one: nobody has the vote in it yet.
+    /// Enters `term` and clears the vote, if the term is later.
     pub fn advance(&mut self, term: u8) {
         if term > self.term {
             self.term = term;
@@ -81,25 +79,25 @@ impl Hard {
 /// The role, which is volatile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Role {
-    /// It neither campaigns nor leads.
+    /// Neither campaigning nor leading.
     #[default]
     Follower,
-    /// Its RequestVote is out, with the term and the record of its memory.
+    /// Requesting votes, with the term and record in its memory.
     Candidate,
-    /// It leads.
+    /// Leading its current term.
     Leader,
 }
 
-/// A server: what it holds, and what it has heard in its present role.
+/// A server's hard state and role, and the replies that it has received in that role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Server {
-    /// What it goes by.
+    /// The current hard state.
     pub memory: Hard,
-    /// What a restart would leave.
+    /// The durable hard state, which survives a restart.
     pub disk: Hard,
     /// Its role.
     pub role: Role,
-    /// Which of its disks it has.
+    /// The number of disks that it has lost.
     pub generation: u8,
     /// A candidate's grants (0 or 1), a leader's acks (one more than the place of the record that
     /// is durable there); two bits for each disk of each server.
@@ -108,12 +106,13 @@ pub struct Server {
     pub adopted: bool,
 }
 
-/// How many bits `heard` has: two for each disk.
+/// The width of `heard`: two bits for each disk.
 const HEARD: u32 = 2 * (SERVERS_MAX * DISKS_MAX) as u32;
 
 impl Server {
     fn pack(self) -> u64 {
-        let (memory, disk) = (self.memory.pack(), self.disk.pack());
+        let memory = self.memory.pack();
+        let disk = self.disk.pack();
         let role = self.role as u64;
         let at = 2 * Hard::BITS;
         let heard = u64::from(self.heard) << (at + 4);
@@ -143,13 +142,13 @@ impl Server {
         }
     }
 
-    /// What was heard from that disk.
+    /// Returns the grant or ack received from that disk.
     #[must_use]
     pub fn heard_from(&self, server: usize, generation: u8) -> u8 {
         (self.heard >> slot(server, generation) & 3) as u8
     }
 
-    /// Notes what was heard from that disk; what was heard before stays.
+    /// Records a grant or ack from that disk, unless a higher one is recorded.
     pub fn hear(&mut self, server: usize, generation: u8, what: u8) {
         if what > self.heard_from(server, generation) {
             self.heard &= !(3 << slot(server, generation));
@@ -157,7 +156,7 @@ impl Server {
         }
     }
 
-    /// Leaves its role, and forgets what it heard in it.
+    /// Becomes a follower, and discards its grants and acks.
     pub fn follow(&mut self) {
         self.role = Role::Follower;
         self.heard = 0;
@@ -174,7 +173,7 @@ pub struct Members(u16);
 
 /// The bits of the voters.
 const VOTERS: u16 = (1 << SERVERS_MAX) - 1;
-/// How many bits [`Members`] has.
+/// The width of [`Members`] in bits.
 const MEMBERS: usize = 3 * SERVERS_MAX;
 
 impl Members {
@@ -190,7 +189,7 @@ impl Members {
         self.0 >> server & 1 == 1
     }
 
-    /// How many vote.
+    /// Returns the number of voters.
     #[must_use]
     pub fn voters(self) -> u32 {
         self.voter_set().count_ones()
@@ -214,13 +213,13 @@ impl Members {
         self.is_voter(server) && self.generation(server) == generation
     }
 
-    /// The same, with that server as a voter or not.
+    /// Returns a copy in which `server` is or is not a voter.
     #[must_use]
     pub fn with_voter(self, server: usize, votes: bool) -> Members {
         Members(self.0 & !(1 << server) | u16::from(votes) << server)
     }
 
-    /// The same, with that disk of that server.
+    /// Returns a copy that names another disk for `server`.
     #[must_use]
     pub fn with_disk(self, server: usize, generation: u8) -> Members {
         Members(
@@ -230,15 +229,14 @@ impl Members {
     }
 }
 
-/// What the leader of a term did: its records, which were sent to everyone as they were made, and
-/// what it committed.
+/// The records that one term's leader has created and committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Leadership {
-    /// Who led, as the server's number plus one; 0 for nobody.
+    /// The leader's index plus one. 0 means no leader.
     pub leader: u8,
-    /// How many of its records are committed.
+    /// The number of its committed records.
     pub committed: u8,
-    /// How many records it created.
+    /// The number of records that it created.
     pub created: u8,
     /// The record that its no-op replaced.
     pub base: RecordId,
@@ -271,16 +269,16 @@ impl Leadership {
     }
 }
 
-/// Everything, spread out to be worked with.
+/// The unpacked state of the model.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct World {
     /// The servers; those beyond the setup's number stay at their default.
     pub servers: [Server; SERVERS_MAX],
-    /// What the leader of each term did, the first at place 0.
+    /// The leadership of each term, with term 1 at index 0.
     pub leaderships: [Leadership; TERMS_MAX],
-    /// How many crashes there were, where they are counted.
+    /// The number of crashes so far, if they are limited.
     pub crashes: u8,
-    /// What was broken in a step, a bit for each [`Breach`](crate::Breach).
+    /// A bit for each [`Breach`](crate::Breach) that a step has committed.
     pub broken: u16,
 }
 
@@ -289,7 +287,7 @@ pub struct World {
 pub struct State([u64; SERVERS_MAX + TERMS_MAX + 1]);
 
 impl World {
-    /// Packs it.
+    /// Returns the packed form.
     #[must_use]
     pub fn pack(&self) -> State {
         let mut words = [0; SERVERS_MAX + TERMS_MAX + 1];
@@ -308,6 +306,7 @@ impl World {
     pub fn renamed(&self, to: &[u8; SERVERS_MAX]) -> World {
         let name = |who: u8| if who == 0 { 0 } else { to[usize::from(who) - 1] + 1 };
         let mut world = *self;
+
         for (at, server) in self.servers.iter().enumerate() {
             let mut renamed = *server;
             renamed.memory.voted_for = name(server.memory.voted_for);
@@ -319,6 +318,7 @@ impl World {
             }
             world.servers[usize::from(to[at])] = renamed;
         }
+
         for (at, leadership) in self.leaderships.iter().enumerate() {
             world.leaderships[at].leader = name(leadership.leader);
             for (place, members) in leadership.members.iter().enumerate() {
@@ -337,7 +337,7 @@ impl World {
 }
 
 impl State {
-    /// Spreads it out.
+    /// Returns the unpacked form.
     #[must_use]
     pub fn unpack(&self) -> World {
         let mut world = World::default();
@@ -350,6 +350,7 @@ impl State {
         {
             *leadership = Leadership::unpack(self.0[SERVERS_MAX + at]);
         }
+
         let rest = self.0[SERVERS_MAX + TERMS_MAX];
         world.crashes = rest as u8;
         world.broken = (rest >> 8) as u16;

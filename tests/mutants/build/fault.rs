@@ -1,9 +1,8 @@
-//! A fault as a text: the rule that it breaks, and the lines of the machine as they are and as they
-//! should not be.
+//! Parses a fault file: the rule that it breaks, and a patch of the library's sources.
 
 use std::path::PathBuf;
 
-/// A rule that the machine can forget.
+/// A patch that disables one rule of the library.
 #[derive(Debug)]
 pub(crate) struct Fault {
     pub(crate) name: String,
@@ -15,7 +14,7 @@ pub(crate) struct Fault {
 /// Neighbouring lines of one file.
 #[derive(Debug)]
 pub(crate) struct Hunk {
-    /// Below `src`.
+    /// The path relative to `src`.
     pub(crate) file: PathBuf,
     pub(crate) lines: Vec<Line>,
 }
@@ -23,7 +22,7 @@ pub(crate) struct Hunk {
 /// A line without its indentation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Line {
-    /// Only says where.
+    /// A context line.
     Kept(String),
     Right(String),
     Wrong(String),

@@ -1,6 +1,5 @@
-//! Copies the machine's sources, puts a switch where a fault's text says so, and lists the faults
-//! for `src/mutant.rs`. A fault whose lines are not there, or not only once, ends the build with
-//! its name.
+//! Copies the library's sources, inserts a runtime switch for each fault, and lists the faults for
+//! `src/mutant.rs`. The build fails, naming the fault, unless its lines match exactly once.
 
 mod fault;
 mod splice;
@@ -11,15 +10,17 @@ use std::{env, fs, io};
 
 use fault::Fault;
 
-/// What is no part of the machine: whoever changes it need not build the machine anew.
-const BESIDE: [&str; 3] = ["trace", "trace.rs", "bin"];
+/// Sources that are not copied, so that editing them does not rebuild the mutants.
+const EXCLUDED: [&str; 3] = ["trace", "trace.rs", "bin"];
 
 fn main() -> io::Result<()> {
     let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("cargo names it"));
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo names it"));
-    let (folder, texts) = (here.join("../../src"), here.join("faults"));
+    let folder = here.join("../../src");
+    let texts = here.join("faults");
     let mut sources = files(&folder)?;
-    sources.retain(|path, _| !BESIDE.iter().any(|beside| path.starts_with(beside)));
+    sources.retain(|path, _| !EXCLUDED.iter().any(|excluded| path.starts_with(excluded)));
+
     let watched = sources.keys().map(|path| folder.join(path));
     for watched in watched.chain([texts.clone(), here.join("build")]) {
         println!("cargo::rerun-if-changed={}", watched.display());
@@ -40,6 +41,7 @@ fn main() -> io::Result<()> {
     for error in splice::splice(&mut sources, &faults) {
         println!("cargo::error={error}");
     }
+
     // A test of the sources reads it.
     fs::copy(here.join("../../Cargo.toml"), out.join("Cargo.toml"))?;
     let copy = out.join("src");
@@ -58,7 +60,7 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-/// The text files of a folder and of those in it, by their paths from there.
+/// Reads all files below `folder`, keyed by relative path.
 fn files(folder: &Path) -> io::Result<BTreeMap<PathBuf, String>> {
     let mut found = BTreeMap::new();
     let mut folders = vec![folder.to_owned()];
@@ -76,7 +78,7 @@ fn files(folder: &Path) -> io::Result<BTreeMap<PathBuf, String>> {
     Ok(found)
 }
 
-/// What `src/mutant.rs` makes its enum of.
+/// Generates the macro call from which `src/mutant.rs` defines its enum.
 fn list(faults: &[Fault]) -> String {
     let each = |fault: &Fault| format!("    {:?} {},\n", fault.rule, fault.name);
     format!("mutants! {{\n{}}}\n", faults.iter().map(each).collect::<String>())

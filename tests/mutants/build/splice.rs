@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::fault::{Fault, Hunk, Line};
 
-/// Lines of a source, and what faults would have there.
+/// A range of source lines, and the replacement that each fault has for it.
 #[derive(Debug)]
 struct Change {
     lines: Range<usize>,
@@ -16,12 +16,13 @@ struct Change {
     wrong: Vec<(String, String)>,
 }
 
-/// Puts every fault into its sources, and says which do not fit, and why.
+/// Inserts every fault into the sources. Returns an error message for each that does not apply.
 pub(crate) fn splice(sources: &mut BTreeMap<PathBuf, String>, faults: &[Fault]) -> Vec<String> {
     let mut errors = Vec::new();
-    let mut tell = |fault: &str, file: &Path, why: String| {
+    let mut report = |fault: &str, file: &Path, why: String| {
         errors.push(format!("{fault}: src/{}: {why}", file.display()));
     };
+
     let mut changes: BTreeMap<&PathBuf, Vec<Change>> = BTreeMap::new();
     for fault in faults {
         for hunk in &fault.hunks {
@@ -31,22 +32,24 @@ pub(crate) fn splice(sources: &mut BTreeMap<PathBuf, String>, faults: &[Fault]) 
                 changes_of(hunk, start, &fault.name).into_iter().try_for_each(|new| add(file, new))
             });
             if let Err(why) = placed {
-                tell(&fault.name, &hunk.file, why);
+                report(&fault.name, &hunk.file, why);
             }
         }
     }
+
     for (file, mut changes) in changes {
         changes.sort_by_key(|change| (change.lines.start, change.lines.end));
         let Some(source) = sources.get_mut(file) else { continue };
         let lines: Vec<&str> = source.lines().collect();
-        let (mut text, mut at) = (String::new(), 0);
+        let mut text = String::new();
+        let mut at = 0;
         for change in changes {
             text.extend(lines[at..change.lines.start].iter().flat_map(|line| [line, "\n"]));
             match switch(&change) {
                 Ok(switch) => text.extend([&switch, "\n"]),
                 Err(fault) => {
                     let why = format!("no whole expression or statement:\n{}", change.right);
-                    tell(fault, file, why);
+                    report(fault, file, why);
                 }
             }
             at = change.lines.end;
@@ -57,7 +60,7 @@ pub(crate) fn splice(sources: &mut BTreeMap<PathBuf, String>, faults: &[Fault]) 
     errors
 }
 
-/// The line at which the hunk's lines stand, which must be one.
+/// Returns the line at which the hunk matches. Fails unless it matches exactly once.
 fn find(source: &str, hunk: &Hunk) -> Result<usize, String> {
     let right: Vec<&str> = hunk
         .lines
@@ -67,6 +70,7 @@ fn find(source: &str, hunk: &Hunk) -> Result<usize, String> {
             Line::Wrong(_) => None,
         })
         .collect();
+
     let lines: Vec<&str> = source.lines().map(str::trim).collect();
     let found: Vec<usize> =
         (0..lines.len()).filter(|at| lines[*at..].starts_with(&right)).collect();
@@ -76,13 +80,14 @@ fn find(source: &str, hunk: &Hunk) -> Result<usize, String> {
     }
 }
 
-/// What the hunk changes in a source where it stands at `start`.
+/// Returns the changes of a hunk that matches at line `start`.
 fn changes_of(hunk: &Hunk, start: usize, fault: &str) -> Vec<Change> {
     let is_kept = |line: &Line| matches!(line, Line::Kept(_));
     let mut changes = Vec::new();
     let mut at = start;
     for group in hunk.lines.chunk_by(|a, b| is_kept(a) == is_kept(b)) {
-        let (mut right, mut wrong) = (Vec::new(), Vec::new());
+        let mut right = Vec::new();
+        let mut wrong = Vec::new();
         for line in group {
             match line {
                 Line::Kept(_) => at += 1,
@@ -90,10 +95,11 @@ fn changes_of(hunk: &Hunk, start: usize, fault: &str) -> Vec<Change> {
                 Line::Wrong(text) => wrong.push(text.as_str()),
             }
         }
+
         if !is_kept(&group[0]) {
             let lines = at..at + right.len();
             at = lines.end;
-            // What is assigned may begin on the next line.
+            // The right-hand side of an assignment may begin on the next line.
             let joined = |lines: Vec<&str>| lines.join("\n").replace(" =\n", " = ");
             let wrong = vec![(fault.to_owned(), joined(wrong))];
             changes.push(Change { lines, right: joined(right), wrong });
@@ -102,8 +108,8 @@ fn changes_of(hunk: &Hunk, start: usize, fault: &str) -> Vec<Change> {
     changes
 }
 
-/// Several faults may change the same lines, and the first that is on has its way. They may not
-/// overlap otherwise.
+/// Adds a change. Several faults may replace the same lines, and the first enabled one wins. Any
+/// other overlap is an error.
 fn add(changes: &mut Vec<Change>, new: Change) -> Result<(), String> {
     let overlaps = |old: &&mut Change| {
         let (old, new) = (&old.lines, &new.lines);
@@ -119,15 +125,16 @@ fn add(changes: &mut Vec<Change>, new: Change) -> Result<(), String> {
     Ok(())
 }
 
-/// The choice between the right text and the wrong ones, or the fault that leaves no whole
-/// expression to choose.
+/// Generates the `if` that selects the original or a faulty text. Fails with the fault's name if a
+/// text is not a whole expression.
 fn switch(change: &Change) -> Result<String, &str> {
     let right = change.right.as_str();
-    // Where a condition is left out, the others decide.
+    // Replace a removed condition with a neutral one.
     let neutral = ["&& true", "|| false"].into_iter().find(|text| right.starts_with(&text[..3]));
     let wrong = |text| if str::is_empty(text) { neutral.unwrap_or("") } else { text };
     let wrong: Vec<(&str, &str)> =
         change.wrong.iter().map(|(fault, text)| (fault.as_str(), wrong(text.as_str()))).collect();
+
     let (head, tail) = frame(right, &wrong);
     let inner = |text: &'_ str| text[head.len()..text.len() - tail.len()].to_owned();
     let mut branches = Vec::new();
@@ -138,6 +145,7 @@ fn switch(change: &Change) -> Result<String, &str> {
         let on = format!("crate::mutant::on(crate::mutant::Mutant::{fault})");
         branches.push(format!("if {on} {{ {}\n}}", inner(text)));
     }
+
     if right.is_empty() {
         return Ok(branches.join("\n"));
     }
@@ -147,12 +155,14 @@ fn switch(change: &Change) -> Result<String, &str> {
     Ok(if is_statement { choice } else { format!("{head}({choice}){tail}") })
 }
 
-/// What all texts begin and end with around one expression: `let x = ` and `;`.
+/// Returns the prefix and suffix that all texts share around one expression, such as `let x = ` and
+/// `;`.
 fn frame<'a>(right: &'a str, wrong: &[(&str, &str)]) -> (&'a str, &'a str) {
     let all_end =
         |tail: &&str| right.ends_with(*tail) && wrong.iter().all(|(_, text)| text.ends_with(*tail));
     let tails = [" else {", " {", " else { return };", ";", ","];
     let tail = tails.into_iter().find(all_end).unwrap_or("");
+
     let mut head = 0;
     while let Some(next) = lead(&right[head..], tail == " {")
         && wrong.iter().all(|(_, text)| text.starts_with(&right[..head + next]))
@@ -162,12 +172,13 @@ fn frame<'a>(right: &'a str, wrong: &[(&str, &str)]) -> (&'a str, &'a str) {
     if head == 0 && tail == ";" { ("", "") } else { (&right[..head], tail) }
 }
 
-/// How much of the text stands before an expression; `opens` says whether a block follows it.
+/// Returns the length of the syntax before an expression. `opens` says whether a block follows.
 fn lead(text: &str, opens: bool) -> Option<usize> {
     let block = ["} else ", "if ", "while ", "match "].into_iter().filter(|_| opens);
     if let Some(word) = block.chain(["return ", "&& ", "|| "]).find(|word| text.starts_with(word)) {
         return Some(word.len());
     }
+
     let place = |text: &str| text.chars().all(|c| c.is_alphanumeric() || "_.*[]".contains(c));
     let leads = |sign: &str, before: &str| match sign {
         " in " => before.starts_with("for "),

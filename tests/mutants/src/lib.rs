@@ -1,5 +1,5 @@
-//! The machine, able to forget any of its rules: a copy of `src` with the faults of `faults/`, each
-//! behind a switch of [`mutant`]. `build/` makes it.
+//! The library with switchable bugs: a copy of `src` with the faults of `faults/`, each
+//! behind a switch of [`mutant`]. `build/` generates it.
 
 #![allow(warnings, clippy::all, reason = "the sources are held to all lints where they live")]
 

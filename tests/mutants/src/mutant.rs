@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 macro_rules! mutants {
     ($($rule:literal $name:ident,)*) => {
-        /// A rule that the machine forgets.
+        /// A bug that disables one rule of the library.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Mutant { $(#[doc = $rule] $name,)* }
 
@@ -24,7 +24,7 @@ macro_rules! mutants {
 include!(concat!(env!("OUT_DIR"), "/faults.rs"));
 
 impl Mutant {
-    /// Not faults of this machine but the ways of other protocols: the binary `rivals` measures
+    /// Switches that emulate other protocols instead of bugs. The binary `rivals` measures
     /// what they cost.
     pub const PROTOCOLS: &[Mutant] = &[
         Mutant::NoPreVote,
@@ -45,13 +45,13 @@ thread_local! {
     static ON: Cell<u128> = Cell::new(chosen());
 }
 
-/// From now on, on this thread, the machine has these faults and no other.
+/// Enables exactly these faults on the current thread.
 pub fn switch(mutants: &[Mutant]) {
     let bits = mutants.iter().fold(0, |bits, mutant| bits | mutant.bit());
     ON.with(|on| on.set(bits));
 }
 
-/// Whether the machine has this fault.
+/// Whether this fault is enabled on the current thread.
 pub(crate) fn on(mutant: Mutant) -> bool {
     ON.with(|on| on.get() & mutant.bit() != 0)
 }

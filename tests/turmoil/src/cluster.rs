@@ -12,42 +12,42 @@ use rand::{RngExt, SeedableRng};
 use turmoil::Sim;
 
 use crate::history::History;
-use crate::member::{Disk, Left, Member, SERVICE};
+use crate::member::{Disk, Leaks, Member, SERVICE};
 use crate::network::{Network, Resolves};
 
-/// How far each machine goes on alone, before the next one does: the shortest delay of a link.
+/// The simulation's time step, which is also the shortest delay of a link.
 pub const TICK: Duration = Duration::from_millis(2);
 
-/// How a cluster is made.
+/// The configuration of a cluster.
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// The seed of all random numbers.
     pub seed: u64,
-    /// How many members there are.
+    /// The number of members.
     pub members: usize,
-    /// How many more machines there are.
+    /// The number of spare machines.
     pub spares: usize,
-    /// How many parts per million fast each member's clock runs; the last counts for all further
-    /// ones.
+    /// The drift of each member's clock, in parts per million. The last value also applies to any
+    /// further members.
     pub clock_ppm: Vec<i32>,
     /// Members whose work ignores its cancellation.
     pub stubborn: Vec<usize>,
     /// Whether a refused connection proves a death (`trust_connection_refused`).
     pub trusting: bool,
-    /// The members are pods of a `StatefulSet` of which so many found the cluster.
+    /// If set, the members are pods of a `StatefulSet`, and this many bootstrap the cluster.
     pub founders: Option<u32>,
-    /// How long a message and its answer are under way between any two; some milliseconds if zero.
+    /// The round-trip time of every link. Zero selects a few milliseconds at random.
     pub round_trip: Duration,
-    /// How long a sync of a disk takes; up to 2 ms if this is zero.
+    /// The duration of a disk sync. Zero selects up to 2 ms.
     pub disk_takes: Duration,
-    /// The times of the protocol.
+    /// The protocol's timing.
     pub timing: Timing,
-    /// The shortest interval that leaders may go to.
+    /// The shortest heartbeat interval that a leader may adapt to.
     pub fastest_heartbeat: Option<Duration>,
 }
 
 impl Plan {
-    /// So many members, with equal clocks, and work that ends when it is told to.
+    /// Returns a plan with exact clocks, and work that obeys cancellation.
     #[must_use]
     pub fn of(seed: u64, members: usize) -> Plan {
         Plan {
@@ -65,7 +65,8 @@ impl Plan {
         }
     }
 
-    /// Pods of a `StatefulSet`, of which the first `founders` found the cluster.
+    /// Returns a plan for pods of a `StatefulSet`, of which the first `founders` bootstrap the
+    /// cluster.
     #[must_use]
     pub fn of_pods(seed: u64, pods: usize, founders: u32) -> Plan {
         Plan { founders: Some(founders), ..Plan::of(seed, pods) }
@@ -82,9 +83,9 @@ pub struct Cluster {
     machines: Vec<IpAddr>,
     /// The machine of each member, and whether its process runs.
     places: Vec<(usize, bool)>,
-    /// How many machines were used so far.
+    /// The number of machines used so far.
     used: usize,
-    /// Which member is on which machine: read when a machine starts.
+    /// The member on each machine, read when the machine starts.
     tenants: Arc<std::sync::Mutex<Vec<Option<Member>>>>,
 }
 
@@ -98,8 +99,10 @@ impl Cluster {
     /// A cluster in which no process runs yet.
     #[must_use]
     pub fn new(plan: &Plan) -> Cluster {
-        let (network, history) = (Network::default(), History::default());
-        let (timing, mut chance) = (plan.timing.clone(), StdRng::seed_from_u64(plan.seed));
+        let network = Network::default();
+        let history = History::default();
+        let timing = plan.timing.clone();
+        let mut random = StdRng::seed_from_u64(plan.seed);
         let mut sim = turmoil::Builder::new()
             .rng_seed(plan.seed)
             .tick_duration(TICK)
@@ -108,6 +111,7 @@ impl Cluster {
             .simulation_duration(Duration::from_secs(86_400))
             .tcp_capacity(1024)
             .build();
+
         let letters = ('a'..='z').take(plan.members).map(String::from);
         let names: Vec<String> = match plan.founders {
             Some(_) => (0..plan.members).map(|at| format!("{SERVICE}-{at}")).collect(),
@@ -131,9 +135,10 @@ impl Cluster {
             network: network.clone(),
             elector: Arc::default(),
             leave: Arc::default(),
-            left: Arc::default(),
+            leaks: Arc::default(),
         };
         let members: Vec<Member> = (0..plan.members).map(member).collect();
+
         let machines: Vec<IpAddr> = (1..=plan.members + plan.spares)
             .map(|n| IpAddr::V4(Ipv4Addr::new(10, 0, 0, u8::try_from(n).unwrap_or(255))))
             .collect();
@@ -147,22 +152,24 @@ impl Cluster {
                     tenants.lock().expect("nobody panics with it").get(at).cloned().flatten();
                 async move {
                     match tenant {
-                        Some(member) => member.live(address).await,
+                        Some(member) => member.run(address).await,
                         None => Ok(()),
                     }
                 }
             });
         }
-        // Each link has a delay of its own, always the same: what is drawn for each segment would
-        // depend on the order in which tokio drops the tasks of a process that dies, and that on
-        // how many tasks there ever were.
+
+        // Give each link a constant delay. Random delays per segment would not be reproducible:
+        // they depend on the order in which tokio drops a dead process's tasks, which depends on
+        // how many tasks were ever spawned.
         for (at, address) in machines.iter().enumerate() {
             for other in &machines[..at] {
-                let drawn = TICK * chance.random_range(1..=3);
+                let drawn = TICK * random.random_range(1..=3);
                 let latency = if plan.round_trip.is_zero() { drawn } else { plan.round_trip / 2 };
                 sim.set_link_latency(*address, *other, latency);
             }
         }
+
         let places = (0..plan.members).map(|at| (at, false)).collect();
         let used = plan.members;
         Cluster { sim, timing, network, history, members, machines, places, used, tenants }
@@ -177,31 +184,31 @@ impl Cluster {
         cluster
     }
 
-    /// What can be wrong with links and names.
+    /// Returns the network, for injecting link and DNS faults.
     #[must_use]
     pub fn network(&self) -> &Network {
         &self.network
     }
 
-    /// What the members' work recorded.
+    /// Returns the history that the members' work recorded.
     #[must_use]
     pub fn history(&self) -> &History {
         &self.history
     }
 
-    /// True time.
+    /// Returns the simulation's time, which has no drift.
     #[must_use]
     pub fn now(&self) -> Duration {
         self.sim.elapsed()
     }
 
-    /// How many members there are.
+    /// Returns the number of members.
     #[must_use]
     pub fn len(&self) -> usize {
         self.members.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no members.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
@@ -225,7 +232,7 @@ impl Cluster {
         self.places[at].1
     }
 
-    /// Starts a member's process where it is, and tells the name server.
+    /// Starts a member's process on its machine, and publishes its address in DNS.
     pub fn start(&mut self, at: usize) {
         let (machine, runs) = self.places[at];
         if runs {
@@ -236,26 +243,28 @@ impl Cluster {
         self.start_unnamed(at);
     }
 
-    /// The same, and the name server knows nothing of it.
+    /// Starts a member's process without updating DNS.
     pub fn start_unnamed(&mut self, at: usize) {
         let machine = self.places[at].0;
         self.places[at].1 = true;
         self.set_tenant(machine, Some(self.members[at].clone()));
         let address = self.machines[machine];
         self.network.set_machine(address, true);
+
         let sim = &mut self.sim;
         self.history.outside(sim.elapsed(), &format!("member {at} starts at {address}"), || {
             sim.bounce(address)
         });
     }
 
-    /// Its process dies; the system of its machine closes its connections and refuses new ones.
+    /// Kills a member's process. Its machine closes its connections and refuses new ones.
     pub fn kill(&mut self, at: usize) {
         let (machine, runs) = self.places[at];
         self.places[at].1 = false;
         if !runs {
             return;
         }
+
         let address = self.machines[machine];
         self.set_tenant(machine, None);
         self.network.set_machine(address, false);
@@ -265,13 +274,13 @@ impl Cluster {
         self.members[at].set_elector(None);
     }
 
-    /// Its process dies, and its disk is empty from now on.
+    /// Kills a member's process and empties its disk.
     pub fn wipe(&mut self, at: usize) {
         self.kill(at);
         self.members[at].disk.wipe();
     }
 
-    /// Its machine loses power: no connection is closed.
+    /// Simulates a power loss: kills the process, and no peer sees a connection close.
     pub fn vanish(&mut self, at: usize) {
         let address = self.address(at);
         for other in self.machines.clone() {
@@ -281,9 +290,8 @@ impl Cluster {
         self.kill(at);
     }
 
-    /// A member whose process does not run is at home on a spare machine from now on, if one is
-    /// left. No machine is used by two members one after the other: that is what [`Cluster::swap`]
-    /// is for.
+    /// Moves a stopped member to an unused machine. Returns false if none is left. To reuse a
+    /// machine, see [`Cluster::swap`].
     pub fn move_away(&mut self, at: usize) -> bool {
         assert!(!self.places[at].1, "it runs");
         let free = self.used < self.machines.len();
@@ -294,16 +302,17 @@ impl Cluster {
         free
     }
 
-    /// Two members that do not run have each other's machines from now on.
+    /// Swaps the machines of two stopped members.
     pub fn swap(&mut self, a: usize, b: usize) {
         assert!(!self.places[a].1 && !self.places[b].1, "one of them runs");
         let (of_a, of_b) = (self.places[a].0, self.places[b].0);
         (self.places[a].0, self.places[b].0) = (of_b, of_a);
     }
 
-    /// Nothing passes between these two, in the given directions.
+    /// Holds back traffic from one member to another, and with `both_ways` also in reverse.
     pub fn hold(&self, from: usize, to: usize, both_ways: bool) {
-        let (from, to) = (self.address(from), self.address(to));
+        let from = self.address(from);
+        let to = self.address(to);
         self.history.outside(
             self.now(),
             &format!("{from} => {to} is held, both ways: {both_ways}"),
@@ -316,7 +325,7 @@ impl Cluster {
         );
     }
 
-    /// Nothing passes between this one and any other.
+    /// Holds back all traffic between a member and its peers.
     pub fn isolate(&self, at: usize) {
         (0..self.len()).filter(|other| *other != at).for_each(|other| self.hold(at, other, true));
     }
@@ -341,10 +350,10 @@ impl Cluster {
         }
     }
 
-    /// Time passes.
+    /// Advances the simulation by `span`.
     ///
     /// # Panics
-    /// When a member's program fails: it could not start.
+    /// If a member fails to start.
     pub fn run(&mut self, span: Duration) {
         let end = self.now() + span;
         while self.now() < end {
@@ -352,10 +361,10 @@ impl Cluster {
         }
     }
 
-    /// Time passes until something holds. Returns how long that took.
+    /// Advances the simulation until a condition holds. Returns how long that took.
     ///
     /// # Errors
-    /// It does not within `limit`.
+    /// The condition does not hold within `limit`.
     pub fn until(
         &mut self,
         limit: Duration,
@@ -371,15 +380,17 @@ impl Cluster {
         Ok(self.now() - begin)
     }
 
-    /// Who leads which term, if its work has just acted and everybody who runs agrees.
+    /// Returns the leader and its term, if its work has just acted and all running members agree.
     #[must_use]
     pub fn leader(&self) -> Option<(usize, Term)> {
         let running = self.history.running();
         let [work] = running[..] else { return None };
+
         let name = &self.members[work.member].names[work.member];
         let view = self.members[work.member].elector()?.view();
         let acts = view.role == Role::Leader
             && self.now().saturating_sub(work.act) < Duration::from_millis(20);
+
         let agreed = self.members.iter().filter(|member| self.is_up(member.at)).all(|member| {
             member.elector().is_some_and(|elector| {
                 let theirs = elector.view();
@@ -390,11 +401,11 @@ impl Cluster {
         (acts && agreed).then_some((work.member, view.term))
     }
 
-    /// Time passes until somebody leads and works, and everybody agrees. Returns how long that
+    /// Advances the simulation until [`Cluster::leader`] finds a leader. Returns how long that
     /// took.
     ///
     /// # Errors
-    /// Nobody does within `limit`.
+    /// There is no such leader within `limit`.
     pub fn settle(&mut self, limit: Duration) -> Result<Duration, String> {
         let took = self.until(limit, |cluster| cluster.leader().is_some());
         took.map_err(|late| {
@@ -402,29 +413,30 @@ impl Cluster {
         })
     }
 
-    /// What each member reports, for debugging.
+    /// Formats each member's view, for debugging.
     #[must_use]
     pub fn views(&self) -> Vec<String> {
         let see = |member: &Member| member.elector().map(|elector| elector.view());
         self.members.iter().map(|member| format!("{:?}", see(member))).collect()
     }
 
-    /// The times of the protocol.
+    /// Returns the protocol's timing.
     #[must_use]
     pub fn timing(&self) -> &Timing {
         &self.timing
     }
 
-    /// Shuts a member down, and says what is left of it.
+    /// Shuts a member down, and returns the resources that it leaked.
     ///
     /// # Errors
-    /// It does not stop within two seconds.
-    pub fn shut_down(&mut self, at: usize) -> Result<Left, String> {
+    /// The member does not stop within two seconds.
+    pub fn shut_down(&mut self, at: usize) -> Result<Leaks, String> {
         self.members[at].leave.notify_one();
-        let left = self.members[at].left.clone();
-        let seen = move || *left.lock().expect("nobody panics with it");
+        let leaks = self.members[at].leaks.clone();
+        let seen = move || *leaks.lock().expect("nobody panics with it");
         self.until(Duration::from_secs(2), |_| seen().is_some())
             .map_err(|late| format!("member {at} stops {late}"))?;
+
         self.places[at].1 = false;
         self.network.set_machine(self.address(at), false);
         seen().ok_or_else(|| "nothing was looked at".to_owned())

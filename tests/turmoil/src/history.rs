@@ -1,5 +1,5 @@
-//! What the members' work did, as it recorded that itself, on one clock that none of them can see. The
-//! checks go by this, and not by what the library reports.
+//! Records the members' work on the simulation's clock. The checks use this history, not the
+//! library's own reports.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use hustings::event::Event;
 use hustings::observer::Observer;
 
-/// The history. Clones are the same one.
+/// The history of one run. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct History(Arc<Mutex<Entries>>);
 
@@ -15,22 +15,23 @@ pub struct History(Arc<Mutex<Entries>>);
 struct Entries {
     works: Vec<Work>,
     lines: Vec<String>,
-    /// The time, while something happens outside of any machine.
+    /// The current time while [`History::outside`] runs, since turmoil's clock is only readable on
+    /// a machine.
     outside: Option<Duration>,
 }
 
 /// Work that relied on an exclusive leadership.
 #[derive(Debug, Clone, Copy)]
 pub struct Work {
-    /// Whose.
+    /// The member's index.
     pub member: usize,
-    /// Under which fence.
+    /// The fencing token.
     pub fence: u64,
-    /// Since when.
+    /// The start time.
     pub begin: Duration,
-    /// Until when; `None` while it runs.
+    /// The end time, or `None` while the work runs.
     pub end: Option<Duration>,
-    /// When its guard said yes last.
+    /// The last time at which the work found its leadership valid.
     pub act: Duration,
 }
 
@@ -42,7 +43,7 @@ pub struct Running {
 }
 
 impl History {
-    /// Work begins.
+    /// Records the start of work.
     #[must_use]
     pub fn begin(&self, member: usize, fence: u64) -> Running {
         let mut entries = self.entries();
@@ -52,7 +53,7 @@ impl History {
         Running { history: self.clone(), number: entries.works.len() - 1 }
     }
 
-    /// Something happens to the members from outside.
+    /// Logs and runs an action of the harness, such as a kill.
     pub fn outside<T>(&self, now: Duration, what: &str, happens: impl FnOnce() -> T) -> T {
         {
             let mut entries = self.entries();
@@ -70,7 +71,7 @@ impl History {
         self.entries().works.iter().filter(|work| work.end.is_none()).copied().collect()
     }
 
-    /// How often work has begun.
+    /// Returns the number of times that work has started.
     #[must_use]
     pub fn begun(&self) -> usize {
         self.entries().works.len()
@@ -82,10 +83,10 @@ impl History {
         self.entries().lines.clone()
     }
 
-    /// E1: nobody works beside another, work that ought to have ended included. F1: fences rise.
+    /// Checks that no work overlaps, even after its cancellation (E1), and that fences rise (F1).
     ///
     /// # Errors
-    /// What is wrong.
+    /// Describes the first violation.
     pub fn check(&self) -> Result<(), String> {
         let mut works = self.entries().works.clone();
         works.sort_by_key(|work| (work.begin, work.fence));
@@ -113,7 +114,7 @@ impl Entries {
 }
 
 impl Running {
-    /// The guard says yes.
+    /// Records that the work found its leadership valid.
     pub fn act(&self) {
         let mut entries = self.history.entries();
         let now = entries.now();

@@ -1,13 +1,13 @@
 //! Electors over the real gRPC transport on virtual sockets, names and time, all on one thread and
 //! from one seed.
 //!
-//! The simulator of the library (`hustings::sim::stack`) plays what users run over a network in
-//! memory. Here the messages go the way that they go in production: tonic's codec, HTTP/2, the
-//! library's own connector, its watch over connections, its server.
-//! [turmoil](https://docs.rs/turmoil) carries the segments and gives each machine a tokio runtime
-//! whose time is virtual; [`network`] adds what it has not: names that move or do not resolve,
-//! links that carry one way, connections that stand and stall, resets, refusals by machines on
-//! which nothing runs. The seam is `hustings::sim::sockets`.
+//! The library's simulator (`hustings::sim::stack`) uses an in-memory network. These tests use the
+//! production path: tonic's codec, HTTP/2, and the library's connector, connection monitoring and
+//! server, plugged in through `hustings::sim::sockets`.
+//!
+//! [turmoil](https://docs.rs/turmoil) delivers the segments, and gives each machine a tokio runtime
+//! in virtual time. [`network`] adds DNS faults, one-way links, and stalled, reset and refused
+//! connections.
 //!
 //! ```text
 //! cargo test -p hustings-turmoil                                                      # scenes, and 150 seeds
@@ -15,15 +15,15 @@
 //! HUSTINGS_SEED=7 cargo test -p hustings-turmoil replay -- --ignored --nocapture                # what happens in one
 //! ```
 //!
-//! # What is checked
-//! By what the work of the members wrote down, on one clock ([`history`]):
-//! - E1 and F1: nobody works beside another, work that does not listen included; fences rise.
-//! - Once nothing is wrong any more, somebody leads and works within two seconds of virtual time,
-//!   everybody agrees who, and then neither leader nor term changes.
-//! - A shutdown ends, and leaves no task, no connection and no listener behind.
+//! # Checks
+//! These use the [`history`] that the members' work records:
+//! - E1 and F1: no work overlaps, even work that ignores cancellation, and fences rise.
+//! - Within two virtual seconds of the last fault, all members agree on a working leader. After
+//!   that, neither leader nor term changes.
+//! - A shutdown completes, and leaks no task, connection or listener.
 //!
-//! # What it notices
-//! Faults that were made on purpose in the transport, by hand, and taken back:
+//! # Sensitivity
+//! These bugs were put into the transport temporarily, to see that the tests catch them:
 //!
 //! | fault | noticed by |
 //! |---|---|
@@ -32,10 +32,10 @@
 //!
 //! The tests of the transport on real sockets pass with both.
 //!
-//! # What a seed repeats
-//! Everything, to the last event of every member. tokio draws which branch of `select!` comes
-//! first, and no seed reaches that without `--cfg tokio_unstable`: the transport's selections are
-//! biased therefore, and each link has one delay instead of one that is drawn for each segment.
+//! # Determinism
+//! A seed reproduces every event of every member. tokio's random order of `select!` branches cannot
+//! be seeded without `--cfg tokio_unstable`, so the transport uses `biased`. Each link has a
+//! constant delay.
 
 pub mod cluster;
 pub mod history;

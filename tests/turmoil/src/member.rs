@@ -17,17 +17,17 @@ use tokio::time::sleep;
 use crate::history::History;
 use crate::network::Network;
 
-/// Where all members listen.
+/// The port on which all members listen.
 pub const PORT: u16 = 7300;
 /// The headless service of pods.
 pub const SERVICE: &str = "town";
-/// How long a pod is silent until it counts as gone.
+/// The time after which a silent pod is removed.
 pub const REMOVE_AFTER: Duration = Duration::from_secs(20);
-/// How often work looks at its guard.
-const PACE: Duration = Duration::from_millis(5);
-/// How soon after a shutdown nothing may be left: a lease.
+/// The interval at which work checks its leadership.
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
+/// The time after a shutdown within which all resources must be released: one lease.
 const RELEASED_MAX: Duration = Duration::from_millis(200);
-/// How long work that ignores its cancellation may go on.
+/// The time after which work that ignores its cancellation is dropped.
 const DRAIN_LIMIT: Duration = Duration::from_millis(400);
 
 /// One member, whatever machine it is on.
@@ -43,7 +43,7 @@ pub struct Member {
     /// Its work ignores its cancellation: it goes on until it is dropped.
     pub(crate) stubborn: bool,
     pub(crate) trusting: bool,
-    /// It is a pod of a `StatefulSet` that so many have founded.
+    /// If set, the member is a pod of a `StatefulSet` with this many initial members.
     pub(crate) founders: Option<u32>,
     pub(crate) timing: Timing,
     pub(crate) fastest_heartbeat: Option<Duration>,
@@ -52,27 +52,27 @@ pub struct Member {
     pub(crate) network: Network,
     pub(crate) elector: Arc<Mutex<Option<Elector>>>,
     pub(crate) leave: Arc<Notify>,
-    pub(crate) left: Arc<Mutex<Option<Left>>>,
+    pub(crate) leaks: Arc<Mutex<Option<Leaks>>>,
 }
 
-/// What was there after a shutdown.
+/// The resources that a member still holds after its shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Left {
+pub struct Leaks {
     /// Tasks that were not there before the start.
     pub tasks: usize,
-    /// Ends of connections.
+    /// Open connections.
     pub connections: usize,
     /// Whether its port cannot be listened on again.
     pub port_is_taken: bool,
 }
 
-impl Left {
-    /// As it should be.
-    pub const NOTHING: Left = Left { tasks: 0, connections: 0, port_is_taken: false };
+impl Leaks {
+    /// No leaks.
+    pub const NOTHING: Leaks = Leaks { tasks: 0, connections: 0, port_is_taken: false };
 }
 
 impl Member {
-    /// What the name server calls its machine.
+    /// Returns the member's DNS name.
     #[must_use]
     pub fn host(&self) -> String {
         let name = &self.names[self.at];
@@ -96,8 +96,8 @@ impl Member {
         drop(former);
     }
 
-    /// One process on a machine.
-    pub(crate) async fn live(self, address: IpAddr) -> turmoil::Result {
+    /// Runs the member's process until it is shut down, and then records its leaks.
+    pub(crate) async fn run(self, address: IpAddr) -> turmoil::Result {
         let tasks_before = tokio::runtime::Handle::current().metrics().num_alive_tasks();
         let machine = Machine {
             seed: self.seed ^ u64::from(self.disk.starts()),
@@ -105,6 +105,7 @@ impl Member {
             disk_takes: self.disk_takes,
             sockets: self.network.sockets(address),
         };
+
         let mut builder = Elector::builder()
             .cluster("town")
             .node(&self.names[self.at])
@@ -121,6 +122,7 @@ impl Member {
             None => builder
                 .peers(self.names.iter().map(|name| (name.clone(), format!("{name}:{PORT}")))),
         };
+
         // Only a builder without a timing adapts its heartbeat.
         if self.timing != Timing::default() {
             builder = builder.timing(self.timing.clone());
@@ -131,8 +133,10 @@ impl Member {
         if let Some(interval) = self.fastest_heartbeat {
             builder = builder.fastest_heartbeat(interval);
         }
+
         let elector = machine.carry(builder).start().await?;
         self.set_elector(Some(elector.clone()));
+
         let lead = async {
             while !matches!(
                 elector.while_leader(|lead| self.work(lead)).await,
@@ -146,21 +150,22 @@ impl Member {
         tokio::join!(lead, leave);
         self.set_elector(None);
         drop(elector);
-        // What is on its way arrives, and who watched over the lease learns that it is over.
-        let mut left = self.look_around(address, tasks_before).await;
-        for _ in 0..RELEASED_MAX.as_millis() / PACE.as_millis() {
-            if left == Left::NOTHING {
+
+        // Allow time for messages in flight to arrive, and for the lease's watcher to see it end.
+        let mut leaks = self.find_leaks(address, tasks_before).await;
+        for _ in 0..RELEASED_MAX.as_millis() / CHECK_INTERVAL.as_millis() {
+            if leaks == Leaks::NOTHING {
                 break;
             }
-            sleep(PACE).await;
-            left = self.look_around(address, tasks_before).await;
+            sleep(CHECK_INTERVAL).await;
+            leaks = self.find_leaks(address, tasks_before).await;
         }
-        *self.left.lock().unwrap_or_else(PoisonError::into_inner) = Some(left);
+        *self.leaks.lock().unwrap_or_else(PoisonError::into_inner) = Some(leaks);
         Ok(())
     }
 
-    async fn look_around(&self, address: IpAddr, tasks_before: usize) -> Left {
-        Left {
+    async fn find_leaks(&self, address: IpAddr, tasks_before: usize) -> Leaks {
+        Leaks {
             tasks: tokio::runtime::Handle::current()
                 .metrics()
                 .num_alive_tasks()
@@ -171,7 +176,8 @@ impl Member {
     }
 
     async fn work(&self, lead: Leadership) -> Result<(), BoxError> {
-        let (running, token) = (self.history.begin(self.at, lead.fence().get()), lead.token());
+        let running = self.history.begin(self.at, lead.fence().get());
+        let token = lead.token();
         while self.stubborn || !token.is_cancelled() {
             if lead.is_valid() {
                 running.act();
@@ -179,19 +185,19 @@ impl Member {
             tokio::select! {
                 biased;
                 () = token.cancelled(), if !self.stubborn => {}
-                () = sleep(PACE) => {}
+                () = sleep(CHECK_INTERVAL) => {}
             }
         }
         Ok(())
     }
 }
 
-/// A disk that outlives processes. Clones are the same one.
+/// A disk that outlives processes. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Disk(Arc<Mutex<Platter>>);
+pub(crate) struct Disk(Arc<Mutex<DiskState>>);
 
 #[derive(Debug, Default)]
-struct Platter {
+struct DiskState {
     states: BTreeMap<GroupId, HardState>,
     starts: u32,
 }
@@ -203,9 +209,9 @@ impl Disk {
 
     /// Counts the processes that start from it, this one included.
     fn starts(&self) -> u32 {
-        let mut platter = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        platter.starts += 1;
-        platter.starts
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        state.starts += 1;
+        state.starts
     }
 }
 

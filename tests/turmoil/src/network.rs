@@ -17,7 +17,7 @@ use hustings::sim::sockets::{Answer, Connection, Listening, Sockets};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::{TcpListener, TcpStream};
 
-/// How long a refusal takes to arrive.
+/// The delay of a connection refusal.
 const REFUSAL: Duration = Duration::from_millis(2);
 
 /// The answer of a name server.
@@ -31,7 +31,7 @@ pub enum Resolves {
     Never,
 }
 
-/// The whole network. Clones are the same one.
+/// The whole network. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct Network(Arc<Mutex<State>>);
 
@@ -39,8 +39,8 @@ pub struct Network(Arc<Mutex<State>>);
 struct State {
     names: BTreeMap<String, Resolves>,
     /// Machines on which a process runs.
-    peopled: BTreeSet<IpAddr>,
-    /// Machines that are there, whatever runs on them.
+    has_process: BTreeSet<IpAddr>,
+    /// All machines that exist, with or without a process.
     machines: BTreeSet<IpAddr>,
     /// The directions in which nothing passes.
     held: BTreeSet<(IpAddr, IpAddr)>,
@@ -55,9 +55,9 @@ struct State {
 struct End {
     local: IpAddr,
     remote: IpAddr,
-    /// Who connected.
+    /// The address of the client.
     dialled: IpAddr,
-    fate: Fate,
+    status: Status,
 }
 
 impl End {
@@ -67,36 +67,36 @@ impl End {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
-    Stands,
+enum Status {
+    Open,
     /// The connection is open, and carries nothing any more.
-    Stalls,
+    Stalled,
     Reset,
 }
 
 impl Network {
-    /// What is answered to those who ask for a name from now on.
+    /// Sets the DNS answer for a name.
     pub fn set_name(&self, name: &str, resolves: Resolves) {
         self.change(|state| drop(state.names.insert(name.to_owned(), resolves)));
     }
 
-    /// A machine with this address is there; a process runs on it, or none.
-    pub fn set_machine(&self, address: IpAddr, peopled: bool) {
+    /// Registers a machine, and whether a process runs on it.
+    pub fn set_machine(&self, address: IpAddr, has_process: bool) {
         self.change(|state| {
             state.machines.insert(address);
-            match peopled {
-                true => state.peopled.insert(address),
-                false => state.peopled.remove(&address),
+            match has_process {
+                true => state.has_process.insert(address),
+                false => state.has_process.remove(&address),
             };
         });
     }
 
-    /// What is sent this way waits from now on.
+    /// Holds back traffic in one direction until [`Network::release`].
     pub fn hold(&self, from: IpAddr, to: IpAddr) {
         self.change(|state| state.held.extend([(from, to)]));
     }
 
-    /// Everything passes again, and what waited arrives.
+    /// Releases all held traffic.
     pub fn release(&self) {
         self.change(|state| state.held.clear());
     }
@@ -109,37 +109,41 @@ impl Network {
 
     /// Stalls the open connections between these two. New ones work.
     pub fn stall(&self, a: IpAddr, b: IpAddr) -> usize {
-        self.doom(Fate::Stalls, |end| end.is_between(a, b))
+        self.set_status(Status::Stalled, |end| end.is_between(a, b))
     }
 
     /// Resets the open connections between these two. New ones work.
     pub fn reset(&self, a: IpAddr, b: IpAddr) -> usize {
-        self.doom(Fate::Reset, |end| end.is_between(a, b))
+        self.set_status(Status::Reset, |end| end.is_between(a, b))
     }
 
-    /// The same, of connections that one of them made to the other.
+    /// Resets only the connections that `from` opened to `to`.
     pub fn reset_from(&self, from: IpAddr, to: IpAddr) -> usize {
-        self.doom(Fate::Reset, |end| end.is_between(from, to) && end.dialled == from)
+        self.set_status(Status::Reset, |end| end.is_between(from, to) && end.dialled == from)
     }
 
-    fn doom(&self, fate: Fate, meant: impl Fn(&End) -> bool) -> usize {
-        let mut doomed = 0;
+    fn set_status(&self, status: Status, is_selected: impl Fn(&End) -> bool) -> usize {
+        let mut changed = 0;
         self.change(|state| {
-            for end in state.ends.values_mut().filter(|end| end.fate != Fate::Reset && meant(end)) {
-                end.fate = fate;
-                doomed += 1;
+            for end in state
+                .ends
+                .values_mut()
+                .filter(|end| end.status != Status::Reset && is_selected(end))
+            {
+                end.status = status;
+                changed += 1;
             }
         });
-        doomed
+        changed
     }
 
-    /// How many ends of connections this machine has.
+    /// Returns the number of a machine's open connections.
     #[must_use]
     pub fn connections(&self, of: IpAddr) -> usize {
         self.state().ends.values().filter(|end| end.local == of).count()
     }
 
-    /// The numbers of all ends of connections: one that is made anew has others.
+    /// Returns the ids of all connection ends. Ids are not reused, so a reconnect changes them.
     #[must_use]
     pub fn ends(&self) -> Vec<u64> {
         self.state().ends.keys().copied().collect()
@@ -160,9 +164,9 @@ impl Network {
         woken.into_values().for_each(Waker::wake);
     }
 
-    /// Returns once what is sent this way arrives.
+    /// Waits until traffic can pass in this direction.
     async fn passes(&self, from: IpAddr, to: IpAddr) {
-        let key = self.state().number();
+        let key = self.state().next_id();
         poll_fn(|context| {
             let mut state = self.state();
             if state.machines.contains(&to)
@@ -183,7 +187,7 @@ impl Network {
 }
 
 impl State {
-    fn number(&mut self) -> u64 {
+    fn next_id(&mut self) -> u64 {
         self.next += 1;
         self.next
     }
@@ -215,7 +219,7 @@ impl Sockets for Machine {
     fn connect(&self, to: SocketAddr) -> Answer<'_, Box<dyn Connection>> {
         Box::pin(async move {
             self.network.passes(self.address, to.ip()).await;
-            if !self.network.state().peopled.contains(&to.ip()) {
+            if !self.network.state().has_process.contains(&to.ip()) {
                 tokio::time::sleep(REFUSAL).await;
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
@@ -256,7 +260,7 @@ impl Listening for Listener {
     }
 }
 
-/// One end of a connection, with what befalls it on its way.
+/// One end of a connection, subject to the network's faults.
 #[derive(Debug)]
 struct Wire {
     stream: TcpStream,
@@ -272,14 +276,14 @@ impl Wire {
         stream: TcpStream,
     ) -> Wire {
         let mut state = network.state();
-        let key = state.number();
-        state.ends.insert(key, End { local, remote, dialled, fate: Fate::Stands });
+        let key = state.next_id();
+        state.ends.insert(key, End { local, remote, dialled, status: Status::Open });
         drop(state);
         Wire { stream, network: network.clone(), key }
     }
 
-    fn fate(&self) -> Fate {
-        self.network.state().ends.get(&self.key).map_or(Fate::Reset, |end| end.fate)
+    fn status(&self) -> Status {
+        self.network.state().ends.get(&self.key).map_or(Status::Reset, |end| end.status)
     }
 }
 
@@ -292,12 +296,12 @@ impl AsyncRead for Wire {
         {
             let mut state = self.network.state();
             let Some(end) = state.ends.get(&self.key).copied() else { return Poll::Ready(Ok(())) };
-            if end.fate == Fate::Reset {
+            if end.status == Status::Reset {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
             }
-            // Also while data can pass: whatever happens to the connection must wake its reader.
+            // Register even while data can pass, because any fault must wake the reader.
             state.wakers.insert(self.key, cx.waker().clone());
-            if end.fate == Fate::Stalls || state.held.contains(&(end.remote, end.local)) {
+            if end.status == Status::Stalled || state.held.contains(&(end.remote, end.local)) {
                 return Poll::Pending;
             }
         }
@@ -311,11 +315,11 @@ impl AsyncWrite for Wire {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        match self.fate() {
-            Fate::Reset => Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
-            // Into the buffers of the system.
-            Fate::Stalls => Poll::Ready(Ok(buf.len())),
-            Fate::Stands => Pin::new(&mut self.stream).poll_write(cx, buf),
+        match self.status() {
+            Status::Reset => Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
+            // The write succeeds, as if the kernel had buffered it.
+            Status::Stalled => Poll::Ready(Ok(buf.len())),
+            Status::Open => Pin::new(&mut self.stream).poll_write(cx, buf),
         }
     }
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -1,4 +1,4 @@
-//! One run: a cluster under faults that its seed draws, and what must hold during them and after.
+//! One seeded run: injects random faults, and checks safety and recovery.
 
 use std::time::Duration;
 
@@ -6,24 +6,24 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::cluster::{Cluster, Plan};
-use crate::member::Left;
+use crate::member::Leaks;
 use crate::network::Resolves;
 
-/// For how long there are faults.
+/// The duration of the fault phase.
 const CHAOS: Duration = Duration::from_secs(2);
-/// How soon after the last fault a leader must work.
+/// The time after the last fault within which a leader must work.
 const SETTLED_MAX: Duration = Duration::from_secs(2);
-/// For how long that leader must then stay.
+/// The time for which that leader must then stay.
 const QUIET: Duration = Duration::from_secs(1);
 
 /// The outcome of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
-    /// What was violated.
+    /// The first check that failed.
     pub violation: Option<String>,
-    /// How long it took after the last fault until a leader worked.
+    /// The time from the last fault until a leader worked.
     pub settled: Duration,
-    /// How often work began.
+    /// The number of times that work started.
     pub works: usize,
     /// Everything that happened.
     pub lines: Vec<String>,
@@ -46,7 +46,7 @@ enum Fault {
     Stall,
     /// Connections are reset.
     Reset,
-    /// A name does not resolve, or nobody says.
+    /// A DNS lookup fails or hangs.
     Name,
 }
 
@@ -64,18 +64,19 @@ const FAULTS: [Fault; 8] = [
 /// Runs a seed. The same seed gives the same run, to the last line.
 #[must_use]
 pub fn play(seed: u64) -> Outcome {
-    let mut chance = StdRng::seed_from_u64(seed);
-    let members = if chance.random_bool(0.8) { 3 } else { 5 };
+    let mut random = StdRng::seed_from_u64(seed);
+    let members = if random.random_bool(0.8) { 3 } else { 5 };
     let plan = Plan {
         spares: 2,
-        clock_ppm: (0..members).map(|_| chance.random_range(-9_000..=9_000)).collect(),
-        stubborn: (0..members).filter(|_| chance.random_bool(0.3)).collect(),
+        clock_ppm: (0..members).map(|_| random.random_range(-9_000..=9_000)).collect(),
+        stubborn: (0..members).filter(|_| random.random_bool(0.3)).collect(),
         ..Plan::of(seed, members)
     };
+
     let mut cluster = Cluster::new(&plan);
     (0..members).for_each(|at| cluster.start(at));
     let mut settled = Duration::ZERO;
-    let violation = run(&mut cluster, &mut chance, &mut settled).err();
+    let violation = run(&mut cluster, &mut random, &mut settled).err();
     Outcome {
         violation,
         settled,
@@ -84,26 +85,32 @@ pub fn play(seed: u64) -> Outcome {
     }
 }
 
-fn run(cluster: &mut Cluster, chance: &mut StdRng, settled: &mut Duration) -> Result<(), String> {
+fn run(cluster: &mut Cluster, random: &mut StdRng, settled: &mut Duration) -> Result<(), String> {
     cluster.settle(SETTLED_MAX)?;
-    // Few kinds in one play: each then meets itself, and the others now and then.
-    let kinds: Vec<Fault> = (0..chance.random_range(1..=3))
-        .map(|_| FAULTS[chance.random_range(0..FAULTS.len())])
+
+    // Use few kinds in one run, so that each often coincides with itself.
+    let kinds: Vec<Fault> = (0..random.random_range(1..=3))
+        .map(|_| FAULTS[random.random_range(0..FAULTS.len())])
         .collect();
+
     let end = cluster.now() + CHAOS;
     while cluster.now() < end {
-        let at = chance.random_range(0..cluster.len());
+        let at = random.random_range(0..cluster.len());
         // The leader's faults are the interesting ones.
-        let at =
-            cluster.leader().filter(|_| chance.random_bool(0.4)).map_or(at, |(leader, _)| leader);
-        let kind = kinds[chance.random_range(0..kinds.len())];
-        inflict(cluster, chance, kind, at);
-        cluster.run(Duration::from_millis(chance.random_range(1..400)));
-        if chance.random_bool(0.3) {
+        let at = match cluster.leader() {
+            Some((leader, _)) if random.random_bool(0.4) => leader,
+            _ => at,
+        };
+        let kind = kinds[random.random_range(0..kinds.len())];
+        inject(cluster, random, kind, at);
+
+        cluster.run(Duration::from_millis(random.random_range(1..400)));
+        if random.random_bool(0.3) {
             cluster.heal();
         }
         cluster.history().check()?;
     }
+
     cluster.heal();
     *settled = cluster.settle(SETTLED_MAX)?;
     let before = cluster.leader();
@@ -112,29 +119,31 @@ fn run(cluster: &mut Cluster, chance: &mut StdRng, settled: &mut Duration) -> Re
     if cluster.leader() != before {
         return Err(format!("{before:?} became {:?} though nothing was wrong", cluster.leader()));
     }
+
     for at in 0..cluster.len() {
-        let left = cluster.shut_down(at)?;
-        if left != Left::NOTHING {
-            return Err(format!("after its shutdown member {at} leaves {left:?}"));
+        let leaks = cluster.shut_down(at)?;
+        if leaks != Leaks::NOTHING {
+            return Err(format!("after its shutdown member {at} leaves {leaks:?}"));
         }
     }
     cluster.history().check()
 }
 
-fn inflict(cluster: &mut Cluster, chance: &mut StdRng, fault: Fault, at: usize) {
-    let other = (at + chance.random_range(1..cluster.len())) % cluster.len();
-    let (here, there) = (cluster.address(at), cluster.address(other));
+fn inject(cluster: &mut Cluster, random: &mut StdRng, fault: Fault, at: usize) {
+    let other = (at + random.random_range(1..cluster.len())) % cluster.len();
+    let here = cluster.address(at);
+    let there = cluster.address(other);
     match fault {
         Fault::Kill if cluster.is_up(at) => cluster.kill(at),
         Fault::Vanish if cluster.is_up(at) => cluster.vanish(at),
         Fault::Move if cluster.is_up(at) => {
             cluster.kill(at);
-            cluster.run(Duration::from_millis(chance.random_range(1..200)));
+            cluster.run(Duration::from_millis(random.random_range(1..200)));
             cluster.move_away(at);
             cluster.start(at);
         }
         Fault::Kill | Fault::Vanish | Fault::Move => cluster.heal(),
-        Fault::Hold => cluster.hold(at, other, chance.random_bool(0.5)),
+        Fault::Hold => cluster.hold(at, other, random.random_bool(0.5)),
         Fault::Isolate => cluster.isolate(at),
         Fault::Stall => {
             cluster.network().stall(here, there);
@@ -144,7 +153,7 @@ fn inflict(cluster: &mut Cluster, chance: &mut StdRng, fault: Fault, at: usize) 
         }
         Fault::Name => {
             let name = cluster.member(at).names[at].clone();
-            let resolves = if chance.random_bool(0.5) { Resolves::Not } else { Resolves::Never };
+            let resolves = if random.random_bool(0.5) { Resolves::Not } else { Resolves::Never };
             cluster.network().set_name(&name, resolves);
             cluster.network().reset(here, there);
         }

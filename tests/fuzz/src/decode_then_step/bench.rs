@@ -1,4 +1,4 @@
-//! A node with a reliable disk, and a record of what it did.
+//! Runs one node on a reliable disk, and checks its invariants after every step.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,16 +12,16 @@ use hustings::record::{HardState, RecordId};
 use hustings::types::{ClusterId, Incarnation, NodeId, Term, Time, TraceContext};
 use hustings::wire::{FRAME_LEN_MAX, decode_reply, decode_request, encode_reply, encode_request};
 
-use super::messages::{Scribe, disk, first_record, name};
+use super::messages::{Generator, disk, first_record, name};
 use crate::cursor::Cursor;
 
-/// So many requests are remembered to be answered.
-const ASKED_MAX: usize = 24;
-/// Far from the end of time, as every clock is.
+/// The number of recent requests that can still be answered.
+const SENT_MAX: usize = 24;
+/// Keeps the clock far from overflow, as a real clock is.
 const TIME_MAX: Time = Time(1 << 62);
-/// So that no input takes long: a life of that many steps says enough.
+/// Bounds the running time of one input.
 const STEPS_MAX: usize = 160;
-/// An election takes so many answers at most.
+/// The maximum number of reply rounds in [`Bench::elect`].
 const ROUNDS_MAX: usize = 12;
 
 pub(super) struct Bench {
@@ -29,25 +29,25 @@ pub(super) struct Bench {
     config: Config,
     now: Time,
     out: Output,
-    /// What a restart would find.
+    /// The durable state, which survives a crash.
     disk: HardState,
     writing: Option<Persist>,
     failed: bool,
     pending: Vec<(CallId, Request)>,
     next_call: u64,
-    asked: Vec<Request>,
-    witness: Witness,
+    sent: Vec<Request>,
+    observed: Observed,
     buffer: Vec<u8>,
-    /// Whether messages reach the node as they were built, with what no codec would let through.
-    built: bool,
-    /// Whether events are written out too, which costs more than all the rest.
-    told: bool,
+    /// Whether messages bypass the codec, and so can hold values that it would reject.
+    bypasses_codec: bool,
+    /// Whether events are also formatted, which costs more than all the rest.
+    formats_events: bool,
     steps: usize,
 }
 
-/// What was true before, and must not be contradicted.
+/// Earlier observations, which later steps must not contradict.
 #[derive(Default)]
-struct Witness {
+struct Observed {
     sequence: u64,
     request: u64,
     write: u64,
@@ -56,18 +56,21 @@ struct Witness {
     last: Option<RecordId>,
     /// The term in which the lease was given up.
     revoked: Option<Term>,
-    /// Votes that left, over all lives of the disk.
+    /// The votes that were sent, across all restarts.
     granted: Vec<(Term, NodeId)>,
 }
 
 impl Bench {
     pub(super) fn start(bytes: &mut Cursor<'_>) -> Bench {
-        let (members, kind, flags) = (1 + bytes.below(5), bytes.byte(), bytes.byte());
+        let members = 1 + bytes.below(5);
+        let kind = bytes.byte();
+        let flags = bytes.byte();
         let names = (0..members).map(name).collect();
         let mut config = Config::new(ClusterId::new("fuzz").expect("a name"), name(0), names);
         config.timing = Timing::default();
         config.volatile = flags & 1 == 1;
         config.trust_connection_refused = flags & 2 == 2;
+
         let state = first_state(&config, members, kind, bytes);
         let mut out = Output::default();
         let now = Time(1_000_000_000);
@@ -82,15 +85,16 @@ impl Bench {
             failed: false,
             pending: Vec::new(),
             next_call: 1,
-            asked: Vec::new(),
-            witness: Witness::default(),
+            sent: Vec::new(),
+            observed: Observed::default(),
             buffer: Vec::new(),
-            built: flags & 32 == 32,
-            told: flags & 16 == 16,
+            bypasses_codec: flags & 32 == 32,
+            formats_events: flags & 16 == 16,
             steps: 0,
         };
         bench.remember();
-        bench.look();
+        bench.check_step();
+
         if flags & 4 == 4 {
             bench.now = bench.now + bench.config.timing.promise_max;
         }
@@ -109,16 +113,16 @@ impl Bench {
         match bytes.byte() % 42 {
             0..=7 => self.ask(bytes),
             8..=14 => {
-                let mut scribe = Scribe { node: &self.node, bytes };
-                if self.built {
-                    let reply = scribe.exaggerated_reply(&self.asked);
+                let mut generator = Generator { node: &self.node, bytes };
+                if self.bypasses_codec {
+                    let reply = generator.exaggerated_reply(&self.sent);
                     return self.step(Input::Reply(reply));
                 }
-                let reply = scribe.reply(&self.asked);
+                let reply = generator.reply(&self.sent);
                 self.receive_reply(&reply);
             }
             15..=17 => self.tick(),
-            18 => self.agree(),
+            18 => self.grant_all(),
             19..=20 => self.elect(),
             21..=22 => self.persist(),
             23 => self.fail_write(),
@@ -160,7 +164,7 @@ impl Bench {
         }
     }
 
-    /// The end of a life: its disk finishes, time passes, and nothing hangs.
+    /// Completes pending writes and ticks a few times, to check that the node does not spin.
     pub(super) fn finish(&mut self) {
         self.persist();
         for _ in 0..3 {
@@ -169,16 +173,18 @@ impl Bench {
     }
 
     fn ask(&mut self, bytes: &mut Cursor<'_>) {
-        let mut scribe = Scribe { node: &self.node, bytes };
-        let request = if self.built { scribe.exaggerated_request() } else { scribe.request() };
+        let mut generator = Generator { node: &self.node, bytes };
+        let request =
+            if self.bypasses_codec { generator.exaggerated_request() } else { generator.request() };
         let peer = match bytes.byte() {
             0..=127 => None,
             128..=247 => Some(request.from.node.clone()),
             other => Some(name(usize::from(other))),
         };
-        if self.built {
+        if self.bypasses_codec {
             return self.receive_request(request, peer);
         }
+
         self.buffer.clear();
         encode_request(&request, &mut self.buffer);
         let request = decode_request(&self.buffer).expect("a request that was written can be read");
@@ -189,7 +195,9 @@ impl Bench {
         let call = CallId(self.next_call);
         self.next_call += 1;
         self.pending.push((call, request.clone()));
-        let (before, role) = (self.node.hard_state().clone(), self.node.role());
+
+        let before = self.node.hard_state().clone();
+        let role = self.node.role();
         let promises = self.node.promises().clone();
         self.step(Input::Request {
             call,
@@ -197,15 +205,14 @@ impl Bench {
             context: TraceContext::NONE,
             peer,
         });
+
         let after = self.node.hard_state();
-        // S6: whoever is given a vote has a record that is at least as new.
-        let gave = after
-            .voted_for
-            .as_ref()
-            .filter(|to| **to != self.config.node && **to == request.from.node);
-        if let (Some(_), true) =
-            (gave, before.voted_for != after.voted_for || before.term != after.term)
-        {
+        // S6: a vote goes only to a candidate whose record is at least as new.
+        let sender = &request.from.node;
+        let voted_for_sender =
+            *sender != self.config.node && after.voted_for.as_ref() == Some(sender);
+        let is_new_vote = before.voted_for != after.voted_for || before.term != after.term;
+        if voted_for_sender && is_new_vote {
             let RequestBody::RequestVote { last, .. } = request.body else {
                 panic!("a vote for {:?}", request.body)
             };
@@ -215,8 +222,9 @@ impl Bench {
                 after.last()
             );
         }
-        // S9: a pre-vote changes nothing; nor does anything of another cluster (S11). A leadership may
-        // end with time.
+
+        // Neither a pre-vote (S9) nor another cluster's request (S11) changes anything. Leaders are
+        // exempt, because their leadership may expire in the same step.
         let pure = matches!(request.body, RequestBody::PreVote { .. }) && before.record.is_some();
         let foreign =
             request.from.cluster != self.config.cluster || request.from.group != self.config.group;
@@ -234,13 +242,14 @@ impl Bench {
         self.step(Input::Reply(reply));
     }
 
-    /// At its deadline, and again until nothing is due any more: a loop that never sleeps would
-    /// burn a core.
+    /// Ticks at the deadline until nothing is due. Panics if the node stays due, since its driver
+    /// would spin.
     fn tick(&mut self) {
         let deadline = self.node.deadline();
         if deadline > TIME_MAX {
             return;
         }
+
         self.now = self.now.max(deadline);
         for _ in 0..8 {
             self.step(Input::Tick);
@@ -256,25 +265,25 @@ impl Bench {
         );
     }
 
-    /// Everybody says yes to everything that was asked so far, and the disk keeps up.
-    fn agree(&mut self) {
+    /// Grants all outstanding requests, and completes all writes.
+    fn grant_all(&mut self) {
         self.persist();
         let mut empty = Cursor::new(&[]);
-        for request in std::mem::take(&mut self.asked) {
-            let reply = Scribe { node: &self.node, bytes: &mut empty }.yes(&request);
+        for request in std::mem::take(&mut self.sent) {
+            let reply = Generator { node: &self.node, bytes: &mut empty }.grant(&request);
             self.receive_reply(&reply);
         }
         self.persist();
     }
 
-    /// What makes a leader of a node that can be one.
+    /// Drives the node to exclusive leadership, if it can lead.
     fn elect(&mut self) {
         for _ in 0..ROUNDS_MAX {
             if self.is_over() || self.node.lease().is_some_and(|lease| lease.is_exclusive(self.now))
             {
                 return;
             }
-            self.agree();
+            self.grant_all();
             if self.node.role() == Role::Leader {
                 self.now = self.now + Duration::from_millis(20);
                 self.step(Input::Tick);
@@ -285,7 +294,7 @@ impl Bench {
     }
 
     fn persist(&mut self) {
-        // A write may be followed by the next, merged one; and that by none.
+        // Completing a write can start another, with the changes made meanwhile.
         for _ in 0..4 {
             let Some(persist) = self.writing.take() else { return };
             let write = persist.write;
@@ -301,24 +310,26 @@ impl Bench {
         }
     }
 
-    /// The write under way may have arrived or not.
+    /// Restarts the node. The input decides whether a pending write survives.
     fn crash(&mut self, bytes: &mut Cursor<'_>) {
         if let Some(persist) = self.writing.take()
             && bytes.flag()
         {
             self.disk = persist.state;
         }
+
         self.disk.incarnation = Incarnation(self.disk.incarnation.0.saturating_add(1));
         self.pending.clear();
-        self.asked.clear();
+        self.sent.clear();
         self.out.clear();
         self.failed = false;
         self.node =
             Node::new(self.config.clone(), self.disk.clone(), bytes.u64(), self.now, &mut self.out);
-        let granted = std::mem::take(&mut self.witness.granted);
-        self.witness = Witness { granted, ..Witness::default() };
+
+        let granted = std::mem::take(&mut self.observed.granted);
+        self.observed = Observed { granted, ..Observed::default() };
         self.remember();
-        self.look();
+        self.check_step();
     }
 
     fn pass(&mut self, bytes: &mut Cursor<'_>) {
@@ -328,14 +339,14 @@ impl Bench {
     }
 
     fn fail_call(&mut self, bytes: &mut Cursor<'_>) {
-        let at = bytes.below(self.asked.len() + 1);
+        let at = bytes.below(self.sent.len() + 1);
         let error = match bytes.below(3) {
             0 => CallError::Timeout,
             1 => CallError::Refused,
             _ => CallError::Unreachable("no route".to_owned()),
         };
-        if at < self.asked.len() {
-            let Request { id, to, .. } = self.asked.remove(at);
+        if at < self.sent.len() {
+            let Request { id, to, .. } = self.sent.remove(at);
             self.step(Input::CallFailed { id, to, error });
         }
     }
@@ -349,59 +360,64 @@ impl Bench {
     fn step(&mut self, input: Input) {
         self.steps += 1;
         self.node.step(self.now, input, &mut self.out);
-        self.look();
+        self.check_step();
     }
 }
 
-// ---- the witness ----
+/// Invariant checks.
 impl Bench {
-    /// Takes the output, and compares it with what was true before.
-    fn look(&mut self) {
+    /// Consumes the node's output, and checks it against earlier observations.
+    fn check_step(&mut self) {
         let mut out = std::mem::take(&mut self.out);
-        self.look_at_state();
-        self.look_at_leadership();
+        self.check_state();
+        self.check_leadership();
+
         if let Some(persist) = out.persist.take() {
             assert!(self.writing.is_none(), "one write at a time");
-            assert!(persist.write.0 > self.witness.write, "writes are numbered upwards");
+            assert!(persist.write.0 > self.observed.write, "writes are numbered upwards");
             assert_eq!(
                 persist.state,
                 *self.node.hard_state(),
                 "what is written is what was decided"
             );
-            self.witness.write = persist.write.0;
+            self.observed.write = persist.write.0;
             self.writing = Some(persist);
         }
+
         for event in &out.events {
-            assert!(event.sequence > self.witness.sequence, "events are numbered upwards");
+            assert!(event.sequence > self.observed.sequence, "events are numbered upwards");
             assert_eq!(event.who.node, self.config.node);
-            assert!(!self.told || !event.to_string().is_empty());
-            self.witness.sequence = event.sequence;
+            assert!(!self.formats_events || !event.to_string().is_empty());
+            self.observed.sequence = event.sequence;
         }
-        let mut same: Option<RequestKind> = None;
+
+        let mut previous_kind: Option<RequestKind> = None;
         for request in out.requests.drain(..) {
-            self.look_at_request(
-                &request,
-                same.replace(request.body.kind()) == Some(request.body.kind()),
-            );
-            if self.asked.len() == ASKED_MAX {
-                self.asked.remove(0);
+            let kind = Some(request.body.kind());
+            self.check_request(&request, previous_kind == kind);
+            previous_kind = kind;
+
+            if self.sent.len() == SENT_MAX {
+                self.sent.remove(0);
             }
-            self.asked.push(request);
+            self.sent.push(request);
         }
+
         for (call, reply) in &out.replies {
-            self.look_at_reply(*call, reply);
+            self.check_reply(*call, reply);
         }
         for call in &out.dropped {
             self.pending.retain(|(pending, _)| pending != call);
         }
         assert!(self.pending.len() <= 16, "{} calls wait for an answer: V10", self.pending.len());
+
         out.clear();
         self.out = out;
     }
 
-    fn look_at_state(&mut self) {
+    fn check_state(&mut self) {
         let state = self.node.hard_state();
-        let before = &self.witness;
+        let before = &self.observed;
         assert!(state.term >= before.term, "S4: {} after {}", state.term, before.term);
         if state.term == before.term && before.voted_for.is_some() {
             assert_eq!(state.voted_for, before.voted_for, "S5");
@@ -415,17 +431,19 @@ impl Bench {
 
     fn remember(&mut self) {
         let state = self.node.hard_state();
-        self.witness.term = state.term;
-        self.witness.voted_for.clone_from(&state.voted_for);
-        self.witness.last = state.last();
+        self.observed.term = state.term;
+        self.observed.voted_for.clone_from(&state.voted_for);
+        self.observed.last = state.last();
     }
 
-    fn look_at_leadership(&mut self) {
-        let (role, term) = (self.node.role(), self.node.term());
+    fn check_leadership(&mut self) {
+        let role = self.node.role();
+        let term = self.node.term();
         let Some(lease) = self.node.lease() else {
             assert!(role != Role::Leader);
             return;
         };
+
         assert_eq!(role, Role::Leader);
         let own = (self.disk.term, self.disk.voted_for.as_ref());
         assert_eq!(
@@ -433,6 +451,7 @@ impl Bench {
             (term, Some(&self.config.node)),
             "S3: leads before its own vote is durable"
         );
+
         if lease.is_exclusive(self.now) {
             assert!(lease.committed_at <= self.now && !lease.revoked && lease.barrier <= self.now);
             let committed = self.node.committed().expect("an exclusive leader has committed");
@@ -441,26 +460,29 @@ impl Bench {
                 "E8: exclusive before a record of its own is committed"
             );
         }
+
         assert!(
-            lease.revoked || self.witness.revoked != Some(term),
+            lease.revoked || self.observed.revoked != Some(term),
             "E4: a lease that was given up is back"
         );
         if lease.revoked {
-            self.witness.revoked = Some(term);
+            self.observed.revoked = Some(term);
         }
     }
 
-    fn look_at_request(&mut self, request: &Request, same: bool) {
-        assert!(request.id.0 > self.witness.request, "requests are numbered upwards");
-        self.witness.request = request.id.0;
+    fn check_request(&mut self, request: &Request, repeats_kind: bool) {
+        assert!(request.id.0 > self.observed.request, "requests are numbered upwards");
+        self.observed.request = request.id.0;
         assert_eq!(request.from.instance(), self.node.identity().instance());
         assert!(request.to != self.config.node, "it asks itself");
-        let (term, role) = (self.node.term(), self.node.role());
+
+        let term = self.node.term();
+        let role = self.node.role();
         match &request.body {
             RequestBody::PreVote { .. } => {}
             RequestBody::RequestVote { .. } => assert!(request.term <= term),
             RequestBody::AppendEntries { .. } => {
-                assert!(request.term < term || role == Role::Leader || self.over())
+                assert!(request.term < term || role == Role::Leader || self.has_stepped_down())
             }
             RequestBody::TimeoutNow | RequestBody::Resign => {
                 assert!(
@@ -470,8 +492,9 @@ impl Bench {
                 );
             }
         }
-        if same {
-            // One of a round to everybody says what the others would.
+
+        if repeats_kind {
+            // The requests of one round are alike, so encode only the first.
             return;
         }
         self.buffer.clear();
@@ -480,12 +503,12 @@ impl Bench {
         assert_eq!(decode_request(&self.buffer).as_ref(), Ok(request));
     }
 
-    /// A leadership that began and ended within one step.
-    fn over(&self) -> bool {
+    /// Whether the node has stepped down, possibly in the step in which it sent a leader's request.
+    fn has_stepped_down(&self) -> bool {
         self.node.role() == Role::Follower || self.node.role() == Role::Stopped
     }
 
-    fn look_at_reply(&mut self, call: CallId, reply: &Reply) {
+    fn check_reply(&mut self, call: CallId, reply: &Reply) {
         let at = self
             .pending
             .iter()
@@ -496,16 +519,19 @@ impl Bench {
             (reply.id, reply.kind, &reply.to),
             (request.id, request.body.kind(), &request.from.instance())
         );
+
         self.buffer.clear();
         encode_reply(reply, &mut self.buffer);
         assert!(self.buffer.len() <= FRAME_LEN_MAX);
         assert_eq!(decode_reply(&self.buffer).as_ref(), Ok(reply));
+
         let granted = reply.verdict == Verdict::Granted;
         if granted && reply.kind == RequestKind::RequestVote {
             assert!(!self.failed, "a vote after a write failed");
-            // The vote is one of the term that was asked for; the voter may be in a later one by
-            // the time it is durable.
-            let (term, candidate) = (request.term, &request.from.node);
+            // The vote belongs to the requested term. The voter may be in a later one by the time
+            // it is durable.
+            let term = request.term;
+            let candidate = &request.from.node;
             let held = self.disk.term == term && self.disk.voted_for.as_ref() == Some(candidate);
             assert!(
                 held || self.disk.term > term,
@@ -513,11 +539,12 @@ impl Bench {
                 self.disk
             );
             let other =
-                self.witness.granted.iter().find(|(voted, to)| *voted == term && to != candidate);
+                self.observed.granted.iter().find(|(voted, to)| *voted == term && to != candidate);
             assert!(other.is_none(), "S2: in {term} votes for {candidate} and {other:?}");
             assert!(!self.node.is_amnesiac(), "D2: an amnesiac votes");
-            self.witness.granted.push((term, candidate.clone()));
+            self.observed.granted.push((term, candidate.clone()));
         }
+
         if let ReplyBody::Append { promised, durable, .. } = reply.body {
             assert!(
                 durable <= self.disk.last(),
@@ -534,7 +561,8 @@ impl Bench {
     }
 }
 
-/// Blank, founded, in the middle of its life, amnesiac, or no voter.
+/// Returns the initial state that `kind` selects: 0 blank, 1 just bootstrapped, 2 in term 3, 3
+/// amnesiac, 4 having voted, 5 non-voter, 6 removed, 7 near the last term.
 fn first_state(config: &Config, members: usize, kind: u8, bytes: &mut Cursor<'_>) -> HardState {
     let mut state = HardState::new(disk(0), config.timing.promise_max);
     state.incarnation = Incarnation(1);
@@ -542,6 +570,7 @@ fn first_state(config: &Config, members: usize, kind: u8, bytes: &mut Cursor<'_>
     if kind == 0 {
         return state;
     }
+
     let mut record = first_record(members);
     state.cluster_hash = record.cluster_hash();
     state.votes_above = (kind != 3).then_some(Term(0));
@@ -550,6 +579,7 @@ fn first_state(config: &Config, members: usize, kind: u8, bytes: &mut Cursor<'_>
         record.id = RecordId { term: Term(2), index: 4 };
         record.parent = RecordId { term: Term(1), index: 3 };
     }
+
     match kind {
         4 => state.voted_for = Some(name(bytes.below(members))),
         5 => record.members[0].voter = false,

@@ -1,4 +1,4 @@
-//! Messages that are nearly right, in every way in which they can be wrong.
+//! Generates nearly valid messages from fuzzer input.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,21 +34,22 @@ pub(super) fn first_record(members: usize) -> Record {
     )
 }
 
-/// Draws messages to a node.
-pub(super) struct Scribe<'a, 'b> {
+/// Generates messages for a node, based on its current state.
+pub(super) struct Generator<'a, 'b> {
     pub(super) node: &'a Node,
     pub(super) bytes: &'a mut Cursor<'b>,
 }
 
-impl Scribe<'_, '_> {
+impl Generator<'_, '_> {
     pub(super) fn request(&mut self) -> Request {
         let from = Arc::new(self.identity());
         let to = self.node.config().node.clone();
-        let (id, term) = (RequestId(self.bytes.number()), self.term());
-        Request { from, to, id, term, body: self.question(), newer_start: None }
+        let id = RequestId(self.bytes.number());
+        let term = self.term();
+        Request { from, to, id, term, body: self.request_body(), newer_start: None }
     }
 
-    /// A request with something that no codec would let through.
+    /// Returns a request with values that the codec would reject.
     pub(super) fn exaggerated_request(&mut self) -> Request {
         let mut request = self.request();
         request.newer_start = self.newer_start();
@@ -67,11 +68,12 @@ impl Scribe<'_, '_> {
         if self.bytes.flag() {
             reply.processing_time = Duration::MAX;
         }
+
         match &mut reply.body {
             ReplyBody::Vote { remainder, record, leader_hint, .. } => {
                 if self.bytes.flag() {
                     *remainder = Duration::MAX;
-                    leader_hint.iter_mut().for_each(|told| told.age = Duration::MAX);
+                    leader_hint.iter_mut().for_each(|hint| hint.age = Duration::MAX);
                 }
                 self.exaggerate(record);
             }
@@ -81,7 +83,7 @@ impl Scribe<'_, '_> {
         reply
     }
 
-    /// More members, or a larger value, than any record may have.
+    /// May give a record too many members, too large a value or the largest index.
     fn exaggerate(&mut self, record: &mut Option<Arc<Record>>) {
         let Some(record) = record.as_mut().map(Arc::make_mut) else { return };
         match self.bytes.byte() % 8 {
@@ -104,12 +106,12 @@ impl Scribe<'_, '_> {
             return None;
         }
         let mut by = self.instance();
-        (by.incarnation, by.start_id) =
-            (Incarnation(self.bytes.number()), StartId(self.bytes.number()));
+        by.incarnation = Incarnation(self.bytes.number());
+        by.start_id = StartId(self.bytes.number());
         Some(Box::new(NewerStart { by, twin: self.bytes.flag() }))
     }
 
-    fn question(&mut self) -> RequestBody {
+    fn request_body(&mut self) -> RequestBody {
         match self.bytes.byte() % 8 {
             0 => RequestBody::PreVote { last: self.last() },
             1 => RequestBody::RequestVote { last: self.last(), transfer: None },
@@ -131,26 +133,30 @@ impl Scribe<'_, '_> {
         }
     }
 
-    /// To one of the requests that the node has sent, or to none of them.
+    /// Returns a reply to one of the requests in `asked`, or an unsolicited one.
     pub(super) fn reply(&mut self, asked: &[Request]) -> Reply {
         let chosen = self.bytes.below(asked.len() + 1);
         let mut from = self.identity();
         let Some(request) = asked.iter().rev().nth(chosen) else {
             let kind = [RequestKind::PreVote, RequestKind::AppendEntries, RequestKind::Resign]
                 [self.bytes.below(3)];
-            let (id, to) = (RequestId(self.bytes.number()), self.instance());
+            let id = RequestId(self.bytes.number());
+            let to = self.instance();
             return self.answer(from, to, id, kind);
         };
+
         if self.bytes.byte() < 224 {
             from.node = request.to.clone();
             from.disk = (0..NAMES.len()).find(|at| name(*at) == request.to).map_or(from.disk, disk);
         }
-        let (id, kind, to) = (request.id, request.body.kind(), self.node.identity().instance());
+        let id = request.id;
+        let kind = request.body.kind();
+        let to = self.node.identity().instance();
         self.answer(from, to, id, kind)
     }
 
-    /// Yes, to that request: what an honest voter says that owes nothing and whose disk is instant.
-    pub(super) fn yes(&self, request: &Request) -> Reply {
+    /// Returns the grant of a correct voter with no outstanding promise and an instant disk.
+    pub(super) fn grant(&self, request: &Request) -> Reply {
         let at = (0..NAMES.len()).find(|at| name(*at) == request.to).unwrap_or(0);
         let body = match &request.body {
             RequestBody::PreVote { .. } | RequestBody::RequestVote { .. } => ReplyBody::Vote {
@@ -169,6 +175,7 @@ impl Scribe<'_, '_> {
             RequestBody::TimeoutNow => ReplyBody::TimeoutNow { election: TraceContext::NONE },
             RequestBody::Resign => ReplyBody::None,
         };
+
         Reply {
             from: Arc::new(self.plain_identity(at)),
             to: self.node.identity().instance(),
@@ -209,6 +216,7 @@ impl Scribe<'_, '_> {
             6 => ReplyBody::TimeoutNow { election: TraceContext::NONE },
             _ => ReplyBody::None,
         };
+
         let processing_time = self.bytes.duration();
         Reply {
             from: Arc::new(from),
@@ -246,6 +254,7 @@ impl Scribe<'_, '_> {
             rare => usize::from(rare) % NAMES.len(),
         };
         let mut identity = self.plain_identity(at);
+
         let odd = self.bytes.byte();
         if odd < 192 {
             return identity;
@@ -285,7 +294,7 @@ impl Scribe<'_, '_> {
         }
     }
 
-    /// Around the node's own, mostly.
+    /// Returns a term, usually near the node's own.
     fn term(&mut self) -> Term {
         let own = self.node.term().0;
         Term(match self.bytes.byte() {
@@ -317,11 +326,13 @@ impl Scribe<'_, '_> {
         if kind < 96 {
             return None;
         }
+
         let own = self.node.hard_state().record.as_deref().cloned();
         let mut record = match kind % 4 {
             0 => first_record(1 + self.bytes.below(5)),
             _ => own.unwrap_or_else(|| first_record(3)),
         };
+
         let parent = record.id;
         match self.bytes.byte() % 8 {
             0 => {}
@@ -338,13 +349,14 @@ impl Scribe<'_, '_> {
         }
         record.parent =
             if self.bytes.byte() < 224 { parent } else { self.last().unwrap_or_default() };
+
         for _ in 0..self.bytes.byte() % 4 {
-            self.spoil(&mut record);
+            self.corrupt(&mut record);
         }
         Some(record)
     }
 
-    fn spoil(&mut self, record: &mut Record) {
+    fn corrupt(&mut self, record: &mut Record) {
         let how = self.bytes.byte();
         let at = self.bytes.below(record.members.len().max(1));
         match how % 8 {

@@ -1,7 +1,9 @@
-//! `cargo run --release -p hustings-mutants --bin lease_rates [SEEDS [FIRST]]`: how often the
-//! adversary catches each fault of promises and leases, in so many seeds (10,000 unless told). Two
-//! figures: seeds that break any rule, and seeds in which two nodes are in truth alone at one time
-//! while no other rule is held.
+//! Measures how often the adversary catches each promise or lease fault.
+//!
+//! Usage: `cargo run --release -p hustings-mutants --bin lease_rates [SEEDS [FIRST]]`
+//!
+//! Out of `SEEDS` seeds (default 10,000), it counts those that break any rule, and those in which
+//! two nodes are exclusive at once when no other rule is checked.
 
 #![expect(clippy::print_stdout, reason = "the table is what was asked for")]
 
@@ -12,7 +14,7 @@ use hustings::sim::Detail;
 use hustings::sim::adversary::{run, run_for_overlaps};
 use hustings::sim::swarm::Report;
 
-/// The lease list of the properties.
+/// The faults that affect promises and leases.
 const LEASES: [Mutant; 24] = [
     Mutant::PreVoteIgnoresPromise,
     Mutant::PromiseIgnored,
@@ -42,7 +44,8 @@ const LEASES: [Mutant; 24] = [
 
 fn main() {
     let mut args = std::env::args().skip(1).map(|arg| arg.parse::<u64>().expect("a number"));
-    let (seeds, first) = (args.next().unwrap_or(10_000), args.next().unwrap_or(0));
+    let seeds = args.next().unwrap_or(10_000);
+    let first = args.next().unwrap_or(0);
     println!("of {seeds} seeds from {first}        any rule  first      overlaps  first   rules");
     for mutant in LEASES {
         switch(&[mutant]);
@@ -55,13 +58,16 @@ fn main() {
     }
 }
 
-/// How many seeds catch it, the first that does, and how often each rule does.
+/// Returns the number of seeds that catch the enabled fault, the first such seed, and the count by
+/// rule.
 fn hits(
     first: u64,
     seeds: u64,
     run: fn(u64, Detail) -> Report,
 ) -> (u64, String, BTreeMap<&'static str, u64>) {
-    let (mut count, mut earliest, mut rules) = (0, None, BTreeMap::new());
+    let mut count = 0;
+    let mut earliest = None;
+    let mut rules = BTreeMap::new();
     for seed in first..first + seeds {
         if let Some(violation) = run(seed, Detail::Hash).violation {
             count += 1;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::cluster::{Cluster, Plan};
-use crate::member::{Left, REMOVE_AFTER};
+use crate::member::{Leaks, REMOVE_AFTER};
 use hustings::elector::Elector;
 
 use super::check;
@@ -56,7 +56,7 @@ fn scaling_from_three_to_five_and_back_keeps_the_leader() {
 
         // The set is made smaller: both leave at once, and never return.
         for at in [3, 4] {
-            assert_eq!(cluster.shut_down(at), Ok(Left::NOTHING));
+            assert_eq!(cluster.shut_down(at), Ok(Leaks::NOTHING));
         }
         cluster.run(REMOVE_AFTER / 2);
         assert!(votes(&cluster, &[0, 1, 2, 3, 4]), "seed {seed}: they may be back");
@@ -77,7 +77,7 @@ fn a_rolling_restart_removes_nobody_and_newcomers_count() {
         (3..5).for_each(|at| cluster.start(at));
         until_votes(&mut cluster, JOINS, &[0, 1, 2, 3, 4]);
         for at in (0..5).rev() {
-            assert_eq!(cluster.shut_down(at), Ok(Left::NOTHING));
+            assert_eq!(cluster.shut_down(at), Ok(Leaks::NOTHING));
             cluster.run(Duration::from_secs(2));
             cluster.start(at);
             let ready = |cluster: &Cluster| {

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use crate::cluster::{Cluster, Plan};
-use crate::member::{Left, PORT};
+use crate::member::{Leaks, PORT};
 use crate::network::Resolves;
 use tokio::io::AsyncWriteExt;
 use turmoil::net::TcpStream;
@@ -260,7 +260,7 @@ fn a_shutdown_leaves_no_task_connection_or_listener() {
         let mut cluster = Cluster::settled(&Plan::of(seed, 3));
         let (leader, follower, third) = roles(&cluster);
         for at in [leader, follower, third] {
-            assert_eq!(cluster.shut_down(at), Ok(Left::NOTHING), "seed {seed}, member {at}");
+            assert_eq!(cluster.shut_down(at), Ok(Leaks::NOTHING), "seed {seed}, member {at}");
         }
         check(&cluster);
     }

@@ -1,5 +1,5 @@
-//! What other protocols do where a cluster is cut into a connectivity graph: the rules that set
-//! them apart are switched off in this machine, and every one meets the same cases.
+//! Compares how protocols recover from partial partitions. Each is emulated by disabling the rules
+//! that it lacks, and all run the same cases.
 //!
 //! `cargo run --release -p hustings-mutants --bin rivals` takes some graphs of each class of graphs of five
 //! nodes, `-- --full` all 1024.
@@ -11,7 +11,7 @@ mod protocols;
 
 use protocols::{CITED, Measured, PROTOCOLS, chosen, measure};
 
-/// How many graphs of a class are run, unless all are.
+/// The number of graphs sampled from each class, without `--full`.
 const OF_CLASS: usize = 4;
 
 fn main() -> io::Result<()> {
@@ -24,6 +24,7 @@ fn main() -> io::Result<()> {
             std::process::exit(2);
         }
     };
+
     let mut out = io::stdout();
     let chosen = chosen(5, if full { usize::MAX } else { OF_CLASS });
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
@@ -32,6 +33,7 @@ fn main() -> io::Result<()> {
         "| protocol | graphs that always recover, of 998 | cases that recover | a connected leader stays | p50 / p99 / max |"
     )?;
     writeln!(out, "|---|---|---|---|---|")?;
+
     for protocol in PROTOCOLS {
         let began = Instant::now();
         let Measured { graphs, recovered, kept, spread } = measure(protocol, &chosen, jobs);
@@ -48,6 +50,7 @@ fn main() -> io::Result<()> {
         )?;
         writeln!(io::stderr(), "{name} took {:.1?}", began.elapsed())?;
     }
+
     for (name, figures) in CITED {
         writeln!(out, "| {name} | {figures} |")?;
     }

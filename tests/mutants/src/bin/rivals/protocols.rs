@@ -7,12 +7,12 @@ use hustings::mutant::Mutant::{
 use hustings::mutant::switch;
 use hustings::sim::graph::{Case, Graph, Rules, Spread, Wanted, cases, outcomes};
 
-/// A protocol: this machine without some of its rules.
+/// A protocol, emulated by disabling some of this library's rules.
 #[derive(Debug, Clone, Copy)]
 pub struct Protocol {
-    /// What it is called in the table.
+    /// The name in the table.
     pub name: &'static str,
-    /// What it lacks.
+    /// The mutants that disable the rules that it lacks.
     pub without: &'static [Mutant],
 }
 
@@ -48,7 +48,7 @@ pub const PROTOCOLS: &[Protocol] = &[
     },
 ];
 
-/// What others have measured, with models of the protocols.
+/// Figures that others measured with models of the protocols.
 pub const CITED: &[(&str, &str)] = &[
     ("*cited:* plain Raft", "358 | | | 5.3 / 33 / 59"),
     ("*cited:* openraft style", "463 | | | 2.5 / 21 / 55"),
@@ -57,11 +57,10 @@ pub const CITED: &[(&str, &str)] = &[
     ("*cited:* learn before lead, as a model", "998 | | | 1.38 / 2.13 / 3.44"),
 ];
 
-/// Every protocol is asked the same: a leader that is quorum-connected and has committed in its
-/// term, and that stays.
+/// The goal of every protocol: a stable, quorum-connected leader that has committed in its term.
 const RULES: Rules = Rules { wanted: Wanted::Established, horizon: 60, window: 10, checked: false };
 
-/// Graphs that stand for a class, and how many graphs each of them stands for.
+/// A sample of graphs, each weighted by the number of graphs that it represents.
 #[derive(Debug)]
 pub struct Chosen {
     graphs: Vec<Graph>,
@@ -83,17 +82,17 @@ pub fn chosen(nodes: usize, of_class: usize) -> Chosen {
     chosen
 }
 
-/// What a protocol came to.
+/// The results of one protocol.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Measured {
-    /// In how many graphs every case recovered.
+    /// The number of graphs in which every case recovered.
     pub graphs: f64,
     /// The share of cases that recovered.
     pub recovered: f64,
     /// The share of cases with a quorum-connected old leader in which nobody took its place.
     pub kept: f64,
-    /// Until the leader that stayed was established, in election timeouts: where a new one was
-    /// needed, and came.
+    /// The times to establish a stable leader, in election timeouts, over the cases that needed and
+    /// got a new one.
     pub spread: Spread,
 }
 
@@ -106,8 +105,13 @@ pub fn measure(protocol: &Protocol, chosen: &Chosen, jobs: usize) -> Measured {
         case.run_by(&RULES)
     };
     let results = outcomes(&all, jobs, &run, &|_| true);
+
     let of_graph = all.len() / chosen.graphs.len().max(1);
-    let (mut graphs, mut recovered, mut total, mut kept, mut to_keep) = (0.0, 0.0, 0.0, 0.0, 0.0);
+    let mut graphs = 0.0;
+    let mut recovered = 0.0;
+    let mut total = 0.0;
+    let mut kept = 0.0;
+    let mut to_keep = 0.0;
     let mut times = Vec::new();
     for (at, weight) in chosen.weights.iter().enumerate() {
         let range = at * of_graph..(at + 1) * of_graph;
@@ -116,6 +120,7 @@ pub fn measure(protocol: &Protocol, chosen: &Chosen, jobs: usize) -> Measured {
             always &= outcome.settled.is_some();
             total += weight;
             recovered += if outcome.settled.is_some() { *weight } else { 0.0 };
+
             if case.graph.is_quorum_connected(case.leader) {
                 to_keep += weight;
                 kept +=
@@ -129,6 +134,7 @@ pub fn measure(protocol: &Protocol, chosen: &Chosen, jobs: usize) -> Measured {
         }
         graphs += if always { *weight } else { 0.0 };
     }
+
     Measured {
         graphs,
         recovered: recovered / total,

@@ -1,10 +1,10 @@
-//! Traces as evidence: what the checker makes of them, and what may happen to them on their way.
+//! Runs the trace checker, and simulates loss, duplication and clock skew in its input.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use checker::trace::{Checker, Fact, Reader, Record, Report, Source};
 
-/// What the members of a cluster have exported, read back.
+/// The records parsed from a cluster's journals or spans.
 #[derive(Debug, Clone)]
 pub(crate) struct Trace {
     pub(crate) form: Form,
@@ -20,7 +20,8 @@ pub(crate) enum Form {
 impl Trace {
     /// Reads the file of each member.
     pub(crate) fn read(form: Form, files: impl IntoIterator<Item = (String, String)>) -> Trace {
-        let (mut reader, mut records) = (Reader::new(), Vec::new());
+        let mut reader = Reader::new();
+        let mut records = Vec::new();
         for (member, text) in files {
             reader.read(&member, text.as_bytes(), &mut |read| match read {
                 Ok(record) => records.push(record),
@@ -35,12 +36,12 @@ impl Trace {
         Trace { records, ..*self }
     }
 
-    /// Loses each line of a journal, or each span, with that chance.
+    /// Drops each journal line or span with probability `1 / one_in`.
     pub(crate) fn with_losses(&self, seed: u64, one_in: u64) -> Trace {
         self.filtered(|record| !drawn(seed, &record.source).is_multiple_of(one_in))
     }
 
-    /// Loses all that is told of one kind.
+    /// Drops all facts that match `is_lost`.
     pub(crate) fn without(&self, is_lost: fn(&Fact) -> bool) -> Trace {
         self.filtered(|record| !is_lost(&record.fact))
     }
@@ -51,7 +52,8 @@ impl Trace {
         self.filtered(|record| record.who.node != *lost)
     }
 
-    /// Everything twice, the last member first; spans in any order, while a journal is one file.
+    /// Duplicates all records and reverses the order of members. Spans are also shuffled, while a
+    /// journal keeps its order.
     pub(crate) fn repeated(&self, seed: u64) -> Trace {
         let mut twice = self.clone();
         twice.records.sort_by(|one, other| other.who.node.cmp(&one.who.node));
@@ -73,14 +75,14 @@ impl Trace {
     }
 }
 
-/// Chance by a seed, the same for all that stands at one place.
+/// Returns a seeded random number that is equal for all records of one line or span.
 fn drawn(seed: u64, Source { file, line, span }: &Source) -> u64 {
     let mut hasher = DefaultHasher::new();
     (seed, &**file, line, span).hash(&mut hasher);
     hasher.finish()
 }
 
-/// What the checker says.
+/// Runs the checker on these traces together.
 pub(crate) fn judge<'t>(traces: impl IntoIterator<Item = &'t Trace>) -> Vec<Report> {
     let mut checker = Checker::new();
     let records = traces.into_iter().flat_map(|trace| &trace.records);

@@ -1,4 +1,4 @@
-//! What the members of a simulated cluster export: a journal each, and the spans of the same run.
+//! Collects the journals and spans of a simulated cluster.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,10 +19,10 @@ use super::evidence::{Form, Trace};
 use super::otlp::Exporter;
 use crate::support::log::Buffer;
 
-/// When runs begin: nanoseconds since 1970.
+/// The wall clock at the start of a run, in Unix nanoseconds.
 const BEGINNING: u64 = 1_797_765_238_000_000_000;
 
-/// What a member has exported, over all of its starts.
+/// The events and spans of a member, over all its starts.
 #[derive(Clone)]
 struct Member {
     events: Arc<Mutex<Vec<Event>>>,
@@ -85,15 +85,17 @@ pub(crate) fn play(seed: u64, bias: Bias) -> [Trace; 2] {
     swarm::observe(seed, bias, move |node| {
         lock(&known).entry(node.to_string()).or_insert_with(Member::new).start()
     });
+
     let members = std::mem::take(&mut *lock(&members));
     let journals = members.iter().map(|(name, member)| (name.clone(), journal(&member.events)));
     let spans = members.iter().map(|(name, member)| (name.clone(), member.spans.take()));
     [Trace::read(Form::Journals, journals), Trace::read(Form::Spans, spans)]
 }
 
-/// What a journal makes of these events.
+/// Serializes events as a journal.
 fn journal(events: &Mutex<Vec<Event>>) -> String {
-    let (events, buffer) = (lock(events), Buffer::default());
+    let events = lock(events);
+    let buffer = Buffer::default();
     let mut journal = Journal::to_writer(buffer.clone(), events.len()).expect("a thread");
     events.iter().for_each(|event| journal.observe(event));
     journal.flush().expect("memory");

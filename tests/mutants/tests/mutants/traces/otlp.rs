@@ -16,7 +16,7 @@ use super::members::lock;
 pub(crate) struct Exporter(Arc<Mutex<String>>);
 
 impl Exporter {
-    /// What was written.
+    /// Returns and clears the written lines.
     pub(crate) fn take(&self) -> String {
         std::mem::take(&mut *lock(&self.0))
     }
