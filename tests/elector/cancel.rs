@@ -41,7 +41,7 @@ async fn a_start_that_is_dropped_leaves_nothing_running() {
     );
 }
 
-/// What can be asked of a leader.
+/// The calls that the tests make on a leader.
 const CALLS: [&str; 10] = [
     "campaign",
     "resign",

@@ -25,7 +25,8 @@ async fn members(network: &MemoryNetwork) -> Vec<Vec<Elector>> {
     members
 }
 
-/// How many groups each leads, once all members agree on the leader of each.
+/// Waits until all members agree on each group's leader. Returns the number of groups that each
+/// leads.
 async fn led(members: &[Vec<Elector>]) -> BTreeMap<NodeId, usize> {
     until("each group has a leader", || {
         let mut led = BTreeMap::new();

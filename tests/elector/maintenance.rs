@@ -19,7 +19,7 @@ const C: &str = "node-2";
 const SECOND: Duration = Duration::from_secs(1);
 const LONG: Duration = Duration::from_secs(8);
 const STABLE: Duration = Duration::from_secs(3);
-/// How long the work takes to end.
+/// The time that the work takes to stop.
 const ENDING: Duration = Duration::from_millis(400);
 
 struct Scenario {
@@ -104,7 +104,7 @@ impl Scenario {
         self.cluster.elector(node).view().term.0
     }
 
-    /// What the leader reports while no work runs.
+    /// Returns the text of the leader's `LeadsWithoutWork` condition.
     fn idle_condition(&self, asked: &str) -> String {
         let leader = self.cluster.elector(asked).view().leader.expect("a leader");
         let conditions = self.cluster.elector(leader).conditions();

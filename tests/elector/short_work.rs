@@ -16,7 +16,7 @@ use crate::support::waiting::patiently;
 const JOB: Duration = Duration::from_millis(10);
 const SECOND: Duration = Duration::from_secs(1);
 
-/// How short work gives up its leadership.
+/// The ways in which short work gives up its leadership.
 #[derive(Debug, Clone, Copy)]
 enum Ending {
     Returns,

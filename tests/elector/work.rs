@@ -19,8 +19,8 @@ use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{Term, Time};
 use tokio::time::Instant;
 
-/// Who acted, and when: by the children of works that end when their token is cancelled, and by
-/// those that end when the work is dropped.
+/// The member and time of each act of the work's child tasks. Some tasks end when their token is
+/// cancelled, and others when the work is dropped.
 #[derive(Clone, Default)]
 struct Activity {
     until_told: Arc<Mutex<Vec<(usize, Time)>>>,

@@ -11,7 +11,7 @@ fn won<'a>(spans: &'a [ReceivedSpan], not: &BTreeSet<String>) -> Option<&'a Rece
     spans.iter().find(|span| span.name == "raft.election.won" && !not.contains(&span.trace_id))
 }
 
-/// What voters of the trace said: who, the span's name, and the reason.
+/// Returns the voter, span name and reason of each vote in a trace.
 fn verdicts(spans: &[ReceivedSpan], trace: &str) -> BTreeSet<(String, String, String)> {
     let voters = spans.iter().filter(|span| span.trace_id == trace && span.kind == "server");
     let votes =

@@ -25,7 +25,7 @@ const MS: Duration = Duration::from_millis(1);
 /// The members, and the twin of the first.
 const PLACES: [&str; 4] = ["a", "b", "c", "a"];
 
-/// What happens at a place, as long as the process is the one that it was meant for.
+/// A scheduled event, which applies only to the process that it was meant for.
 enum Happening {
     Asked {
         from: (usize, u64),
@@ -42,7 +42,7 @@ enum Happening {
     },
     Killed,
     Started,
-    /// Whoever leads hands over to the member with the twin.
+    /// The leader hands over to the member with the twin.
     HandsOver,
 }
 
@@ -51,7 +51,7 @@ struct Place {
     disk: HardState,
     process: Option<Node>,
     start_id: u64,
-    /// Who waits for the answer to a call.
+    /// The caller of each unanswered call.
     calls: BTreeMap<CallId, (usize, u64)>,
 }
 
@@ -63,7 +63,7 @@ struct World {
     chance: StdRng,
     /// Whether a member's address of `a` leads to the twin.
     misled: [bool; 4],
-    /// How often the twins were both exclusive, in one term.
+    /// The number of times that both twins were exclusive in one term.
     races: u32,
     elections: u32,
 }

@@ -7,7 +7,7 @@ use hustings::sim::graph::{Case, Graph, Survey, cases, survey};
 
 /// One case in so many runs where nothing is optimized.
 const THINNED: usize = 16 / crate::DOSES as usize;
-/// How many threads: the outcome does not depend on it.
+/// The number of threads, which does not affect the outcome.
 const JOBS: usize = 2;
 
 fn all(graphs: impl Iterator<Item = Graph>) -> Vec<Case> {

@@ -10,7 +10,7 @@ use hustings::message::Willingness::{self, Idle, Willing};
 use hustings::sim::{Cluster, Death, Detail};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
-/// How often the outside looks.
+/// The interval at which the test samples the cluster.
 const LOOK: Duration = Duration::from_millis(5);
 
 /// Whether each node's user wants to lead.

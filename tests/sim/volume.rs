@@ -116,7 +116,7 @@ fn read_back(journal: &[u8]) -> (Vec<Event>, Vec<Repeated>) {
     (events, repeats)
 }
 
-/// What ended the hour is there from its first event on: nothing of it was taken for a repetition.
+/// Asserts that no event after the last failed election was suppressed as a repetition.
 fn assert_whole(events: &[Event]) {
     let failed = |event: &Event| {
         let EventKind::ElectionEnded { outcome, .. } = event.kind else { return false };

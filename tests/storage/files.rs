@@ -347,7 +347,7 @@ fn missing_write_permission_is_refused_with_advice() {
     child.wait().expect("it was started");
 }
 
-/// What the children of the tests above do.
+/// The entry point of the child processes of the tests above.
 #[cfg(unix)]
 fn actor() {
     let [part, dir] =

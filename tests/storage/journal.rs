@@ -297,7 +297,7 @@ fn lines(bytes: &[u8]) -> Vec<Result<Line, JournalError>> {
     read_from("test.journal", bytes).collect()
 }
 
-/// What was read, in short: `run n3/i1`, `event 7`, `dropped 2`, `error <code>`.
+/// Summarizes each line as `run n3/i1`, `event 7`, `dropped 2` or `error <code>`.
 fn told(lines: impl IntoIterator<Item = Result<Line, JournalError>>) -> Vec<String> {
     let one = |line: Result<Line, JournalError>| match line {
         Ok(Line::Run(run)) => format!("run {}/{}", run.node, run.incarnation),

@@ -15,10 +15,10 @@ use opentelemetry_sdk::trace::SpanData;
 
 use super::stage::*;
 
-/// What a story left behind.
+/// The telemetry of one story.
 struct Incident {
     exported: Exported,
-    /// Of the last start of each member.
+    /// The tracer of each member's last start.
     tracers: Arc<Mutex<BTreeMap<NodeId, Spans>>>,
 }
 
@@ -38,7 +38,8 @@ fn play(story: &str) -> Incident {
 }
 
 impl Incident {
-    /// What the page of the last election says that ended so; of those in vain that of the first.
+    /// Summarizes the trace of the election called `name`: the last one if won, otherwise the
+    /// first.
     fn read(&self, name: &str) -> String {
         let mut found = self.exported.named("raft.election");
         found.retain(|span| span.name == name);

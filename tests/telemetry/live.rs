@@ -81,7 +81,7 @@ impl World {
         self.carry(name, out);
     }
 
-    /// What a driver does with an output, in its order.
+    /// Processes a node's output in the same order as the driver.
     fn carry(&mut self, name: &NodeId, out: Output) {
         if let Some(persist) = out.persist {
             self.post(DISK_US, name, Parcel::Give(Input::Persisted(persist.write)));

@@ -28,7 +28,7 @@ pub(crate) struct Point {
     pub(crate) attributes: BTreeMap<String, Value>,
     /// The value; of a histogram the sum.
     pub(crate) value: f64,
-    /// How many measurements a histogram has.
+    /// The number of a histogram's measurements.
     pub(crate) count: u64,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct Seen {
     pub(crate) points: Vec<Point>,
 }
 
-/// What was exported last.
+/// The most recently exported metrics.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Measured(Arc<Mutex<BTreeMap<String, Seen>>>);
 
@@ -269,7 +269,7 @@ async fn work(lead: Leadership) -> Result<(), BoxError> {
     Ok(())
 }
 
-/// What a member says of itself: the sum of what that metric has for it.
+/// Returns the sum of a metric's series for one member.
 fn says(seen: &BTreeMap<String, Seen>, at: usize, name: &str) -> f64 {
     sum(seen, name, &[("raft.node.id", member(at).as_str())])
 }

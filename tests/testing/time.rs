@@ -65,7 +65,7 @@ async fn another_thread_reads_the_same_clock() {
     assert!(!std::thread::spawn(move || lead.is_valid()).join().expect("no panic"));
 }
 
-/// Who commits when, through faults on a lossy network.
+/// Runs faults on a lossy network, and returns a line for each commit.
 fn story(seed: u64) -> Vec<String> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_time().start_paused(true).build().expect("a runtime").block_on(async {

@@ -20,7 +20,7 @@ fn explained<'j>(journals: impl Iterator<Item = (&'j String, &'j String)>) -> Ex
     explain(histories.first().expect("a group"), Wanted::Newest).expect("an incident")
 }
 
-/// What was said of an incident, and of the same with one journal missing.
+/// The explanations of an incident from all journals, and with one journal missing.
 struct Said {
     incident: &'static Incident,
     seed: u64,

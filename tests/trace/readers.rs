@@ -23,13 +23,13 @@ fn read_text(text: &[u8]) -> (Vec<Record>, Vec<Flaw>) {
     (records, flaws)
 }
 
-/// Who was elected in each term.
+/// Returns the leader of each term.
 fn leaders(records: &[Record]) -> BTreeMap<u64, String> {
     let elected = records.iter().filter(|record| matches!(record.fact, Fact::Elected { .. }));
     elected.map(|record| (record.term.expect("a term"), record.who.to_string())).collect()
 }
 
-/// Who granted whom a vote, in which term, on which log entry.
+/// Returns the term, voter, candidate and last log entry of each granted vote.
 fn votes(records: &[Record]) -> Vec<(u64, String, String, Option<LogId>)> {
     let vote = |record: &Record| match &record.fact {
         Fact::VoteCast { ballot: Ballot::Vote, candidate, term, granted: true, last, .. } => {

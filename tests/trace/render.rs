@@ -95,7 +95,7 @@ fn chart_of_tasks(change: impl FnOnce(&mut Vec<Act>)) -> Chart {
     timeline.finish().expect("elections")
 }
 
-/// What a page knows of its first group.
+/// Returns the JSON data of the first group in a chart's HTML page.
 fn data_of(chart: &Chart) -> serde_json::Value {
     let page = chart.html();
     let (_, data) = page.split_once("id=\"data\">").expect("data");

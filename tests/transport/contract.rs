@@ -42,7 +42,7 @@ async fn one_cluster_passes_every_check_in_turn() {
     contract::check_all(&mut InMemory(MemoryNetwork::new(2))).await;
 }
 
-/// What the network in memory can do to its links.
+/// Tests of the in-memory network's link faults.
 mod faults {
     use std::time::Duration;
 

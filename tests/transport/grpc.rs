@@ -388,7 +388,7 @@ async fn heartbeats_of_several_groups_are_answered_one_by_one() {
     }
 }
 
-/// What a member begins a connection with, and what another one answers.
+/// The bytes with which a member opens a connection. The peer's reply follows below.
 pub(super) const OFFER: &[u8] =
     b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\xf8\x57\0\0\0\x01";
 pub(super) const ACCEPT: &[u8] = b"hustings/1\n";

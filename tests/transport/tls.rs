@@ -108,7 +108,7 @@ async fn hustings_status(address: &str, client: &Files, flags: &[&str]) -> (i32,
     (output.status.code().expect("an exit status"), text)
 }
 
-/// Whom all of them call their leader.
+/// Waits until all electors agree on a leader, and returns it.
 async fn leader(electors: &[&Elector]) -> NodeId {
     let agreed = || {
         let first = electors[0].view().leader.clone()?;
@@ -147,7 +147,7 @@ async fn ask(transport: &GrpcTransport, from: &str, to: &str) -> Result<Verdict,
     transport.call(request, TraceContext::NONE, limit).await.map(|reply| reply.verdict)
 }
 
-/// What the first call that does not only say that there is no connection yet comes to.
+/// Retries a call while its connection is still being made, and returns the first other result.
 async fn first_answer(
     transport: &GrpcTransport,
     from: &str,

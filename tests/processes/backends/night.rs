@@ -6,9 +6,9 @@ use super::{MEMBERS, Span, get_json, jaeger, of_jaeger, service, tempo, tempo_se
 use crate::processes::member::{Cluster, wait_for};
 use crate::support::backends::prometheus::Prometheus;
 
-/// How many times shorter the rules' times are.
+/// The divisor of the durations in the alert rules.
 const FACTOR: u64 = 20;
-/// How many leaders die soon after their election.
+/// The number of leaders that are killed soon after their election.
 const CRASHES: usize = 3;
 
 const TRACES: &str = "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT";
@@ -19,7 +19,7 @@ fn start(cluster: &mut Cluster, id: &str, traces: &str) {
     cluster.start_with(id, if id == "a" { &["--clock-ahead", "2000"] } else { &[] });
 }
 
-/// Who leads alone, and in which term.
+/// Returns the exclusive leader and its term.
 fn leadership(cluster: &Cluster, but: &[&str]) -> Option<(String, u64)> {
     let leader = cluster.leader(but)?;
     let lines = cluster.lines_after(&leader, 0);

@@ -48,7 +48,7 @@ fn a_vote_for_a_candidate_does_not_apply_to_its_clone() {
     assert!(verdict(&a.ask(&twin, 3, vote())).is_granted(), "another term, another vote");
 }
 
-/// What `b` knows of a later start of `a`'s disk.
+/// Returns `b`'s report of a later start of `a`'s disk.
 fn told(a: &Bench, twin: bool) -> NewerStart {
     let mut by = a.node.identity().instance();
     (by.incarnation, by.start_id) = (Incarnation(9), StartId(9));

@@ -20,7 +20,7 @@ fn with_non_voter(voters: &str, non_voter: &str, term: u64, index: u64) -> Recor
     record
 }
 
-/// What the newest record says of its members: a voter by its name, another one in brackets.
+/// Formats the newest record's members, with non-voters in parentheses.
 fn members(a: &Bench) -> String {
     let record = a.node.hard_state().record.as_ref().expect("a record");
     let one = |m: &Member| if m.voter { m.node.to_string() } else { format!("({})", m.node) };
@@ -49,7 +49,7 @@ fn answer_as_newcomer(a: &mut Bench, request: &Request) -> Output {
     a.step(Input::Reply(reply))
 }
 
-/// It answers once its disk is cured: it promises, and says what it holds.
+/// Replies as a member whose disk has been admitted: with a promise and its durable record.
 fn answer_cured(a: &mut Bench, request: &Request) -> Output {
     let mut reply = a.ack_reply(request);
     if let ReplyBody::Append { durable, .. } = &mut reply.body {

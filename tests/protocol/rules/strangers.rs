@@ -267,7 +267,7 @@ fn a_node_without_a_vote_neither_votes_nor_stands() {
     assert_eq!(a.node.term(), Term(1));
 }
 
-/// What an answer tells of its sender.
+/// Returns the cluster hash, timing fingerprint and term that a reply reveals.
 fn told(out: &Output) -> (ClusterHash, u32, Term) {
     let reply = reply(out);
     (reply.from.cluster_hash, reply.from.timing, reply.term)

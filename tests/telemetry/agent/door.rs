@@ -12,7 +12,7 @@ use hustings::elector::Fence;
 use tokio::sync::{Notify, mpsc};
 use tower_service::Service;
 
-/// What the service has been told to do, and what lets it go on.
+/// Lets the test see a request begin, and decide when it continues.
 #[derive(Clone)]
 struct Orders {
     begun: mpsc::UnboundedSender<u64>,

@@ -26,7 +26,7 @@ struct Series {
     value: f64,
 }
 
-/// What all tests of this process have measured so far: the provider is global.
+/// Returns the series of all tests in this process so far, since the provider is global.
 fn measured() -> Vec<Series> {
     static GLOBAL: OnceLock<(SdkMeterProvider, InMemoryMetricExporter)> = OnceLock::new();
     let (provider, exporter) = GLOBAL.get_or_init(|| {

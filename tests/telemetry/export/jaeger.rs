@@ -66,7 +66,7 @@ fn assert_survive(elections: u32, outage: Duration) {
     let _ = writeln!(std::io::stderr(), "{count} spans, resumed in {resumed:?}");
 }
 
-/// How many there are of each name, but for heartbeats.
+/// Counts the spans of each name, except heartbeats.
 fn by_name(names: impl Iterator<Item = String>) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
     for name in names.filter(|name| !name.starts_with("raft.heartbeat")) {

@@ -10,7 +10,7 @@ fn plan(seed: u64, round_trip: u64, fastest: Option<u64>) -> Plan {
     Plan { round_trip: ms(round_trip), fastest_heartbeat: fastest.map(ms), ..Plan::of(seed, 3) }
 }
 
-/// How long it takes until somebody works again after the leader was killed.
+/// Kills the leader, and returns the time until a successor works.
 fn takes_over(mut cluster: Cluster, after: Duration) -> Duration {
     cluster.run(after);
     let (leader, _) = cluster.leader().expect("somebody leads");

@@ -16,7 +16,7 @@ fn plan(seed: u64, round_trip: u64, disk_takes: u64) -> Plan {
     Plan { round_trip: ms(round_trip), disk_takes: ms(disk_takes), ..Plan::of(seed, 3) }
 }
 
-/// What the members say that should not last.
+/// Returns the conditions that the members report.
 fn told(cluster: &Cluster) -> BTreeSet<String> {
     let electors = (0..cluster.len()).filter_map(|at| cluster.member(at).elector());
     let conditions = electors.flat_map(|elector| elector.conditions());

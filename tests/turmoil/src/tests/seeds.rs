@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::play::play;
 use hustings::sim::run_parallel;
 
-/// How many seeds run; split among tests so that they run side by side.
+/// The number of seeds, which are split among tests to run in parallel.
 const SEEDS: u64 = 60;
 const PARTS: u64 = 2;
 

@@ -1,4 +1,4 @@
-//! What only sockets have, one scene each.
+//! One test for each fault that only sockets have.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;

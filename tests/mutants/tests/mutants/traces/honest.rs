@@ -35,14 +35,14 @@ const EVIDENCE: &[Evidence] = &[
     ("commits", |fact| matches!(fact, Fact::Committed { .. }), &["L3", "E8"]),
 ];
 
-/// What came of some runs.
+/// The totals of several runs.
 #[derive(Default)]
 struct Judged {
-    /// How often somebody campaigned.
+    /// The number of campaigns.
     elections: usize,
-    /// In how many terms somebody led.
+    /// The number of terms with a leader.
     leaderships: u64,
-    /// What the checker should not have said.
+    /// The checker's wrong verdicts.
     wrong: Vec<String>,
 }
 
