@@ -1,10 +1,13 @@
 //! The example `task` as three processes, with its leader killed or stopped in the middle of a step.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use rustix::process::Signal;
+
 use super::collector::{Collector, ReceivedSpan};
+use super::control;
 use crate::support::process::ChildProcess;
 use crate::support::waiting::wait_for;
 use crate::support::{ports, process};
@@ -52,7 +55,7 @@ fn start(replica: usize, addresses: &str, folder: &Path, collector: &Collector) 
 }
 
 /// Signals the leader 1.5 s into the second step. `None` in a child.
-fn run(signal: &str) -> Option<Run> {
+fn run(signal: Signal) -> Option<Run> {
     if process::is_child() {
         serve(&["trip"]);
         return None;
@@ -71,8 +74,7 @@ fn run(signal: &str) -> Option<Run> {
     let fence = || db.query_row("SELECT newest FROM raft_fence", (), |row| row.get::<_, i64>(0));
     let old_fence = fence().unwrap();
     let signalled = UNIX_EPOCH.elapsed().unwrap().as_nanos().try_into().unwrap();
-    let kill = format!("kill -{signal} {}", replicas[leader].pid());
-    assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+    control::signal(replicas[leader].pid(), signal);
     wait_for("a successor", || collector.spans().iter().any(|span| span.name == "task.resume"));
     assert!(fence().unwrap() > old_fence, "it enters the fence before it reads the task");
     wait_for("the task is done", || find("agent.task.outcome", "done"));
@@ -95,7 +97,7 @@ fn run(signal: &str) -> Option<Run> {
 
 #[test]
 fn after_a_kill_only_the_running_step_is_repeated_and_the_gap_is_the_outage() {
-    let Some(run) = run("KILL") else { return };
+    let Some(run) = run(Signal::KILL) else { return };
     assert_eq!(run.begun(), ["research", "write", "write", "review"]);
     assert!(run.answers[0] != run.answers[1] && run.answers[1] == run.answers[2]);
     let (wait, again) = (run.named("task.wait")[0], run.named("task.award")[2]);
@@ -106,7 +108,7 @@ fn after_a_kill_only_the_running_step_is_repeated_and_the_gap_is_the_outage() {
 
 #[test]
 fn after_sigterm_the_running_step_commits_and_is_not_repeated() {
-    let Some(run) = run("TERM") else { return };
+    let Some(run) = run(Signal::TERM) else { return };
     assert_eq!(run.begun(), ["research", "write", "review"]);
     assert!(run.answers[0] == run.answers[1] && run.answers[1] != run.answers[2]);
     assert!(run.named("task.wait")[0].start > run.signalled, "the drain is no outage");
