@@ -10,7 +10,7 @@
 //! connections.
 //!
 //! ```text
-//! cargo test -p hustings-turmoil                                                      # scenes, and 150 seeds
+//! cargo test -p hustings-turmoil                                                      # scenarios and seeded runs
 //! HUSTINGS_SEEDS=0..5000 cargo test -p hustings-turmoil hunt -- --ignored --nocapture           # as many seeds as you like
 //! HUSTINGS_SEED=7 cargo test -p hustings-turmoil replay -- --ignored --nocapture                # what happens in one
 //! ```

@@ -111,7 +111,7 @@ fn a_paused_process_may_overlap_only_for_the_length_of_its_pause() {
     assert_eq!(rules(&[inside, b]), [""; 0], "gaps that overlap count once, and enough");
 }
 
-/// What the work of the control does: it goes on when it has been told to end.
+/// The control workload keeps acting after it has been cancelled.
 #[test]
 fn work_that_ignores_its_guard_after_a_pause_is_a_violation() {
     let mut a = life("a.1", &[("yes", &[1, 10, 10])]);

@@ -30,7 +30,7 @@ fn a_fast_network_shortens_the_failover() {
     }
 }
 
-/// It has seen that the heartbeats of its leader could be quick, unless that fell silent.
+/// A successor inherits the shortened heartbeat interval, unless its leader fell silent.
 #[test]
 fn a_successor_inherits_the_short_interval_unless_its_leader_fell_silent() {
     let second_loss = |first_loss: fn(&mut Cluster, usize)| {
