@@ -118,9 +118,10 @@ impl Node {
         out: &mut Output,
     ) -> Node {
         let common = Common::new(config, state, seed, now);
-        let idle = Follower::waiting(&common, Wait::for_leader(Trigger::Startup));
+        let follower = Follower::waiting(&common, Wait::for_leader(Trigger::Startup));
         let mut node =
-            Node { role: Role::Follower(idle), common, bootstrap, claims: Claims::default() };
+            Node { role: Role::Follower(follower), common, bootstrap, claims: Claims::default() };
+
         std::mem::swap(&mut node.common.out, out);
         node.begin();
         node.common.write_changes();
@@ -135,9 +136,11 @@ impl Node {
             quarantine: common.promises.quarantine(common.now),
             record: common.hard.last(),
         });
+
         if common.hard.record.is_none() {
             return self.bootstrap.begin(common);
         }
+
         common.warn_if_not_voting();
         let wait = common.election_timeout(Trigger::Startup);
         self.enter(Next::Wait(wait));
@@ -146,11 +149,14 @@ impl Node {
     /// Processes `input` at `now`, and appends its effects to `out`. It never fails or panics.
     #[expect(clippy::needless_pass_by_value, reason = "an input happens once")]
     pub fn step(&mut self, now: Time, input: Input, out: &mut Output) {
+        // The roles append to `common.out`, which holds the caller's buffers during the step.
         std::mem::swap(&mut self.common.out, out);
         self.common.now = self.common.now.max(now);
+
         self.check_quorum(&input);
         self.handle(&input);
         self.finish_shutdown();
+
         self.common.write_changes();
         std::mem::swap(&mut self.common.out, out);
     }
@@ -161,6 +167,7 @@ impl Node {
         if let Role::Stopped(_) = self.role {
             return Time::NEVER;
         }
+
         let storage = &self.common.storage;
         self.role
             .deadline(&self.common)
@@ -183,6 +190,7 @@ impl Node {
             }
             _ => LeadershipEnd::LeaseLapsed,
         };
+
         if let Role::Leader(leader) = &mut self.role {
             let next = leader.check_quorum(&mut self.common, cause);
             self.enter(next);
@@ -258,6 +266,7 @@ impl Node {
         if self.common.now >= self.common.handover_deadline() {
             self.fail_transfer();
         }
+
         self.common.reset_storage_if_due();
         if self.common.detect_stall() {
             let next = match &mut self.role {
@@ -268,8 +277,10 @@ impl Node {
             };
             self.enter(next);
         }
+
         self.common.recheck_newer_start();
         self.bootstrap.tick(&mut self.common);
+
         let next = self.role.tick(&mut self.common);
         self.enter(next);
     }
@@ -302,6 +313,7 @@ impl Node {
                 Next::StepDown => return self.step_down(),
                 Next::EnterTerm(term) => return self.enter_term(term),
             };
+
             self.set_role(role);
             next = self.role.begin(&mut self.common);
         }
@@ -314,6 +326,7 @@ impl Node {
             _ => None,
         };
         self.role = role;
+
         if self.common.role != from {
             self.common.emit(EventKind::RoleChanged { from });
         }
@@ -334,10 +347,13 @@ impl Node {
             Role::Leader(leader) => leader.led_until(common),
             _ => common.now,
         };
-        let (me, term) = (common.config.node.clone(), common.hard.term);
+
+        let me = common.config.node.clone();
+        let term = common.hard.term;
         let cause = LossOfLeader::SteppedDown;
         let lost = LostLeader { leader: me.clone(), term, last_contact, cause };
         common.history.lose_leader(lost, None);
+
         let wait = match &self.role {
             Role::Leader(leader) if leader.successor_after_failure.as_ref() == Some(&me) => {
                 Wait::until(Trigger::LeaderResigned, common.now)
@@ -345,12 +361,14 @@ impl Node {
             _ => common.election_timeout(Trigger::ElectionTimeout),
         };
         self.enter(Next::Wait(wait));
+
         self.common.emit(EventKind::LeaderLost {
             leader: me,
             leader_term: term,
             last_contact,
             cause,
         });
+
         if self.common.working.is_none() {
             self.common.send_resign(term);
         }
@@ -400,6 +418,7 @@ impl Node {
         if before == willingness {
             return;
         }
+
         if let Role::Leader(leader) = &mut self.role {
             leader.change_willingness(&self.common, before, willingness);
         }
@@ -411,12 +430,14 @@ impl Node {
         let common = &mut self.common;
         let Some(work_term) = common.working.take() else { return };
         common.emit(EventKind::WorkEnded { work_term });
+
         let is_former = !common.leads(work_term);
         if is_former {
             // E5: the guard was revoked with that leadership, and now the work has ended too.
             common.promises.end_own_lease();
             common.send_resign(work_term);
         }
+
         // A draining leader waits for the work of any term.
         if let Role::Leader(leader) = &mut self.role {
             let next = leader.finish_drain(common);
@@ -463,6 +484,7 @@ impl Node {
         self.fail_transfer();
         let next = self.role.give_up(&mut self.common, LeadershipEnd::Shutdown);
         self.enter(next);
+
         let common = &mut self.common;
         common.out.dropped.extend(common.storage.drop_held());
         self.set_role(Role::Stopped(cause));

@@ -17,6 +17,7 @@ const TERM_JUMP_MAX: u64 = 1 << 32;
 /// The limit for a node without a record, which joins at whatever term recoveries have produced.
 const FIRST_TERM_JUMP_MAX: u64 = 1 << 48;
 
+/// The reason to send to the requester, and the alarm to raise on this node, if any.
 type Rejection = (Reason, Option<Alarm>);
 
 impl Node {
@@ -26,42 +27,10 @@ impl Node {
         request: &Request,
         peer: Option<&NodeId>,
     ) -> Result<(), Rejection> {
-        let (common, from) = (&mut self.common, &request.from);
-        if from.cluster != common.config.cluster || from.group != common.config.group {
-            return Err((Reason::WrongCluster, Some(Alarm::WrongCluster)));
-        }
-        if request.to != common.config.node {
-            return Err((Reason::WrongCluster, Some(Alarm::Misaddressed)));
-        }
-        if !may_be_same_cluster(from.cluster_hash, common.hard.cluster_hash) {
-            return Err((Reason::WrongCluster, Some(Alarm::OtherBootstrap)));
-        }
-        // The name that the transport authenticated overrides the one that the sender claims.
-        if peer.is_some_and(|peer| *peer != from.node) {
-            return Err((Reason::NotAMember, Some(Alarm::UnknownNode)));
-        }
-        if from.version < PROTOCOL_VERSION_MIN {
-            return Err((Reason::Unsupported, Some(Alarm::UnsupportedVersion)));
-        }
-        // E10: a restarted volatile node cannot know the length of grants under another timing.
-        if common.config.volatile && from.timing != common.identity.timing {
-            return Err((Reason::Unsupported, Some(Alarm::DifferentTiming)));
-        }
-        if let RequestBody::AppendEntries { timing: Some(timing), .. } = &request.body
-            && timing.validate().is_err()
-        {
-            return Err((Reason::Unsupported, Some(Alarm::DifferentTiming)));
-        }
-        if from.node == common.config.node {
-            // A peer address that points at this same process is not a duplicate node.
-            let is_other = !from.instance().is(&common.instance());
-            return Err((Reason::DuplicateNode, is_other.then_some(Alarm::DuplicateNode)));
-        }
-        if let RequestBody::AppendEntries { record: Some(record), .. } = &request.body
-            && !record.is_sound(common.term_max())
-        {
-            return Err((Reason::Unsupported, Some(Alarm::ForeignRecord)));
-        }
+        let common = &mut self.common;
+        let from = &request.from;
+        common.validate_request(request, peer)?;
+
         let unverified = match self.claims.check(common, request) {
             Ok(()) => None,
             // Without a record, this node must not tell a member that it was removed.
@@ -76,12 +45,14 @@ impl Node {
             }
             Err(SenderError::Unverified(claim)) => Some(claim),
         };
+
         if common.is_superseded(from) {
             return Err((Reason::DuplicateNode, None));
         }
         if request.term > common.term_max() {
             return Err((Reason::Unsupported, Some(Alarm::AbsurdTerm)));
         }
+
         if let Some(claim) = unverified {
             self.claims.verify(common, claim);
             return Err((Reason::Unverified, None));
@@ -91,6 +62,54 @@ impl Node {
 }
 
 impl Common {
+    /// Checks that the request is addressed to this node, and is from another, compatible node of
+    /// this cluster. The sender need not be a member.
+    #[inline]
+    fn validate_request(&self, request: &Request, peer: Option<&NodeId>) -> Result<(), Rejection> {
+        let from = &request.from;
+        let config = &self.config;
+        if from.cluster != config.cluster || from.group != config.group {
+            return Err((Reason::WrongCluster, Some(Alarm::WrongCluster)));
+        }
+        if request.to != config.node {
+            return Err((Reason::WrongCluster, Some(Alarm::Misaddressed)));
+        }
+        if !may_be_same_cluster(from.cluster_hash, self.hard.cluster_hash) {
+            return Err((Reason::WrongCluster, Some(Alarm::OtherBootstrap)));
+        }
+
+        // The name that the transport authenticated overrides the one that the sender claims.
+        if peer.is_some_and(|peer| *peer != from.node) {
+            return Err((Reason::NotAMember, Some(Alarm::UnknownNode)));
+        }
+        if from.version < PROTOCOL_VERSION_MIN {
+            return Err((Reason::Unsupported, Some(Alarm::UnsupportedVersion)));
+        }
+
+        // E10: a restarted volatile node cannot know the length of grants under another timing.
+        if config.volatile && from.timing != self.identity.timing {
+            return Err((Reason::Unsupported, Some(Alarm::DifferentTiming)));
+        }
+        if let RequestBody::AppendEntries { timing: Some(timing), .. } = &request.body
+            && timing.validate().is_err()
+        {
+            return Err((Reason::Unsupported, Some(Alarm::DifferentTiming)));
+        }
+
+        if from.node == config.node {
+            // A peer address that points at this same process is not a duplicate node.
+            let is_other = !from.instance().is(&self.instance());
+            return Err((Reason::DuplicateNode, is_other.then_some(Alarm::DuplicateNode)));
+        }
+
+        if let RequestBody::AppendEntries { record: Some(record), .. } = &request.body
+            && !record.is_sound(self.term_max())
+        {
+            return Err((Reason::Unsupported, Some(Alarm::ForeignRecord)));
+        }
+        Ok(())
+    }
+
     /// Emits `RequestReceived`, except for the periodic requests: heartbeats and probes (pre-votes
     /// that only ask for the record). Returns whether it emitted the event.
     pub(super) fn announce_request(
@@ -104,6 +123,7 @@ impl Common {
         {
             return false;
         }
+
         let last = match request.body {
             RequestBody::PreVote { last } | RequestBody::RequestVote { last, .. } => last,
             _ => None,
@@ -139,12 +159,14 @@ impl Common {
         if from.node == self.config.node {
             return Err(Alarm::Misaddressed);
         }
+
         if from.version < PROTOCOL_VERSION_MIN {
             return Err(Alarm::UnsupportedVersion);
         }
         if reply.term > self.term_max() {
             return Err(Alarm::AbsurdTerm);
         }
+
         if !may_be_same_cluster(from.cluster_hash, self.hard.cluster_hash) {
             return Err(Alarm::OtherBootstrap);
         }
@@ -156,6 +178,7 @@ impl Common {
         Ok(())
     }
 
+    /// The highest term that a message may carry.
     fn term_max(&self) -> Term {
         let jump = if self.hard.record.is_some() { TERM_JUMP_MAX } else { FIRST_TERM_JUMP_MAX };
         Term(self.hard.term.0.saturating_add(jump))

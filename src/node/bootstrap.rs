@@ -41,8 +41,8 @@ pub(crate) enum Consent {
 #[derive(Debug)]
 pub(super) struct Bootstrap {
     consent: Consent,
-    /// Members that recently replied that they have no record, with their disk and the time.
-    empty: Vec<(NodeId, DiskId, Time)>,
+    /// Members that recently replied that they have no record.
+    empty: Vec<EmptyMember>,
     /// Members probed back in this round. Once each, or two nodes would probe each other forever.
     probed_back: Vec<(NodeId, DiskId)>,
     next_round: Time,
@@ -53,6 +53,14 @@ pub(super) struct Bootstrap {
     rounds: [RequestId; ROUNDS_KEPT],
     /// The members that the last `MembersAwaited` event listed.
     missing: Vec<NodeId>,
+}
+
+/// A member that has no record on this disk.
+#[derive(Debug)]
+struct EmptyMember {
+    node: NodeId,
+    disk: DiskId,
+    replied_at: Time,
 }
 
 impl Bootstrap {
@@ -106,6 +114,7 @@ impl Bootstrap {
         self.rounds.rotate_left(1);
         self.rounds[ROUNDS_KEPT - 1] = common.next_request;
         self.probed_back.clear();
+
         let Some(term) = common.hard.term.next() else { return };
         for node in common.others() {
             common.send(node, term, RequestBody::PreVote { last: None });
@@ -120,15 +129,16 @@ impl Bootstrap {
             return;
         }
         common.defer_first_campaign_to(from);
+
         let asked = (from.node.clone(), from.disk);
         if self.probed_back.contains(&asked) {
             return;
         }
         self.probed_back.push(asked);
-        self.empty.retain(|(node, disk, _)| *node != from.node || *disk == from.disk);
-        if let Some(term) = common.hard.term.next() {
-            common.send(from.node.clone(), term, RequestBody::PreVote { last: None });
-        }
+
+        // A reply from the member's previous disk no longer counts.
+        self.empty.retain(|empty| empty.node != from.node || empty.disk == from.disk);
+        common.send_probe(&from.node);
     }
 
     /// Whether the reply is to a probe sent before this node had a record.
@@ -147,33 +157,43 @@ impl Bootstrap {
         if has_record && reply.verdict == Verdict::Refused(Reason::NotAMember) {
             common.alarm(Alarm::NotAMember, Some(common.config.node.clone()));
         }
-        match &reply.body {
-            // A1: a node with a leader adopts no record from others. The leader sends its own.
-            ReplyBody::Vote { record: Some(record), .. } if common.leader.is_none() => {
-                self.learn_record(common, record, reply.term, &reply.from);
-            }
-            // The sender does not list this node, does not consent yet, or rejected the probe.
-            _ if !matches!(
-                reply.verdict,
-                Verdict::Refused(Reason::Amnesiac | Reason::StorageError)
-            ) =>
-            {
-                self.empty.retain(|(node, ..)| *node != reply.from.node);
-            }
-            _ if may_form_cluster_with(common, &reply.from) => {
-                let from = &reply.from;
-                let is_late = reply.id < self.rounds[ROUNDS_KEPT - 1];
-                let has_other_disk = |(node, disk, _): &_| *node == from.node && *disk != from.disk;
-                if is_late && self.empty.iter().any(has_other_disk) {
-                    // The late reply may come from the member's previous disk.
-                    return;
-                }
-                self.empty.retain(|(node, ..)| *node != from.node);
-                self.empty.push((from.node.clone(), from.disk, common.now));
-                self.form_cluster_if_all_empty(common);
-            }
-            _ => {}
+
+        // A1: a node with a leader adopts no record from others. The leader sends its own.
+        if let ReplyBody::Vote { record: Some(record), .. } = &reply.body
+            && common.leader.is_none()
+        {
+            return self.learn_record(common, record, reply.term, &reply.from);
         }
+
+        let may_be_empty =
+            matches!(reply.verdict, Verdict::Refused(Reason::Amnesiac | Reason::StorageError));
+        if !may_be_empty {
+            // The sender does not list this node, does not consent yet, or rejected the probe.
+            self.empty.retain(|empty| empty.node != reply.from.node);
+        } else if may_form_cluster_with(common, &reply.from) {
+            self.receive_empty_reply(common, reply);
+        }
+    }
+
+    /// Handles a configured member's reply that it has no record.
+    fn receive_empty_reply(&mut self, common: &mut Common, reply: &Reply) {
+        let from = &reply.from;
+        let is_late = reply.id < self.rounds[ROUNDS_KEPT - 1];
+        if is_late && self.empty_disk_of(&from.node).is_some_and(|disk| disk != from.disk) {
+            // The late reply may come from the member's previous disk.
+            return;
+        }
+
+        let member =
+            EmptyMember { node: from.node.clone(), disk: from.disk, replied_at: common.now };
+        self.empty.retain(|empty| empty.node != from.node);
+        self.empty.push(member);
+        self.form_cluster_if_all_empty(common);
+    }
+
+    /// The disk from which `node` replied that it has no record, if it did.
+    fn empty_disk_of(&self, node: &NodeId) -> Option<DiskId> {
+        self.empty.iter().find(|empty| empty.node == *node).map(|empty| empty.disk)
     }
 
     /// Adopts the record that came with a refusal. A node without one thereby joins the cluster.
@@ -192,6 +212,7 @@ impl Bootstrap {
             self.first_request = common.next_request;
             common.join_cluster(from.cluster_hash);
         }
+
         common.adopt_record(record, term, from);
     }
 
@@ -200,27 +221,29 @@ impl Bootstrap {
         if common.config.join_existing || self.lacks_consent(common) {
             return;
         }
+
+        // Only recent replies count: a member may have received a record since.
         let cutoff = common.now.before(common.probe_interval() * 2);
-        self.empty.retain(|(.., replied_at)| *replied_at >= cutoff);
-        let disk_of = |node: &NodeId| {
-            if *node == common.config.node {
-                return Some(common.identity.disk);
-            }
-            self.empty.iter().find(|(empty, ..)| empty == node).map(|(_, disk, _)| *disk)
-        };
-        let member =
-            |node: &NodeId| Some(Member { node: node.clone(), disk: disk_of(node)?, voter: true });
-        let members: Option<Vec<Member>> = common.config.members.iter().map(member).collect();
-        if let Some(members) = members {
-            self.form_cluster(common, Arc::new(Record::first(members)));
+        self.empty.retain(|empty| empty.replied_at >= cutoff);
+
+        let mut members = Vec::new();
+        for node in &common.config.members {
+            let disk = if *node == common.config.node {
+                Some(common.identity.disk)
+            } else {
+                self.empty_disk_of(node)
+            };
+            let Some(disk) = disk else { return };
+            members.push(Member { node: node.clone(), disk, voter: true });
         }
+        self.form_cluster(common, Arc::new(Record::first(members)));
     }
 
     /// Emits `MembersAwaited` if the set of members that have not replied has changed.
     fn announce_missing(&mut self, common: &mut Common) {
-        let is_empty = |node: &NodeId| self.empty.iter().any(|(empty, ..)| empty == node);
         let others = common.config.members.iter().filter(|node| **node != common.config.node);
-        let missing: Vec<NodeId> = others.filter(|node| !is_empty(node)).cloned().collect();
+        let missing: Vec<NodeId> =
+            others.filter(|node| self.empty_disk_of(node).is_none()).cloned().collect();
         if missing != self.missing && !missing.is_empty() {
             self.missing = missing.clone();
             common.emit(EventKind::MembersAwaited { missing });
@@ -233,6 +256,7 @@ impl Bootstrap {
         let cluster_hash = record.cluster_hash();
         self.first_request = common.next_request;
         common.join_cluster(cluster_hash);
+
         if record.has_voter(&common.config.node, common.identity.disk) {
             common.hard.votes_above = Some(Term(0));
             // A fence floor means that an earlier cluster has run, whose work may not have ended.
@@ -244,12 +268,14 @@ impl Bootstrap {
                 common.promises.clear_quarantine();
             }
         }
+
         // F1: `fence_floor`, the lower bound on terms, applies at bootstrap and not at startup,
         // because a node that joins a running cluster must not exceed its leader's term.
         let floor = Term(common.config.fence_floor);
         if floor > common.hard.term {
             common.advance_term(floor);
         }
+
         let members = record.members.len();
         common.hard.record = Some(record.clone());
         common.committed = Some(record);
@@ -265,6 +291,7 @@ impl Node {
         if self.common.hard.record.is_some() || self.bootstrap.consent == consent {
             return;
         }
+
         if let Consent::With(members) = &consent {
             self.common.config.members.clone_from(members);
             self.common.config.join_existing = false;
@@ -273,6 +300,7 @@ impl Node {
             Consent::Withheld(unlisted) => unlisted.clone(),
             Consent::Given { .. } | Consent::With(_) => Vec::new(),
         };
+
         self.bootstrap.consent = consent;
         self.bootstrap.empty.clear();
         self.bootstrap.next_round = now;
@@ -292,6 +320,7 @@ fn may_form_cluster_with(common: &Common, from: &Identity) -> bool {
 }
 
 impl Common {
+    /// The time between two rounds of probes.
     pub(super) fn probe_interval(&self) -> Duration {
         self.timing.round_timeout() / 4
     }

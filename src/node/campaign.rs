@@ -38,6 +38,7 @@ pub(super) struct Round {
     answers: Vec<(NodeId, Answer)>,
 }
 
+/// One voter's answer in a round.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Answer {
     Awaited,
@@ -78,6 +79,15 @@ impl Answer {
 
     pub(super) fn has_failed(&self) -> bool {
         matches!(self, Answer::Failed(_))
+    }
+
+    /// When the voter is free to vote for this node; `None` if waiting is not known to help.
+    fn may_grant_at(&self) -> Option<Time> {
+        match self {
+            Answer::Granted { .. } => Some(Time::ZERO),
+            Answer::Refused { free_at, .. } if *free_at < Time::NEVER => Some(*free_at),
+            _ => None,
+        }
     }
 
     /// Whether the voter has not answered yet, and still may.
@@ -136,13 +146,8 @@ impl Round {
 
     /// When `needed` voters will be free to vote; `None` if expiring lease grants are not enough.
     fn free_at(&self, needed: usize) -> Option<Time> {
-        let free_at = |answer: &Answer| match answer {
-            Answer::Granted { .. } => Some(Time::ZERO),
-            Answer::Refused { free_at, .. } if *free_at < Time::NEVER => Some(*free_at),
-            _ => None,
-        };
         let mut times: Vec<Time> =
-            self.answers.iter().filter_map(|(_, answer)| free_at(answer)).collect();
+            self.answers.iter().filter_map(|(_, answer)| answer.may_grant_at()).collect();
         within(&mut times, needed)
     }
 }
@@ -176,6 +181,7 @@ impl Campaign {
             quorum: common.quorum(),
             voters: common.voters(),
         });
+
         for (voter, _) in &self.round.answers {
             if *voter != common.config.node {
                 self.ask(common, voter, term);
@@ -189,20 +195,22 @@ impl Campaign {
     /// A repeated request keeps a voter without work from campaigning. So a candidate that has no
     /// work either does not repeat a granted one.
     pub(super) fn ask_again(&mut self, common: &mut Common, term: Term) {
-        let is_old = common.now.since(self.votes_requested) >= common.attempt_timeout();
+        let is_overdue = common.now.since(self.votes_requested) >= common.attempt_timeout();
         let mut voters = Vec::new();
         for (voter, answer) in &mut self.round.answers {
-            let is_other = *voter != common.config.node;
             if answer.is_granted() && !common.wants_to_lead.is_willing() {
                 continue;
             }
+
+            let is_other = *voter != common.config.node;
             if answer.has_failed() {
                 *answer = Answer::Awaited;
                 voters.push(voter.clone());
-            } else if is_old && is_other && *answer != Answer::Awaited {
+            } else if is_overdue && is_other && *answer != Answer::Awaited {
                 voters.push(voter.clone());
             }
         }
+
         for voter in voters {
             self.ask(common, &voter, term);
         }
@@ -223,12 +231,14 @@ impl Campaign {
         // S7, D2: a vote counts only from the disk in the record. A refusal counts from any disk.
         let record = common.hard.record.as_ref();
         let from_voter = record.is_some_and(|r| r.has_voter(&reply.from.node, reply.from.disk));
+
         // A vote that was granted cannot be taken back, and counts once.
         let answer = self.round.answer_of(&reply.from.node).filter(|answer| !answer.is_granted());
         let counts = in_round && from_voter && answer.is_some();
         common.announce_reply(reply, if counts { Counted::Yes } else { Counted::No });
-        let void = reply.verdict.is_granted() && (!from_voter || reply.from.amnesiac);
-        if !in_round || void {
+
+        let is_invalid_vote = reply.verdict.is_granted() && (!from_voter || reply.from.amnesiac);
+        if !in_round || is_invalid_vote {
             return;
         }
         if let Some(answer) = answer {
@@ -247,9 +257,10 @@ impl Campaign {
         if !self.round.contains(id) {
             return false;
         }
-        let answer = self.round.answer_of(to).filter(|answer| **answer == Answer::Awaited);
-        let Some(answer) = answer else { return false };
+
+        let Some(answer @ Answer::Awaited) = self.round.answer_of(to) else { return false };
         *answer = Answer::Failed(error.clone());
+
         let kind = self.round.ballot.kind();
         common.emit(EventKind::CallFailed { id, to: to.clone(), kind, error });
         true
@@ -267,9 +278,11 @@ impl Campaign {
 
     pub(super) fn end_round(&self, common: &mut Common, outcome: RoundOutcome) {
         let round = &self.round;
-        let (ballot, granted) = (round.ballot, round.granted());
+        let ballot = round.ballot;
+        let granted = round.granted();
         let unanswered = round.answers().filter(|(_, answer)| answer.is_open());
         let unanswered = unanswered.map(|(node, _)| node.clone()).collect();
+
         if outcome == RoundOutcome::Won {
             common.emit(EventKind::QuorumReached { ballot, granted, quorum: common.quorum() });
         }
@@ -301,6 +314,7 @@ impl Campaign {
             retry_in: retry_at.map(|at| at.since(common.now)),
             evidence: self.evidence(common, lost_to),
         });
+
         // E4: only the first campaign after a transfer may override the voters' lease grants.
         let trigger = match self.trigger {
             Trigger::Transfer => Trigger::LeaderResigned,
@@ -333,9 +347,12 @@ impl Campaign {
     pub(super) fn evidence_retry_at(&self, common: &mut Common) -> Option<Time> {
         common.evidence.as_ref()?;
         let free_at = self.round.free_at(common.quorum())?;
+
         let retries = &mut common.history.evidence_retries;
-        let pause: Duration = common.timing.succession_slot / 16 * 2_u32.saturating_pow(*retries);
+        let first_pause = common.timing.succession_slot / 16;
+        let pause: Duration = first_pause * 2_u32.saturating_pow(*retries);
         *retries += 1;
+
         let at = common.now + pause;
         (at < free_at).then_some(at)
     }

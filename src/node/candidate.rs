@@ -45,15 +45,19 @@ impl Candidate {
         }
         common.hard.voted_for = Some(common.config.node.clone());
         common.voted_instance = Some(common.instance());
+
         // E3: work can outlive this process until its lease ends, so a restart must wait that long.
         common.hard.promise_max = common.hard.promise_max.max(common.config.timing.promise_max);
         common.storage.changed(PersistCause::OwnVote);
         common.time_vote();
-        campaign.votes_requested = common.now;
-        let (timing, min) = (&common.timing, common.attempt_timeout());
-        let is_short = min < timing.election_timeout_min;
-        let max = if is_short { min * 2 } else { timing.election_timeout_max };
+
+        // The deadline is random, so that rival candidates do not retry together (§5.2).
+        let min = common.attempt_timeout();
+        let is_short = min < common.timing.election_timeout_min;
+        let max = if is_short { min * 2 } else { common.timing.election_timeout_max };
         let drawn = common.draw(min, max);
+
+        campaign.votes_requested = common.now;
         Candidate {
             campaign,
             until: common.now + drawn,
@@ -140,6 +144,7 @@ impl Candidate {
         if own_is_durable && let Some(own @ Answer::Awaited) = self.campaign.round.answer_of(me) {
             *own = Answer::Granted { free_at: common.own_barrier() };
         }
+
         match self.campaign.round.tally() {
             Tally::Won if own_is_durable => {
                 let barrier = self.barrier(common);
@@ -183,13 +188,13 @@ impl Candidate {
     /// Whether the voters that answered the pre-vote can no longer make a quorum.
     fn cannot_win(&self, common: &Common) -> bool {
         let Campaign { round, transfer, .. } = &self.campaign;
-        let may_grant = |(node, answer): &(&NodeId, &Answer)| {
-            let reached = **node == common.config.node || self.campaign.has_reached(node);
-            reached && answer.is_open()
-        };
-        let open = round.answers().filter(may_grant).count();
+        let open = round.answers().filter(|(_, answer)| answer.is_open());
+        let may_grant = open
+            .filter(|(voter, _)| **voter == common.config.node || self.campaign.has_reached(voter))
+            .count();
+
         // A transfer skips the pre-vote, so reachability is unknown.
-        transfer.is_none() && round.granted() + open < common.quorum()
+        transfer.is_none() && round.granted() + may_grant < common.quorum()
     }
 
     pub(super) fn tick(&mut self, common: &mut Common) -> Next {

@@ -63,6 +63,7 @@ impl Claims {
             }
             RequestBody::TimeoutNow | RequestBody::Resign => (None, None),
         };
+
         let unverified = |id| SenderError::Unverified(Claim { by: by.clone(), id });
         if !common.is_known_member(by) {
             // A node without a record has nothing to compare a claim with.
@@ -70,6 +71,7 @@ impl Claims {
             let newer = claimed.filter(|claimed| last.is_some_and(|last| *claimed > last));
             return Err(newer.map_or(SenderError::Unknown, unverified));
         }
+
         match record {
             Some(record) if !self.is_credible(common, record) => Err(unverified(record.id)),
             _ => Ok(()),
@@ -93,14 +95,16 @@ impl Claims {
             // An earlier round of probes did not confirm this claim.
             common.alarm(Alarm::ForeignRecord, Some(claim.by.clone()));
         }
+
         let Some(term) = common.hard.term.next() else { return };
-        let longest = common.timing.election_timeout_max * 2;
         let first = common.next_request.0;
         for node in common.others() {
             common.send(node, term, RequestBody::PreVote { last: None });
         }
+
         self.newest = Some(claim);
         self.probes = first..common.next_request.0;
+        let longest = common.timing.election_timeout_max * 2;
         self.backoff = (self.backoff * 2).clamp(common.probe_interval(), longest);
         self.next_round = common.now + self.backoff;
         self.denied_by.clear();
@@ -124,6 +128,7 @@ impl Claims {
     ) -> Option<Arc<Record>> {
         let ReplyBody::Vote { record: Some(record), .. } = &reply.body else { return None };
         let from = &reply.from.node;
+
         if Some(record.id) <= common.hard.last() {
             if !self.denied_by.contains(from) {
                 self.denied_by.push(from.clone());
@@ -131,10 +136,12 @@ impl Claims {
             self.alarm_if_denied(common);
             return None;
         }
-        let known = |node: &NodeId| *node != common.config.node && common.is_known_member(node);
-        if !common.quorums_intersect(record)
-            && !record.members.iter().any(|member| known(&member.node))
-        {
+
+        // S13: a record with disjoint quorums must at least list another known member.
+        let lists_known_peer = record.members.iter().any(|member| {
+            member.node != common.config.node && common.is_known_member(&member.node)
+        });
+        if !common.quorums_intersect(record) && !lists_known_peer {
             common.alarm(Alarm::ForeignRecord, Some(from.clone()));
             return None;
         }
@@ -149,6 +156,7 @@ impl Claims {
     /// Raises an alarm once a quorum lacks the claimed record. Unless the record is still being
     /// replicated, no leader of this cluster created it.
     fn alarm_if_denied(&self, common: &mut Common) {
+        // This node lacks the record too.
         if self.denied_by.len() + 1 < common.quorum() {
             return;
         }
@@ -170,13 +178,19 @@ impl Common {
     /// Whether every quorum of that record's voters shares a node with every quorum of the voters
     /// that this node knows.
     fn quorums_intersect(&self, record: &Record) -> bool {
-        let votes_here = |node: &NodeId| match &self.hard.record {
-            Some(own) => own.member(node).is_some_and(|member| member.voter),
-            None => self.config.members.contains(node),
-        };
         let theirs = record.members.iter().filter(|member| member.voter);
-        let shared = theirs.filter(|member| votes_here(&member.node)).count();
-        let (here, there) = (self.voters(), record.voters());
+        let shared = theirs.filter(|member| self.is_known_voter(&member.node)).count();
+
+        // Two quorums must overlap if together they exceed the `here + there - shared` nodes.
+        let here = self.voters();
+        let there = record.voters();
         quorum(here) + quorum(there) + shared > here + there
+    }
+
+    fn is_known_voter(&self, node: &NodeId) -> bool {
+        match &self.hard.record {
+            Some(record) => record.member(node).is_some_and(|member| member.voter),
+            None => self.config.members.contains(node),
+        }
     }
 }

@@ -26,6 +26,7 @@ use crate::types::{NodeId, StartId, Term, Time, nanos};
 /// The number of raised alarms that are remembered to suppress repeats.
 const ALARMS_MAX: usize = 16;
 
+/// The part of a node that outlives a change of role. Other modules add methods for their topics.
 #[derive(Debug)]
 pub(super) struct Common {
     pub(super) config: Config,
@@ -162,6 +163,7 @@ impl Common {
             None => config.timing.promise_max,
         };
         let longest = hard.promise_max.max(forgotten);
+
         Common {
             identity: Arc::new(Identity::of(&config, &hard, start_id(seed))),
             storage: Storage::holding(&hard),
@@ -205,6 +207,7 @@ impl Common {
         // S5: a vote belongs to its term.
         self.hard.voted_for = None;
         self.voted_instance = None;
+
         self.storage.changed(PersistCause::Term);
         self.emit(EventKind::TermAdvanced { from });
     }
@@ -232,6 +235,7 @@ impl Common {
         if self.alarms.contains(&raised) {
             return;
         }
+
         if self.alarms.len() >= ALARMS_MAX {
             self.alarms.remove(0);
         }
@@ -249,19 +253,30 @@ impl Common {
     pub(super) fn send(&mut self, to: NodeId, term: Term, body: RequestBody) -> RequestId {
         let id = self.next_request;
         self.next_request.0 += 1;
+
         let newer_start = self.newer_start_of(&to);
         let from = self.identity.clone();
         self.out.requests.push(Request { from, to, id, term, body, newer_start });
         id
     }
 
+    /// Sends a *probe*: a pre-vote without a record, which is always refused and changes no term.
+    /// Does nothing if the terms are exhausted.
+    pub(super) fn send_probe(&mut self, to: &NodeId) {
+        if let Some(term) = self.hard.term.next() {
+            self.send(to.clone(), term, RequestBody::PreVote { last: None });
+        }
+    }
+
+    /// Sends a request, and emits `RequestSent`.
     pub(super) fn send_announced(
         &mut self,
         to: &NodeId,
         term: Term,
         body: RequestBody,
     ) -> RequestId {
-        let (id, kind) = (self.next_request, body.kind());
+        let id = self.next_request;
+        let kind = body.kind();
         self.emit(EventKind::RequestSent { id, to: to.clone(), kind, asked_term: term });
         self.send(to.clone(), term, body)
     }
@@ -318,8 +333,9 @@ impl Common {
 
     /// 128 random bits, never 0.
     pub(super) fn draw_id(&mut self) -> u128 {
-        let halves: (u64, u64) = (self.rng.random(), self.rng.random());
-        (u128::from(halves.0) << 64 | u128::from(halves.1)).max(1)
+        let high: u64 = self.rng.random();
+        let low: u64 = self.rng.random();
+        (u128::from(high) << 64 | u128::from(low)).max(1)
     }
 }
 

@@ -30,10 +30,11 @@ impl Common {
             return;
         }
         let (Some(record), Some(committed)) = (&self.hard.record, &self.committed) else { return };
+
         let is_committed = committed.id == record.id && record.id.term == self.hard.term;
         let durable = &self.storage.durable;
-        let held = durable.last == Some(record.id) && durable.disk == self.hard.disk;
-        if is_committed && held && record.has_member(&self.config.node, self.identity.disk) {
+        let is_stored = durable.last == Some(record.id) && durable.disk == self.hard.disk;
+        if is_committed && is_stored && record.has_member(&self.config.node, self.identity.disk) {
             self.hard.votes_above = Some(record.id.term);
             self.storage.changed(PersistCause::DiskAdmission);
         }
@@ -51,10 +52,11 @@ impl Common {
         if identity == *self.identity {
             return false;
         }
+
         let admitted = self.identity.amnesiac && !identity.amnesiac;
         self.identity = Arc::new(identity);
-        if let (true, Some(floor)) = (admitted, self.storage.durable.votes_above) {
-            self.emit(EventKind::DiskAdmitted { votes_above: floor });
+        if admitted && let Some(votes_above) = self.storage.durable.votes_above {
+            self.emit(EventKind::DiskAdmitted { votes_above });
         }
         admitted
     }

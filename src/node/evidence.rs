@@ -44,16 +44,20 @@ impl Common {
         if !self.peers.iter().any(|peer| peer.newest.node == *node && peer.disconnected) {
             return false;
         }
-        let Some(promise) = self.promises.current().filter(|promise| promise.to.node == *node)
-        else {
+
+        let Some(promise) = self.promises.current() else { return false };
+        if promise.to.node != *node {
             return false;
-        };
+        }
+
+        // E2: evidence is used at most once for each lease grant.
         let evidence = CrashEvidence { leader: promise.to.clone(), term: promise.term };
         if self.evidence.as_ref() == Some(&evidence) {
             return false;
         }
         self.evidence = Some(evidence);
         self.emit(EventKind::EvidenceFound { leader: node.clone(), refused });
+
         if refused && self.config.trust_connection_refused {
             self.promises.drop_current();
         }

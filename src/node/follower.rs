@@ -26,6 +26,7 @@ pub(super) struct Follower {
     waiting_since: Time,
 }
 
+/// The leader that a follower is in contact with.
 #[derive(Debug)]
 pub(super) struct Following {
     pub(super) instance: Instance,
@@ -112,24 +113,37 @@ impl Follower {
         if common.now < due {
             return Next::Stay;
         }
-        let (trigger, drawn) = (self.trigger, due.since(self.waiting_since));
+
+        let trigger = self.trigger;
+        let drawn = due.since(self.waiting_since);
+        let waited = self.timeout_wait(common, drawn);
+
+        self.forget_leader(common, LossOfLeader::Timeout);
+        let retry_after = (common.history.attempts > 0).then_some(drawn);
+        self.campaign(common, CampaignCause { trigger, waited, retry_after }, None)
+    }
+
+    /// Describes the wait that has just ended, if it was a full election timeout. A retry or a
+    /// succession slot is shorter.
+    fn timeout_wait(&self, common: &Common, drawn: Duration) -> Option<TimeoutWait> {
         let timing = &common.timing;
-        // Only a full election timeout is reported; a retry or a succession slot is shorter.
-        let waited = (drawn >= timing.election_timeout_min).then(|| TimeoutWait {
+        if drawn < timing.election_timeout_min {
+            return None;
+        }
+
+        Some(TimeoutWait {
             min: timing.election_timeout_min,
             max: timing.election_timeout_max,
             drawn,
             elapsed: common.now.since(self.waiting_since),
-        });
-        self.forget_leader(common, LossOfLeader::Timeout);
-        let retry_after = (common.history.attempts > 0).then_some(drawn);
-        self.campaign(common, CampaignCause { trigger, waited, retry_after }, None)
+        })
     }
 
     pub(super) fn forget_leader(&mut self, common: &mut Common, cause: LossOfLeader) {
         let Some(Following { instance, term, contact, rank, .. }) = self.leader.take() else {
             return;
         };
+
         let leader = instance.node;
         common.leader = None;
         let lost = LostLeader { leader: leader.clone(), term, last_contact: contact, cause };
@@ -140,6 +154,7 @@ impl Follower {
             self.trigger = Trigger::LeaderResigned;
         }
         common.history.evidence_retries = 0;
+
         common.emit(EventKind::LeaderLost {
             leader,
             leader_term: term,
@@ -168,6 +183,7 @@ impl Follower {
         if !self.follows(common, &leader, request.term) {
             return Err(Reason::NotLeader);
         }
+
         // E3: a quarantine holds even if the leader itself asks.
         if common.promises.quarantine(common.now) > Duration::ZERO {
             return Err(Reason::RestartQuarantine);
@@ -184,6 +200,7 @@ impl Follower {
         if !common.is_promotable() {
             return Err(Reason::NotAVoter);
         }
+
         common.promises.release(&leader, request.term);
         self.forget_leader(common, LossOfLeader::Resigned);
         let handover = Some((request.call, (leader, request.term)));
@@ -204,9 +221,11 @@ impl Follower {
             }
             return Next::Wait(Wait::for_leader(trigger));
         }
+
         self.forget_leader(common, LossOfLeader::Campaign);
         common.restore_configured_timing();
         common.history.attempts += 1;
+
         let lost = common.history.lost.clone();
         let lost = lost.as_ref();
         common.emit(EventKind::ElectionStarted {
@@ -218,6 +237,7 @@ impl Follower {
             last_contact: lost.map(|lost| lost.last_contact),
             call: handover.as_ref().map(|(call, _)| *call),
         });
+
         // S10: a new term is entered only after a pre-vote or on `TimeoutNow`. A node that would
         // not be elected must not disrupt the others with its term (dissertation §9.6).
         match handover {
@@ -244,6 +264,7 @@ impl Follower {
         }
         self.follow(common, leader, append);
         common.renew_disk();
+
         // `committed` may name the record that this node holds, or the one in the request.
         common.learn_committed(append.committed);
         if let Some(record) = append.record {
@@ -251,11 +272,13 @@ impl Follower {
             common.learn_committed(append.committed);
         }
         common.admit_disk();
+
         let promised = grant_lease(common, leader, append.promise);
         if common.storage.has_failed() {
             let body = common.append_reply(promised);
             return common.answer(&request, Verdict::Refused(Reason::StorageError), body);
         }
+
         // L5: the answer to a record waits for the disk. The answer to a heartbeat never does.
         if append.record.is_some() && common.storage.durable.last < common.hard.last() {
             common.grant_when_durable(request, promised);
@@ -271,17 +294,18 @@ impl Follower {
             self.follow_new_leader(common, leader, append.election);
         }
         common.evidence = None;
+
+        let Some(known) = &mut self.leader else { return };
+        known.contact = common.now;
+        known.rank = append.rank;
+
         let timing = &common.timing;
-        let ranked = append
-            .rank
-            .map(|rank| timing.election_timeout_min + timing.succession_slot * u32::from(rank));
-        let quarantine = common.promises.quarantine_until();
-        if let Some(known) = &mut self.leader {
-            self.campaign_at = (common.now + ranked.unwrap_or(known.timeout)).max(quarantine);
-            self.waiting_since = common.now;
-            known.contact = common.now;
-            known.rank = append.rank;
-        }
+        let timeout = match append.rank {
+            Some(rank) => timing.election_timeout_min + timing.succession_slot * u32::from(rank),
+            None => known.timeout,
+        };
+        self.campaign_at = (common.now + timeout).max(common.promises.quarantine_until());
+        self.waiting_since = common.now;
     }
 
     fn follow_new_leader(
@@ -298,11 +322,13 @@ impl Follower {
             timeout: common.draw_election_timeout(),
             rank: None,
         });
+
         common.leader = Some(leader.node.clone());
         common.leader_hint = None;
         common.vote_write = None;
         common.history.attempts = 0;
         common.history.evidence_retries = 0;
+
         common.emit(EventKind::LeaderChanged {
             leader: leader.node.clone(),
             election,
@@ -329,16 +355,19 @@ fn grant_lease(common: &mut Common, leader: &Instance, asked: Duration) -> Durat
     if common.is_amnesiac() || common.storage.has_failed() {
         return Duration::ZERO;
     }
+
     // E1: a volatile node may have forgotten a vote for this leader's successor. It grants to one
     // leader at a time, so that two leases cannot both have a quorum.
     if common.config.volatile && !common.promises.is_free_for(common.now, leader, common.hard.term)
     {
         return Duration::ZERO;
     }
+
     common.adjust_promise_max(asked);
     // E3: a restart waits only for the `promise_max` on disk, so no grant may be longer.
     let remembered = common.storage.promise_max().min(common.hard.promise_max);
     let length = asked.min(remembered).min(common.timing.promise_max);
+
     let given = common.promises.give(common.now, leader, common.hard.term, length);
     if given { common.promise_to_report(length) } else { Duration::ZERO }
 }

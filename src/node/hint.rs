@@ -15,6 +15,7 @@ impl Node {
     pub(super) fn known_leader(&self) -> Option<LeaderHint> {
         let common = &self.common;
         let direct = |leader, age| Some(LeaderHint { leader, term: common.hard.term, age });
+
         if let Role::Leader(_) = &self.role {
             return direct(common.config.node.clone(), Duration::ZERO);
         }
@@ -23,6 +24,7 @@ impl Node {
         {
             return direct(leader.instance.node.clone(), common.now.since(leader.contact));
         }
+
         common.leader_hint()
     }
 }
@@ -32,8 +34,10 @@ impl Common {
     pub(super) fn leader_hint(&self) -> Option<LeaderHint> {
         let (hint, received) = self.leader_hint.as_ref()?;
         let age = hint.age.saturating_add(self.now.since(*received));
-        let is_fresh = age < self.timing.election_timeout_max;
-        is_fresh.then(|| LeaderHint { age, ..hint.clone() })
+        if age >= self.timing.election_timeout_max {
+            return None;
+        }
+        Some(LeaderHint { age, ..hint.clone() })
     }
 
     /// Keeps the hint of the latest term, and of those the freshest.

@@ -98,11 +98,14 @@ impl Election {
 impl Leader {
     pub(super) fn new(victory: &Victory, common: &Common) -> Leader {
         let Victory { campaign, barrier } = victory;
-        let (now, timing) = (common.now, &common.timing);
+        let now = common.now;
+        let timing = &common.timing;
+
         let followers = Followers::of(common.members(), &common.config.node);
         let mut lease = Lease::new(*barrier);
         // A cluster of one needs no lease grants.
         lease.end = followers.promised_by_quorum();
+
         // Volatile followers grant no lease before their earlier grants have ended.
         let promises_from = if common.config.volatile { now.max(*barrier) } else { now };
         Leader {
@@ -176,8 +179,10 @@ impl Leader {
         if common.now >= self.established_by(common) {
             return self.step_down(common, LeadershipEnd::NotEstablished);
         }
+
         self.check_transfer_deadline(common);
         self.check_change_deadline(common);
+
         let next = match self.drained_at {
             Some(_) => self.finish_drain(common),
             None => self.yield_if_needed(common),
@@ -192,16 +197,17 @@ impl Leader {
         if self.has_handed_over() {
             return Time::NEVER;
         }
-        let exclusive_at = match self.lease.begin() {
-            begin if self.exclusive_announced || begin <= common.now => Time::NEVER,
-            begin => begin,
-        };
+
+        let begin = self.lease.begin();
+        let awaits_exclusive = !self.exclusive_announced && begin > common.now;
+        let exclusive_at = if awaits_exclusive { begin } else { Time::NEVER };
         let transfer = match &self.phase {
             Phase::Preparing { deadline, .. } => *deadline,
             Phase::Draining(then) => self.last_record_deadline(common, then).max(common.now),
             _ => Time::NEVER,
         };
         let change = self.change.as_ref().map_or(Time::NEVER, |change| change.deadline);
+
         self.heartbeat_due()
             .min(self.leads_until(common.now))
             .min(self.established_by(common))
@@ -235,17 +241,19 @@ impl Leader {
 }
 
 impl Leader {
-    /// Paper §5.3.
+    /// Paper §5.3: handles a follower's reply to a heartbeat or to a record.
     pub(super) fn receive_append_reply(&mut self, common: &mut Common, reply: &Reply) -> Next {
         let node = &reply.from.node;
         if reply.id < self.first_request {
             return Next::Stay;
         }
+
         let Some(follower) = self.followers.get_mut(node) else { return Next::Stay };
         let answers_record = follower.append.take_if(|(id, _)| *id == reply.id).is_some();
         if answers_record {
             common.announce_reply(reply, Counted::Yes);
         }
+
         let is_member = common.is_member(node);
         // §5.1: a leader that discovers a later term becomes a follower, even if the request was
         // granted: the follower's term may have advanced while its reply waited for the disk.
@@ -253,6 +261,7 @@ impl Leader {
             // S11: a node that is not yet a member cannot depose the leader.
             return if is_member { Next::EnterTerm(reply.term) } else { Next::Stay };
         }
+
         match reply.verdict {
             Verdict::Granted | Verdict::Refused(Reason::Resigned | Reason::StorageError) => {}
             // The follower refused because its record is outdated, so send it the newest one.
@@ -265,17 +274,20 @@ impl Leader {
                 return Next::Stay;
             }
         }
+
         if let ReplyBody::Append { promised, durable, willingness, .. } = reply.body {
             self.record_answer(common, reply, willingness, promised, durable);
             if answers_record && let Some(durable) = durable {
                 self.record_amnesiac(common, reply, durable);
             }
+
             // A follower that could not store the record gets it again after the next heartbeat.
             let failed = answers_record && reply.verdict == Verdict::Refused(Reason::StorageError);
             if is_member && !failed {
                 self.send_missing_record(common, node, durable);
             }
         }
+
         self.proceed(common)
     }
 
@@ -292,6 +304,7 @@ impl Leader {
         self.notify_admitted_disks(common);
         self.replace_lost_disk(common);
         self.proceed_change(common);
+
         let next = match self.drained_at {
             Some(_) => self.finish_drain(common),
             None => self.proceed_transfer(common),
@@ -300,6 +313,7 @@ impl Leader {
         next
     }
 
+    /// Updates the follower's progress from its reply, and the lease if the reply counts.
     fn record_answer(
         &mut self,
         common: &Common,
@@ -313,20 +327,25 @@ impl Leader {
             member: member.is_some(),
             same_disk: member.is_some_and(|member| member.disk == reply.from.disk),
         };
+
         let (round_start, _) = self.rounds.newest();
         let sent = self.rounds.sent_at(reply.id);
         let Some(follower) = self.followers.get_mut(&reply.from.node) else { return };
         follower.awaited &= reply.id < round_start;
         follower.has_same_timing = reply.from.timing == common.identity.timing;
+
         if !follower.record_reply(reply, willingness, sender, common.now) {
             return;
         }
         follower.time_writes(durable, common.hard.last(), common.now);
         follower.acknowledge(sent, promised, durable, &common.timing);
-        if let Some(sent) = sent.filter(|_| promised > Duration::ZERO && promised < self.promise) {
+
+        let is_short_grant = promised > Duration::ZERO && promised < self.promise;
+        if is_short_grant && let Some(sent) = sent {
             // The follower has not yet stored a larger `promise_max`: renew its short grant early.
             self.next_heartbeat = self.next_heartbeat.min(sent + promised / 3).max(common.now);
         }
+
         if follower.voter {
             self.first_accepted.get_or_insert(common.now);
         }
@@ -343,11 +362,12 @@ impl Leader {
         if durable >= common.hard.last() {
             return;
         }
+
+        let Some(follower) = self.followers.get(node) else { return };
         let resend_after = common.timing.round_timeout() / 2;
-        let sent_recently = |(_, sent): (RequestId, Time)| common.now.since(sent) < resend_after;
-        let follower = self.followers.get(node);
-        let is_coming = follower.is_none_or(|follower| follower.append.is_some_and(sent_recently));
-        if !is_coming && !self.has_handed_over() {
+        let sent_recently =
+            follower.append.is_some_and(|(_, sent)| common.now.since(sent) < resend_after);
+        if !sent_recently && !self.has_handed_over() {
             self.send_record(common, node);
         }
     }
@@ -360,8 +380,8 @@ impl Leader {
         to: &NodeId,
         error: CallError,
     ) {
-        let append = self.followers.get_mut(to).map(|follower| &mut follower.append);
-        if append.is_some_and(|append| append.take_if(|(sent, _)| *sent == id).is_some()) {
+        let Some(follower) = self.followers.get_mut(to) else { return };
+        if follower.append.take_if(|(sent, _)| *sent == id).is_some() {
             let kind = RequestKind::AppendEntries;
             common.emit(EventKind::CallFailed { id, to: to.clone(), kind, error });
         }
@@ -373,8 +393,8 @@ impl Leader {
     /// the lease would not cover a heartbeat interval and a round trip (E10).
     pub(super) fn ask_promise(&mut self, common: &Common, promise: Duration) {
         let timing = &common.timing;
-        let lasts = timing.lease_of(promise) > timing.heartbeat + timing.round_trip_max;
-        if lasts && promise <= timing.promise_max {
+        let is_long_enough = timing.lease_of(promise) > timing.heartbeat + timing.round_trip_max;
+        if is_long_enough && promise <= timing.promise_max {
             self.promise = promise;
         }
     }
@@ -387,6 +407,7 @@ impl Leader {
         if timing == *common.timing || timing.validate().is_err() {
             return;
         }
+
         self.promise = timing.promise;
         common.timing = Arc::new(timing);
         common.emit(EventKind::PaceChanged {
@@ -413,6 +434,7 @@ impl Leader {
         self.followers.get(voter).is_some_and(|follower| follower.is_reachable(now))
     }
 
+    /// The follower's last reported willingness; `None` before its first reply.
     pub(super) fn willingness_of(&self, node: &NodeId) -> Option<Willingness> {
         let follower = self.followers.get(node)?;
         (follower.replied_at > Time::ZERO).then_some(follower.willingness)

@@ -9,7 +9,7 @@ use super::request::PendingRequest;
 use crate::event::{Alarm, EventKind, PersistCause};
 use crate::message::Identity;
 use crate::record::{Record, RecordId};
-use crate::types::{ClusterHash, NodeId, Term};
+use crate::types::{ClusterHash, Term};
 
 impl Common {
     /// Accepts a record from the current leader, which is never older than one that a quorum holds
@@ -26,11 +26,13 @@ impl Common {
             }
             return false;
         }
+
         if last.is_none() {
             self.join_cluster(request.from.cluster_hash);
         }
         let old = self.hard.record.replace(record.clone());
         self.storage.changed(PersistCause::Record { call: request.call });
+
         let from = request.from.node.clone();
         self.emit(EventKind::RecordAccepted { id: record.id, parent: record.parent, from });
         self.announce_members(old.as_deref());
@@ -43,10 +45,12 @@ impl Common {
         if Some(record.id) <= self.hard.last() {
             return;
         }
+
         let term = term.max(record.id.term);
         if term > self.hard.term {
             self.advance_term(term);
         }
+
         let old = self.hard.record.replace(record.clone());
         self.storage.changed(PersistCause::Adoption);
         self.emit(EventKind::RecordAdopted { id: record.id, from: from.node.clone() });
@@ -58,13 +62,12 @@ impl Common {
     /// since this node lacks that record's content.
     #[inline]
     pub(super) fn learn_committed(&mut self, committed: Option<RecordId>) {
-        let Some(record) = self.hard.record.as_ref().filter(|own| Some(own.id) == committed) else {
-            return;
-        };
+        let Some(record) = &self.hard.record else { return };
         let id = record.id;
-        if self.committed.as_ref().is_some_and(|known| known.id >= id) {
+        if committed != Some(id) || self.committed.as_ref().is_some_and(|known| known.id >= id) {
             return;
         }
+
         self.committed = Some(record.clone());
         self.emit(EventKind::Committed { id });
         if !self.is_member(&self.config.node) {
@@ -87,15 +90,18 @@ impl Common {
         if record.has_members_of(old) {
             return;
         }
+
         if record.member(&self.config.node).is_some() {
             self.clear_alarm(Alarm::NotAMember);
         }
         self.peers.retain(|peer| record.member(&peer.newest.node).is_some());
-        let named = |voter: bool| -> Vec<NodeId> {
-            let chosen = record.members.iter().filter(|member| member.voter == voter);
-            chosen.map(|member| member.node.clone()).collect()
-        };
-        let (voters, non_voters) = (named(true), named(false));
+
+        let mut voters = Vec::new();
+        let mut non_voters = Vec::new();
+        for member in &record.members {
+            let list = if member.voter { &mut voters } else { &mut non_voters };
+            list.push(member.node.clone());
+        }
         self.emit(EventKind::MembersChanged { id: record.id, voters, non_voters });
     }
 }

@@ -23,6 +23,7 @@ pub(super) enum Next {
     EnterTerm(Term),
 }
 
+/// A won election, from which the new leader is built.
 #[derive(Debug)]
 pub(super) struct Victory {
     pub(super) campaign: Campaign,

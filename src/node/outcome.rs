@@ -39,19 +39,18 @@ impl Campaign {
 
     /// Returns the outcome of a lost vote, and the winner if known.
     pub(super) fn why_lost(&self, common: &Common) -> (Outcome, Option<NodeId>) {
-        let round = &self.round;
-        let late = round.answers().filter(|(voter, answer)| self.is_late(voter, answer)).count();
         let (rival, votes) = self.strongest_rival(&common.config.node);
         if votes >= common.quorum() {
             return (Outcome::Lost, rival);
         }
+
+        let round = &self.round;
+        let late = round.answers().filter(|(voter, answer)| self.is_late(voter, answer)).count();
         let outcome = if round.granted() + late >= common.quorum() {
             Outcome::VotesLate
         } else if round.refused_for(Reason::AlreadyVoted) > 0 {
-            match votes + self.unknown_votes() < common.quorum() {
-                true => Outcome::SplitVote,
-                false => Outcome::Lost,
-            }
+            let rival_may_have_won = votes + self.unknown_votes() >= common.quorum();
+            if rival_may_have_won { Outcome::Lost } else { Outcome::SplitVote }
         } else if round.tally() == Tally::Lost {
             Outcome::Lost
         } else {
@@ -64,22 +63,29 @@ impl Campaign {
     /// received a vote has also voted for itself (paper §5.2).
     fn strongest_rival(&self, me: &NodeId) -> (Option<NodeId>, usize) {
         let votes: Vec<(&NodeId, &NodeId)> = self.round.answers().filter_map(vote_given).collect();
-        let others =
-            |rival| votes.iter().filter(|(from, to)| *to == rival && *from != rival).count();
         let rivals = votes.iter().map(|(_, to)| *to).filter(|rival| *rival != me);
-        let strongest =
-            rivals.map(|rival| (rival, 1 + others(rival))).max_by_key(|(_, votes)| *votes);
-        strongest.map_or((None, 0), |(rival, votes)| (Some(rival.clone()), votes))
+        let totals = rivals.map(|rival| {
+            let from_others = votes.iter().filter(|(from, to)| *to == rival && *from != rival);
+            (rival, 1 + from_others.count())
+        });
+
+        match totals.max_by_key(|(_, total)| *total) {
+            Some((rival, total)) => (Some(rival.clone()), total),
+            None => (None, 0),
+        }
     }
 
     /// The number of voters that may have voted for an unknown candidate.
     fn unknown_votes(&self) -> usize {
-        let may_have = |(voter, answer): &(&NodeId, &Answer)| match answer {
+        self.round.answers().filter(|(voter, answer)| self.is_vote_unknown(voter, answer)).count()
+    }
+
+    fn is_vote_unknown(&self, voter: &NodeId, answer: &Answer) -> bool {
+        match answer {
             Answer::Refused { reason: Reason::AlreadyVoted, voted_for, .. } => voted_for.is_none(),
             // A transfer skips the pre-vote, so reachability is unknown.
             answer => answer.is_open() && (self.transfer.is_some() || self.has_reached(voter)),
-        };
-        self.round.answers().filter(may_have).count()
+        }
     }
 }
 

@@ -36,19 +36,23 @@ impl Common {
     /// `promised` is the length of the lease grant to report, and is zero for a vote.
     pub(super) fn grant_when_durable(&mut self, request: PendingRequest, promised: Duration) {
         let needs = self.storage.covering_write();
+
         // A sender has one open request of each kind, so it has abandoned any older one.
         let older = self.storage.held.extract_if(.., |held| {
             held.request.kind == request.kind && held.request.from.node == request.from.node
         });
         self.out.dropped.extend(older.map(|held| held.request.call));
+
         self.storage.held.push(HeldAnswer { request, promised, needs });
         self.release_answers();
     }
 
+    /// Sends the held replies whose writes have finished.
     pub(super) fn release_answers(&mut self) {
         if self.storage.held.is_empty() {
             return;
         }
+
         let finished = self.storage.newest_finished();
         let released: Vec<HeldAnswer> =
             self.storage.held.extract_if(.., |held| held.needs <= finished).collect();
@@ -72,6 +76,7 @@ impl Common {
         let write = self.storage.started;
         let contents = Durable::of(&self.hard);
         self.storage.in_flight = Some(InFlight { write, contents, since: self.now });
+
         self.emit(EventKind::PersistStarted { write, causes });
         self.out.persist = Some(Persist { write, state: self.hard.clone(), afresh });
     }
@@ -82,6 +87,7 @@ impl Common {
         self.storage.durable = done.contents;
         let took = self.now.since(done.since);
         self.emit(EventKind::PersistEnded { write: done.write, took });
+
         // A write that began before the disk id changed stored the old id, so it ends no reset.
         let recovered = self.storage.durable.disk == self.hard.disk && self.finish_reset();
         Some(WriteOutcome { recovered, stalled: std::mem::take(&mut self.storage.stalled) })
@@ -92,6 +98,7 @@ impl Common {
         let Some(Failure { since, attempts, cause, .. }) = self.storage.failure.take() else {
             return false;
         };
+
         if cause == ResetCause::NewDisk {
             self.refresh_identity();
             self.warn_if_not_voting();
@@ -108,6 +115,7 @@ impl Common {
             self.postpone_reset(write, error);
             return false;
         }
+
         let since = self.storage.in_flight.take().map_or(self.now, |in_flight| in_flight.since);
         self.storage.stalled = false;
         self.emit(EventKind::PersistFailed { write, took: self.now.since(since), error });
@@ -120,7 +128,9 @@ impl Common {
         let failed = self.storage.in_flight.take_if(|in_flight| in_flight.write == write);
         let Some(InFlight { since, .. }) = failed else { return };
         self.emit(EventKind::PersistFailed { write, took: self.now.since(since), error });
+
         if let Some(failure) = &mut self.storage.failure {
+            // The exponent is capped so that the shift cannot overflow.
             let doubled = RESET_BACKOFF_MIN * (1 << failure.attempts.min(16));
             failure.next_attempt = self.now + doubled.min(RESET_BACKOFF_MAX);
         }
@@ -143,6 +153,7 @@ impl Common {
         if self.now < self.storage.resets_at() {
             return;
         }
+
         if let Some(failure) = &mut self.storage.failure {
             failure.attempts += 1;
         }
@@ -157,6 +168,7 @@ impl Common {
         if self.now < self.storage.stalls_at(self.config.storage_stall) {
             return false;
         }
+
         self.storage.stalled = true;
         self.emit(EventKind::PersistStalled { write, outstanding: self.now.since(since) });
         true

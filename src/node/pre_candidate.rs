@@ -12,8 +12,7 @@ use super::vote::Candidacy;
 use crate::event::{Alarm, Ballot, Counted, Outcome, RoundOutcome, Trigger};
 use crate::message::{CallError, Identity, Reason, Reply, ReplyBody, RequestId, Verdict};
 use crate::quorum::Tally;
-use crate::record::Record;
-use crate::record::RecordId;
+use crate::record::{Record, RecordId};
 use crate::types::{NodeId, Term, Time};
 
 #[derive(Debug)]
@@ -57,16 +56,19 @@ impl PreCandidate {
             common.alarm(Alarm::TermExhausted, None);
             return self.end(common, Outcome::Cancelled, None);
         };
+
         // A1: an adopted record must be durable before a request names it.
         if common.storage.durable.last != common.hard.last() {
             self.stage = Stage::Learning;
             return Next::Stay;
         }
+
         self.bootstrapping = 0;
         let timeout = common.attempt_timeout();
         let wait = common.draw(timeout / 5, timeout * 3 / 5);
         self.stage = Stage::Asking { until: common.now + wait };
         self.campaign.start_round(common, Ballot::PreVote, term);
+
         let own = own_answer(common, term);
         if let Some(answer) = self.campaign.round.answer_of(&common.config.node) {
             *answer = own;
@@ -79,22 +81,20 @@ impl PreCandidate {
             common.announce_reply(reply, Counted::No);
             return Next::Stay;
         }
+
         self.campaign.record_reply(common, reply);
         if self.campaign.round.contains(reply.id) {
             if reply.verdict == Verdict::Refused(Reason::NotAMember) {
                 common.alarm(Alarm::NotAMember, Some(common.config.node.clone()));
             }
-            let first =
-                common.hard.record.as_ref().filter(|record| record.id == RecordId::default());
-            if reply.verdict == Verdict::Refused(Reason::Amnesiac)
-                && first.is_some_and(|first| first.has_voter(&reply.from.node, reply.from.disk))
-            {
+            if is_bootstrapping(common, reply) {
                 self.bootstrapping += 1;
             }
             if let Some(next) = self.learn(common, reply) {
                 return next;
             }
         }
+
         self.count(common)
     }
 
@@ -131,12 +131,14 @@ impl PreCandidate {
         ) {
             return None;
         }
+
         if let ReplyBody::Vote { record: Some(record), .. } = &reply.body
             && Some(record.id) > common.hard.last()
         {
             self.adopt(common, record, reply.term, &reply.from);
             return Some(Next::Stay);
         }
+
         if reply.term > common.hard.term {
             self.campaign.end_round(common, RoundOutcome::NotWon);
             common.advance_term(reply.term);
@@ -165,6 +167,7 @@ impl PreCandidate {
         if self.stage != Stage::Learning || common.storage.durable.last != common.hard.last() {
             return Next::Stay;
         }
+
         // The learned record may leave this node out.
         if common.is_promotable() {
             self.start_round(common)
@@ -177,12 +180,14 @@ impl PreCandidate {
         if !self.is_asking() {
             return Next::Stay;
         }
+
         let me = &common.config.node;
-        let own = self.campaign.round.answer_of(me).is_some_and(|answer| answer.is_granted());
+        let has_own_vote =
+            self.campaign.round.answer_of(me).is_some_and(|answer| answer.is_granted());
         match self.campaign.round.tally() {
             Tally::Open => Next::Stay,
             // E2: a lease grant also forbids this node's own vote, whatever the others answer.
-            Tally::Won if own => {
+            Tally::Won if has_own_vote => {
                 self.campaign.end_round(common, RoundOutcome::Won);
                 Next::Vote(self.campaign.clone())
             }
@@ -196,15 +201,18 @@ impl PreCandidate {
             self.stage = Stage::Pausing { until };
             return Next::Stay;
         }
+
         let unreachable = self.campaign.round.count(Answer::has_failed);
         let outcome = self.why_lost(common, unreachable);
+
         // V3: so many voters hold a newer record without this node that it must have been removed.
         // It stops campaigning until a leader contacts it, and the others elect without it.
         if common.voters() - self.excluded_by() < common.quorum() {
             let _ = self.end(common, outcome, None);
             return Next::Wait(Wait::for_leader(Trigger::Startup));
         }
-        let retry_at = self.campaign.retry_at(common).max(self.may_be_removed_until(common));
+
+        let retry_at = self.campaign.retry_at(common).max(self.earliest_retry(common));
         self.end(common, outcome, Some(retry_at))
     }
 
@@ -214,7 +222,7 @@ impl PreCandidate {
     }
 
     /// The earliest retry: a node backs off if any voter no longer lists it as a member.
-    fn may_be_removed_until(&self, common: &Common) -> Time {
+    fn earliest_retry(&self, common: &Common) -> Time {
         match self.excluded_by() {
             0 => Time::ZERO,
             _ => common.now + common.timing.election_timeout_min,
@@ -222,12 +230,15 @@ impl PreCandidate {
     }
 
     fn why_lost(&self, common: &mut Common, unreachable: usize) -> Outcome {
-        let (voters, quorum) = (common.voters(), common.quorum());
+        let voters = common.voters();
+        let quorum = common.quorum();
+
         let amnesiac = self.campaign.round.refused_for(Reason::Amnesiac);
         if voters - amnesiac.saturating_sub(self.bootstrapping) < quorum {
             // D2: too few admitted disks remain for a quorum, so no leader can admit new ones.
             common.alarm(Alarm::DiskAdmissionImpossible, None);
         }
+
         if voters - unreachable < quorum {
             Outcome::QuorumUnreachable
         } else {
@@ -242,7 +253,7 @@ impl PreCandidate {
             Stage::Asking { until } if common.now >= until => {
                 let outcome = self.why_lost(common, self.campaign.round.count(Answer::is_open));
                 let free_at = self.campaign.free_at(common).unwrap_or(common.now);
-                let retry_at = free_at.max(self.may_be_removed_until(common));
+                let retry_at = free_at.max(self.earliest_retry(common));
                 self.end(common, outcome, Some(retry_at))
             }
             _ => Next::Stay,
@@ -262,11 +273,21 @@ impl PreCandidate {
     }
 }
 
+/// Whether the sender refused because it has not yet stored the first record, which lists its disk.
+fn is_bootstrapping(common: &Common, reply: &Reply) -> bool {
+    let Some(record) = &common.hard.record else { return false };
+    let is_first = record.id == RecordId::default();
+    is_first
+        && reply.verdict == Verdict::Refused(Reason::Amnesiac)
+        && record.has_voter(&reply.from.node, reply.from.disk)
+}
+
 /// This node's answer to its own pre-vote.
 fn own_answer(common: &Common, term: Term) -> Answer {
     let me = common.instance();
     let last = common.hard.last();
     let candidacy = Candidacy { candidate: &me, amnesiac: false, term, last, transfer: None };
+
     match common.check_vote(&candidacy, Time::ZERO) {
         Ok(()) => Answer::Granted { free_at: common.own_barrier() },
         Err(refusal) => Answer::Refused {

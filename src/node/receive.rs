@@ -31,37 +31,41 @@ impl Node {
         context: TraceContext,
         peer: Option<&NodeId>,
     ) {
-        let mut open = PendingRequest::new(call, request, self.common.now);
+        let mut pending = PendingRequest::new(call, request, self.common.now);
         // If the request gets an event, so does its reply.
-        open.announced = self.common.announce_request(call, request, context);
+        pending.announced = self.common.announce_request(call, request, context);
+
         if let Err((reason, alarm)) = self.admit_request(request, peer) {
             if let Some(alarm) = alarm {
                 self.common.alarm(alarm, Some(request.from.node.clone()));
             }
-            open.from_member = self.common.is_from_member(request, peer);
-            return self.common.refuse(&open, reason);
+            pending.from_member = self.common.is_from_member(request, peer);
+            return self.common.refuse(&pending, reason);
         }
+
         self.common.remember_start(&request.from);
         if let Some(newer_start) = &request.newer_start {
             self.common.verify_newer_start(&request.from.node, newer_start);
         }
+
         if request.asks_to_leave()
             && let Role::Leader(leader) = &mut self.role
             && let Some(reason) = leader.receive_leave_request(&mut self.common, &request.from)
         {
-            return self.common.refuse(&open, reason);
+            return self.common.refuse(&pending, reason);
         }
+
         match request.body {
             // This node may not form a cluster yet, and the usual reply would say that it may.
             RequestBody::PreVote { last: None } if self.bootstrap.lacks_consent(&self.common) => {
-                self.common.refuse(&open, Reason::Unverified);
+                self.common.refuse(&pending, Reason::Unverified);
             }
             RequestBody::PreVote { last } => {
                 self.bootstrap.probe_back(&mut self.common, &request.from);
-                self.receive_pre_vote(&open, last);
+                self.receive_pre_vote(&pending, last);
             }
             RequestBody::RequestVote { last, ref transfer } => {
-                self.receive_request_vote(open, last, transfer.clone());
+                self.receive_request_vote(pending, last, transfer.clone());
             }
             RequestBody::AppendEntries {
                 promise,
@@ -72,21 +76,22 @@ impl Node {
                 ref timing,
                 ..
             } => {
-                let (record, timing) = (record.as_ref(), timing.as_deref());
+                let record = record.as_ref();
+                let timing = timing.as_deref();
                 let append = AppendEntries { promise, record, committed, rank, election, timing };
-                self.receive_append_entries(open, &append);
+                self.receive_append_entries(pending, &append);
             }
-            RequestBody::TimeoutNow => self.receive_timeout_now(&open),
-            RequestBody::Resign => self.receive_resign(&open),
+            RequestBody::TimeoutNow => self.receive_timeout_now(&pending),
+            RequestBody::Resign => self.receive_resign(&pending),
         }
     }
 
     /// Refuses requests after a stop, so that callers do not wait for a timeout.
     pub(super) fn refuse_when_stopped(&mut self, input: &Input) {
         if let Input::Request { call, request, peer, .. } = input {
-            let mut open = PendingRequest::new(*call, request, self.common.now);
-            open.from_member = self.common.is_from_member(request, peer.as_ref());
-            self.common.refuse(&open, Reason::Stopping);
+            let mut pending = PendingRequest::new(*call, request, self.common.now);
+            pending.from_member = self.common.is_from_member(request, peer.as_ref());
+            self.common.refuse(&pending, Reason::Stopping);
         }
     }
 
@@ -97,6 +102,7 @@ impl Node {
             let body = self.common.append_reply(Duration::ZERO);
             return self.common.answer(&request, Verdict::Refused(reason), body);
         }
+
         if request.term > self.common.hard.term {
             self.enter_term(request.term);
         }
@@ -108,10 +114,11 @@ impl Node {
             _ => Next::Stay,
         };
         self.enter(next);
+
         let Role::Follower(follower) = &mut self.role else { return };
-        let held = self.common.hard.last();
+        let last_before = self.common.hard.last();
         follower.receive_append_entries(&mut self.common, &leader, request, append);
-        if self.common.hard.last() != held {
+        if self.common.hard.last() != last_before {
             // The leader's record supersedes any pending claim.
             self.claims = Claims::default();
         }
@@ -123,13 +130,15 @@ impl Node {
         if term < common.hard.term {
             return Err(Reason::StaleTerm);
         }
+
         // E4: a leader that resigned gets no more lease grants in its term.
         if common.promises.has_resigned(leader, term) {
             return Err(Reason::Resigned);
         }
+
         // S1: a term has at most one leader.
-        let other = common.leader.as_ref().is_some_and(|known| *known != leader.node);
-        if term == common.hard.term && other {
+        let knows_other_leader = common.leader.as_ref().is_some_and(|known| *known != leader.node);
+        if term == common.hard.term && knows_other_leader {
             common.alarm(Alarm::Equivocation, Some(leader.node.clone()));
             return Err(Reason::StaleTerm);
         }
@@ -142,6 +151,7 @@ impl Node {
             Role::Follower(follower) => follower.receive_timeout_now(&mut self.common, request),
             _ => Err(Reason::NotLeader),
         };
+
         match campaign {
             Ok(next) => {
                 self.enter(next);
@@ -153,20 +163,26 @@ impl Node {
 
     /// Releases the lease grant to the resigning leader in that term, and no other (E4).
     fn receive_resign(&mut self, request: &PendingRequest) {
-        let (common, leader, term) = (&mut self.common, request.sender(), request.term);
+        let common = &mut self.common;
+        let leader = request.sender();
+        let term = request.term;
         common.promises.release(&leader, term);
         common.emit(EventKind::LeaderResigned { leader: leader.node.clone(), resigned_term: term });
+
         if let Role::Follower(follower) = &mut self.role
             && follower.follows(common, &leader, term)
         {
             follower.forget_leader(common, LossOfLeader::Resigned);
         }
+
+        // The leader is known to be gone, so there is no need to wait for the election timeout.
         if common.leader.is_none() && term >= common.hard.term {
             let at = common.next_campaign_time(common.timing.round_timeout() / 2);
             if let Role::Follower(follower) = &mut self.role {
                 follower.campaign_earlier(common, Trigger::LeaderResigned, at);
             }
         }
+
         common.grant(request, Duration::ZERO);
     }
 }
@@ -176,6 +192,7 @@ impl Node {
         if self.is_outdated_refusal(reply) {
             return;
         }
+
         let common = &mut self.common;
         // S3: ignore a reply to an earlier start of this node, or to a request never sent.
         if !reply.to.is(&common.instance()) || reply.id >= common.next_request {
@@ -184,6 +201,7 @@ impl Node {
         if let Err(alarm) = common.admit_reply(reply) {
             return common.alarm(alarm, Some(reply.from.node.clone()));
         }
+
         if common.is_superseded(&reply.from) {
             return;
         }
@@ -193,6 +211,7 @@ impl Node {
         {
             return self.receive_newer_start(reply);
         }
+
         let next = match (&mut self.role, reply.kind) {
             (_, RequestKind::PreVote) => return self.receive_pre_vote_reply(reply),
             (Role::Candidate(candidate), RequestKind::RequestVote) => {
@@ -218,6 +237,7 @@ impl Node {
             Role::Candidate(candidate) => candidate.record_reachable(&reply.from.node),
             _ => {}
         }
+
         if self.bootstrap.is_obsolete_reply(common, reply) {
             return;
         }
@@ -227,6 +247,7 @@ impl Node {
         if common.receive_leave_reply(reply) {
             return;
         }
+
         let next = match &mut self.role {
             Role::Follower(_) if common.hard.record.is_none() => {
                 return self.bootstrap.receive_reply(common, reply);
@@ -244,6 +265,7 @@ impl Node {
     fn receive_verification(&mut self, reply: &Reply) {
         let common = &mut self.common;
         let Some(record) = self.claims.receive_reply(common, reply) else { return };
+
         match &mut self.role {
             // A1: only a leaderless node adopts a record from a peer. A leader sends its own.
             Role::Follower(follower) if follower.leader().is_none() => {
@@ -279,6 +301,7 @@ impl Node {
             let kind = RequestKind::TimeoutNow;
             return self.common.emit(EventKind::CallFailed { id, to: to.clone(), kind, error });
         }
+
         let common = &mut self.common;
         let next = match &mut self.role {
             Role::PreCandidate(pre_candidate) => {
@@ -311,20 +334,24 @@ impl Node {
     /// Handles a finished write, and releases the replies that waited for it (S3).
     pub(super) fn receive_persisted(&mut self, write: WriteId) {
         let Some(finished) = self.common.finish_write(write) else { return };
+
         if finished.recovered && self.common.is_leaderless() {
             let wait = self.common.election_timeout(Trigger::ElectionTimeout);
             self.enter(Next::Wait(wait));
         }
-        // `refresh_identity` returns true if this write admitted the disk, which may now vote.
-        if self.common.refresh_identity() && self.common.is_leaderless() {
+
+        let was_admitted = self.common.refresh_identity();
+        if was_admitted && self.common.is_leaderless() {
             let wait = self.common.first_campaign();
             self.enter(Next::Wait(wait));
         }
+
         if let Some(wait) = self.common.finish_slow_vote()
             && self.common.is_leaderless()
         {
             self.enter(Next::Wait(wait));
         }
+
         self.common.release_answers();
         let next = self.role.receive_persisted(&mut self.common);
         self.enter(next);

@@ -43,6 +43,7 @@ impl Common {
         // A granted pre-vote echoes the requested term: the voter's own has not changed (S9).
         let echoes = request.kind == RequestKind::PreVote && verdict.is_granted();
         let term = if echoes { request.term } else { self.hard.term };
+
         if self.announces_answer(request, &verdict) {
             self.emit(EventKind::RequestAnswered {
                 call: request.call,
@@ -56,6 +57,7 @@ impl Common {
                 durable: self.storage.durable.last,
             });
         }
+
         let newer_start = match verdict {
             Verdict::Refused(Reason::DuplicateNode) => self.newer_start_of(&request.from.node),
             _ => None,
@@ -92,6 +94,7 @@ impl Common {
         if request.from_member || (knows_hash && knows_timing) {
             return own.clone();
         }
+
         Arc::new(Identity {
             cluster_hash: if knows_hash { own.cluster_hash } else { ClusterHash::WITHHELD },
             timing: if knows_timing { own.timing } else { 0 },

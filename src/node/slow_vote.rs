@@ -31,6 +31,7 @@ impl Common {
             Some(earlier) => earlier.slow_at,
             None => self.now + self.timing.round_timeout(),
         };
+
         let write = self.storage.covering_write();
         self.vote_write =
             Some(VoteWrite { write, slow_at, finished_at: None, is_abandoned: false });
@@ -91,6 +92,7 @@ impl Common {
         let Some(in_flight) = &self.storage.in_flight else { return };
         let is_contender = self.leader.is_none() && self.wants_to_lead.is_willing();
         let writes_record = self.storage.durable.last != self.hard.last();
+
         if is_contender && writes_record && self.unfinished_vote().is_none() {
             self.vote_write = Some(VoteWrite {
                 write: self.storage.covering_write(),

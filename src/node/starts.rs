@@ -14,7 +14,7 @@
 
 use super::common::{Common, EarlierStart, Peer};
 use crate::event::{Alarm, Role};
-use crate::message::{Identity, NewerStart, Reply, RequestBody};
+use crate::message::{Identity, NewerStart, Reply};
 use crate::types::{DiskId, Incarnation, NodeId, Time};
 
 /// A node's reaction to a newer start of its disk.
@@ -34,16 +34,18 @@ impl Common {
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.newest.node == from.node) else {
             return false;
         };
+
         // Fast path without a clone: nearly every message comes from the newest start.
         let newest = &peer.newest;
-        let same = from.incarnation == newest.incarnation && from.start_id == newest.start_id;
-        if same || from.incarnation > newest.incarnation || from.disk != newest.disk {
+        let is_newest = from.incarnation == newest.incarnation && from.start_id == newest.start_id;
+        if is_newest || from.incarnation > newest.incarnation || from.disk != newest.disk {
             return false;
         }
         let instance = from.instance();
         if !newest.outlives(&instance) {
             return false;
         }
+
         let now = self.now;
         let fresh = EarlierStart { instance, both_alive: false, first_seen: now, last_seen: now };
         let earlier = match &mut peer.earlier {
@@ -51,6 +53,7 @@ impl Common {
             other => other.insert(fresh),
         };
         earlier.last_seen = now;
+
         // A single message may just have been delayed since before the restart.
         if now.since(earlier.first_seen) >= self.timing.heartbeat / 2 {
             self.alarm(Alarm::Outlived, Some(from.node.clone()));
@@ -64,22 +67,26 @@ impl Common {
         if !self.is_known_member(&from.node) {
             return;
         }
-        let record = self.hard.record.as_ref();
-        let votes = |disk| record.is_some_and(|record| record.has_voter(&from.node, disk));
+
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.newest.node == from.node) else {
             self.peers.push(Peer { newest: from.instance(), disconnected: false, earlier: None });
             return;
         };
+
+        let record = self.hard.record.as_ref();
+        let is_voting_disk = |disk| record.is_some_and(|record| record.has_voter(&from.node, disk));
         let same_disk = peer.newest.disk == from.disk;
         let replaces = if same_disk {
             peer.newest.incarnation < from.incarnation
         } else {
-            votes(from.disk) || !votes(peer.newest.disk)
+            is_voting_disk(from.disk) || !is_voting_disk(peer.newest.disk)
         };
+
         if replaces {
             peer.newest = from.instance();
             peer.earlier = None;
         } else if let Some(earlier) = &mut peer.earlier {
+            // The newest start has sent this message after one from the earlier start.
             earlier.both_alive |= same_disk;
         }
     }
@@ -91,9 +98,12 @@ impl Common {
             let earlier = peer.earlier.as_ref()?;
             (peer.newest.node == *node).then_some((&peer.newest, earlier))
         })?;
+
         let cutoff = self.now.before(self.timing.election_timeout_max * 4);
-        let newer_start = NewerStart { by: newest.clone(), twin: earlier.both_alive };
-        (earlier.last_seen >= cutoff).then(|| Box::new(newer_start))
+        if earlier.last_seen < cutoff {
+            return None;
+        }
+        Some(Box::new(NewerStart { by: newest.clone(), twin: earlier.both_alive }))
     }
 
     /// Probes the sender of a request that reports a newer start, at most once per probe interval.
@@ -102,10 +112,9 @@ impl Common {
         if self.role != Role::Follower || !due || !newer_start.by.outlives(&self.instance()) {
             return;
         }
+
         self.newer_start.next_probe = self.now + self.probe_interval();
-        if let Some(term) = self.hard.term.next() {
-            self.send(from.clone(), term, RequestBody::PreVote { last: None });
-        }
+        self.send_probe(from);
     }
 
     /// Handles a member's reply that reports a newer start of this disk.
@@ -122,17 +131,20 @@ impl Common {
                 return NewerStartAction::Stop;
             }
         };
+
         // While a new disk id is being written, a late report is about the old one.
         if self.newer_start.known_since.is_some() || self.hard.disk != self.identity.disk {
             return NewerStartAction::Continue;
         }
         self.alarm(Alarm::Outlived, Some(self.config.node.clone()));
+
         if self.config.volatile {
             // A volatile node takes its incarnation from a clock, which must have been set back.
             self.hard.incarnation = Incarnation(newer.0.saturating_add(1));
             self.refresh_identity();
             return NewerStartAction::Continue;
         }
+
         self.newer_start.known_since = Some(self.now);
         self.newer_start.recheck =
             Some((self.now + self.timing.election_timeout_max, reply.from.node.clone()));
@@ -149,8 +161,9 @@ impl Common {
         let Some((_, member)) = self.newer_start.recheck.take_if(|(at, _)| self.now >= *at) else {
             return;
         };
-        if let (None, Some(term)) = (&self.leader, self.hard.term.next()) {
-            self.send(member.clone(), term, RequestBody::PreVote { last: None });
+
+        if self.leader.is_none() {
+            self.send_probe(&member);
         }
         self.newer_start.recheck = Some((self.now + self.timing.election_timeout_max, member));
     }
@@ -158,17 +171,21 @@ impl Common {
     /// Switches to a new disk id. This needs a leader that can admit it, and the newer start must
     /// have been silent for a while. Otherwise the node would only lose its disk permanently.
     pub(super) fn renew_disk(&mut self) {
-        let silent = |since| self.now.since(since) >= self.timing.election_timeout_max * 2;
-        if !self.newer_start.known_since.is_some_and(silent) || self.storage.has_failed() {
+        let Some(known_since) = self.newer_start.known_since else { return };
+        let has_waited = self.now.since(known_since) >= self.timing.election_timeout_max * 2;
+        if !has_waited || self.storage.has_failed() {
             return;
         }
+
         self.hard.disk = DiskId(self.draw_id());
         self.hard.votes_above = None;
+
         // The newer start of the old disk may have given a lease grant this long until just now.
         let permitted = self.timing.promise_max.max(self.config.timing.promise_max);
         let longest = permitted.max(self.hard.promise_max);
         self.hard.promise_max = longest;
         self.promises.quarantine_again(self.now, longest);
+
         self.newer_start.known_since = None;
         self.newer_start.recheck = None;
         self.reset_storage_for_new_disk();

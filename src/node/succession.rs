@@ -56,6 +56,7 @@ impl Common {
         if self.storage.is_stalled() {
             return Willingness::StorageStalled;
         }
+
         let is_quarantined = self.promises.quarantine_until() > self.now;
         match (self.working, self.wants_to_lead) {
             (Some(term), _) if !self.leads(term) => Willingness::WorkRunning,
@@ -102,12 +103,13 @@ impl Common {
     /// its members campaign in the order of their names, a slot apart.
     pub(super) fn first_campaign(&mut self) -> Wait {
         let is_new_cluster = self.storage.durable.votes_above == Some(Term(0));
-        if let (true, Some(place)) = (is_new_cluster, self.first_place) {
+        if is_new_cluster && let Some(place) = self.first_place {
             return self.first_campaign_in_place(place);
         }
         if !is_new_cluster || self.config.volatile {
             return self.election_timeout(Trigger::Startup);
         }
+
         let place = self.members().iter().position(|member| member.node == self.config.node);
         let slots = u32::try_from(place.unwrap_or(0) + 1).unwrap_or(u32::MAX);
         Wait::until(Trigger::Startup, self.now + self.timing.succession_slot * slots)
@@ -116,9 +118,9 @@ impl Common {
     /// Schedules the first campaign of one of several groups, whose orders differ.
     fn first_campaign_in_place(&self, place: usize) -> Wait {
         // A volatile node cannot tell a first start from a restart, so it listens for a leader.
-        let listens =
+        let listen_for =
             if self.config.volatile { self.timing.election_timeout_min } else { Duration::ZERO };
-        let earliest = (self.now + listens).max(self.promises.quarantine_until());
+        let earliest = (self.now + listen_for).max(self.promises.quarantine_until());
 
         // Members become ready more than a slot apart, and the first would win every group.
         let head_start = if place == 0 { Duration::ZERO } else { self.timing.round_timeout() };
@@ -173,10 +175,12 @@ impl Common {
     /// The extra delay of an unwilling node, which lets willing ones campaign first: a round
     /// timeout for the first attempt, and one slot per voter for later ones.
     pub(super) fn unwilling_delay(&self) -> Duration {
-        match self.history.attempts {
-            _ if self.wants_to_lead.is_willing() => Duration::ZERO,
-            0 => self.timing.round_timeout(),
-            _ => self.all_slots(),
+        if self.wants_to_lead.is_willing() {
+            Duration::ZERO
+        } else if self.history.attempts == 0 {
+            self.timing.round_timeout()
+        } else {
+            self.all_slots()
         }
     }
 
@@ -186,8 +190,7 @@ impl Common {
 
     /// This node's rank. It is valid only in the term of the leader that assigned it.
     fn rank(&self) -> Option<u8> {
-        let lost = self.history.lost.as_ref();
-        let of_this_term = lost.is_some_and(|lost| lost.term == self.hard.term);
-        self.history.rank.filter(|_| of_this_term)
+        let lost = self.history.lost.as_ref()?;
+        if lost.term == self.hard.term { self.history.rank } else { None }
     }
 }

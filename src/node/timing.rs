@@ -24,6 +24,7 @@ impl Common {
         let fallback = if has_same { &self.config.timing } else { &*self.timing };
         let leader_timing = received.unwrap_or(fallback);
         self.drift_ppm = self.drift_ppm.max(leader_timing.drift_ppm);
+
         if *leader_timing == *self.timing {
             return false;
         }
@@ -80,7 +81,8 @@ impl Common {
     /// Keeps the stored `promise_max` at or above every lease grant in force, since a restart must
     /// wait that long (E3). It rises before a longer grant is given, and falls once none remains.
     pub(super) fn adjust_promise_max(&mut self, asked: Duration) {
-        let (stored, permitted) = (self.hard.promise_max, self.timing.promise_max);
+        let stored = self.hard.promise_max;
+        let permitted = self.timing.promise_max;
         let needed = if asked > stored {
             asked.min(permitted).max(stored)
         } else if permitted < stored && self.promises.end() <= self.now + permitted {
@@ -88,6 +90,7 @@ impl Common {
         } else {
             stored
         };
+
         if needed != stored {
             self.hard.promise_max = needed;
             self.storage.changed(PersistCause::PromiseMax);

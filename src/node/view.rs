@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::leader::Leader;
 use super::role::Role;
 use super::{MembershipRefused, Node, TransferRefused};
 use crate::config::{Config, Timing};
@@ -12,8 +13,6 @@ use crate::message::{Identity, LeaderHint, Willingness};
 use crate::promise::{Lease, Promises};
 use crate::record::{HardState, Record, RecordId};
 use crate::types::{NodeId, Term, Time};
-
-use super::leader::Leader;
 
 impl Node {
     /// Returns the node's configuration.

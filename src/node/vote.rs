@@ -13,6 +13,7 @@ use crate::message::{Instance, Reason, ReplyBody, Verdict};
 use crate::record::RecordId;
 use crate::types::{Term, Time};
 
+/// A candidate's request for a vote or a pre-vote.
 pub(super) struct Candidacy<'a> {
     pub(super) candidate: &'a Instance,
     /// The candidate's disk is new, and no committed record lists it yet.
@@ -55,10 +56,12 @@ impl Common {
         if candidacy.last.is_none() {
             return Err(Reason::RecordBehind.into());
         }
+
         // D2: a disk that has forgotten its votes neither votes nor is voted for.
         if self.is_amnesiac() || candidacy.amnesiac {
             return Err(Reason::Amnesiac.into());
         }
+
         // Dissertation §4.2.2: a voter need not know that it is one. The newer record of the two
         // decides whose vote counts, and who may campaign from which disk.
         if candidacy.last <= Some(record.id) {
@@ -74,6 +77,7 @@ impl Common {
                 }
             }
         }
+
         // §5.1: a request of an earlier term is refused.
         if candidacy.term < self.hard.term {
             return Err(Reason::StaleTerm.into());
@@ -82,12 +86,15 @@ impl Common {
         if self.storage.durable.votes_above.is_some_and(|term| candidacy.term <= term) {
             return Err(Reason::Amnesiac.into());
         }
+
         // Dissertation §4.2.3: a node that is in contact with a leader refuses its rivals.
         self.check_promises(candidacy, leads_until)?;
+
         // §5.2: one vote a term, first come first served.
         if candidacy.term == self.hard.term && self.has_voted_for_another(candidacy.candidate) {
             return Err(Reason::AlreadyVoted.into());
         }
+
         // §5.4.1: a voter refuses a candidate whose log is less up to date than its own (S6).
         if candidacy.last < Some(record.id) {
             return Err(Reason::RecordBehind.into());
@@ -102,11 +109,13 @@ impl Common {
         if leads_until > self.now {
             return for_now(Reason::LeaderAlive, leads_until.since(self.now));
         }
+
         // E3: lease grants from before the restart are forgotten, but still binding.
         let quarantine = self.promises.quarantine(self.now);
         if quarantine > Duration::ZERO {
             return for_now(Reason::RestartQuarantine, quarantine);
         }
+
         // E2: the lease grant to the current leader.
         let remaining = self.promises.forbids(self.now, candidacy.candidate);
         if remaining > Duration::ZERO && !self.is_exempt(candidacy) {
@@ -158,6 +167,7 @@ impl Node {
             last,
             transfer: None,
         };
+
         match self.common.check_vote(&candidacy, self.role.leads_until(self.common.now)) {
             Ok(()) if is_deferred => self.refuse_vote(request, &Reason::StorageStalled.into()),
             Ok(()) => self.common.grant(request, Duration::ZERO),
@@ -165,7 +175,7 @@ impl Node {
         }
     }
 
-    /// Paper §5.2, §5.4.1.
+    /// Paper §5.2, §5.4.1: grants or refuses a vote.
     pub(super) fn receive_request_vote(
         &mut self,
         request: PendingRequest,
@@ -183,6 +193,7 @@ impl Node {
             transfer: transfer.as_ref(),
         };
         let checked = self.common.check_vote(&candidacy, self.role.leads_until(self.common.now));
+
         // §5.1: a later term is entered even if its candidate is refused for an old record. Any
         // other refusal changes nothing (S11), and neither does a candidate without a record.
         let enters_term = match &checked {
@@ -192,6 +203,7 @@ impl Node {
         if enters_term && request.term > self.common.hard.term {
             self.enter_term(request.term);
         }
+
         match checked {
             Ok(()) => self.grant_vote(request, candidate, transfer),
             Err(refusal) => self.refuse_vote(&request, &refusal),
@@ -209,6 +221,7 @@ impl Node {
             common.promises.release(&leader, leader_term);
         }
         common.extend_handover(&candidate.node);
+
         // S5: a repeated request gets the same vote.
         if common.hard.voted_for.is_none() {
             common.hard.voted_for = Some(candidate.node.clone());
@@ -216,17 +229,19 @@ impl Node {
             common.storage.changed(PersistCause::Vote { call: request.call });
             common.time_vote();
         }
+
         // V1: once the vote is durable, repeated requests do not reset the election timeout.
         // Otherwise one candidate could keep all others from leading. A node without work is the
         // exception: if it won, it would only hand over to the same slow candidate again.
         let durable = &common.storage.durable;
         let is_durable =
             durable.term == common.hard.term && durable.voted_for == common.hard.voted_for;
-        let stands_back = common.is_leaderless() && !common.wants_to_lead.is_willing();
-        if !is_durable || stands_back {
+        let defers_to_candidate = common.is_leaderless() && !common.wants_to_lead.is_willing();
+        if !is_durable || defers_to_candidate {
             let next = self.role.grant_vote(common);
             self.enter(next);
         }
+
         // S3: no vote leaves before it is durable.
         self.common.grant_when_durable(request, Duration::ZERO);
     }
@@ -249,6 +264,7 @@ impl Node {
             Reason::AlreadyVoted => self.common.hard.voted_for.clone(),
             _ => None,
         };
+
         let remainder = refusal.remaining.unwrap_or_default();
         let body = ReplyBody::Vote { remainder, record, leader_hint, voted_for };
         self.common.answer(request, Verdict::Refused(refusal.reason), body);

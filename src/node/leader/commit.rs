@@ -8,7 +8,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Leader;
-use super::followers::Progress;
 use super::state::Phase;
 use crate::event::{EventKind, Outcome, PersistCause, RecordCause};
 use crate::message::Reply;
@@ -21,12 +20,14 @@ impl Leader {
     /// Replaces the record in memory, and sends it to all followers. Its membership takes effect
     /// immediately (dissertation §4.1).
     pub(super) fn append(&mut self, common: &mut Common, record: Record, cause: RecordCause) {
-        let (id, parent) = (record.id, record.parent);
+        let Record { id, parent, .. } = record;
         let record = Arc::new(record);
         let old = common.hard.record.replace(record.clone());
         common.storage.changed(PersistCause::OwnRecord);
+
         common.emit(EventKind::RecordAppended { id, parent, cause });
         common.announce_members(old.as_deref());
+
         self.follow_members(common, &record);
         let nodes: Vec<NodeId> = self.followers.iter().map(|f| f.node.clone()).collect();
         for node in nodes {
@@ -44,13 +45,16 @@ impl Leader {
         if self.committed >= Some(id) || !of_own_term {
             return;
         }
+
         let own = usize::from(common.storage.durable.last >= Some(id));
         if self.followers.holding(id) + own < quorum(record.voters()) {
             return;
         }
+
         self.committed = Some(id);
         common.committed = Some(record.clone());
         common.emit(EventKind::Committed { id });
+
         let queued_proposal = self.queued_proposal.take();
         if !self.is_established() {
             self.establish(common);
@@ -69,16 +73,19 @@ impl Leader {
     fn establish(&mut self, common: &mut Common) {
         let now = common.now;
         self.lease.committed_at = now;
+
         let first_accepted = self.first_accepted.unwrap_or(now);
         let election = &self.election;
         let lost = common.history.lost.clone();
+        let leaderless = now.since(common.history.leaderless_since);
         common.emit(EventKind::Established {
             time_to_election: election.won_at.since(election.campaign_started),
             time_to_leadership: first_accepted.since(election.votes_requested),
-            leaderless: lost.is_some().then(|| now.since(common.history.leaderless_since)),
+            leaderless: lost.is_some().then_some(leaderless),
             lost,
         });
         common.emit(election.ended(now, Outcome::Won));
+
         common.history.attempts = 0;
         common.complete_handover();
         self.announce_exclusive(common);
@@ -89,6 +96,7 @@ impl Leader {
         if self.exclusive_announced || !self.lease.is_exclusive(common.now) {
             return;
         }
+
         self.exclusive_announced = true;
         common.emit(EventKind::BecameExclusive { after: common.now.since(self.election.won_at) });
         self.replace_lost_disk(common);
@@ -105,6 +113,7 @@ impl Leader {
             self.queued_proposal = Some(value);
             return;
         }
+
         let successor = Record { proclaimed: value, ..record.successor(common.hard.term) };
         self.append(common, successor, RecordCause::Proclaim);
         self.advance_commit(common);
@@ -116,32 +125,25 @@ impl Leader {
     /// and only while exclusive. The member's replies do not count until the new disk is admitted.
     pub(super) fn replace_lost_disk(&mut self, common: &mut Common) {
         let Some(record) = &common.hard.record else { return };
-        let is_lost = |f: &&Progress| f.new_disk.is_some() && record.member(&f.node).is_some();
-        let Some(lost) = self.followers.iter().find(is_lost).map(|lost| lost.node.clone()) else {
-            return;
-        };
+        let Some(lost) = self.member_with_new_disk(record) else { return };
+
         let settled = self.committed == Some(record.id) && self.phase == Phase::Leading;
-        if !settled || !self.lease.is_exclusive(common.now) {
+        if !settled || !self.lease.is_exclusive(common.now) || self.awaits_admission(common) {
             return;
         }
-        let recent = common.now.before(common.timing.promise);
-        let being_admitted = self.followers.iter().any(|follower| {
-            let waits = follower.amnesiac && follower.new_disk.is_none();
-            follower.voter && waits && follower.replied_at >= recent
-        });
-        if being_admitted {
-            return;
-        }
+
         // The lost disk's lease grant is forgotten, and the new disk may vote before that grant
         // would have ended. So the lease must hold without it.
         let lease_end = self.followers.promised_by_quorum_without(&lost);
         if lease_end <= common.now + common.timing.heartbeat {
             return;
         }
+
         let Some(follower) = self.followers.get_mut(&lost) else { return };
         let Some(disk) = follower.new_disk.take() else { return };
         follower.durable = None;
         follower.promised_until = Time::ZERO;
+
         let mut successor = record.successor(common.hard.term);
         for member in successor.members.iter_mut().filter(|member| member.node == follower.node) {
             member.disk = disk;
@@ -149,7 +151,24 @@ impl Leader {
         self.append(common, successor, RecordCause::DiskAdmission);
     }
 
-    /// Records which record an unadmitted disk has stored, if the newest record names that disk.
+    /// The first member that replies from another disk than the one in `record`.
+    fn member_with_new_disk(&self, record: &Record) -> Option<NodeId> {
+        self.followers
+            .iter()
+            .find(|follower| follower.new_disk.is_some() && record.member(&follower.node).is_some())
+            .map(|follower| follower.node.clone())
+    }
+
+    /// Whether a voter in contact has its new disk in the record already, but may not vote yet.
+    fn awaits_admission(&self, common: &Common) -> bool {
+        let recent = common.now.before(common.timing.promise);
+        self.followers.iter().any(|follower| {
+            let is_waiting = follower.amnesiac && follower.new_disk.is_none();
+            follower.voter && is_waiting && follower.replied_at >= recent
+        })
+    }
+
+    /// Notes the record that an unadmitted disk has stored, if the newest record names that disk.
     pub(super) fn record_amnesiac(&mut self, common: &Common, reply: &Reply, durable: RecordId) {
         let from = &reply.from;
         let record = common.hard.record.as_ref();
@@ -167,6 +186,7 @@ impl Leader {
         if last.is_none() || self.committed != last || self.has_handed_over() {
             return;
         }
+
         for follower in self.followers.iter().filter(|f| f.holds_uncommitted == last) {
             self.send_heartbeat(common, follower);
         }

@@ -18,6 +18,7 @@ use crate::node::refused::TransferRefused;
 use crate::types::{NodeId, Time};
 
 impl Leader {
+    /// Checks that a transfer can begin, and returns the successor: `to`, or else the best voter.
     pub(crate) fn can_transfer(
         &self,
         common: &Common,
@@ -29,29 +30,30 @@ impl Leader {
         if self.phase != Phase::Leading {
             return Err(TransferRefused::InProgress);
         }
-        let wanted = || {
-            let voters = self.followers.iter().filter(|follower| follower.voter);
-            voters.filter(|follower| to.is_none_or(|to| *to == follower.node))
-        };
-        if wanted().next().is_none() {
-            return Err(TransferRefused::NotAVoter);
-        }
-        let works = Willingness::WorkRunning;
-        if to.is_some() && wanted().any(|follower| follower.willingness == works) {
+
+        let voters = self.followers.iter().filter(|follower| follower.voter);
+        let targets = voters.filter(|follower| to.is_none_or(|to| *to == follower.node));
+        let Some(target) = targets.clone().next() else { return Err(TransferRefused::NotAVoter) };
+        if to.is_some() && target.willingness == Willingness::WorkRunning {
             return Err(TransferRefused::WorkRunning);
         }
-        // Prefer a willing node, even if it must catch up first; then an up-to-date one; then any.
-        let (last, now) = (common.hard.last(), common.now);
-        let mut reachable = wanted().filter(|follower| follower.is_reachable(now));
-        let first = reachable.clone().next();
-        let willing = reachable.find(|follower| follower.is_willing_and_admitted());
+
+        let last = common.hard.last();
+        let now = common.now;
         let ready = match to {
             Some(to) => self.followers.get(to).filter(|follower| follower.is_ready(last, now)),
             None => self.followers.successor(last, now),
         };
-        let ready =
-            ready.filter(|follower| willing.is_none() || follower.is_willing_and_admitted());
-        let successor = ready.or(willing).or(first).ok_or(TransferRefused::NoSuccessor)?;
+        let mut reachable = targets.filter(|follower| follower.is_reachable(now));
+        let willing = reachable.clone().find(|follower| follower.is_willing_and_admitted());
+
+        // Prefer a willing node, even if it must catch up first; then an up-to-date one; then any.
+        let successor = match (ready, willing) {
+            (Some(ready), _) if ready.is_willing_and_admitted() => ready,
+            (_, Some(willing)) => willing,
+            (Some(ready), None) => ready,
+            (None, None) => reachable.next().ok_or(TransferRefused::NoSuccessor)?,
+        };
         Ok(successor.node.clone())
     }
 
@@ -73,10 +75,11 @@ impl Leader {
     pub(super) fn proceed_transfer(&mut self, common: &mut Common) -> Next {
         let Phase::Preparing { to, record, .. } = &self.phase else { return Next::Stay };
         let settled = self.committed >= *record && common.storage.durable.last >= *record;
-        let successor = self.followers.get(to).filter(|to| to.is_ready(*record, common.now));
-        if !settled || successor.is_none() {
+        let is_ready = self.followers.get(to).is_some_and(|to| to.is_ready(*record, common.now));
+        if !settled || !is_ready {
             return Next::Stay;
         }
+
         let to = to.clone();
         self.drain(common, AfterDrain::Transfer(to))
     }
@@ -90,9 +93,9 @@ impl Leader {
 
     fn call_off_transfer(&mut self, common: &mut Common) {
         if let Phase::Preparing { to, .. } = &self.phase {
-            let (to, outcome) = (to.clone(), TransferOutcome::CalledOff);
+            let to = to.clone();
             self.phase = Phase::Leading;
-            common.emit(EventKind::TransferEnded { to, outcome });
+            common.emit(EventKind::TransferEnded { to, outcome: TransferOutcome::CalledOff });
         }
     }
 
@@ -135,12 +138,14 @@ impl Leader {
         if cause == Revocation::LeaseLapsed {
             self.missing = self.followers.silent();
         }
+
         let was_revoked = std::mem::replace(&mut self.lease.revoked, true);
         self.phase = Phase::Draining(then);
         let work_running = common.working.is_some();
         if !was_revoked {
             common.emit(EventKind::GuardRevoked { cause, work_running });
         }
+
         // E5: lease grants are released only after the work has ended.
         if work_running { Next::Stay } else { self.finish_drain(common) }
     }
@@ -154,23 +159,12 @@ impl Leader {
             return Next::Stay;
         }
 
-        let end = then.end();
-        let (last, now) = (common.hard.last(), common.now);
-        let successor = match then {
-            AfterDrain::Resign(Revocation::WorkEnded | Revocation::WorkStalled) => {
-                let is_ready = |to: &NodeId| {
-                    self.followers.get(to).is_some_and(|follower| follower.is_ready(last, now))
-                };
-                self.successor_after_failure.clone().filter(is_ready)
-            }
-            AfterDrain::Resign(_) => None,
-            AfterDrain::Transfer(to) => Some(to.clone()),
-            AfterDrain::Shutdown if !self.is_established() => None,
-            AfterDrain::Shutdown => {
-                self.followers.successor(last, now).map(|follower| follower.node.clone())
-            }
+        let Some(successor) = self.successor_after_drain(common, then) else {
+            let end = then.end();
+            return self.step_down(common, end);
         };
-        let Some(successor) = successor else { return self.step_down(common, end) };
+
+        // `transfer` has already reported the start of its own handover.
         let cause = match then {
             AfterDrain::Resign(_) => Some(TransferCause::Unfit),
             AfterDrain::Shutdown => Some(TransferCause::Shutdown),
@@ -179,9 +173,27 @@ impl Leader {
         if let Some(cause) = cause {
             common.emit(EventKind::TransferStarted { to: successor.clone(), cause });
         }
+
         self.phase = Phase::HandedOver;
         common.hand_over(successor);
         Next::Stay
+    }
+
+    /// The member to hand over to; `None` if this leader just steps down.
+    fn successor_after_drain(&self, common: &Common, then: &AfterDrain) -> Option<NodeId> {
+        let last = common.hard.last();
+        match then {
+            AfterDrain::Resign(Revocation::WorkEnded | Revocation::WorkStalled) => {
+                let chosen = self.followers.get(self.successor_after_failure.as_ref()?)?;
+                if chosen.is_ready(last, common.now) { Some(chosen.node.clone()) } else { None }
+            }
+            AfterDrain::Resign(_) => None,
+            AfterDrain::Transfer(to) => Some(to.clone()),
+            AfterDrain::Shutdown if !self.is_established() => None,
+            AfterDrain::Shutdown => {
+                self.followers.successor(last, common.now).map(|follower| follower.node.clone())
+            }
+        }
     }
 
     /// Until when a leader whose work has ended waits for its last record to be committed, and to
@@ -236,17 +248,19 @@ impl Leader {
     pub(crate) fn step_down(&mut self, common: &mut Common, cause: LeadershipEnd) -> Next {
         if let Phase::Preparing { to, .. } | Phase::Draining(AfterDrain::Transfer(to)) = &self.phase
         {
-            let (to, outcome) = (to.clone(), TransferOutcome::Failed);
-            common.emit(EventKind::TransferEnded { to, outcome });
+            let outcome = TransferOutcome::Failed;
+            common.emit(EventKind::TransferEnded { to: to.clone(), outcome });
         }
         self.end_change(common, ChangeOutcome::LeadershipEnded);
-        let won_at = self.election.won_at;
         if !self.is_established() {
             common.emit(self.election.ended(common.now, Outcome::NotEstablished));
         }
+
+        let won_at = self.election.won_at;
         let work_running = common.working.is_some();
         let missing = self.missing_acknowledgements(common, cause);
         common.emit(EventKind::LeadershipEnded { cause, since: won_at, work_running, missing });
+
         if work_running && self.lease.end > common.now {
             let rest = self.lease.end.since(common.now);
             common.promises.keep_own_lease(common.now + common.timing.outlasting(rest));
@@ -261,11 +275,13 @@ impl Leader {
             LeadershipEnd::LeaseLapsed => self.missing.clone(),
             LeadershipEnd::NotEstablished => {
                 let last = common.hard.last();
-                let own = (common.storage.durable.last < last).then(|| LastContact {
-                    voter: common.config.node.clone(),
-                    at: Some(common.now),
-                });
-                own.into_iter().chain(self.followers.lacking(last)).collect()
+                let mut missing = Vec::new();
+                if common.storage.durable.last < last {
+                    let voter = common.config.node.clone();
+                    missing.push(LastContact { voter, at: Some(common.now) });
+                }
+                missing.extend(self.followers.lacking(last));
+                missing
             }
             _ => Vec::new(),
         }

@@ -59,6 +59,7 @@ pub(super) struct Leaving {
     pub(super) incarnation: Incarnation,
 }
 
+/// How the newest record lists the sender of a reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SenderStatus {
     /// The record names the node.
@@ -108,17 +109,21 @@ impl Progress {
     ) -> bool {
         let from = &reply.from;
         self.replied_at = now;
+
         // Replies may overtake each other.
         if reply.id > self.newest_reply {
             self.newest_reply = reply.id;
             self.record_willingness(willingness, now);
             self.priority = from.priority;
+            // A follower that has restarted is no longer shutting down.
             self.leaving
                 .take_if(|leaving| leaving.incarnation != from.incarnation || from.amnesiac);
+
             self.amnesiac = from.amnesiac;
             let is_new = !sender.same_disk && (from.amnesiac || !sender.member);
             self.new_disk = is_new.then_some(from.disk);
         }
+
         sender.same_disk && !from.amnesiac && reply.verdict.is_granted()
     }
 
@@ -146,6 +151,7 @@ impl Progress {
         if self.durable == last {
             return;
         }
+
         if durable > self.durable {
             self.write_time = now.since(self.writing_since);
             self.writing_since = Time::NEVER;
@@ -169,6 +175,7 @@ impl Progress {
         timing: &Timing,
     ) {
         self.durable = self.durable.max(durable);
+
         let Some(sent) = sent else { return };
         self.contact = self.contact.max(sent);
         if promised > Duration::ZERO {
@@ -236,6 +243,7 @@ impl Followers {
         self.0.retain(|progress| {
             record.member(&progress.node).is_some() || joining == Some(&progress.node)
         });
+
         for member in record.members.iter().filter(|member| member.node != *me) {
             match self.get_mut(&member.node) {
                 Some(progress) => {
@@ -254,9 +262,8 @@ impl Followers {
 
     /// The end of the lease without the grant of `node`.
     pub(super) fn promised_by_quorum_without(&self, node: &NodeId) -> Time {
-        self.reached_by_quorum(Time::NEVER, |progress| match progress.node == *node {
-            true => Time::ZERO,
-            false => progress.promised_until,
+        self.reached_by_quorum(Time::NEVER, |progress| {
+            if progress.node == *node { Time::ZERO } else { progress.promised_until }
         })
     }
 
@@ -273,19 +280,19 @@ impl Followers {
         self.reached_by_quorum_of(record, me, |progress| progress.contact)
     }
 
+    /// Like [`Followers::reached_by_quorum`], for the voters of `record`.
     fn reached_by_quorum_of(
         &self,
         record: &Record,
         me: &NodeId,
         time_of: impl Fn(&Progress) -> Time,
     ) -> Time {
-        let time_of = |node: &NodeId| match self.get(node) {
-            _ if node == me => Time::NEVER,
-            Some(progress) => time_of(progress),
-            None => Time::ZERO,
+        let time_of_voter = |node: &NodeId| {
+            if node == me { Time::NEVER } else { self.get(node).map_or(Time::ZERO, &time_of) }
         };
+
         let voters = record.members.iter().filter(|member| member.voter);
-        let mut times: Vec<Time> = voters.map(|member| time_of(&member.node)).collect();
+        let mut times: Vec<Time> = voters.map(|member| time_of_voter(&member.node)).collect();
         reached(&mut times).unwrap_or(Time::ZERO)
     }
 
@@ -316,11 +323,13 @@ impl Followers {
 
     /// The voters whose disks do not hold the record yet.
     pub(super) fn lacking(&self, last: Option<RecordId>) -> impl Iterator<Item = LastContact> {
-        let lacks = move |progress: &&Progress| progress.voter && progress.durable < last;
-        self.0.iter().filter(lacks).map(Progress::last_contact)
+        let voters = self.0.iter().filter(|progress| progress.voter);
+        voters.filter(move |voter| voter.durable < last).map(Progress::last_contact)
     }
 
+    /// The latest time that a quorum of voters has reached. `own` is the leader's time.
     fn reached_by_quorum(&self, own: Time, time_of: impl Fn(&Progress) -> Time) -> Time {
+        // An array, because this runs for every acknowledged heartbeat.
         let mut times = [Time::ZERO; MEMBERS_MAX + 1];
         times[0] = own;
         let mut voters = 1;
@@ -328,6 +337,7 @@ impl Followers {
             times[voters] = time_of(progress);
             voters += 1;
         }
+
         reached(&mut times[..voters]).unwrap_or(Time::ZERO)
     }
 
@@ -349,6 +359,7 @@ impl Followers {
         if !progress.voter {
             return None;
         }
+
         let key = progress.succession_key(last, now);
         let before = self.0.iter().filter(|other| other.succession_key(last, now) > key).count();
         u8::try_from(before).ok()

@@ -20,6 +20,7 @@ impl Leader {
         if self.has_handed_over() {
             return;
         }
+
         let interval = common.timing.heartbeat;
         self.next_heartbeat = common.now + interval;
         if common.config.volatile && self.lease.barrier > common.now {
@@ -27,11 +28,13 @@ impl Leader {
             self.next_heartbeat = self.next_heartbeat.min(self.lease.barrier);
         }
         self.repeat_at = common.now + interval / REPEATS;
+
         self.rounds.begin(common.next_request, common.now);
         let cutoff = common.now.before(common.timing.election_timeout_max);
         for follower in self.followers.iter_mut() {
             follower.awaited = common.config.repeat_heartbeats && follower.replied_at >= cutoff;
         }
+
         for follower in self.followers.iter() {
             self.send_heartbeat(common, follower);
         }
@@ -80,6 +83,10 @@ impl Leader {
         to: &Progress,
         record: Option<Arc<Record>>,
     ) -> RequestBody {
+        // A follower needs the timing only if it may differ from its configured one.
+        let needs_timing = !to.has_same_timing || *common.timing != common.config.timing;
+        let timing = if needs_timing { Some(common.timing.clone()) } else { None };
+
         RequestBody::AppendEntries {
             promise: self.promise,
             record,
@@ -87,8 +94,7 @@ impl Leader {
             rank: self.followers.rank_of(to, common.hard.last(), common.now),
             election: TraceContext::NONE,
             advertised: None,
-            timing: (!to.has_same_timing || *common.timing != common.config.timing)
-                .then(|| common.timing.clone()),
+            timing,
         }
     }
 }

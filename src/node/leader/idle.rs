@@ -21,9 +21,9 @@ impl Leader {
         before: Willingness,
         after: Willingness,
     ) {
-        let (now, work_running) = (common.now, common.working.is_some());
+        let work_running = common.working.is_some();
         let idle_delay = idle_delay(&common.timing);
-        self.idleness.change_willingness(now, before, after, work_running, idle_delay);
+        self.idleness.change_willingness(common.now, before, after, work_running, idle_delay);
     }
 
     /// Records the start of work, if the leader is established and its guard is not revoked.
@@ -49,31 +49,24 @@ impl Leader {
         if !self.is_established() || self.phase != Phase::Leading {
             return Next::Stay;
         }
-        let (now, willingness) = (common.now, common.willingness());
-        let is_useful = match willingness {
-            Willingness::Willing | Willingness::WorkFailed => true,
-            Willingness::StorageStalled => {
-                // Only a record, whose write has stalled here, shows how healthy the others are.
-                if common.storage.stalled && self.has_healthy_successor(common) {
-                    return self.revoke(common, Revocation::StorageStalled);
-                }
-                true
-            }
-            Willingness::Unfit => false,
-            Willingness::Idle
-            | Willingness::WorkRunning
-            | Willingness::Quarantined
-            | Willingness::Drained
-            | Willingness::Witness => common.working == Some(common.hard.term),
-        };
-        if is_useful {
+
+        let willingness = common.willingness();
+        // `stalled` excludes a storage that hangs outside a write: only the write of a record
+        // shows how fast the followers' disks are.
+        if common.storage.stalled && self.has_healthy_successor(common) {
+            return self.revoke(common, Revocation::StorageStalled);
+        }
+        if !is_idle_or_unfit(common, willingness) {
             return Next::Stay;
         }
+
+        let now = common.now;
         let idle_delay = idle_delay(&common.timing);
         let idle_since = self.idleness.since.max(self.lease.committed_at);
         if now.since(idle_since) < idle_delay {
             return Next::Stay;
         }
+
         let successor = self.can_transfer(common, None).ok();
         let willing_since = successor
             .as_ref()
@@ -109,6 +102,19 @@ impl Leader {
             self.idleness.announced = true;
             common.emit(EventKind::LeaderIdled { willingness, since });
         }
+    }
+}
+
+/// Whether a leader with this willingness should look for a successor to hand over to.
+fn is_idle_or_unfit(common: &Common, willingness: Willingness) -> bool {
+    match willingness {
+        Willingness::Willing | Willingness::WorkFailed | Willingness::StorageStalled => false,
+        Willingness::Unfit => true,
+        Willingness::Idle
+        | Willingness::WorkRunning
+        | Willingness::Quarantined
+        | Willingness::Drained
+        | Willingness::Witness => common.working != Some(common.hard.term),
     }
 }
 

@@ -1,4 +1,6 @@
-//! Tells a follower that is shutting down whether the lease needs it: see `node/linger.rs`.
+//! Tells a follower that is shutting down whether the leader's lease still needs its grants. The
+//! follower stays while it is needed, so that the *work*, the application code that runs only on
+//! the leader, can finish. `node/linger.rs` is the follower's side, and lists the answers.
 
 use super::Leader;
 use super::followers::Leaving;
@@ -17,7 +19,7 @@ impl Leader {
         let leaving = Leaving { since: common.now, incarnation: from.incarnation };
         let since = follower.leaving.get_or_insert(leaving).since;
 
-        // Work that is about to start counts too.
+        // No work needs the lease: none runs, and none is about to start.
         if common.working.is_none() && !common.wants_to_lead.is_willing() {
             return None;
         }

@@ -7,8 +7,9 @@
 //! leader must also be exclusive: lease grants to earlier leaders were given under memberships that
 //! may differ by more, and by then those grants have ended (L6).
 
+use std::time::Duration;
+
 use super::Leader;
-use super::followers::Progress;
 use super::state::{PendingChange, Phase};
 use crate::event::{Change, ChangeOutcome, EventKind, RecordCause};
 use crate::message::RequestBody;
@@ -16,8 +17,6 @@ use crate::node::common::Common;
 use crate::node::refused::MembershipRefused;
 use crate::record::{MEMBERS_MAX, Member, Record};
 use crate::types::{NodeId, TraceContext};
-
-use std::time::Duration;
 
 /// The number of election timeouts that a new member may take to become a voter.
 const ADD_TIMEOUT_FACTOR: u32 = 10;
@@ -29,9 +28,10 @@ impl Leader {
         change: Change,
         node: &NodeId,
     ) -> Result<(), MembershipRefused> {
-        let Some(record) = common.hard.record.as_ref().filter(|_| self.is_established()) else {
+        let Some(record) = &common.hard.record else { return Err(MembershipRefused::NotLeader) };
+        if !self.is_established() {
             return Err(MembershipRefused::NotLeader);
-        };
+        }
         if common.config.volatile {
             return Err(MembershipRefused::Volatile);
         }
@@ -41,6 +41,7 @@ impl Leader {
         if !self.lease.is_exclusive(common.now) {
             return Err(MembershipRefused::NotExclusive);
         }
+
         match (change, record.member(node)) {
             (Change::Add, Some(member)) if member.voter => Err(MembershipRefused::AlreadyMember),
             (Change::Add, None) if record.members.len() >= MEMBERS_MAX => {
@@ -67,13 +68,16 @@ impl Leader {
         if self.can_change(common, change, node).is_err() {
             return;
         }
+
         let timeout = match change {
             Change::Add => common.config.timing.election_timeout_max * ADD_TIMEOUT_FACTOR,
             Change::Remove => common.config.timing.election_timeout_max,
         };
-        let (since, deadline) = (common.now, common.now + timeout);
+        let since = common.now;
+        let deadline = since + timeout;
         common.emit(EventKind::ChangeStarted { change, node: node.clone() });
         self.change = Some(PendingChange { change, node: node.clone(), since, deadline });
+
         if change == Change::Add && self.followers.get(node).is_none() {
             self.followers.add(node, false);
             if let Some(newcomer) = self.followers.get(node) {
@@ -90,6 +94,7 @@ impl Leader {
     pub(super) fn proceed_change(&mut self, common: &mut Common) {
         let Some(record) = &common.hard.record else { return };
         let Some(PendingChange { change, node, since, .. }) = &self.change else { return };
+
         let member = record.member(node);
         let done = match change {
             Change::Add => member.is_some_and(|member| member.voter),
@@ -99,30 +104,19 @@ impl Leader {
         if done && committed {
             return self.complete_change(common);
         }
+
         // L6: the newest record is committed in this term, and no former leader's lease remains.
         let may_append = committed && self.lease.is_exclusive(common.now);
         if done || !may_append || self.phase != Phase::Leading {
             return;
         }
-        let newcomer = self.followers.get(node);
-        let next = match (change, member) {
-            (Change::Remove, _) => Some((without(record, node), RecordCause::Remove)),
-            // Dissertation §4.2.1: first the newcomer catches up, without a vote.
-            (Change::Add, None) => newcomer.and_then(|newcomer| newcomer.new_disk).map(|disk| {
-                let member = Member { node: node.clone(), disk, voter: false };
-                (with(record, member), RecordCause::AddNonVoter)
-            }),
-            (Change::Add, Some(member)) => {
-                let has_caught_up = |newcomer: &Progress| {
-                    let up_to_date = !newcomer.amnesiac && newcomer.durable >= Some(record.id);
-                    up_to_date && newcomer.promised_until > common.now
-                };
-                let voter = Member { voter: true, ..member.clone() };
-                let ready = newcomer.is_some_and(has_caught_up);
-                ready.then(|| (with(record, voter), RecordCause::AddVoter))
-            }
+
+        let next = match change {
+            Change::Add => self.next_step_of_add(common, record, node),
+            Change::Remove => Some((without(record, node), RecordCause::Remove)),
         };
         let Some((successor, cause)) = next else { return };
+
         // A lease grant outlives its voter, so one that crashed just before the request still seems
         // alive: a removal needs newer replies. A promotion follows a commit, which provides them.
         let contact = self.followers.contact_with_quorum_of(&successor, &common.config.node);
@@ -132,6 +126,32 @@ impl Leader {
                 Record { members: successor.members, ..record.successor(common.hard.term) };
             self.append(common, successor, cause);
         }
+    }
+
+    /// Dissertation §4.2.1: a new member first catches up without a vote, and is then promoted.
+    /// Returns `record` with the members after the next step, or `None` if `node` is not ready.
+    fn next_step_of_add(
+        &self,
+        common: &Common,
+        record: &Record,
+        node: &NodeId,
+    ) -> Option<(Record, RecordCause)> {
+        let newcomer = self.followers.get(node)?;
+        let Some(member) = record.member(node) else {
+            // The disk is known from the newcomer's first reply.
+            let disk = newcomer.new_disk?;
+            let non_voter = Member { node: node.clone(), disk, voter: false };
+            return Some((with(record, non_voter), RecordCause::AddNonVoter));
+        };
+
+        let up_to_date = !newcomer.amnesiac && newcomer.durable >= Some(record.id);
+        let in_contact = newcomer.promised_until > common.now;
+        if !up_to_date || !in_contact {
+            return None;
+        }
+
+        let voter = Member { voter: true, ..member.clone() };
+        Some((with(record, voter), RecordCause::AddVoter))
     }
 
     /// Whether enough voters of that record are in contact. Otherwise it could not be committed,
@@ -149,9 +169,12 @@ impl Leader {
     }
 
     fn complete_change(&mut self, common: &mut Common) {
-        let removed = self.change.as_ref().filter(|pending| pending.change == Change::Remove);
-        let removed = removed.map(|pending| pending.node.clone());
+        let removed = match &self.change {
+            Some(PendingChange { change: Change::Remove, node, .. }) => Some(node.clone()),
+            _ => None,
+        };
         self.end_change(common, ChangeOutcome::Completed);
+
         if let Some(node) = removed {
             // A removed member is notified once, so that it stops campaigning. If the message is
             // lost, it learns of its removal from the others when it campaigns (V3).
@@ -179,11 +202,13 @@ impl Leader {
 
     pub(super) fn check_change_deadline(&mut self, common: &mut Common) {
         self.proceed_change(common);
-        let in_flight = self.committed != common.hard.last();
-        let Some(change) = self.change.as_mut().filter(|change| common.now >= change.deadline)
-        else {
+
+        let Some(change) = &mut self.change else { return };
+        if common.now < change.deadline {
             return;
-        };
+        }
+
+        let in_flight = self.committed != common.hard.last();
         if in_flight {
             // A record that has been sent cannot be withdrawn.
             change.deadline = common.now + common.config.timing.election_timeout_max;
@@ -193,6 +218,7 @@ impl Leader {
     }
 }
 
+/// A copy of `record` with `member` added or replaced. The members stay sorted by name.
 fn with(record: &Record, member: Member) -> Record {
     let mut changed = without(record, &member.node);
     let at = changed.members.partition_point(|other| other.node < member.node);

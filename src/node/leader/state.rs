@@ -98,7 +98,10 @@ impl Idleness {
         } else if work_running || (was_willing && now.since(self.wanted_since) >= idle_delay) {
             self.since = now;
         }
-        self.announced &= !was_willing && !is_willing;
+
+        if was_willing || is_willing {
+            self.announced = false;
+        }
     }
 }
 
@@ -137,7 +140,9 @@ impl Rounds {
         let (newer, older) = self.sent.split_at(self.newest + 1);
         let earlier = [newer, older].map(|part| part.iter().rfind(|(first, _)| *first <= id));
         let (first, at) = earlier.into_iter().flatten().max_by_key(|(first, _)| *first)?;
-        (first.0 != 0).then_some(*at)
+
+        let is_unused_slot = *first == RequestId(0);
+        if is_unused_slot { None } else { Some(*at) }
     }
 }
 
