@@ -137,7 +137,7 @@ impl Claims {
             return None;
         }
 
-        // S13: a record with disjoint quorums must at least list another known member.
+        // S13: a record whose quorums may not overlap ours must list another known member.
         let lists_known_peer = record.members.iter().any(|member| {
             member.node != common.config.node && common.is_known_member(&member.node)
         });

@@ -29,7 +29,8 @@ impl Common {
         if self.hard.votes_above.is_some() {
             return;
         }
-        let (Some(record), Some(committed)) = (&self.hard.record, &self.committed) else { return };
+        let Some(record) = &self.hard.record else { return };
+        let Some(committed) = &self.committed else { return };
 
         let is_committed = committed.id == record.id && record.id.term == self.hard.term;
         let durable = &self.storage.durable;

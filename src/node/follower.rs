@@ -343,6 +343,7 @@ impl Follower {
     pub(super) fn lose_connection(&mut self, common: &mut Common) {
         self.forget_leader(common, LossOfLeader::ConnectionLost);
         let within = common.random_slot();
+        // Cancel first, so that the new deadline applies even if it is the later one.
         self.cancel_campaign();
         let at = common.next_campaign_time(within);
         self.campaign_earlier(common, Trigger::ConnectionLost, at);

@@ -364,6 +364,7 @@ impl Leader {
         }
 
         let Some(follower) = self.followers.get(node) else { return };
+        // Every heartbeat reply shows the record as missing until the follower has written it.
         let resend_after = common.timing.round_timeout() / 2;
         let sent_recently =
             follower.append.is_some_and(|(_, sent)| common.now.since(sent) < resend_after);

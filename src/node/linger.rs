@@ -1,5 +1,6 @@
 //! Delays a follower's shutdown while the leader's work needs its lease grants. When all members
-//! are stopped together, the work can then finish instead of losing its lease.
+//! are stopped together, the work can then finish instead of losing its lease. The *work* is the
+//! application code that runs only on the leader, and the *drain limit* is its time to stop.
 //!
 //! The follower keeps asking the leader whether it may leave, with a pre-vote that has no record and
 //! term 0. Every transport and release carries that. The reason of the refusal is the answer:
@@ -27,6 +28,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(200);
 const ASK_INTERVAL_MIN: Duration = Duration::from_millis(5);
 const ASK_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
+/// The state of a follower that has been told to stop, and asks its leader whether it may.
 #[derive(Debug)]
 pub(super) struct Linger {
     /// When a leader that stops together with this node must have begun to stop.
@@ -77,7 +79,9 @@ impl Common {
             return false;
         }
 
-        let (Some(linger), Some(leader)) = (&mut self.linger, &self.leader) else { return false };
+        let Some(linger) = &mut self.linger else { return false };
+        let Some(leader) = &self.leader else { return false };
+
         let unanswered_at = linger.signal_due_at.max(self.now) + ANSWER_TIMEOUT;
         let leave_at = *linger.leave_at.get_or_insert(unanswered_at.min(linger.limit));
         if self.now >= leave_at {

@@ -86,7 +86,8 @@ impl Common {
 
     /// Emits `MembersChanged` and forgets removed peers, if the members differ from those of `old`.
     pub(super) fn announce_members(&mut self, old: Option<&Record>) {
-        let (Some(old), Some(record)) = (old, self.hard.record.clone()) else { return };
+        let Some(old) = old else { return };
+        let Some(record) = self.hard.record.clone() else { return };
         if record.has_members_of(old) {
             return;
         }

@@ -64,6 +64,7 @@ impl PreCandidate {
         }
 
         self.bootstrapping = 0;
+        // A pre-vote waits for no disk and is free to retry, so its round is shorter than a vote's.
         let timeout = common.attempt_timeout();
         let wait = common.draw(timeout / 5, timeout * 3 / 5);
         self.stage = Stage::Asking { until: common.now + wait };

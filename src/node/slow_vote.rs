@@ -4,6 +4,9 @@
 //! Each term needs a write. If rivals start terms faster than the disk writes, no vote arrives in
 //! time. So a node with a slow vote helps nobody into a later term: it refuses pre-votes, and does
 //! not campaign. A quorum that can do without this node is not held up.
+//!
+//! The *record* is the single replicated log entry, which holds the membership. A *witness* is a
+//! member that votes, but does not want to lead.
 
 use super::common::Common;
 use super::request::PendingRequest;

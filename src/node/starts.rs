@@ -99,6 +99,7 @@ impl Common {
             (peer.newest.node == *node).then_some((&peer.newest, earlier))
         })?;
 
+        // An earlier start is notified only while it keeps sending messages.
         let cutoff = self.now.before(self.timing.election_timeout_max * 4);
         if earlier.last_seen < cutoff {
             return None;

@@ -30,6 +30,7 @@ impl Leader {
         self.repeat_at = common.now + interval / REPEATS;
 
         self.rounds.begin(common.next_request, common.now);
+        // A follower that has been silent for an election timeout gets no resends.
         let cutoff = common.now.before(common.timing.election_timeout_max);
         for follower in self.followers.iter_mut() {
             follower.awaited = common.config.repeat_heartbeats && follower.replied_at >= cutoff;

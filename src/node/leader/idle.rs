@@ -72,6 +72,7 @@ impl Leader {
             .as_ref()
             .and_then(|to| self.followers.get(to))
             .map_or(Time::NEVER, |follower| follower.willing_since);
+        // `NEVER`: there is no successor, or it is not willing.
         if willing_since == Time::NEVER {
             self.announce_idle(common, willingness, idle_since);
         } else if willing_since + idle_delay <= now {
