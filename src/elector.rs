@@ -121,6 +121,7 @@ pub struct Elector {
     shared: Arc<Shared>,
 }
 
+/// The state that all clones of an [`Elector`] share. Dropping it shuts the group down.
 #[derive(Debug)]
 struct Shared {
     handle: Handle,
@@ -171,7 +172,9 @@ impl Drop for Shared {
     fn drop(&mut self) {
         let view = self.handle.view.borrow().clone();
         if view.role == Role::Leader && !self.is_leaving() {
-            let (group, node, term) = (self.group.clone(), self.handle.node.clone(), view.term.0);
+            let group = self.group.clone();
+            let node = self.handle.node.clone();
+            let term = view.term.0;
             crate::logging::log_and_wait(move || {
                 tracing::warn!(
                     target: "hustings::election", %group, %node, term,
@@ -180,6 +183,7 @@ impl Drop for Shared {
                 );
             });
         }
+
         self.handle.send(Command::Shutdown);
     }
 }
@@ -264,6 +268,8 @@ impl Elector {
     pub async fn shutdown(&self) {
         self.shared.is_leaving.store(true, Ordering::Relaxed);
         self.shared.handle.send(Command::Shutdown);
+
+        // The shutdown waits for the work, so the work must not wait for the shutdown.
         if current_work::of(&self.shared.handle).is_some() {
             return;
         }
@@ -299,6 +305,7 @@ impl Elector {
     }
 }
 
+/// Returns the trace context of the caller's current span.
 fn caller_context() -> TraceContext {
     #[cfg(feature = "telemetry")]
     return crate::telemetry::caller();

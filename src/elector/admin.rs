@@ -94,19 +94,25 @@ impl AdminService for AdminHandler {
     fn leader(&self, group: Option<&str>) -> Option<(bool, Value)> {
         let elector = self.find_group(group)?.elector()?;
         let Shared { handle, group, clock, .. } = &*elector.shared;
-        let (view, lead) = (elector.view(), elector.leadership());
+        let view = elector.view();
+        let lead = elector.leadership();
+
         // The view may be a step behind the leadership.
         let (leader, term) = match &lead {
             Some(lead) => (Some(lead.node()), lead.fence().term()),
             None => (view.leader.as_ref(), view.term),
         };
+
+        let is_view_current = view.leader.as_ref() == leader;
+        let advertised = if is_view_current { view.advertised.as_deref() } else { None };
+
         let answer = json!({
             "cluster": handle.gauges.who().cluster,
             "group": group,
             "node": handle.node,
             "term": term.0,
             "leader": leader,
-            "advertised": view.advertised.as_deref().filter(|_| view.leader.as_ref() == leader),
+            "advertised": advertised,
             "fence": lead.as_ref().map(|lead| lead.fence().get()),
             "work": elector.work_state().code(),
             "exclusive": lead.as_ref().is_some_and(Leadership::is_exclusive),
@@ -121,22 +127,29 @@ impl AdminService for AdminHandler {
             // Held while the status is built, so that concurrent requests share the result.
             let mut cache = served.cache.lock().await;
             let elector = served.elector()?;
-            let (view, now) = (elector.view(), elector.shared.clock.now());
-            if let Some(answer) = &*cache
-                && now.since(answer.at) < STATUS_CACHE_TTL
-                && (&answer.leader, answer.term) == (&view.leader, view.term)
+
+            let view = elector.view();
+            let now = elector.shared.clock.now();
+            if let Some(cached) = &*cache
+                && now.since(cached.at) < STATUS_CACHE_TTL
+                && cached.leader == view.leader
+                && cached.term == view.term
             {
-                return Some(answer.text.clone());
+                return Some(cached.text.clone());
             }
+
             let mut status = elector.status().await;
-            let is_listed =
-                |other: &&ServedGroup| other.group == served.group || other.running().is_some();
-            status.groups =
-                self.groups.iter().filter(is_listed).map(|other| other.group.clone()).collect();
+            status.groups = self
+                .groups
+                .iter()
+                .filter(|other| other.group == served.group || other.running().is_some())
+                .map(|other| other.group.clone())
+                .collect();
+
             let text: Arc<str> = status.to_json().into();
             let at = elector.shared.clock.now();
-            let (leader, term) = (view.leader, view.term);
-            *cache = Some(CachedStatus { at, leader, term, text: text.clone() });
+            *cache =
+                Some(CachedStatus { at, leader: view.leader, term: view.term, text: text.clone() });
             Some(text)
         })
     }
@@ -159,6 +172,7 @@ impl AdminService for AdminHandler {
             let elector = self.find_group(group.as_deref())?.elector()?;
             let done =
                 admin_commands::execute(&elector, group.is_some(), &self.running(), order).await;
+
             // Clear the caches, so that the next status shows the command's effect.
             for served in &self.groups {
                 *served.cache.lock().await = None;

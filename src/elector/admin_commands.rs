@@ -46,10 +46,10 @@ pub(super) async fn execute(
             Ok(format!("{me} campaigns"))
         }
         Order::AddMember { node, address } => {
-            change_members(elector, is_named, all, Change { node, address: Some(address) }).await
+            change_members(elector, is_named, all, Change::Add { node, address }).await
         }
         Order::RemoveMember { node } => {
-            change_members(elector, is_named, all, Change { node, address: None }).await
+            change_members(elector, is_named, all, Change::Remove { node }).await
         }
         Order::Drain { member: Some(member), .. } | Order::Undrain { member: Some(member) }
             if member != me =>
@@ -58,17 +58,7 @@ pub(super) async fn execute(
                 "this is {me}, not {member}. Nothing was changed: use the address of {member}"
             ))
         }
-        Order::Drain { force, .. } => match elector.drain_with(*force).await {
-            Ok(done) => Ok(drain_message(me, &done)),
-            Err(ref error @ DrainError::LastMember { ref group }) => {
-                let refusing = all.iter().find(|one| one.group() == group).unwrap_or(elector);
-                Err(match describe_obstacles(refusing, None).await {
-                    Some(causes) => format!("{error} (--force). {causes}"),
-                    None => format!("{error} (--force)"),
-                })
-            }
-            Err(error) => Err(error.to_string()),
-        },
+        Order::Drain { force, .. } => drain(elector, all, *force).await,
         Order::Undrain { .. } => {
             elector.undrain().await.map_err(|error| error.to_string())?;
             let witness =
@@ -88,6 +78,7 @@ async fn transfer(
         Ok(done) => return Ok(format!("{} leads", done.to)),
         Err(error) => error,
     };
+
     let is_about_the_target = matches!(
         error,
         TransferError::NoSuccessor | TransferError::RunsNoWork | TransferError::WorkRunning
@@ -100,6 +91,21 @@ async fn transfer(
         (Some(causes), None) => format!("no member can take over: {causes}"),
         (Some(cause), Some(_)) => format!("{cause}. Nothing was changed"),
         (None, _) => error.to_string(),
+    })
+}
+
+/// Drains the member. A refusal names the obstacle of each possible successor.
+async fn drain(elector: &Elector, all: &[Elector], force: bool) -> Result<String, String> {
+    let error = match elector.drain_with(force).await {
+        Ok(done) => return Ok(drain_message(&elector.shared.handle.node, &done)),
+        Err(error) => error,
+    };
+    let DrainError::LastMember { group } = &error else { return Err(error.to_string()) };
+
+    let refusing = all.iter().find(|one| one.group() == group).unwrap_or(elector);
+    Err(match describe_obstacles(refusing, None).await {
+        Some(causes) => format!("{error} (--force). {causes}"),
+        None => format!("{error} (--force)"),
     })
 }
 
@@ -117,6 +123,8 @@ fn drain_message(me: &NodeId, done: &DrainDone) -> String {
     for (group, leader) in &done.leaders {
         by_leader.entry(leader.as_ref()).or_default().push(group.as_str());
     }
+
+    // A member with a single group does not name it.
     let in_groups = |groups: &[&str]| match done.leaders.len() {
         1 => String::new(),
         _ => format!(" in {}", groups.join(", ")),
@@ -126,6 +134,7 @@ fn drain_message(me: &NodeId, done: &DrainDone) -> String {
         Some(leader) => format!("{leader} leads{}", in_groups(groups)),
         None => format!("no leader is known{}", in_groups(groups)),
     }));
+
     if !done.without_work.is_empty() {
         let groups: Vec<&str> = done.without_work.iter().map(GroupId::as_str).collect();
         parts
@@ -139,13 +148,14 @@ fn drain_message(me: &NodeId, done: &DrainDone) -> String {
     parts.join("; ")
 }
 
-/// A membership change: adds `node` at `address`, or removes it if there is no address.
+/// A membership change. Adding an existing voter changes its address.
 #[derive(Clone, Copy)]
-struct Change<'a> {
-    node: &'a NodeId,
-    address: Option<&'a str>,
+enum Change<'a> {
+    Add { node: &'a NodeId, address: &'a str },
+    Remove { node: &'a NodeId },
 }
 
+/// Applies a change to the named group, or to all groups if none was named.
 async fn change_members(
     elector: &Elector,
     is_named: bool,
@@ -155,6 +165,7 @@ async fn change_members(
     if all.len() > 1 && !is_named {
         return apply_to_all(all, change).await;
     }
+
     let done = apply(elector, change).await.map_err(|error| error.to_string())?;
     let others = group_names(all.iter().filter(|other| other.group() != elector.group()));
     Ok(match done {
@@ -166,7 +177,9 @@ async fn change_members(
     })
 }
 
+/// A completed change, with its message for the operator.
 enum Applied {
+    /// A member was added to one group, or removed from it.
     Members(String),
     /// An address change, which applies to all groups.
     Address(String),
@@ -181,13 +194,17 @@ async fn apply_to_all(all: &[Elector], change: Change<'_>) -> Result<String, Str
             "no group was named, and this member does not lead {not_led}. Nothing was changed: name a group, or use `hustings` with --all-groups"
         ));
     }
-    let (mut changed, mut unchanged, mut outcome) = (Vec::new(), Vec::new(), None);
+
+    let mut changed = Vec::new();
+    let mut unchanged = Vec::new();
+    let mut outcome = None;
     for (at, elector) in all.iter().enumerate() {
         match apply(elector, change).await {
             Ok(Applied::Members(done) | Applied::Address(done)) => {
                 changed.push(elector);
                 outcome = Some(Ok(done));
             }
+            // This group needs no change. That is an error only if no group does.
             Err(MembershipError::Refused(
                 refused @ (MembershipRefused::AlreadyMember | MembershipRefused::NotAMember),
             )) => {
@@ -201,11 +218,18 @@ async fn apply_to_all(all: &[Elector], change: Change<'_>) -> Result<String, Str
             }
         }
     }
-    let lists = [("changed", changed), ("not changed", unchanged)];
-    let lists = lists.into_iter().filter(|(_, groups)| !groups.is_empty());
-    let suffix: String =
-        lists.map(|(what, groups)| format!("; {what}: {}", group_names(groups))).collect();
-    outcome.unwrap_or(Ok(String::new())).map(|done| done + &suffix).map_err(|error| error + &suffix)
+
+    let mut suffix = String::new();
+    for (label, groups) in [("changed", changed), ("not changed", unchanged)] {
+        if !groups.is_empty() {
+            suffix += &format!("; {label}: {}", group_names(groups));
+        }
+    }
+    match outcome {
+        Some(Ok(done)) => Ok(done + &suffix),
+        Some(Err(error)) => Err(error + &suffix),
+        None => Ok(suffix),
+    }
 }
 
 /// Applies a change to one group. Retries while a new leader is not yet exclusive, or may still get
@@ -228,6 +252,7 @@ async fn apply(elector: &Elector, change: Change<'_>) -> Result<Applied, Members
         if !is_early || elector.view().role != Role::Leader {
             return done;
         }
+
         if clock.now() >= until {
             let promise = elector.collective_state().await.map(|state| state.promise);
             if clock.now() >= until + promise.unwrap_or_default() {
@@ -240,22 +265,28 @@ async fn apply(elector: &Elector, change: Change<'_>) -> Result<Applied, Members
 
 /// Whether this leader was elected less than one lease grant ago.
 async fn is_in_first_lease(elector: &Elector) -> bool {
-    let state = elector.collective_state().await.zip(elector.view().leader_since);
-    state.is_some_and(|(state, since)| state.at.since(since) < state.promise)
+    let Some(state) = elector.collective_state().await else { return false };
+    elector.view().leader_since.is_some_and(|since| state.at.since(since) < state.promise)
 }
 
 async fn try_apply(elector: &Elector, change: Change<'_>) -> Result<Applied, MembershipError> {
-    let node = change.node;
-    let Some(address) = change.address else {
-        elector.remove_member(node.clone()).await?;
-        return Ok(Applied::Members(format!("{node} is no longer a member")));
-    };
-    let is_voter = elector.members().iter().any(|member| member.node == *node && member.voter);
-    elector.add_member(node.clone(), address).await?;
-    Ok(match is_voter {
-        true => Applied::Address(format!("the address of {node} is now {}", address.trim())),
-        false => Applied::Members(format!("{node} votes")),
-    })
+    match change {
+        Change::Remove { node } => {
+            elector.remove_member(node.clone()).await?;
+            Ok(Applied::Members(format!("{node} is no longer a member")))
+        }
+        Change::Add { node, address } => {
+            let was_voter =
+                elector.members().iter().any(|member| member.node == *node && member.voter);
+            elector.add_member(node.clone(), address).await?;
+
+            if was_voter {
+                Ok(Applied::Address(format!("the address of {node} is now {}", address.trim())))
+            } else {
+                Ok(Applied::Members(format!("{node} votes")))
+            }
+        }
+    }
 }
 
 fn group_names<'a>(electors: impl IntoIterator<Item = &'a Elector>) -> String {
@@ -279,12 +310,15 @@ mod tests {
         let builder = TestCluster::builder(3)
             .configure(|_, builder| builder.tolerate_pauses(Duration::from_secs(2)));
         let cluster = builder.start(work).await.expect("it starts");
+
         let old = cluster.leader().await;
         tokio::time::sleep(Duration::from_secs(10)).await;
         let others: Vec<_> = cluster.members().into_iter().filter(|node| *node != old).collect();
         cluster.network().shape(&others[1], &others[0], |link| link.delay = delay..2 * delay);
+
         let handover = Order::Transfer { to: Some(others[0].clone()) };
         execute(&cluster.elector(&old), true, &[], handover).await.expect("it hands over");
+
         let successor = cluster.elector(&others[0]);
         let removal = execute(&successor, true, &[], Order::RemoveMember { node: old });
         cluster.within(Duration::from_secs(3), removal).await

@@ -48,6 +48,7 @@ struct MemberView {
     is_managed: bool,
 }
 
+/// The autopilot's state for one group.
 struct ManagedGroup {
     group: Handle,
     /// The nodes whose request to join was refused in the last pass, and why, to log each once.
@@ -60,9 +61,11 @@ struct ManagedGroup {
 pub(super) async fn run(policy: Policy, groups: Vec<Handle>, clock: Clock) {
     let managed = |group| ManagedGroup { group, refused: Vec::new(), retry_at: Vec::new() };
     let mut groups: Vec<ManagedGroup> = groups.into_iter().map(managed).collect();
+
     while let Some(first) = groups.first() {
         let ended = first.group.ended.clone();
         let _ = clock.timeout_on_thread(POLL_INTERVAL, ended.cancelled()).await;
+
         groups.retain(|managed| !managed.group.ended.is_cancelled());
         for managed in &mut groups {
             managed.reconcile(&policy).await;
@@ -78,15 +81,22 @@ impl ManagedGroup {
             // This node may have been removed while it was down. For a member, asking is harmless.
             self.group.send(Command::AskToJoin);
         }
-        let (Role::Leader, Some(since)) = (view.role, view.leader_since) else { return };
+
+        if view.role != Role::Leader {
+            return;
+        }
+        let Some(since) = view.leader_since else { return };
         let Some(state) = self.group.ask(|caller| Command::CollectiveState { caller }).await else {
             return;
         };
         let Some(applicants) = self.group.ask(|caller| Command::Applicants { caller }).await else {
             return;
         };
-        let (now, members) = (state.at, policy.member_views(&state, since));
+
+        let now = state.at;
+        let members = policy.member_views(&state, since);
         self.retry_at.retain(|(_, until)| *until > now);
+
         if let Some((node, address)) = self.next_to_add(policy, &members, &applicants) {
             self.add(node, address, now).await;
         } else if let Some(member) = policy.next_to_remove(&members)
@@ -108,6 +118,7 @@ impl ManagedGroup {
         applicants: &[Applicant],
     ) -> Option<(NodeId, String)> {
         let mut refused = Vec::new();
+        // An interrupted addition is completed before a new one begins.
         let mut next =
             policy.unpromoted_member(members).filter(|(node, _)| !self.is_backing_off(node));
         for applicant in applicants {
@@ -120,8 +131,10 @@ impl ManagedGroup {
                 Err(reason) => refused.push((node.clone(), reason)),
             }
         }
+
         for (node, reason) in refused.iter().filter(|one| !self.refused.contains(one)) {
-            let (node, reason) = (node.clone(), *reason);
+            let node = node.clone();
+            let reason = *reason;
             crate::logging::defer(move || {
                 tracing::warn!(target: "hustings::election", %node, reason, "{node} asked to join and was refused: {reason}");
             });
@@ -149,7 +162,9 @@ impl ManagedGroup {
     }
 
     async fn remove(&mut self, member: &MemberView, now: Time) {
-        let (node, silence) = (member.node.clone(), member.silence);
+        let node = member.node.clone();
+        let silence = member.silence;
+
         match self.group.change_members(Change::Remove, node.clone(), None).await {
             Ok(()) => {
                 crate::logging::defer(move || {
@@ -206,6 +221,7 @@ impl Policy {
         if !applicant.is_authenticated && !self.admits_unauthenticated {
             return Err("its name is not authenticated by a certificate");
         }
+
         // Bootstrap members that have all lost their disks may bootstrap a second cluster. So the
         // automatically added voters must never form a quorum without one of them.
         let voters = || members.iter().filter(|member| member.voter);
@@ -229,20 +245,28 @@ impl Policy {
     /// Returns the timed-out member with the highest ordinal. A voter is removed only if the voters
     /// in contact exceed the quorum of those that remain, so that one more may fail.
     fn next_to_remove<'a>(&self, members: &'a [MemberView]) -> Option<&'a MemberView> {
-        let is_gone = |member: &&MemberView| {
-            member.is_managed && !member.in_contact && member.silence >= self.remove_after
-        };
-        let highest_live = members.iter().filter(|one| !is_gone(one)).map(ordinal_key).max();
-        let removable = |one: &&MemberView| {
-            is_gone(one) && (!self.highest_first || Some(ordinal_key(one)) > highest_live)
-        };
-        let last = members.iter().filter(removable).max_by_key(|one| ordinal_key(one))?;
+        let mut removable: Vec<&MemberView> =
+            members.iter().filter(|member| self.has_timed_out(member)).collect();
+        if self.highest_first {
+            let live = members.iter().filter(|member| !self.has_timed_out(member));
+            let highest_live = live.map(ordinal_key).max();
+            removable.retain(|member| Some(ordinal_key(member)) > highest_live);
+        }
+
+        let highest = removable.iter().copied().max_by_key(|member| ordinal_key(member))?;
+        if !highest.voter {
+            return Some(highest);
+        }
+
         let voters = members.iter().filter(|member| member.voter);
-        let (remaining, in_contact) = (
-            voters.clone().filter(|voter| !removable(voter)).count(),
-            voters.filter(|voter| voter.in_contact).count(),
-        );
-        (!last.voter || in_contact > quorum(remaining)).then_some(last)
+        let leaving = removable.iter().filter(|member| member.voter).count();
+        let remaining = voters.clone().count() - leaving;
+        let in_contact = voters.filter(|voter| voter.in_contact).count();
+        (in_contact > quorum(remaining)).then_some(highest)
+    }
+
+    fn has_timed_out(&self, member: &MemberView) -> bool {
+        member.is_managed && !member.in_contact && member.silence >= self.remove_after
     }
 }
 

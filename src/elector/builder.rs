@@ -74,6 +74,7 @@ pub struct ElectorBuilder {
     tls: Option<Tls>,
     storage: Option<StorageKind>,
     transport: Option<Arc<dyn AnyTransport>>,
+    /// The custom transport is a `MemoryTransport`, so warnings about a network do not apply.
     is_in_memory: bool,
     observers: Vec<Box<dyn Observer>>,
     writes_log: bool,

@@ -55,7 +55,7 @@ impl Elector {
     /// [`LeadError::Stopped`].
     pub fn campaign_now(&self) -> Result<(), LeadError> {
         let command = Command::Campaign { context: caller_context() };
-        self.shared.handle.send(command).then_some(()).ok_or(LeadError::Stopped)
+        if self.shared.handle.send(command) { Ok(()) } else { Err(LeadError::Stopped) }
     }
 
     /// Sets whether the application is healthy enough to lead. An unfit member votes, but campaigns
@@ -73,8 +73,9 @@ impl Elector {
         if why.len() > STATUS_LEN_MAX {
             return Err(StatusError::TooLong { len: why.len(), max: STATUS_LEN_MAX });
         }
+
         let command = Command::SetFit { fit, why: why.to_owned() };
-        self.shared.handle.send(command).then_some(()).ok_or(StatusError::Stopped)
+        if self.shared.handle.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }
 
     /// Waits for a guard whose lease is still valid. If this future is dropped, the guard goes to
@@ -92,6 +93,7 @@ impl Elector {
     async fn await_guard(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
         let (caller, delivery) = Caller::new();
         self.shared.handle.send(Command::Lead { when, caller });
+
         // If this future is dropped, the driver must learn that the call no longer waits.
         let mut pending = PendingCampaign { handle: &self.shared.handle, delivery: Some(delivery) };
         let delivered = match &mut pending.delivery {
@@ -99,6 +101,7 @@ impl Elector {
             None => return Err(LeadError::Stopped),
         };
         pending.delivery = None;
+
         let delivered = delivered.map_err(|_| LeadError::Stopped)?;
         delivered.election_known().await;
         delivered.accept().ok_or(LeadError::Stopped)
@@ -108,6 +111,7 @@ impl Elector {
 /// A call that waits for leadership. Dropping it early notifies the driver.
 struct PendingCampaign<'a> {
     handle: &'a Handle,
+    /// `None` once the driver has answered.
     delivery: Option<oneshot::Receiver<Delivery>>,
 }
 

@@ -131,7 +131,9 @@ impl Carrier for http::HeaderMap {
     fn set(&mut self, name: &str, value: String) {
         use http::{HeaderName, HeaderValue};
         // This module writes only ASCII names and values, so neither conversion fails.
-        if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
+        if let Ok(name) = HeaderName::try_from(name)
+            && let Ok(value) = HeaderValue::try_from(value)
+        {
             self.insert(name, value);
         }
     }
@@ -165,9 +167,17 @@ impl Leadership {
     #[must_use]
     pub fn carrier(&self) -> Vec<(&'static str, String)> {
         let baggage = merged(&super::caller_baggage(), &self.baggage_members());
-        let parent = super::caller_context().to_traceparent().map(|header| (TRACEPARENT, header));
-        let state = Some((TRACESTATE, caller_tracestate())).filter(|(_, state)| !state.is_empty());
-        parent.into_iter().chain(state).chain([(BAGGAGE, baggage)]).collect()
+
+        let mut headers = Vec::with_capacity(3);
+        if let Some(parent) = super::caller_context().to_traceparent() {
+            headers.push((TRACEPARENT, parent));
+        }
+        let state = caller_tracestate();
+        if !state.is_empty() {
+            headers.push((TRACESTATE, state));
+        }
+        headers.push((BAGGAGE, baggage));
+        headers
     }
 
     /// Adds this leader's fencing token to the headers of an outgoing message, so that the receiver
@@ -187,12 +197,13 @@ impl Leadership {
     /// ```
     pub fn inject(&self, into: &mut impl Carrier) {
         let existing = into.get(BAGGAGE).unwrap_or_default();
+
         // A propagator may have injected the caller's baggage already: skip duplicates.
         let own = super::caller_baggage();
-        let is_new =
-            |member: &&str| !existing.split(',').any(|other| replaces(key(other), key(member)));
-        let all: Vec<&str> = existing.split(',').chain(own.split(',').filter(is_new)).collect();
+        let new = own.split(',').filter(|member| !is_replaced_by(member, existing.split(',')));
+        let all: Vec<&str> = existing.split(',').chain(new).collect();
         into.set(BAGGAGE, merged(&all.join(","), &self.baggage_members()));
+
         if into.get(TRACEPARENT).is_none() {
             set_parent(into, super::caller_context(), &caller_tracestate());
         }
@@ -203,12 +214,16 @@ impl Leadership {
         if let Some(known) = carried.get() {
             return Cow::Borrowed(known);
         }
-        let (who, election) = (&self.session.who, self.election_context());
+
+        let who = &self.session.who;
+        let election = self.election_context();
         let members = baggage_members(&who.cluster, &who.group, self.fence(), election);
+
         // The observers may supply the election's context later, so cache only a valid one.
-        match election.is_valid() {
-            true => Cow::Borrowed(carried.get_or_init(|| members)),
-            false => Cow::Owned(members),
+        if election.is_valid() {
+            Cow::Borrowed(carried.get_or_init(|| members))
+        } else {
+            Cow::Owned(members)
         }
     }
 }
@@ -245,29 +260,36 @@ impl Fence {
             fence: None,
             first_other: None,
         };
+
         let mut len = 0_usize;
         for (name, value) in pairs {
-            if name.as_ref().trim_ascii().eq_ignore_ascii_case(BAGGAGE.as_bytes()) {
-                len = len.saturating_add(value.as_ref().len());
-                if len > BAGGAGE_LEN_MAX {
-                    return Err(CarrierError::TooLong { max: BAGGAGE_LEN_MAX });
-                }
-                let not_utf8 = |_| CarrierError::Malformed { name: BAGGAGE.to_owned() };
-                reader.read_baggage(std::str::from_utf8(value.as_ref()).map_err(not_utf8)?)?;
+            if !name.as_ref().trim_ascii().eq_ignore_ascii_case(BAGGAGE.as_bytes()) {
+                continue;
             }
+
+            len = len.saturating_add(value.as_ref().len());
+            if len > BAGGAGE_LEN_MAX {
+                return Err(CarrierError::TooLong { max: BAGGAGE_LEN_MAX });
+            }
+            let Ok(baggage) = std::str::from_utf8(value.as_ref()) else {
+                return Err(CarrierError::Malformed { name: BAGGAGE.to_owned() });
+            };
+            reader.read_baggage(baggage)?;
         }
         reader.finish()
     }
 }
 
+/// Reads the trace context of a group's election from a `baggage` header.
 #[cfg(feature = "agent")]
 pub(crate) fn election(cluster: &str, group: &str, baggage: &str) -> Option<TraceContext> {
     let name = member_name(ELECTION, cluster, group);
-    let members = baggage.split(',').filter_map(|member| member.split_once('='));
-    let (_, value) = members.into_iter().find(|(key, _)| key.trim() == name)?;
+    let mut members = baggage.split(',').filter_map(|member| member.split_once('='));
+    let (_, value) = members.find(|(key, _)| key.trim() == name)?;
     TraceContext::from_traceparent(&decode(value.split(';').next()?)?)
 }
 
+/// Returns the name and value of the fence's member, and of the election's if that is traced.
 fn baggage_members(
     cluster: &ClusterId,
     group: &GroupId,
@@ -283,8 +305,11 @@ fn baggage_members(
 /// members. Replacing a fence also removes its election.
 fn merged(existing: &str, ours: &[(String, String)]) -> String {
     let own: Vec<String> = ours.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    let stays = |member: &&str| !ours.iter().any(|(name, _)| replaces(name, key(member)));
-    baggage::header(own.iter().map(String::as_str).chain(existing.split(',').filter(stays)))
+    let own = own.iter().map(String::as_str);
+    let kept = existing
+        .split(',')
+        .filter(|member| !ours.iter().any(|(name, _)| replaces(name, key(member))));
+    baggage::header(own.chain(kept))
 }
 
 /// Adds inherited baggage to a message. It replaces members of the same name, but never a fence or
@@ -292,19 +317,17 @@ fn merged(existing: &str, ours: &[(String, String)]) -> String {
 #[cfg(feature = "agent")]
 pub(crate) fn add_baggage(into: &mut impl Carrier, inherited: &str) {
     let existing = into.get(BAGGAGE).unwrap_or_default();
-    let is_fenced = |name| {
-        existing
-            .split(',')
-            .map(key)
-            .any(|existing| existing.starts_with(FENCE) && replaces(existing, name))
-    };
-    let added = inherited.split(',').filter(|member| !member.is_empty() && !is_fenced(key(member)));
-    let added: Vec<&str> = added.collect();
-    if !added.is_empty() {
-        let stays = |member: &&str| !added.iter().any(|new| replaces(key(new), key(member)));
-        let all = existing.split(',').filter(stays).chain(added.iter().copied());
-        into.set(BAGGAGE, baggage::header(all));
+    let fences = existing.split(',').filter(|member| key(member).starts_with(FENCE));
+    let added: Vec<&str> = inherited
+        .split(',')
+        .filter(|member| !member.is_empty() && !is_replaced_by(member, fences.clone()))
+        .collect();
+    if added.is_empty() {
+        return;
     }
+
+    let kept = existing.split(',').filter(|member| !is_replaced_by(member, added.iter().copied()));
+    into.set(BAGGAGE, baggage::header(kept.chain(added.iter().copied())));
 }
 
 /// Sets `traceparent` and its `tracestate`, if the context is valid. Another trace's state is set
@@ -313,6 +336,7 @@ pub(crate) fn set_parent(into: &mut impl Carrier, parent: TraceContext, state: &
     let Some(header) = parent.to_traceparent() else { return };
     let former = into.get(TRACEPARENT).and_then(|text| TraceContext::from_traceparent(&text));
     let is_another_trace = former.is_some_and(|former| former.trace_id != parent.trace_id);
+
     into.set(TRACEPARENT, header);
     if !state.is_empty() || (is_another_trace && into.get(TRACESTATE).is_some()) {
         into.set(TRACESTATE, state.to_owned());
@@ -324,6 +348,11 @@ fn caller_tracestate() -> String {
     return crate::telemetry::propagation::caller_state();
     #[cfg(not(feature = "telemetry"))]
     String::new()
+}
+
+/// Whether the key of any of `others` [`replaces`] that of `member`.
+fn is_replaced_by<'a>(member: &str, mut others: impl Iterator<Item = &'a str>) -> bool {
+    others.any(|other| replaces(key(other), key(member)))
 }
 
 /// Whether `name` replaces `other`: they are equal, or are the fence and the election of one group.
@@ -344,6 +373,7 @@ fn member_name(kind: &str, cluster: &str, group: &str) -> String {
     name
 }
 
+/// Looks for one group's fence in the `baggage` headers of a message.
 struct FenceReader<'a> {
     fence_name: String,
     cluster: &'a str,
@@ -360,22 +390,22 @@ impl FenceReader<'_> {
             let Some((name, value)) = member.split_once('=') else { continue };
             let name = name.trim();
             if name != self.fence_name {
-                self.first_other = self.first_other.take().or_else(|| parse_fence_name(name));
+                if self.first_other.is_none() {
+                    self.first_other = parse_fence_name(name);
+                }
                 continue;
             }
+
             // Ignore the member's properties, which follow a semicolon.
             let value = value.split(';').next().unwrap_or_default().trim();
-            let malformed = || CarrierError::Malformed { name: self.fence_name.clone() };
-            let second = decode(value).as_deref().and_then(parse_fence).ok_or_else(malformed)?;
-            match self.fence.replace(second) {
-                Some(first) if first != second => {
-                    return Err(CarrierError::Contradicting {
-                        name: self.fence_name.clone(),
-                        first,
-                        second,
-                    });
-                }
-                _ => {}
+            let Some(fence) = decode(value).as_deref().and_then(parse_fence) else {
+                return Err(CarrierError::Malformed { name: self.fence_name.clone() });
+            };
+
+            let first = *self.fence.get_or_insert(fence);
+            if first != fence {
+                let name = self.fence_name.clone();
+                return Err(CarrierError::Contradicting { name, first, second: fence });
             }
         }
         Ok(())
@@ -387,8 +417,7 @@ impl FenceReader<'_> {
             (None, None) => Err(CarrierError::Missing { name: self.fence_name }),
             (None, Some((cluster, group))) => {
                 let found = format!("{cluster}/{group}");
-                let same = cluster == self.cluster;
-                Err(if same {
+                Err(if cluster == self.cluster {
                     CarrierError::WrongGroup { found }
                 } else {
                     CarrierError::WrongCluster { found }
@@ -398,6 +427,7 @@ impl FenceReader<'_> {
     }
 }
 
+/// Returns the cluster and the group that a fence's baggage key names.
 fn parse_fence_name(name: &str) -> Option<(String, String)> {
     let (cluster, group) = name.strip_prefix(FENCE)?.split_once('.')?;
     Some((unescape(cluster, b'~')?, unescape(group, b'~')?))
@@ -405,9 +435,11 @@ fn parse_fence_name(name: &str) -> Option<(String, String)> {
 
 /// Parses a fence: decimal digits only, and not zero.
 fn parse_fence(text: &str) -> Option<u64> {
-    let digits =
-        !text.is_empty() && text.len() <= 20 && text.bytes().all(|byte| byte.is_ascii_digit());
-    text.parse().ok().filter(|number| digits && *number > 0)
+    // `u64::MAX` has 20 digits. `parse` alone would accept a leading `+`.
+    if text.len() > 20 || !text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    text.parse().ok().filter(|number| *number > 0)
 }
 
 /// Escapes `text` as `~XX` into a token (RFC 9110) without dots, which separate the names. The
@@ -431,10 +463,13 @@ fn unescape(text: &str, escape: u8) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.bytes();
     while let Some(byte) = rest.next() {
-        bytes.push(match byte == escape {
-            true => (nibble(rest.next()?)? << 4) | nibble(rest.next()?)?,
-            false => byte,
-        });
+        if byte == escape {
+            let high = nibble(rest.next()?)?;
+            let low = nibble(rest.next()?)?;
+            bytes.push((high << 4) | low);
+        } else {
+            bytes.push(byte);
+        }
     }
     String::from_utf8(bytes).ok()
 }
@@ -472,6 +507,7 @@ mod tests {
             let fence = Fence::from_carrier(cluster, group, [("baggage", &baggage)])
                 .expect("it was written here");
             assert_eq!(fence.get(), u64::MAX);
+
             let found = Fence::from_carrier("other", group, [("baggage", &baggage)]);
             assert_eq!(
                 found,
@@ -490,6 +526,7 @@ mod tests {
             Ok(3)
         );
         assert!(both.ends_with("user=alice"), "{both}");
+
         assert_eq!(
             baggage_of("worker", "main", 3, &both).matches("raft.fence.worker.main").count(),
             1
@@ -497,8 +534,9 @@ mod tests {
         assert_eq!(
             read(&format!("{both},{both}")),
             Ok(7),
-            "whoever appends instead of merging says it twice"
+            "a sender that appends instead of merging repeats the fence"
         );
+
         let newer = baggage_of("planner", "main", 8, "");
         let name = "raft.fence.planner.main".to_owned();
         assert_eq!(
@@ -525,6 +563,7 @@ mod tests {
             carrier.set("baggage", merged);
             assert_eq!(carrier.get("BAGGAGE").as_deref(), Some("a=1,user=alice"));
         }
+
         check(BTreeMap::new());
         check(HashMap::new());
         check(serde_json::Map::new());
@@ -555,13 +594,16 @@ mod tests {
         let name = || "raft.fence.planner.main".to_owned();
         assert_eq!(read(""), Err(CarrierError::Missing { name: name() }));
         assert_eq!(read("raft.fence=7"), Err(CarrierError::Missing { name: name() }));
+
         let found = || "planner/b".to_owned();
         assert_eq!(
             read("raft.fence.planner.b=7"),
             Err(CarrierError::WrongGroup { found: found() })
         );
+
         let not_utf8 = Fence::from_carrier("planner", "main", [("baggage", [0xff_u8])]);
         assert_eq!(not_utf8, Err(CarrierError::Malformed { name: "baggage".to_owned() }));
+
         for bad in [
             "",
             "0",

@@ -66,6 +66,7 @@ pub(super) async fn await_reply<T>(
     outcome: oneshot::Receiver<T>,
 ) -> Option<Result<T, oneshot::error::RecvError>> {
     let Some(work) = current_work else { return Some(outcome.await) };
+
     // If this future is dropped, the command stays pending, and the work must assume it succeeds.
     work.lease.begin_command();
     let answer = tokio::select! {

@@ -102,6 +102,8 @@ impl Elector {
     /// [`DrainError::Storage`], [`DrainError::Stopped`].
     pub async fn undrain(&self) -> Result<(), DrainError> {
         self.set_drained(false).await?;
+
+        // The leader learns of the change from this member's reply to its next heartbeat.
         let leader_knows = |state: &_, since| is_leader(state) || is_following(state, since);
         self.wait_in_each_group(leader_knows, Duration::ZERO).await;
         Ok(())
@@ -122,31 +124,51 @@ impl Elector {
 
     pub(super) async fn drain_with(&self, force: bool) -> Result<DrainDone, DrainError> {
         let may_refuse = !force && !self.is_drained() && !self.is_witness();
-        let work_continues = |state: &_, since| {
-            is_following(state, since) || has_successor(state, since, may_refuse)
-        };
-        let without_work = self.wait_in_each_group(work_continues, Duration::ZERO).await;
-        let without_work: Vec<_> = without_work.iter().map(group).collect();
-        if let Some(group) = without_work.first().filter(|_| may_refuse) {
+        let without_work = self.groups_without_successor(may_refuse).await;
+        if may_refuse && let Some(group) = without_work.first() {
             return Err(DrainError::LastMember { group: group.clone() });
         }
+
         let is_durable = self.set_drained(true).await?;
         if self.shared.all_groups.iter().any(|handle| current_work::of(handle).is_some()) {
             return Err(DrainError::AfterThisWork);
         }
-        let unfinished = |state: &_| DrainError::Unfinished { group: group(state) };
+        self.await_handovers(&without_work).await?;
+
+        let running = self.shared.all_groups.iter().filter(|handle| !handle.ended.is_cancelled());
+        let leaders = running.map(group_and_leader).collect();
+        Ok(DrainDone { leaders, without_work, is_durable })
+    }
+
+    /// Returns the groups in which no other member is found to lead, or to be able to take over.
+    async fn groups_without_successor(&self, may_refuse: bool) -> Vec<GroupId> {
+        let work_continues = |state: &_, since| {
+            is_following(state, since) || has_successor(state, since, may_refuse)
+        };
+        let timed_out = self.wait_in_each_group(work_continues, Duration::ZERO).await;
+        timed_out.iter().map(group).collect()
+    }
+
+    /// Waits until this member's work has ended, and then until other members lead. It may stay the
+    /// leader of the groups `without_work`, which have no successor.
+    async fn await_handovers(&self, without_work: &[GroupId]) -> Result<(), DrainError> {
         let working =
             self.wait_in_each_group(|state, _| !runs_work(state), self.shared.drain_limit).await;
-        working.first().map(unfinished).map_or(Ok(()), Err)?;
-        let may_stay = |state: &_| is_leader(state) && without_work.contains(&group(state));
-        let is_settled = |state: &_, since| is_following(state, since) || may_stay(state);
-        let unsettled = self.wait_in_each_group(is_settled, Duration::ZERO).await;
-        unsettled.iter().find(|state| is_leader(state)).map(unfinished).map_or(Ok(()), Err)?;
-        let running = self.shared.all_groups.iter().filter(|handle| !handle.ended.is_cancelled());
-        let leader = |handle: &Handle| {
-            (handle.gauges.who().group.clone(), handle.view.borrow().leader.clone())
+        if let Some(state) = working.first() {
+            return Err(DrainError::Unfinished { group: group(state) });
+        }
+
+        let is_settled = |state: &CollectiveState, since| {
+            let may_stay = is_leader(state) && without_work.contains(&state.who.group);
+            may_stay || is_following(state, since)
         };
-        Ok(DrainDone { leaders: running.map(leader).collect(), without_work, is_durable })
+        let unsettled = self.wait_in_each_group(is_settled, Duration::ZERO).await;
+
+        // A group without a known leader does not fail the drain: this member has given it up.
+        match unsettled.iter().find(|state| is_leader(state)) {
+            Some(state) => Err(DrainError::Unfinished { group: group(state) }),
+            None => Ok(()),
+        }
     }
 
     /// Sets whether this member is drained. Returns whether the change will survive a restart.
@@ -164,26 +186,33 @@ impl Elector {
         extra_wait: Duration,
     ) -> Vec<CollectiveState> {
         let clock = &self.shared.clock;
-        let (began, mut failed) = (clock.now(), Vec::new());
+        let began = clock.now();
+
+        let mut timed_out = Vec::new();
         for handle in self.shared.all_groups.iter() {
             while let Some(state) = handle.ask(|caller| Command::CollectiveState { caller }).await {
                 if condition(&state, began) {
                     break;
                 }
+
                 let timeout = WAIT_MIN.max(state.promise * 2).saturating_add(extra_wait);
                 if state.at.since(began) >= timeout {
-                    failed.push(state);
+                    timed_out.push(state);
                     break;
                 }
                 clock.sleep(POLL_INTERVAL).await;
             }
         }
-        failed
+        timed_out
     }
 }
 
 fn group(state: &CollectiveState) -> GroupId {
     state.who.group.clone()
+}
+
+fn group_and_leader(handle: &Handle) -> (GroupId, Option<NodeId>) {
+    (handle.gauges.who().group.clone(), handle.view.borrow().leader.clone())
 }
 
 fn is_leader(state: &CollectiveState) -> bool {
@@ -207,15 +236,18 @@ fn is_following(state: &CollectiveState, since: Time) -> bool {
 /// Whether this member leads, and another voter has reported after `since` that it can run the
 /// work.
 fn has_successor(state: &CollectiveState, since: Time, may_refuse: bool) -> bool {
+    if !is_leader(state) {
+        return false;
+    }
+
     let mut heard =
         target::candidates(state, None).filter(|other| heard_since(state, other, since));
-    is_leader(state)
-        && heard.any(|other| match Obstacle::of(state, other) {
-            None => true,
-            // Such a member does try the work, if the drain happens anyway.
-            Some(Obstacle::Unfit | Obstacle::Failed) => !may_refuse,
-            Some(_) => false,
-        })
+    heard.any(|other| match Obstacle::of(state, other) {
+        None => true,
+        // Such a member does try the work, if the drain happens anyway.
+        Some(Obstacle::Unfit | Obstacle::Failed) => !may_refuse,
+        Some(_) => false,
+    })
 }
 
 /// Whether `member` was heard from after `since`. The first heartbeat interval does not count,

@@ -63,9 +63,14 @@ impl Fence {
 /// Hashes the names with FNV-1a; no name contains the separator 0xff. Databases store the result,
 /// so it must never change.
 pub(super) fn group_key(cluster: &str, group: &str) -> i64 {
-    let bytes = cluster.bytes().chain([0xff]).chain(group.bytes());
-    let mix = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    bytes.fold(0xcbf2_9ce4_8422_2325, mix).cast_signed()
+    const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const PRIME: u64 = 0x0100_0000_01b3;
+
+    let mut hash = OFFSET_BASIS;
+    for byte in cluster.bytes().chain([0xff]).chain(group.bytes()) {
+        hash = (hash ^ u64::from(byte)).wrapping_mul(PRIME);
+    }
+    hash.cast_signed()
 }
 
 impl fmt::Display for Fence {

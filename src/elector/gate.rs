@@ -121,16 +121,20 @@ impl<T> FenceGate<T> {
         self.admission.reset(newest);
     }
 
+    /// Waits until `fence` is admitted, and then for the resource's `lock`.
     async fn lock<F: Future>(
         &self,
         fence: Fence,
         lock: impl Fn() -> F,
     ) -> Result<(F::Output, Pass), OutdatedFence> {
         if self.group_key.is_some_and(|bound| bound != fence.group_key()) {
-            return Err(OutdatedFence { fence: fence.get(), newest: 0 });
+            return Err(OutdatedFence::wrong_group(fence.get()));
         }
+
         loop {
             let pass = self.admission.admit(fence, self.wait_max).await?;
+            // If a newer fence arrives during the wait for the lock, the next `admit` refuses this
+            // one.
             let guard = tokio::select! {
                 biased;
                 () = pass.superseded.cancelled() => continue,

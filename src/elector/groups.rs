@@ -37,6 +37,7 @@ pub(super) fn tolerant_timing(pause: Duration, groups: usize) -> Result<Timing, 
     if groups <= REPEATING_GROUPS_MAX {
         return Ok(timing);
     }
+
     let heartbeat = timing.heartbeat.max(default_heartbeat(groups));
     Ok(Timing::for_pause(pause, heartbeat, heartbeat))
 }
@@ -104,6 +105,8 @@ pub async fn balance(electors: &[Elector]) -> usize {
     handed_over.len()
 }
 
+/// Returns the first group led here whose move would even out the loads, and its least loaded
+/// target.
 fn next_to_hand_over<'a>(
     electors: &'a [Elector],
     survey: &Survey,
@@ -111,17 +114,23 @@ fn next_to_hand_over<'a>(
 ) -> Option<(&'a Elector, NodeId)> {
     let loads = Loads::count(electors.iter().filter_map(|elector| elector.view().leader));
 
-    survey.led().find_map(|(at, group)| {
+    for (at, group) in survey.led() {
         let me = &group.state.who.node;
+        // The survey predates the moves that were made since.
         if electors[at].view().leader.as_ref() != Some(me) {
-            return None;
+            continue;
         }
 
         // The transfer waits for a member that is starting, and checks it then.
-        let (to, _) = survey::obstacles(group)
+        let target = survey::obstacles(group)
             .filter(|(_, obstacle)| matches!(obstacle, None | Some(Obstacle::Starting)))
             .filter(|(node, _)| !excluded.contains(*node))
-            .min_by_key(|(node, _)| loads.of(node))?;
-        loads.is_improved_by(me, to).then(|| (&electors[at], to.clone()))
-    })
+            .min_by_key(|(node, _)| loads.of(node));
+        if let Some((to, _)) = target
+            && loads.is_improved_by(me, to)
+        {
+            return Some((&electors[at], to.clone()));
+        }
+    }
+    None
 }

@@ -30,6 +30,7 @@ impl Elector {
         let term = work.as_ref().map(|work| work.lease.term);
         let reason = HandoverReason::Request;
         self.shared.handle.send(Command::Resign { reason, term, caller: Some(caller) });
+
         match current_work::await_reply(work, outcome).await {
             None => Err(ResignError::AfterThisWork),
             Some(Ok(resigned)) => {
@@ -75,12 +76,14 @@ pub(super) async fn await_resignation(elector: &Elector, ending_term: Option<Ter
         let mut view = elector.shared.handle.view.clone();
         let _ =
             view.wait_for(|view| view.role != Role::Leader || Some(view.term) != ending_term).await;
+
         let (caller, resignation) = Caller::new();
         elector.shared.handle.send(Command::AwaitResignation { caller });
         if let Ok(resignation) = resignation.await {
             resignation.cancelled().await;
         }
     };
+
     let clock = &elector.shared.clock;
     tokio::select! {
         biased;

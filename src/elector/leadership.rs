@@ -172,7 +172,7 @@ impl Leadership {
     /// [`StatusError`] if the text is too long or the elector has stopped; the status is unchanged.
     pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
         let command = Command::set_status(status.as_ref(), Some(self.session.lease.term))?;
-        self.session.send(command).then_some(()).ok_or(StatusError::Stopped)
+        if self.session.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }
 
     /// The end of the lease unless it is renewed, on the clock of
@@ -193,9 +193,11 @@ impl Leadership {
     /// after that, check [`Leadership::holds_lease`].
     pub async fn verify(&self) -> Result<(), LossCause> {
         self.check()?;
+
         let (caller, answer) = Caller::new();
         let on_handover = self.session.on_handover;
         self.session.send(Command::Verify { term: self.session.lease.term, on_handover, caller });
+
         let verdict = tokio::select! {
             biased;
             cause = self.lost() => Err(cause),
@@ -236,6 +238,7 @@ impl Leadership {
     pub(super) async fn sleep_until(&self, at: Time) -> Result<(), LossCause> {
         self.check()?;
         self.session.check_sleep(at);
+
         if at <= self.now() {
             // Yield, so that the task of a loop that never waits can see a signal or drop the work.
             tokio::task::yield_now().await;
@@ -246,6 +249,7 @@ impl Leadership {
                 () = driver::until(at, self.session.lease.clock()) => {}
             }
         }
+
         // After a pause of the process, the timer may fire before the token is cancelled.
         self.check()
     }
@@ -345,8 +349,9 @@ impl Leadership {
     /// Records a stored attempt that has no outcome, so that `hustings why` can name its task.
     #[cfg(feature = "agent")]
     pub(crate) fn report_lost_step(&self, task: &str, step: &str, attempt: u32, gave_up: bool) {
-        let [task, step] = [task, step]
-            .map(|name| crate::types::truncated(name, crate::observer::STATUS_LEN_MAX).to_owned());
+        let max = crate::observer::STATUS_LEN_MAX;
+        let task = crate::types::truncated(task, max).to_owned();
+        let step = crate::types::truncated(step, max).to_owned();
         self.session.send(Command::Report(ReportKind::StepLost { task, step, attempt, gave_up }));
     }
 
@@ -384,10 +389,12 @@ impl Leadership {
         to: Option<NodeId>,
     ) -> impl Future<Output = Result<TransferDone, TransferError>> + Send + use<> {
         let (caller, outcome) = Caller::new();
-        let (term, context) = (Some(self.session.lease.term), super::caller_context());
+        let term = Some(self.session.lease.term);
+        let context = super::caller_context();
         let reason = HandoverReason::Request;
         self.session.lease.begin_command();
         self.session.send(Command::Transfer(Transfer { term, to, reason, context, caller }));
+
         let session = self.session.clone();
         async move {
             let outcome =
@@ -401,6 +408,7 @@ impl Leadership {
 /// Records that the work is ended by force, and returns why.
 pub(super) fn record_kill(session: &Session) -> LossCause {
     session.set_work_end(WorkEnd::Killed);
+
     // The watchdog may not have noted the loss yet.
     session.lease.tick(session.lease.now());
     let loss = session.lease.loss().unwrap_or(LossCause::LeaseLapsed);
@@ -411,7 +419,8 @@ pub(super) fn record_kill(session: &Session) -> LossCause {
         return loss;
     }
 
-    let (work_term, drain_limit) = (session.lease.term, whole_millis(session.lease.drain_limit()));
+    let work_term = session.lease.term;
+    let drain_limit = whole_millis(session.lease.drain_limit());
     session.send(Command::Report(ReportKind::WorkDropped { work_term, cause, drain_limit }));
     loss
 }

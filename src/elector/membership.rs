@@ -72,6 +72,7 @@ impl Elector {
         if value.len() > PROCLAIMED_LEN_MAX {
             return Err(ProclaimError::TooLong { len: value.len(), max: PROCLAIMED_LEN_MAX });
         }
+
         let (caller, outcome) = Caller::new();
         self.shared.handle.send(Command::Proclaim { value, caller });
         outcome.await.unwrap_or(Err(ProclaimError::Stopped))

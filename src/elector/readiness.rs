@@ -101,10 +101,13 @@ impl Elector {
 
     fn readiness_with(&self, reason: Option<Unready>) -> Readiness {
         let Shared { handle, group, clock, .. } = &*self.shared;
-        let (view, leads) = (self.view(), self.leadership().is_some());
+        let view = self.view();
+        let leads = self.leadership().is_some();
         let health = handle.health.current();
-        let (work, now) = (handle.gauges.running_work(), clock.now());
+        let work = handle.gauges.running_work();
+        let now = clock.now();
         let since = work.silent_since();
+
         Readiness {
             status: health.code(),
             ready: reason.is_none(),

@@ -45,6 +45,7 @@ impl StatefulSet {
         // Keep one more than the maximum, so that validation reports too many members.
         let pods = pods.take(MEMBERS_MAX + 1);
         let mut peers: Vec<_> = pods.map(|pod| (pod.clone(), Some(self.address(&pod)))).collect();
+
         if self.is_joining_pod(me) {
             let others = self.joining_pods().filter(|pod| pod != me);
             let room = MEMBERS_MAX.saturating_sub(peers.len() + 1);
@@ -65,7 +66,7 @@ impl StatefulSet {
         let set = self.clone();
         AddressRule::new(move |node| {
             let pod = node.as_str();
-            set.is_joining_pod(pod).then(|| set.address(pod))
+            if set.is_joining_pod(pod) { Some(set.address(pod)) } else { None }
         })
     }
 
@@ -85,6 +86,7 @@ impl StatefulSet {
     }
 }
 
+/// The number at the end of a pod's name: 3 for `app-3`.
 pub(super) fn ordinal(pod: &str) -> Option<u32> {
     pod.rsplit_once('-')?.1.parse().ok()
 }

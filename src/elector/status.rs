@@ -29,12 +29,16 @@ impl Elector {
     pub async fn status(&self) -> Status {
         let Shared { handle, group, recent, clock, telemetry, .. } = &*self.shared;
         let state = clock.timeout(STATE_TIMEOUT, self.collective_state()).await.flatten();
-        let (view, readiness, now) = (self.view(), self.readiness(), clock.now());
-        let since = |at: Time| millis(now.since(at));
-        let (elections, conditions) = (recent.elections(group), self.conditions());
+
+        let view = self.view();
+        let readiness = self.readiness();
+        let now = clock.now();
+        let elections = recent.elections(group);
+        let conditions = self.conditions();
         let gauges = handle.gauges.driver_gauges();
         let jobs = handle.gauges.running_work().jobs().clone();
-        let leader_term = view.leader.as_ref().map(|_| view.term);
+        let leader_term = view.leader.is_some().then_some(view.term);
+
         Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: handle.gauges.who().cluster.clone(),
@@ -45,7 +49,7 @@ impl Elector {
             term: view.term.0,
             exclusive: state.as_ref().map(|state| state.is_exclusive),
             leader: view.leader,
-            leader_ms: view.leader_since.map(since),
+            leader_ms: view.leader_since.map(|since| millis(now.since(since))),
             advertised: view.advertised.as_deref().map(str::to_owned),
             heartbeat_ms: state.as_ref().map(|state| millis(state.heartbeat)),
             promise_ms: state.as_ref().map(|state| millis(state.promise)),
@@ -97,7 +101,7 @@ impl Elector {
     pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
         let of_work = current_work::of(&self.shared.handle).map(|work| work.lease.term);
         let command = Command::set_status(status.as_ref(), of_work)?;
-        self.shared.handle.send(command).then_some(()).ok_or(StatusError::Stopped)
+        if self.shared.handle.send(command) { Ok(()) } else { Err(StatusError::Stopped) }
     }
 
     /// Returns this member's ongoing problems, such as a lost quorum. Empty on a healthy member.
@@ -155,10 +159,12 @@ fn job_statuses(jobs: &JobSummary, leader_term: Option<Term>, date: WallTime) ->
 }
 
 fn job_status(name: &str, entry: &Entry, leader_term: Option<Term>) -> JobStatus {
+    // Only an attempt of the current leader is known to be running.
     let outcome = match entry.outcome {
         Some(Outcome::Running) if leader_term != Some(Term(entry.term)) => Some(Outcome::Unknown),
         outcome => outcome,
     };
+
     JobStatus {
         name: name.to_owned(),
         declared: entry.undeclared.is_none(),
@@ -184,6 +190,7 @@ fn admin_address(shared: &Shared, node: &NodeId, address: Option<&str>) -> Optio
     address.map(str::to_owned)
 }
 
+/// The addresses of peers that have bootstrapped another cluster of the same name.
 fn other_clusters(shared: &Shared, conditions: &[Condition]) -> Vec<String> {
     let foreign = conditions.iter().filter(|one| one.kind == ConditionKind::OtherBootstrap);
     let peers = foreign.flat_map(|one| &one.peers);

@@ -37,10 +37,12 @@ impl Ticker {
     /// [`LossCause`], at once, when the work is asked to stop: see [`Leadership::sleep`].
     pub async fn tick(&mut self) -> Result<(), LossCause> {
         self.lead.sleep_until(self.due).await?;
+
         let now = self.lead.now();
         // The usual delay of a timer does not shift the schedule.
         let is_late = now.since(self.due) > self.period / 10;
-        self.due = if is_late { now } else { self.due } + self.period;
+        let period_start = if is_late { now } else { self.due };
+        self.due = period_start + self.period;
         Ok(())
     }
 }

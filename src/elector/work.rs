@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::future::{Future, poll_fn};
+use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::pin;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use crate::observer::WorkFailure;
 use crate::quorum::quorum;
 use crate::types::{Millis, Term};
 
+/// The way in which one run of the work ended.
 pub(crate) enum Outcome {
     Returned(Result<(), BoxError>),
     /// The work was dropped, because the lease was lost or the drain limit passed.
@@ -75,37 +77,11 @@ impl Elector {
             let session = owner.session();
             self.shared.set_session(session);
             let outcome = drive(session, work(Leadership::non_owning(session.clone(), when))).await;
-            let (term, limit) = (session.lease.term, session.lease.drain_limit());
-            let lost = !session.holds(session.lease.now());
-            let (resigned, handing_over) =
-                (session.lease.has_resigned(), session.lease.has_pending_command());
-            let result = match outcome {
-                Outcome::Returned(Ok(())) if !lost && !handing_over => {
-                    session.set_work_end(WorkEnd::Finished);
-                    Ok(())
-                }
-                Outcome::Returned(Ok(())) => continue,
-                Outcome::Dropped(cause) => {
-                    warn_of_drop(self, term, cause, limit);
-                    continue;
-                }
-                Outcome::Returned(Err(error)) if !lost || gives_up(&error) => {
-                    session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
-                    Err(LeadError::Work(error))
-                }
-                // A propagated `LossCause`, as from `lead.sleep(..).await?`, is no failure.
-                Outcome::Returned(Err(error)) if is_caused_by::<LossCause>(&error) => continue,
-                Outcome::Returned(Err(error)) if resigned => {
-                    session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
-                    continue;
-                }
-                Outcome::Returned(Err(error)) => {
-                    crate::logging::log_and_wait(move || {
-                        tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
-                    });
-                    continue;
-                }
-            };
+
+            let term = session.lease.term;
+            let ControlFlow::Break(result) = finish_run(self, session, outcome) else { continue };
+
+            // While another call works under this leadership, the node does not step down.
             let is_last = owner.is_last();
             drop(owner);
             await_resignation(self, is_last.then_some(term)).await;
@@ -159,12 +135,13 @@ impl Elector {
         Fut: Future<Output = Result<(), BoxError>>,
     {
         let mut leading = pin!(catch_panic(run_with_retries(self, work)));
-        let ended = tokio::select! {
+        let ended_before_signal = tokio::select! {
             biased;
             ended = &mut leading => Some(ended),
             _ = signal => None,
         };
-        let ended = match ended {
+
+        let ended = match ended_before_signal {
             Some(ended) => {
                 if matches!(ended, Ok(Ok(()))) && !self.shared.is_leaving() {
                     warn_of_leaving(self);
@@ -178,8 +155,54 @@ impl Elector {
                 ended
             }
         };
+
         ended.unwrap_or_else(|panic| resume_unwind(panic))
     }
+}
+
+/// Records how a run of the work ended, and decides whether `while_leader` returns (`Break`) or
+/// waits to lead again (`Continue`).
+fn finish_run(
+    elector: &Elector,
+    session: &Session,
+    outcome: Outcome,
+) -> ControlFlow<Result<(), LeadError>> {
+    let lease = &session.lease;
+    let still_leads = session.holds(lease.now());
+    let has_resigned = lease.has_resigned();
+    let is_handing_over = lease.has_pending_command();
+
+    let error = match outcome {
+        Outcome::Returned(Ok(())) if still_leads && !is_handing_over => {
+            session.set_work_end(WorkEnd::Finished);
+            return ControlFlow::Break(Ok(()));
+        }
+        Outcome::Returned(Ok(())) => return ControlFlow::Continue(()),
+        Outcome::Dropped(cause) => {
+            warn_of_drop(elector, lease.term, cause, lease.drain_limit());
+            return ControlFlow::Continue(());
+        }
+        Outcome::Returned(Err(error)) => error,
+    };
+
+    if still_leads || gives_up(&error) {
+        session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
+        return ControlFlow::Break(Err(LeadError::Work(error)));
+    }
+
+    // A propagated `LossCause`, as from `lead.sleep(..).await?`, is no failure.
+    if is_caused_by::<LossCause>(&error) {
+        return ControlFlow::Continue(());
+    }
+
+    if has_resigned {
+        session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
+    } else {
+        crate::logging::log_and_wait(move || {
+            tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
+        });
+    }
+    ControlFlow::Continue(())
 }
 
 pub(crate) fn gives_up(error: &BoxError) -> bool {
@@ -200,16 +223,19 @@ pub(crate) async fn drive(
     let mut expired = pin!(session.lease.expired());
     let mut stop_requested = pin!(session.stop_requested());
     let mut has_seen_stop = false;
+
     poll_fn(|context| {
         if !has_seen_stop && stop_requested.as_mut().poll(context).is_ready() {
             has_seen_stop = true;
             session.mark_polled();
         }
+
         // Also read the clock: on a busy machine this poll may come before the watchdog runs.
         let expired = expired.as_mut().poll(context).is_ready() || session.lease.has_expired();
         if expired {
             return Poll::Ready(Outcome::Dropped(record_kill(session)));
         }
+
         let _inside = PolledWork::enter(session);
         work.as_mut().poll(context).map(Outcome::Returned)
     })
@@ -226,7 +252,9 @@ fn warn_of_drop(elector: &Elector, term: Term, cause: LossCause, limit: Duration
         _ => "its lease was lost. If a pause of the process or the network caused that, set tolerate_pauses above its length"
             .to_owned(),
     };
-    let (group, node) = (elector.shared.group.clone(), elector.shared.handle.node.clone());
+
+    let group = elector.shared.group.clone();
+    let node = elector.shared.handle.node.clone();
     crate::logging::log_and_wait(move || {
         tracing::warn!(target: "hustings::election", %group, %node, term = term.0, %cause, "the work was dropped: {why}");
     });
@@ -245,13 +273,16 @@ pub(crate) async fn catch_panic<T>(future: impl Future<Output = T>) -> std::thre
 /// `Ok` by mistake stops them one after another.
 fn warn_of_leaving(elector: &Elector) {
     let voters = elector.members().iter().filter(|member| member.voter).count();
-    let (left, needed) = (voters.saturating_sub(1), quorum(voters));
+    let left = voters.saturating_sub(1);
+    let needed = quorum(voters);
     let effect = match left.checked_sub(needed) {
         None => "no leader can be elected until it is back",
         Some(0) => "if one more stops, no leader can be elected",
         Some(_) => "each one whose work returns Ok leaves too",
     };
-    let (group, node) = (elector.shared.group.clone(), elector.shared.handle.node.clone());
+
+    let group = elector.shared.group.clone();
+    let node = elector.shared.handle.node.clone();
     crate::logging::log_and_wait(move || {
         tracing::warn!(
             target: "hustings::election", %group, %node,
@@ -270,8 +301,12 @@ where
     loop {
         match elector.while_leader(&mut work).await {
             Err(LeadError::Work(error)) if gives_up(&error) => {
-                let error = error.downcast::<GiveUp>().map(|given_up| given_up.into_inner());
-                return Err(LeadError::Work(error.unwrap_or_else(|outer| outer)));
+                // A `GiveUp` that is only the source of another error stays wrapped.
+                let error = match error.downcast::<GiveUp>() {
+                    Ok(given_up) => given_up.into_inner(),
+                    Err(outer) => outer,
+                };
+                return Err(LeadError::Work(error));
             }
             // The driver has recorded the failure, and applies the backoff.
             Err(LeadError::Work(_)) => {}

@@ -35,6 +35,7 @@ impl ElectorBuilder {
         self.serve_admin()
     }
 
+    /// Returns a transport that serves everything but elections, if `serve_admin` was called.
     pub(super) fn admin_port(&self, config: &Config) -> Option<Box<dyn AnyTransport>> {
         if !self.serves_admin {
             return None;
@@ -69,7 +70,8 @@ impl ElectorBuilder {
         let mut seen = Vec::new();
         for node in &config.members {
             let address = admin.of(node, listed.get(node).map(|address| &**address));
-            if (address.is_none() && *node != config.node) || seen.contains(&address) {
+            let is_missing = address.is_none() && *node != config.node;
+            if is_missing || seen.contains(&address) {
                 let advice = "members share a host or have no address, so say where the CLI \
                               reaches each: .admin_addresses(|node| Some(format!(\"{node}:7300\")))";
                 return Err(StartError::Missing { what: "admin_addresses", advice });
@@ -81,10 +83,16 @@ impl ElectorBuilder {
 }
 
 impl AdminAddresses {
-    /// `address` is the member's address for the transport.
+    /// Returns the rule's address for `node`, or else the admin port on the host of `address`, the
+    /// member's address for the transport.
     pub(in crate::elector) fn of(&self, node: &NodeId, address: Option<&str>) -> Option<String> {
         let chosen = self.rule.as_ref().and_then(|rule| rule.address_of(node));
-        chosen.or_else(|| Some(format!("{}:{}", host_of(address?)?, self.port)))
+        if chosen.is_some() {
+            return chosen;
+        }
+
+        let host = host_of(address?)?;
+        Some(format!("{host}:{}", self.port))
     }
 }
 

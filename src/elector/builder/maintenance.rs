@@ -23,7 +23,9 @@ impl Options {
 
     /// Returns the policy for balancing these groups. Warns if `rebalance_after` has no effect.
     pub(super) fn balancing(&self, configs: &[Config]) -> balancer::Policy {
-        if let (Some(_), [config]) = (self.rebalance_after, configs) {
+        if self.rebalance_after.is_some()
+            && let [config] = configs
+        {
             tracing::warn!(
                 target: "hustings::election", node = %config.node,
                 "rebalance_after has no effect, because this member has only one group: start all groups with one \

@@ -125,6 +125,7 @@ impl ElectorBuilder {
         self
     }
 
+    /// Enforces `expect_members`, and warns of a member list that looks like a mistake.
     pub(super) fn check_member_count(&self, config: &Config) -> Result<(), StartError> {
         // Volatile members always bootstrap.
         let bootstraps = match &self.storage {
@@ -132,6 +133,7 @@ impl ElectorBuilder {
             Some(StorageKind::Custom(storage)) if storage.is_volatile() => true,
             _ => !config.join_existing,
         };
+
         match self.expected_members {
             Some(expected) if bootstraps && expected != config.members.len() => {
                 return Err(StartError::MemberCount { expected, listed: config.members.clone() });
@@ -139,6 +141,7 @@ impl ElectorBuilder {
             None if bootstraps && config.members.len() == 1 => warnings::single_member(config),
             _ => {}
         }
+
         warnings::shared_address(config, &self.peers);
         Ok(())
     }
@@ -147,18 +150,22 @@ impl ElectorBuilder {
     pub(super) fn apply_statefulset(&mut self) -> Result<(), StartError> {
         let first_ordinal = self.first_ordinal;
         let Some(set) = &mut self.statefulset else {
+            if first_ordinal == 0 {
+                return Ok(());
+            }
             let advice = ".first_ordinal(..) needs .peers_of_statefulset(\"planner\", 3, 7300)";
-            let missing = StartError::Missing { what: "the StatefulSet", advice };
-            return if first_ordinal == 0 { Ok(()) } else { Err(missing) };
+            return Err(StartError::Missing { what: "the StatefulSet", advice });
         };
+
         let pod = self.node.insert(match self.node.clone() {
             Some(name) if ordinal(&name).is_some() => name,
             Some(host) => pod_of(&host).to_owned(),
             None => pod_of(&std::env::var("HOSTNAME").unwrap_or_default()).to_owned(),
         });
-        if ordinal(pod) < Some(first_ordinal) {
+        if ordinal(pod).is_none_or(|ordinal| ordinal < first_ordinal) {
             return Err(StartError::NotAPod { name: pod.clone(), first_ordinal });
         }
+
         set.set_name_from_pod(pod, first_ordinal);
         self.listen.get_or_insert_with(|| format!("{ANY_ADDRESS}:{}", set.port));
         self.join_existing |= set.is_joining_pod(pod);
@@ -171,18 +178,22 @@ impl ElectorBuilder {
         self.statefulset.as_ref().is_some_and(|set| set.is_joining_pod(pod))
     }
 
+    /// Returns the policy for automatic joins and removals; `None` without a rule for addresses.
     pub(super) fn autopilot_policy(&self) -> Option<Policy> {
         let statefulset_rule = self.statefulset.as_ref().map(StatefulSet::address_rule);
+        let addresses = self.admit_rule.clone().or(statefulset_rule)?;
+
         #[cfg(feature = "tls-no-provider")]
         let has_certificates = self.tls.is_some();
         #[cfg(not(feature = "tls-no-provider"))]
         let has_certificates = false;
+
         Some(Policy {
             highest_first: self.admit_rule.is_none(),
             remove_after: self.plus_tolerance(self.remove_after),
             admits_unauthenticated: !has_certificates
                 && (self.insecure || self.admit_rule.is_some()),
-            addresses: self.admit_rule.clone().or(statefulset_rule)?,
+            addresses,
         })
     }
 
@@ -195,12 +206,18 @@ impl ElectorBuilder {
     pub(super) fn addresses(&self) -> BTreeMap<NodeId, Arc<str>> {
         let listed =
             self.peers.iter().filter_map(|(node, address)| Some((node.clone(), address.clone()?)));
-        let set = self.statefulset.iter();
-        let joining =
-            set.flat_map(|set| set.joining_pods().map(|pod| (pod.clone(), set.address(&pod))));
-        let parsed =
-            |(node, address): (String, String)| Some((NodeId::new(node).ok()?, address.into()));
-        listed.chain(joining).filter_map(parsed).collect()
+        let joining = self
+            .statefulset
+            .iter()
+            .flat_map(|set| set.joining_pods().map(|pod| (pod.clone(), set.address(&pod))));
+
+        let mut addresses = BTreeMap::new();
+        for (node, address) in listed.chain(joining) {
+            if let Ok(node) = NodeId::new(node) {
+                addresses.insert(node, address.into());
+            }
+        }
+        addresses
     }
 }
 

@@ -126,8 +126,10 @@ impl ElectorBuilder {
             self.served_journal = Some(journal.source());
             self.observers.insert(0, Box::new(journal));
         }
+
         let recent = Recent::new(self.explain_capacity);
         self.observers.insert(0, Box::new(recent.clone()));
+
         let telemetry = if self.propagator.is_some() {
             TelemetryStatus::unknown("the application's own observer handles telemetry")
         } else if self.has_default_telemetry {
@@ -138,6 +140,7 @@ impl ElectorBuilder {
                 "telemetry is off: remove .without_telemetry(), or for `hustings run` set OTEL_EXPORTER_OTLP_ENDPOINT",
             )
         };
+
         if self.writes_log {
             self.observers.push(Box::new(Log::default()));
         }
@@ -146,9 +149,12 @@ impl ElectorBuilder {
 
     #[cfg(feature = "telemetry")]
     fn add_default_telemetry(&mut self, uses_grpc: bool) -> TelemetryStatus {
-        let (peers, writes_log) = (self.addresses(), std::mem::take(&mut self.writes_log));
+        let peers = self.addresses();
+        // `Spans` takes over the log lines, so no `Log` observer is added.
+        let writes_log = std::mem::take(&mut self.writes_log);
         #[cfg(feature = "cli")]
         let scraped = self.metrics_page.as_ref().map(crate::telemetry::MetricsPage::metrics);
+
         let automatic = crate::telemetry::Automatic::new(move |spans| {
             let peers = peers.into_iter().map(|(node, address)| (node.to_string(), address));
             let spans = spans.peers(peers).writes_log(writes_log);
@@ -156,6 +162,7 @@ impl ElectorBuilder {
             let spans = spans.mirror_metrics(scraped);
             if uses_grpc { spans.rpc_system("grpc") } else { spans }
         });
+
         self.observers.push(Box::new(automatic.clone()));
         self.propagator = Some(Box::new(automatic));
         TelemetryStatus::unknown("no span has been started yet")

@@ -29,9 +29,9 @@ impl ElectorBuilder {
         self.apply_statefulset()?;
         let mut configs = vec![self.config()?];
         self.apply_timing(&mut configs)?;
+
         let electors = self.run(configs).await?;
-        let none = || StartError::Driver("it has no group".into());
-        electors.into_iter().next().ok_or_else(none)
+        electors.into_iter().next().ok_or_else(|| StartError::Driver("it has no group".into()))
     }
 
     /// Starts an elector for each of these groups, in their order. All share the port, the data
@@ -62,7 +62,9 @@ impl ElectorBuilder {
         groups: impl IntoIterator<Item = G>,
     ) -> Result<Vec<Elector>, StartError> {
         self.apply_statefulset()?;
-        let (mut configs, mut seen) = (Vec::new(), BTreeSet::new());
+
+        let mut configs = Vec::new();
+        let mut seen = BTreeSet::new();
         for group in groups {
             self.group = Some(group.into());
             let config = self.config()?;
@@ -75,11 +77,13 @@ impl ElectorBuilder {
             let advice = "name at least one: .start_groups([\"billing\"])";
             return Err(StartError::Missing { what: "groups", advice });
         }
+
         groups::spread_priorities(&mut configs);
         self.maintenance.is_spread = true;
         self.apply_timing(&mut configs)?;
         groups::limit_repeats(&mut configs);
         groups::widen_succession_slots(&mut configs);
+
         self.run(configs).await
     }
 
@@ -92,15 +96,21 @@ impl ElectorBuilder {
         let advertised = self.take_advertised()?;
 
         let storage = self.open_storage(&configs[0]).await?;
-        configs.iter_mut().for_each(|config| config.volatile = storage.is_volatile());
-        let policy = self.autopilot_policy().filter(|_| !storage.is_volatile());
-        self.check_can_join(storage.is_volatile())?;
+        let is_volatile = storage.is_volatile();
+        for config in &mut configs {
+            config.volatile = is_volatile;
+        }
+
+        // The members of a volatile cluster cannot be changed.
+        let autopilot = if is_volatile { None } else { self.autopilot_policy() };
+        self.check_can_join(is_volatile)?;
 
         let uses_grpc = self.transport.is_none();
         let transport = match self.transport.take() {
             Some(transport) => self.custom_transport(transport, &configs[0]),
             None => self.default_transport(&configs[0])?,
         };
+
         let (recent, telemetry) = self.add_builtin_observers(uses_grpc)?;
         if self.lacks_timing() {
             warnings::no_timing(&configs[0]);
@@ -108,12 +118,14 @@ impl ElectorBuilder {
         warnings::risky_settings(&configs[0]);
 
         let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
-        let (clock, work_timeout) = (self.clock.clone(), self.tolerant_work_timeout());
+        let clock = self.clock.clone();
+        let work_timeout = self.tolerant_work_timeout();
         let balancing = self.maintenance.balancing(&configs);
         let setup = self.driver_setup(configs, storage, transport, advertised);
         let handles = driver::start(setup).await?;
+
         groups::balancer::spawn(balancing, &handles, &clock);
-        if let Some(policy) = policy {
+        if let Some(policy) = autopilot {
             members::spawn_autopilot(policy, &handles, &clock);
         }
 
@@ -138,6 +150,7 @@ impl ElectorBuilder {
             }),
         };
         let electors: Vec<Elector> = handles.into_iter().zip(names).map(elector).collect();
+
         if let Some(handle) = all_groups.first() {
             let admin = AdminHandler::of(&electors, self.served_journal);
             #[cfg(feature = "cli")]
@@ -182,13 +195,15 @@ impl ElectorBuilder {
 
     fn take_advertised(&mut self) -> Result<Option<String>, StartError> {
         let advertised = self.advertised.take().filter(|text| !text.is_empty());
-        if let Some(text) = advertised.as_ref().filter(|text| text.len() > ADVERTISED_LEN_MAX) {
-            let (what, len) = ("the advertised value", text.len());
+        let len = advertised.as_ref().map_or(0, String::len);
+        if len > ADVERTISED_LEN_MAX {
+            let what = "the advertised value";
             return Err(StartError::TooLong { what, len, max: ADVERTISED_LEN_MAX });
         }
         Ok(advertised)
     }
 
+    /// Builds the configuration of the group `self.group`. `apply_timing` sets its timing.
     pub(super) fn config(&self) -> Result<Config, StartError> {
         let cluster =
             required(&self.cluster, "cluster", "name the cluster with .cluster(\"planner\")")?;
@@ -197,11 +212,13 @@ impl ElectorBuilder {
             let advice = "list every member, this one included, with .peers([(\"planner-0\", \"planner-0:7300\"), ..])";
             return Err(StartError::Missing { what: "peers", advice });
         }
+
         let members =
             self.peers.iter().map(|(peer, _)| NodeId::new(peer).map_err(name_error("peer")));
         let members = members.collect::<Result<_, _>>()?;
         let cluster = ClusterId::new(cluster).map_err(name_error("cluster"))?;
         let node = NodeId::new(node).map_err(name_error("node"))?;
+
         let mut config = Config::new(cluster, node, members);
         if let Some(group) = &self.group {
             config.group = GroupId::new(group).map_err(name_error("group"))?;

@@ -65,6 +65,7 @@ impl ElectorBuilder {
     ) -> Result<Box<dyn Storage>, StartError> {
         let advice = "keep votes with .data_dir(\"/var/lib/planner\"), or accept losing them with .volatile()";
         let missing = StartError::Missing { what: "storage", advice };
+
         Ok(match self.storage.take().ok_or(missing)? {
             StorageKind::Directory(directory) => {
                 let opened = open_directory(&directory, config, &self.clock).await;
@@ -98,6 +99,7 @@ async fn open_directory(
 ) -> Result<FileStorage, StorageError> {
     let own_lock_deadline = clock.now() + FORMER_LIFE_MAX;
     let mut fork_deadline = None;
+
     loop {
         let opened = FileStorage::open(directory, &config.cluster, &config.node);
         let now = clock.now();
@@ -106,6 +108,7 @@ async fn open_directory(
             Err(StorageError::Locked { .. }) => *fork_deadline.get_or_insert(now + FORK_LOCK_WAIT),
             _ => return opened,
         };
+
         if now >= until {
             return opened;
         }

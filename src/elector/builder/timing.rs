@@ -83,6 +83,7 @@ impl ElectorBuilder {
         expects_peers && !self.is_in_memory && !has_chosen
     }
 
+    /// Sets each group's timing, fastest heartbeat and limit for a stalled write.
     pub(super) fn apply_timing(&self, configs: &mut [Config]) -> Result<(), ConfigError> {
         let count = configs.len();
         let timing = match (&self.timing, self.tolerance) {
@@ -93,10 +94,12 @@ impl ElectorBuilder {
         if let Some(pause) = self.tolerance {
             timing.check_tolerance(pause, self.fastest_heartbeat)?;
         }
+
         // Several groups share a thread, and each would add the CPU cost of faster heartbeats.
         let adapts = self.timing.is_none() && self.tolerance.is_none() && count == 1;
-        let fastest =
-            self.fastest_heartbeat.or_else(|| timing.default_fastest().filter(|_| adapts));
+        let default_fastest = if adapts { timing.default_fastest() } else { None };
+        let fastest = self.fastest_heartbeat.or(default_fastest);
+
         let stall = timing.tolerated_pause().saturating_add(WRITE_AFTER_PAUSE);
         for config in configs {
             config.timing = timing.clone();
@@ -143,8 +146,9 @@ mod tests {
 
     #[test]
     fn only_the_default_timing_speeds_up_by_itself() {
-        let (new, given) =
-            (ElectorBuilder::new, || ElectorBuilder::new().timing(Timing::of(SECOND)));
+        let new = ElectorBuilder::new;
+        let given = || ElectorBuilder::new().timing(Timing::of(SECOND));
+
         assert_eq!(config_of(new()).fastest_heartbeat, Some(SECOND / 100));
         assert_eq!(config_of(new().tolerate_pauses(SECOND)).fastest_heartbeat, None);
         assert_eq!(config_of(given()).fastest_heartbeat, None);

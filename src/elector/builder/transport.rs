@@ -94,14 +94,19 @@ impl ElectorBuilder {
 
     /// Describes the settings that apply only to the member's own port.
     fn port_settings(&self) -> Vec<String> {
-        let settings = [
-            self.listen.as_ref().map(|address| format!("the listen address {address:?}")),
-            #[cfg(feature = "tls-no-provider")]
-            (self.tls.is_some() && !self.is_in_memory).then(|| "tls".to_owned()),
-            #[cfg(feature = "grpc")]
-            (self.local_admin && !self.is_in_memory).then(|| "local_admin".to_owned()),
-        ];
-        settings.into_iter().flatten().collect()
+        let mut settings = Vec::new();
+        if let Some(address) = &self.listen {
+            settings.push(format!("the listen address {address:?}"));
+        }
+        #[cfg(feature = "tls-no-provider")]
+        if self.tls.is_some() && !self.is_in_memory {
+            settings.push("tls".to_owned());
+        }
+        #[cfg(feature = "grpc")]
+        if self.local_admin && !self.is_in_memory {
+            settings.push("local_admin".to_owned());
+        }
+        settings
     }
 
     #[cfg(feature = "grpc")]
@@ -111,6 +116,7 @@ impl ElectorBuilder {
     ) -> Result<Arc<dyn AnyTransport>, StartError> {
         let advice = "give the address to listen on with .listen(\"0.0.0.0:7300\")";
         let listen = super::required(&self.listen, "listen", advice)?.to_owned();
+
         let peers = config.members.iter().zip(&self.peers);
         let grpc = GrpcConfig {
             node: config.node.clone(),
@@ -134,6 +140,8 @@ impl ElectorBuilder {
         if let Some(tls) = &self.tls {
             return Security::Tls(tls.clone().cluster(config.cluster.clone()));
         }
+
+        // Only TLS needs the configuration.
         let _ = config;
         match (self.insecure, self.local_admin) {
             (true, true) => Security::InsecureLocalAdmin,

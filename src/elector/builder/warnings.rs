@@ -30,6 +30,7 @@ pub(super) fn no_timing(config: &Config) {
             config.timing.heartbeat.as_millis()
         ),
     };
+
     tracing::warn!(
         target: "hustings::election", node = %config.node,
         "no timing was chosen: with the default, a brief pause on a busy host ends the leadership and restarts the \
@@ -61,14 +62,15 @@ pub(super) fn single_member(config: &Config) {
 /// Warns if two peers have the same address. This is not an error: one DNS name that resolves to
 /// every member works, after some failed attempts.
 pub(super) fn shared_address(config: &Config, peers: &[(String, Option<String>)]) {
-    let shared = peers.iter().enumerate().find_map(|(at, (second, address))| {
-        let (first, _) = peers[..at].iter().find(|(_, other)| other == address)?;
-        Some((first, second, address.as_ref()?))
-    });
-    if let Some((first, second, address)) = shared {
+    for (at, (second, address)) in peers.iter().enumerate() {
+        let Some(address) = address else { continue };
+        let earlier = peers[..at].iter().find(|(_, other)| other.as_ref() == Some(address));
+        let Some((first, _)) = earlier else { continue };
+
         tracing::warn!(
             target: "hustings::election", node = %config.node,
             "the peers {first} and {second} have the same address, {address:?}: give each member its own"
         );
+        return;
     }
 }

@@ -13,14 +13,20 @@ const MEMBERS_MAX: usize = 180;
 pub(crate) fn header<'a>(members: impl Iterator<Item = &'a str> + Clone) -> String {
     let leaderships = members.clone().filter(|member| is_leadership(member));
     let others = members.filter(|member| !is_leadership(member));
-    let (mut header, mut count) = (String::new(), 0);
+
+    let mut header = String::new();
+    let mut count = 0;
     for member in leaderships.chain(others) {
         let before = header.len();
-        header.push_str(if count == 0 { "" } else { "," });
-        match write(member, &mut header) && header.len() <= BAGGAGE_LEN_MAX {
-            true => count += 1,
-            false => header.truncate(before),
+        if count > 0 {
+            header.push(',');
         }
+        if !write_member(member, &mut header) || header.len() > BAGGAGE_LEN_MAX {
+            header.truncate(before);
+            continue;
+        }
+
+        count += 1;
         if count == MEMBERS_MAX {
             break;
         }
@@ -33,25 +39,41 @@ pub(crate) fn is_leadership(member: &str) -> bool {
     [FENCE, ELECTION].iter().any(|kind| member.trim_start().starts_with(kind))
 }
 
-/// Appends `key=value;property`, and percent-encodes what a value may not contain. `false` if there
-/// is no value, or a key is no token.
-fn write(member: &str, into: &mut String) -> bool {
-    for (index, piece) in member.split(';').enumerate() {
-        let (key, value) = piece.split_once('=').map_or((piece, None), |(k, v)| (k, Some(v)));
-        let key = key.trim();
-        if index > 0 && piece.trim().is_empty() {
-            continue;
-        }
-        if !is_token(key) || (index == 0 && value.is_none()) {
+/// Appends `key=value` and any `;property` after it. Returns `false` if there is no value, or a key
+/// is no token. The caller must then discard what was appended.
+fn write_member(member: &str, into: &mut String) -> bool {
+    let mut pieces = member.split(';');
+    let pair = pieces.next().unwrap_or_default();
+    if !pair.contains('=') || !write_pair(pair, into) {
+        return false;
+    }
+
+    for property in pieces.filter(|piece| !piece.trim().is_empty()) {
+        into.push(';');
+        if !write_pair(property, into) {
             return false;
         }
-        into.extend([if index == 0 { "" } else { ";" }, key, value.map_or("", |_| "=")]);
-        for byte in value.unwrap_or_default().trim().bytes() {
-            match byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\') {
-                true => into.push(byte.into()),
-                // Writing to a string cannot fail.
-                false => drop(write!(into, "%{byte:02X}")),
-            }
+    }
+    true
+}
+
+/// Appends `key` or `key=value`, and percent-encodes what a value may not contain. Returns `false`
+/// if the key is no token.
+fn write_pair(pair: &str, into: &mut String) -> bool {
+    let key = super::key(pair);
+    if !is_token(key) {
+        return false;
+    }
+    into.push_str(key);
+
+    let Some((_, value)) = pair.split_once('=') else { return true };
+    into.push('=');
+    for byte in value.trim().bytes() {
+        if byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\') {
+            into.push(byte.into());
+        } else {
+            // Writing to a string cannot fail.
+            let _ = write!(into, "%{byte:02X}");
         }
     }
     true

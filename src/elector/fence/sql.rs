@@ -123,6 +123,7 @@ impl Fence {
         let grace_ms = timeout_ms(wait_max) / 2;
         // PostgreSQL ignores a statement timeout that is not below the transaction's.
         let transaction_ms = timeout_ms(wait_max.saturating_mul(2));
+
         // An uncommitted row is invisible, but `pg_locks` is not. So the holder of the lock `key`
         // publishes its token as a second lock, `key XOR token`. Both end with the transaction, so
         // they never mark a pooled session that has moved on. The grace period leaves a running

@@ -54,7 +54,9 @@ impl Admission {
     ) -> Result<Pass, OutdatedFence> {
         let mut deadline = std::pin::pin!(sleep(wait_max));
         let mut timed_out = false;
+
         loop {
+            // Created before the check, so that a pass that is dropped in between is not missed.
             let drained = self.drained.notified();
             let superseded = {
                 let mut state = self.state();
@@ -65,8 +67,9 @@ impl Admission {
                 }
                 superseded
             };
+
             if timed_out {
-                return Err(OutdatedFence { fence: fence.get(), newest: fence.get() });
+                return Err(OutdatedFence::busy(fence.get()));
             }
             tokio::select! {
                 () = drained => {}
@@ -94,13 +97,17 @@ impl Admission {
 impl State {
     /// Makes `fence` the newest, unless it is outdated, implausible or of another group.
     fn advance(&mut self, fence: Fence) -> Result<(), OutdatedFence> {
-        let (group_key, fence, newest) = (fence.group_key(), fence.get(), self.newest);
+        let group_key = fence.group_key();
+        let fence = fence.get();
+        let newest = self.newest;
+
         if self.group_key.is_some_and(|bound| bound != group_key) {
-            return Err(OutdatedFence { fence, newest: 0 });
+            return Err(OutdatedFence::wrong_group(fence));
         }
         if fence < newest || fence - newest > FENCE_JUMP_MAX {
             return Err(OutdatedFence { fence, newest });
         }
+
         self.group_key = Some(group_key);
         self.set_newest(fence);
         Ok(())

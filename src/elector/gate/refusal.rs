@@ -49,6 +49,16 @@ impl OutdatedFence {
     pub fn is_retryable(&self) -> bool {
         self.kind() == FenceRefusal::Busy
     }
+
+    /// The refusal of a fence of another group, of which the resource has seen no token.
+    pub(super) fn wrong_group(fence: u64) -> OutdatedFence {
+        OutdatedFence { fence, newest: 0 }
+    }
+
+    /// The refusal of the newest fence, while a write of an older leader still runs.
+    pub(super) fn busy(fence: u64) -> OutdatedFence {
+        OutdatedFence { fence, newest: fence }
+    }
 }
 
 impl fmt::Display for OutdatedFence {

@@ -1,3 +1,5 @@
+//! Tests that a `FenceGate` orders the writes of successive leaders, and bounds their waits.
+
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
@@ -28,6 +30,7 @@ async fn an_outdated_leader_cannot_write() {
     let gate = FenceGate::new(vec!["empty"]);
     gate.enter(first).await.expect("it leads").push("first");
     gate.enter(second).await.expect("it leads now").push("second");
+
     let refused = gate.enter(first).await.map(|_| ()).expect_err("a newer leader was here");
     assert_eq!(refused, OutdatedFence { fence: 1, newest: 2 });
     assert_eq!(*gate.enter(second).await.expect("once more"), ["empty", "first", "second"]);
@@ -41,13 +44,14 @@ async fn a_newer_leader_waits_for_a_running_write_and_outdates_its_fence() {
     let mut new = std::pin::pin!(gate.enter(fence(6)));
     tokio::select! {
         biased;
-        _ = &mut new => panic!("two are in"),
+        _ = &mut new => panic!("two leaders hold the resource"),
         () = std::future::ready(()) => {}
     }
+
     *old += 1;
     drop(old);
     *new.await.expect("its turn") += 1;
-    gate.enter(fence(5)).await.map(|_| ()).expect_err("the door is closed");
+    gate.enter(fence(5)).await.map(|_| ()).expect_err("its fence is outdated");
     assert_eq!(*gate.enter(fence(6)).await.expect("still leads"), 2);
 }
 
@@ -57,12 +61,14 @@ async fn shared_guards_of_one_leader_block_the_next_leader() {
     let [old, new] = [1, 2].map(fence);
     let guards = [gate.share(old).await, gate.share(old).await];
     assert!(guards.iter().all(|guard| guard.as_deref().is_ok_and(|ledger| *ledger == "ledger")));
+
     let mut next = std::pin::pin!(gate.share(new));
     tokio::select! {
         biased;
-        _ = &mut next => panic!("two leaders are in"),
+        _ = &mut next => panic!("two leaders hold the resource"),
         () = std::future::ready(()) => {}
     }
+
     drop(guards);
     drop(next.await.expect("its turn"));
     gate.share(old).await.map(|_| ()).expect_err("a newer leader was here");
@@ -72,8 +78,10 @@ async fn shared_guards_of_one_leader_block_the_next_leader() {
 async fn the_first_requests_of_a_leader_run_side_by_side() {
     let gate = FenceGate::new(());
     let old = gate.enter(fence(1)).await.expect("it leads");
-    let (mut a, mut b) = (pin!(gate.share(fence(2))), pin!(gate.share(fence(2))));
+    let mut a = pin!(gate.share(fence(2)));
+    let mut b = pin!(gate.share(fence(2)));
     assert!(poll(a.as_mut()).is_pending() && poll(b.as_mut()).is_pending());
+
     drop(old);
     assert!(matches!((poll(a), poll(b)), (Poll::Ready(Ok(_)), Poll::Ready(Ok(_)))));
 }
@@ -82,12 +90,14 @@ async fn the_first_requests_of_a_leader_run_side_by_side() {
 async fn behind_a_frozen_write_the_successor_gets_a_retryable_error_after_two_seconds() {
     let gate = FenceGate::new(Vec::new());
     let mut frozen = gate.enter(fence(1)).await.expect("it leads");
+
     let began = Instant::now();
     let refused = tokio::time::timeout(10 * FENCE_WAIT_MAX, gate.enter(fence(2))).await;
     let error = refused.expect("the wait is bounded").expect_err("the old write still runs");
     assert!(began.elapsed() >= Duration::from_secs(2));
     assert!(error.is_retryable() && error.to_string().ends_with("retry"), "{error}");
     assert_eq!(refusal(gate.share(fence(1)).await), Some(FenceRefusal::Outdated));
+
     frozen.push(1);
     drop(frozen);
     gate.enter(fence(2)).await.expect("the retry").push(2);
@@ -107,13 +117,18 @@ async fn a_leader_that_stops_at_any_step_never_writes_after_its_successor() {
             drop(writes);
             tokio::task::yield_now().await;
         }));
+
         for _ in 0..steps {
             assert!(poll(old.as_mut().expect("it runs").as_mut()).is_pending());
         }
-        old.take_if(|_| is_dropped);
+        if is_dropped {
+            old = None;
+        }
+
         let first_try = gate.enter(fence(2)).await.map(|mut writes| writes.push(2));
         let is_inside = !is_dropped && matches!(steps, 1 | 2);
         assert_eq!(refusal(first_try), is_inside.then_some(FenceRefusal::Busy), "step {steps}");
+
         if let Some(old) = old {
             old.await;
         }
@@ -127,12 +142,15 @@ async fn a_leader_that_stops_at_any_step_never_writes_after_its_successor() {
 async fn queued_writes_of_an_old_leader_do_not_delay_its_successor() {
     let gate = FenceGate::new(());
     let running = gate.enter(fence(1)).await.expect("it leads");
-    let (mut queued, mut second) = (pin!(gate.enter(fence(1))), pin!(gate.enter(fence(2))));
+    let mut queued = pin!(gate.enter(fence(1)));
+    let mut second = pin!(gate.enter(fence(2)));
     let mut third = pin!(gate.enter(fence(3)));
     assert!(poll(queued.as_mut()).is_pending() && poll(second.as_mut()).is_pending());
     assert!(poll(third.as_mut()).is_pending());
+
     assert_eq!(poll(queued).map(refusal), Poll::Ready(Some(FenceRefusal::Outdated)));
     assert_eq!(poll(second).map(refusal), Poll::Ready(Some(FenceRefusal::Outdated)));
+
     drop(running);
     assert_eq!(poll(third).map(refusal), Poll::Ready(None));
 }
@@ -151,7 +169,9 @@ async fn a_leader_waits_for_its_own_write_without_a_limit() {
 fn the_wait_is_bounded_without_a_tokio_runtime() {
     let gate = FenceGate::new(()).wait_max(SHORT);
     let _frozen = poll(pin!(gate.enter(fence(1))));
-    let (mut new, began) = (pin!(gate.enter(fence(2))), Instant::now());
+    let mut new = pin!(gate.enter(fence(2)));
+    let began = Instant::now();
+
     loop {
         if let Poll::Ready(result) = poll(new.as_mut()) {
             break assert_eq!(refusal(result), Some(FenceRefusal::Busy));
@@ -176,8 +196,10 @@ async fn implausible_fences_are_refused_and_recoveries_pass() {
 #[tokio::test]
 async fn fences_of_another_group_are_refused() {
     let others = [("planner", "search", 40), ("planner", "search", 3), ("other", "main", 1)];
-    let (learned, given) = (FenceGate::new(()), FenceGate::new(()).for_group("planner", "main"));
+    let learned = FenceGate::new(());
+    let given = FenceGate::new(()).for_group("planner", "main");
     learned.enter(fence(3)).await.expect("the first fence");
+
     for gate in [learned, given] {
         for (cluster, group, term) in others {
             let other = Fence::new(cluster, group, Term(term));
@@ -193,8 +215,10 @@ async fn a_reset_lets_the_real_leader_in_again() {
         let gate = FenceGate::new(()).wait_max(SHORT);
         let inside = gate.share(wrong).await.expect("it is plausible");
         assert!(gate.share(fence(7)).await.is_err_and(|error| !error.is_retryable()));
+
         gate.reset(7);
         assert_eq!(refusal(gate.share(fence(7)).await), Some(FenceRefusal::Busy));
+
         drop(inside);
         assert_eq!(refusal(gate.share(fence(6)).await), Some(FenceRefusal::Outdated));
         assert_eq!(refusal(gate.share(fence(7)).await), None);

@@ -2,6 +2,10 @@
 //!
 //! Members do not coordinate. Each knows every group's leader, so all arrive at the same plan, and
 //! each makes its own moves in it.
+//!
+//! A *group* is an independent election, and a member's *load* is the number of groups that it
+//! leads. A *move* hands one group over from a *donor* to a *target*. A *survey* reads the state of
+//! all groups on this member, and a *sample* that of one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -40,12 +44,21 @@ struct Balancer {
     leaders: Vec<Option<NodeId>>,
     loads: Loads,
     first_start: Option<FirstStart>,
+    /// The history of each target, which limits the groups that it may get.
     receivers: BTreeMap<NodeId, Receiver>,
     phase: Phase,
     /// The group that was sampled last.
     sampled: usize,
-    /// The members whose turn comes earlier, their total load, and since when both are unchanged.
-    awaited: Option<(BTreeSet<NodeId>, usize, Time)>,
+    turn_wait: Option<TurnWait>,
+}
+
+/// The wait for the donors whose turn comes before this member's.
+struct TurnWait {
+    donors: BTreeSet<NodeId>,
+    /// Their total load, which falls as they make their moves.
+    load: usize,
+    /// Since when the donors and their load are unchanged.
+    since: Time,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,10 +74,12 @@ enum Phase {
 /// Starts the balancer's thread, if there is anything for it to do.
 pub(in crate::elector) fn spawn(policy: Policy, groups: &[Handle], clock: &Clock) {
     let is_first_start = groups.iter().all(|group| group.is_first_start);
-    if groups.len() < 2 || !is_first_start && policy.rebalance_after.is_none() {
+    let is_wanted = is_first_start || policy.rebalance_after.is_some();
+    if groups.len() < 2 || !is_wanted {
         return;
     }
 
+    let first_start = if is_first_start { Some(FirstStart::new(clock.now())) } else { None };
     let balancer = Balancer {
         policy,
         groups: groups.to_vec(),
@@ -72,11 +87,11 @@ pub(in crate::elector) fn spawn(policy: Policy, groups: &[Handle], clock: &Clock
         me: groups[0].node.clone(),
         leaders: vec![None; groups.len()],
         loads: Loads::default(),
-        first_start: is_first_start.then(|| FirstStart::new(clock.now())),
+        first_start,
         receivers: BTreeMap::new(),
         phase: Phase::Watching,
         sampled: 0,
-        awaited: None,
+        turn_wait: None,
     };
     if let Err(error) = clock.thread("hustings-groups", balancer.run()) {
         tracing::error!(target: "hustings::election", %error, "failed to start the balancing thread: this member hands over groups only when the application calls `balance`");
@@ -99,6 +114,7 @@ impl Balancer {
         }
     }
 
+    /// Updates the leaders and the loads from each group's view.
     fn count_leaders(&mut self) {
         let mut has_changed = false;
         for (group, known) in self.groups.iter().zip(&mut self.leaders) {
@@ -122,19 +138,24 @@ impl Balancer {
         for (node, receiver) in &mut self.receivers {
             receiver.record_load(now, self.loads.of(node));
         }
+
+        // The period of the first start counts from the first election.
         if self.leaders.iter().all(Option::is_none) {
             self.extend_first_start();
         }
     }
 
-    /// Asks at most one group, so that an idle member's cost does not grow with their number.
+    /// Whether this poll should survey all groups. Deciding that asks at most one group, so that an
+    /// idle member's cost does not grow with their number.
     async fn needs_survey(&mut self) -> bool {
         let is_resting = matches!(self.phase, Phase::Resting { until } if self.clock.now() < until);
-        match (self.phase, &self.first_start) {
-            (Phase::Shedding, _) => true,
+        if self.phase == Phase::Shedding {
+            true
+        } else if self.first_start.is_some() {
             // Only a survey finds the end of the first start, and no rest may delay its moves.
-            (_, Some(_)) => !is_resting || self.sample_finds_move().await,
-            (_, None) => !is_resting && self.sample_finds_move().await,
+            !is_resting || self.sample_finds_move().await
+        } else {
+            !is_resting && self.sample_finds_move().await
         }
     }
 
@@ -177,22 +198,29 @@ impl Balancer {
         }
         self.phase = Phase::Shedding;
 
-        let first_wait = self.first_start.as_ref().map(|_| first_start::wait(&survey));
-        let Some(stable) = first_wait.or(self.policy.rebalance_after) else { return };
+        // A target must have been able to take groups for this long.
+        let stable = match (&self.first_start, self.policy.rebalance_after) {
+            (Some(_), _) => first_start::wait(&survey),
+            (None, Some(stable)) => stable,
+            (None, None) => return,
+        };
         moves.retain(|planned| self.allowance(&planned.to, stable) > 0);
         if self.has_turn(&moves) {
             self.hand_over(moves, stable).await;
         }
     }
 
+    /// Returns each group that this member leads, with the members that it may move to.
     fn offers(&self, survey: &Survey) -> Vec<Offer> {
         let failed = survey.recently_failed();
-        let offer = |(group, report)| {
+
+        let mut offers = Vec::new();
+        for (group, report) in survey.led() {
             let mut targets = automatic_targets(report, self.policy.has_failback);
             targets.retain(|to| !failed.contains(to));
-            Offer { group, targets }
-        };
-        survey.led().map(offer).collect()
+            offers.push(Offer { group, targets });
+        }
+        offers
     }
 
     /// Records and returns the members that can take any of the groups.
@@ -216,6 +244,7 @@ impl Balancer {
         targets.into_iter().cloned().collect()
     }
 
+    /// Stops surveying, because the plan has no move for this member.
     fn rest(&mut self) {
         let groups = u32::try_from(self.groups.len()).unwrap_or(u32::MAX);
         self.phase = match self.phase {
@@ -223,30 +252,33 @@ impl Balancer {
             _ => Phase::Resting { until: self.clock.now() + REST_PER_GROUP * groups },
         };
         self.receivers.values_mut().for_each(Receiver::reset);
-        self.awaited = None;
+        self.turn_wait = None;
     }
 
+    /// Returns how many groups `to` may get now.
     fn allowance(&self, to: &NodeId, stable: Duration) -> usize {
         self.receivers.get(to).map_or(0, |receiver| receiver.allowance(self.clock.now(), stable))
     }
 
-    /// Members shed in the order of their names. A handover is invisible to the others while its
-    /// work stops, so two members that shed at once could both fill the same gap.
+    /// Whether this member may make its moves now. Donors take turns in the order of their names: a
+    /// handover is invisible to the others while its work stops, so two members that moved groups
+    /// at once could both fill the same gap.
     fn has_turn(&mut self, moves: &[Move]) -> bool {
         let donors = moves.iter().map(|planned| &planned.from);
         let earlier: BTreeSet<NodeId> = donors.filter(|from| **from < self.me).cloned().collect();
         let load = earlier.iter().map(|node| self.loads.of(node)).sum();
 
-        if self.awaited.as_ref().is_some_and(|(_, before, _)| load < *before) {
+        let others_have_moved = self.turn_wait.as_ref().is_some_and(|wait| load < wait.load);
+        if others_have_moved {
             self.extend_first_start();
         }
 
         // An earlier member may never move: it may lack the option, or run an older release.
         let now = self.clock.now();
-        let patience = TURN_MAX * u32::try_from(earlier.len()).unwrap_or(u32::MAX);
-        self.awaited.take_if(|(nodes, before, _)| *nodes != earlier || *before != load);
-        let (.., since) = self.awaited.get_or_insert((earlier, load, now));
-        now.since(*since) >= patience
+        let timeout = TURN_MAX * u32::try_from(earlier.len()).unwrap_or(u32::MAX);
+        self.turn_wait.take_if(|wait| wait.donors != earlier || wait.load != load);
+        let wait = self.turn_wait.get_or_insert(TurnWait { donors: earlier, load, since: now });
+        now.since(wait.since) >= timeout
     }
 
     /// Makes as many of this member's moves as their targets may get, and waits for the outcomes.

@@ -1,7 +1,8 @@
-//! The period after a cluster's first start, in which groups are balanced without an option.
+//! The period after a cluster's first start, in which the balancer spreads the leaders of the
+//! groups (independent elections) over the members even without `rebalance_after`.
 //!
-//! The order of the first campaigns is not enough: a member may start late, ask for work late, or
-//! be a witness.
+//! The order of the first campaigns is not enough for that: a member may start late, its
+//! application may ask to lead late, or it may be a witness, which only votes.
 
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ impl FirstStart {
         FirstStart { since: now }
     }
 
+    /// Restarts the period.
     pub(super) fn extend(&mut self, now: Time) {
         self.since = now;
     }

@@ -1,4 +1,6 @@
-//! Plans the fewest moves that even out the members' numbers of groups.
+//! Plans the fewest handovers (*moves*) that even out how many groups each member leads. A *group*
+//! is an independent election, named here by its index. A *donor* is a member that may give up
+//! some.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +17,7 @@ pub(super) struct Offer {
     pub(super) targets: Vec<NodeId>,
 }
 
+/// The handover of one group.
 #[derive(Debug)]
 pub(super) struct Move {
     pub(super) from: NodeId,
@@ -47,7 +50,8 @@ impl Loads {
     }
 }
 
-/// Plans the moves of `me` and of the other `donors`, each from the most to the least loaded member.
+/// Plans the moves of `me` and of the other `donors`, each from the most to the least loaded
+/// member.
 ///
 /// Names break ties, so members that see the same loads arrive at the same final loads, also when
 /// some of the moves have been made. No member therefore gives away a group that it would get back.
@@ -66,12 +70,7 @@ pub(super) fn plan(
     let mut moves = Vec::new();
     while let Some(from) = donors.iter().max_by_key(|node| (loads.of(node), *node)).cloned() {
         members.sort_by_key(|node| (loads.of(node), node.clone()));
-        let next = members.iter().filter(|to| loads.is_improved_by(&from, to)).find_map(|to| {
-            let group = if from == *me { Some(take_offer(&mut offers, to)?) } else { None };
-            Some(Move { from: from.clone(), to: to.clone(), group })
-        });
-
-        match next {
+        match next_move(me, &from, &members, &loads, &mut offers) {
             Some(next) => {
                 loads.apply(&next);
                 moves.push(next);
@@ -82,7 +81,28 @@ pub(super) fn plan(
     moves
 }
 
-/// Takes the group with the fewest other targets, so that those keep a group to take.
+/// Returns a move to the first of `members` that has at least two groups fewer than `from`. A move
+/// of `me` needs an offer for its target, and uses it up.
+fn next_move(
+    me: &NodeId,
+    from: &NodeId,
+    members: &[NodeId],
+    loads: &Loads,
+    offers: &mut Vec<Offer>,
+) -> Option<Move> {
+    for to in members.iter().filter(|to| loads.is_improved_by(from, to)) {
+        if from != me {
+            return Some(Move { from: from.clone(), to: to.clone(), group: None });
+        }
+        if let Some(group) = take_offer(offers, to) {
+            return Some(Move { from: from.clone(), to: to.clone(), group: Some(group) });
+        }
+    }
+    None
+}
+
+/// Removes an offer that `to` can take, and returns its group. It chooses the one with the fewest
+/// targets, which leaves the most choice for the other members.
 fn take_offer(offers: &mut Vec<Offer>, to: &NodeId) -> Option<usize> {
     let possible = offers.iter().enumerate().filter(|(_, offer)| offer.targets.contains(to));
     let (at, _) = possible.min_by_key(|(_, offer)| offer.targets.len())?;

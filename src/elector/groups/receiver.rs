@@ -1,4 +1,7 @@
-//! Decides when another member may receive groups automatically, and how many at once.
+//! Decides when the balancer may hand groups (independent elections) over to another member, and
+//! how many at once. That member must first have been *able* to run their work for a while. It then
+//! gets growing batches, and waits longer each time that it does not keep them. Its *load* is the
+//! number of groups that it leads.
 
 use std::time::Duration;
 
@@ -11,11 +14,12 @@ const DOUBLINGS_MAX: u32 = 5;
 /// The number of groups that a member gets in successive rounds. The first one tests its work.
 const BATCHES: [usize; 3] = [1, 8, 64];
 
+/// The balancer's history of one other member.
 #[derive(Debug, Default)]
 pub(super) struct Receiver {
-    /// Since when it could have taken groups without a break.
+    /// Since when the member has been able to take groups without a break.
     able_since: Option<Time>,
-    /// The number of this member's groups that it could not take in the last survey.
+    /// The number of groups led here that the member could not take in the last survey.
     unable_in: usize,
     /// The rounds of moves since `able_since`.
     rounds: usize,
@@ -32,15 +36,19 @@ impl Receiver {
         self.rounds = 0;
     }
 
+    /// Records that the member can take groups, except for `unable_in` of them.
     pub(super) fn record_able(&mut self, now: Time, unable_in: usize, restarted_at: Option<Time>) {
         // A member that stops its groups one by one still looks able in the rest.
         if unable_in > self.unable_in || restarted_at > self.able_since {
             self.reset();
         }
+
         self.unable_in = unable_in;
         self.able_since.get_or_insert(now);
     }
 
+    /// Ends the probation: with a setback if the member has too few groups, or else once it is
+    /// over.
     pub(super) fn record_load(&mut self, now: Time, load: usize) {
         let Some((until, expected)) = self.probation else { return };
         if load < expected {

@@ -1,4 +1,5 @@
-//! Finds the members that each group may move to, from what the groups know. It sends no message.
+//! Collects the state of this member's groups (independent elections), and finds the members that
+//! each group's leadership may move to. It asks only the local event loop, and sends no message.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,13 +22,17 @@ impl Survey {
             report
         };
 
-        let mut reports = Vec::new();
-        for chunk in groups.chunks(QUESTIONS_MAX) {
-            for report in chunk.iter().map(ask).collect::<Vec<_>>() {
-                reports.push(report.await.ok());
+        let mut reports = BTreeMap::new();
+        for (batch, handles) in groups.chunks(QUESTIONS_MAX).enumerate() {
+            let pending: Vec<_> = handles.iter().map(ask).collect();
+            for (offset, report) in pending.into_iter().enumerate() {
+                // A group that has stopped does not answer.
+                if let Ok(report) = report.await {
+                    reports.insert(batch * QUESTIONS_MAX + offset, report);
+                }
             }
         }
-        Survey(reports.into_iter().enumerate().filter_map(|(at, it)| Some((at, it?))).collect())
+        Survey(reports)
     }
 
     pub(super) fn reports(&self) -> impl Iterator<Item = &GroupReport> {
@@ -63,7 +68,8 @@ impl Survey {
         for group in self.reports().filter(|group| !reports_failure(group, &group.state.who.node)) {
             for peer in &group.peers {
                 let restarted_at = restarts.get(&peer.node).copied();
-                if reports_failure(group, &peer.node) || peer.failed_at > restarted_at {
+                let failed_since_restart = peer.failed_at > restarted_at;
+                if failed_since_restart || reports_failure(group, &peer.node) {
                     failed.insert(peer.node.clone());
                 }
             }
@@ -97,10 +103,11 @@ pub(super) fn automatic_targets(group: &GroupReport, has_failback: bool) -> Vec<
     allowed.copied().cloned().collect()
 }
 
-/// Whether `node` has a higher priority than `other` by more than their offsets in this group can
-/// account for. Failback uses the same margin.
+/// Whether `node` has a higher priority than `other`, by more than the offsets that `start_groups`
+/// adds to spread the groups. Failback uses the same margin.
 pub(super) fn outranks(group: &GroupReport, node: &NodeId, other: &NodeId) -> bool {
     let priority = |node: &NodeId| {
+        // A node that is not a peer is this member.
         let peer = group.peers.iter().find(|peer| peer.node == *node);
         usize::from(peer.map_or(group.priority, |peer| peer.priority))
     };
