@@ -91,6 +91,7 @@ use crate::transport;
 use crate::transport::{AddressRule, AnyTransport, Health, HealthWatch, Inbox};
 use crate::types::NodeId;
 
+/// The configuration and the resources with which a driver starts.
 pub(crate) struct Setup {
     /// One for each group, all for the same node.
     pub(crate) configs: Vec<Config>,
@@ -158,7 +159,8 @@ impl Handle {
         node: NodeId,
         address: Option<String>,
     ) -> Result<(), MembershipError> {
-        let (address, check) = (address.map(|text| text.trim().to_owned()), AddressCheck::Open);
+        let address = address.map(|text| text.trim().to_owned());
+        let check = AddressCheck::Pending;
         let command =
             |caller| Command::ChangeMembers(MemberChange { change, node, address, check, caller });
         self.ask(command).await.unwrap_or(Err(MembershipError::Stopped))
@@ -201,13 +203,16 @@ impl fmt::Debug for Setup {
 /// Returns a handle for each group, in order.
 pub(crate) async fn start(setup: Setup) -> Result<Vec<Handle>, StartError> {
     let (started, handles) = oneshot::channel::<Result<Started, StartError>>();
-    let (clock, on_current_runtime) = (setup.clock.clone(), setup.on_current_runtime);
+    let clock = setup.clock.clone();
+    let on_current_runtime = setup.on_current_runtime;
+
     let driver = run::run(setup, started);
     if on_current_runtime {
         clock.spawn(driver);
     } else {
         clock.runtime("hustings", driver).map_err(|error| StartError::from_spawn_error(&error))?;
     }
+
     let panicked = |_| StartError::Driver("it exited during startup".into());
     handles.await.map_err(panicked)?.map(Started::accept)
 }

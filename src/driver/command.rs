@@ -103,6 +103,7 @@ pub enum WorkEvent {
     LeaseRanOut,
 }
 
+/// The outcome of one API call's work, which lasted for `ran`.
 #[derive(Debug)]
 pub(crate) struct EndedRun {
     pub(crate) term: Term,
@@ -239,10 +240,11 @@ pub(crate) struct MemberChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum AddressCheck {
     /// The check has not been made.
-    Open,
+    Pending,
+    /// The member has answered there, and no other process runs under its name.
     Passed,
-    /// The transport does not support the check.
-    Impossible,
+    /// The transport cannot call an explicit address.
+    Unsupported,
 }
 
 impl Command {
@@ -251,7 +253,7 @@ impl Command {
         if status.len() > STATUS_LEN_MAX {
             return Err(StatusError::TooLong { len: status.len(), max: STATUS_LEN_MAX });
         }
-        let status = Some(status).filter(|status| !status.is_empty()).map(Arc::from);
+        let status = if status.is_empty() { None } else { Some(Arc::from(status)) };
         Ok(Command::SetStatus { status, of_work })
     }
 }

@@ -26,6 +26,7 @@ use crate::node::{Input, Output, Persist};
 use crate::observer::HandoverReason;
 use crate::types::Time;
 
+/// One group, borrowed together with the I/O that all groups share.
 pub(super) struct GroupMut<'a> {
     pub(super) group: &'a mut Group,
     pub(super) io: &'a mut Io,
@@ -41,6 +42,7 @@ impl GroupMut<'_> {
         if let Some(leader) = self.group.maintenance.leader_to_notify(&self.group.node, &input) {
             self.probe(&leader);
         }
+
         self.step(input)?;
         self.change_pace()?;
         self.drive_maintenance()?;
@@ -67,6 +69,7 @@ impl GroupMut<'_> {
         Ok(())
     }
 
+    /// Lets the policy for adaptive heartbeats change the interval.
     fn change_pace(&mut self) -> Result<(), HasLeft> {
         let Group { pace, node, .. } = &mut *self.group;
         let Some(pace) = pace else { return Ok(()) };
@@ -89,12 +92,14 @@ impl GroupMut<'_> {
         io.has_paused |= group.notice_pause(now, io.deadlines.get(group.index), &mut io.out);
         self.record_input(now, &input);
         self.update_consent(now);
+
         let GroupMut { group, io } = self;
         let announcement = Advertisement::announced_in(&input);
         // A command that was queued during a pause requests its tick before the pause is detected.
         if !(matches!(input, Input::Tick) && group.is_listening(now)) {
             group.node.step(now, input, &mut io.out);
         }
+
         group.advertisement.accept(&group.node, announcement);
         now
     }
@@ -104,10 +109,8 @@ impl GroupMut<'_> {
         let Group { node, diagnosis, .. } = &mut *self.group;
         if node.hard_state().record.is_none() {
             let holders = diagnosis.record_holders();
-            node.set_consent(
-                now,
-                self.io.bootstrap.consent(now, node, holders, &self.io.addresses),
-            );
+            let consent = self.io.bootstrap.consent(now, node, holders, &self.io.addresses);
+            node.set_consent(now, consent);
         }
     }
 
@@ -115,26 +118,32 @@ impl GroupMut<'_> {
     pub(super) fn process_output(&mut self, now: Time) -> Result<(), HasLeft> {
         self.group.steady = None;
         let mut out = std::mem::take(&mut self.io.out);
+
         // E5: publish before any message can show that this node no longer leads.
         self.group.publish(&out.events);
         self.write(out.persist.take());
         self.io.bootstrap.is_stale |=
             !out.events.is_empty() || self.group.node.hard_state().record.is_none();
         self.publish_health(&out.events);
+
         self.io.observers.push_output(now, &mut self.group.observed(), &out);
         self.report_handover(&out.events);
         self.record_output(now, &out);
         self.group.publish_events(&out.events);
+
         self.transmit_requests(now, &mut out);
         self.transmit_replies(now, &mut out);
+
         self.group.answer_waiters(&out.events);
         self.forget_departed(&out.events);
         out.clear();
         self.io.out = out;
+
         self.publish_members();
         if self.group.node.role() == Role::Stopped {
             return Err(HasLeft);
         }
+
         self.drive_diagnosis(now);
         self.schedule(now);
         Ok(())
@@ -142,7 +151,8 @@ impl GroupMut<'_> {
 
     fn write(&mut self, persist: Option<Persist>) {
         if let Some(Persist { write, state, afresh }) = persist {
-            let (group, id) = (self.group.index, self.group.id.clone());
+            let group = self.group.index;
+            let id = self.group.id.clone();
             self.io.writer.write(Job { group, id, write, state, afresh }, &self.io.mail);
         }
     }
@@ -192,21 +202,23 @@ impl GroupMut<'_> {
                 *election = io.observers.election(group.index);
             }
             group.advertisement.attach(&mut request);
+
             // An unsampled heartbeat has no trace context, and waits for none.
             let is_unsampled = is_heartbeat && !group.heartbeats.is_sampled(request.id);
-            let contexts = match is_unsampled {
-                true => None,
-                false => io.observers.reserved(group.index, &request, &out.events).or_else(|| {
-                    io.observers.query_contexts(
-                        group.index,
-                        request.id,
-                        begins_trace(&request, &out.events),
-                    )
-                }),
+            let contexts = if is_unsampled {
+                None
+            } else if let Some(reserved) = io.observers.reserved(group.index, &request, &out.events)
+            {
+                Some(reserved)
+            } else {
+                let begins_trace = begins_trace(&request, &out.events);
+                io.observers.query_contexts(group.index, request.id, begins_trace)
             };
+
             let timing = if is_heartbeat { group.node.timing() } else { group.slowest_timing() };
             io.calls.send(&group.route, request, contexts, now, timing);
         }
+
         io.observers.flush_if_awaited();
     }
 
@@ -215,6 +227,7 @@ impl GroupMut<'_> {
             if let ReplyBody::TimeoutNow { election } = &mut reply.body {
                 *election = self.io.observers.election(self.group.index);
             }
+
             let Some(request) = self.io.open_requests.remove(&call) else { continue };
             if let ReplyBody::Append { clock, status, .. } = &mut reply.body {
                 *status = self.group.members.status_to_send(now);
@@ -222,12 +235,14 @@ impl GroupMut<'_> {
                     *clock = self.io.clock.comparable_wall();
                 }
             }
+
             // The leader then prefers other successors, but can still choose this member.
             if self.group.diagnosis.has_slow_disk(&self.group.node) {
                 Arc::make_mut(&mut reply.from).priority = 0;
             }
             request.reply.send(Ok(reply));
         }
+
         for call in out.dropped.drain(..) {
             self.io.open_requests.remove(&call);
         }
@@ -237,7 +252,8 @@ impl GroupMut<'_> {
     fn forget_departed(&mut self, events: &[Event]) {
         for node in self.group.departed(events) {
             let delay = self.group.slowest_timing().election_timeout_max;
-            let (mail, clock) = (self.io.mail.clone(), self.io.clock.clone());
+            let mail = self.io.mail.clone();
+            let clock = self.io.clock.clone();
             self.io.clock.spawn(async move {
                 clock.sleep(delay).await;
                 mail.send(Mail::Forget(node));
@@ -271,11 +287,14 @@ impl GroupMut<'_> {
         let GroupMut { group, io } = self;
         // Once the group has caught up, the next late deadline is a new pause.
         group.pause_reported &= deadline <= now;
-        let before = io.deadlines.get(group.index);
+
         // The first step after a pause serves the missed deadline, so record the lag here.
+        let before = io.deadlines.get(group.index);
         if before != deadline && before <= now {
             io.gauges.record_lag(now, now.since(before));
         }
+
+        // A group that queues to campaign is served from that queue, and not by the timer.
         let waits = deadline <= now && io.deadlines.is_queued(group.index) && group.can_wait();
         io.deadlines.set(group.index, if waits { Time::NEVER } else { deadline });
     }

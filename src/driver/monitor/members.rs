@@ -28,15 +28,23 @@ pub(crate) struct MemberMonitor {
 #[derive(Debug, Default)]
 struct OwnState {
     disk_latency: Option<Duration>,
-    failed: bool,
+    has_disk_failed: bool,
     app_status: Option<Arc<str>>,
-    /// Replaces `app_status` until the work that set it ends.
-    work_status: Option<Option<Arc<str>>>,
+    source: StatusSource,
     standby: Option<Standby>,
     /// The text to send, with the standby mark. Empty, and not `None`, after it was cleared.
     status: Option<Arc<str>>,
     /// When `status` was last sent to the leader.
     status_sent: Option<Time>,
+}
+
+/// The origin of the status text in force.
+#[derive(Debug, Default)]
+enum StatusSource {
+    #[default]
+    Application,
+    /// The work has set or cleared the text. That hides the application's until the work ends.
+    Work(Option<Arc<str>>),
 }
 
 /// The fields whose change causes a publication. Not the lag, which each record raises briefly.
@@ -82,46 +90,61 @@ impl MemberMonitor {
     pub(crate) fn record_event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::PersistEnded { took, .. } => self.own.disk_latency = Some(*took),
-            EventKind::PersistFailed { .. } => self.own.failed = true,
-            EventKind::StorageHealed { .. } => self.own.failed = false,
+            EventKind::PersistFailed { .. } => self.own.has_disk_failed = true,
+            EventKind::StorageHealed { .. } => self.own.has_disk_failed = false,
             _ => {}
         }
     }
 
     pub(crate) fn set_status(&mut self, status: Option<Arc<str>>) {
         self.own.app_status = status;
-        self.set_work_status(None);
+        self.clear_work_status();
     }
 
-    /// Sets the status for as long as the work runs; `None` restores the application's.
-    pub(crate) fn set_work_status(&mut self, status: Option<Option<Arc<str>>>) {
-        self.own.work_status = status;
-        self.set_standby(self.own.standby);
+    /// Sets the status for as long as the work runs.
+    pub(crate) fn set_work_status(&mut self, status: Option<Arc<str>>) {
+        self.own.source = StatusSource::Work(status);
+        self.update_status();
+    }
+
+    /// Restores the application's status.
+    pub(crate) fn clear_work_status(&mut self) {
+        self.own.source = StatusSource::Application;
+        self.update_status();
     }
 
     /// Sets whether this member is drained or a witness, which its status then begins with.
     pub(crate) fn set_standby(&mut self, standby: Option<Standby>) {
         self.own.standby = standby;
-        let status = Standby::status(
-            standby,
-            self.own.work_status.as_ref().unwrap_or(&self.own.app_status).as_ref(),
-        );
+        self.update_status();
+    }
+
+    /// Rebuilds the text to send. A new one is due for the leader and the observers.
+    fn update_status(&mut self) {
+        let text = match &self.own.source {
+            StatusSource::Application => &self.own.app_status,
+            StatusSource::Work(text) => text,
+        };
+        let status = Standby::status(self.own.standby, text.as_ref());
         if self.own.status() == status.as_ref() {
             return;
         }
+
         self.status_is_new = true;
-        (self.own.status, self.own.status_sent) = (Some(status.unwrap_or_default()), None);
+        self.own.status = Some(status.unwrap_or_default());
+        self.own.status_sent = None;
     }
 
     /// Returns the status text if it is due to be sent to the leader. It is resent each second,
     /// since replies get lost and leaders change. A member on standby sends it with every reply: a
-    /// new leader that runs release 0.1.0 (b7a8ccd) has no other way to recognise it.
+    /// new leader that runs release 0.1.0 has no other way to recognise it.
     pub(crate) fn status_to_send(&mut self, now: Time) -> Option<Arc<str>> {
         let status = self.own.status.as_ref()?;
         let was_sent = self.own.status_sent.is_some_and(|sent| now.since(sent) < PUBLISH_EVERY);
         if was_sent && self.own.standby.is_none() {
             return None;
         }
+
         self.own.status_sent = Some(now);
         Some(status.clone())
     }
@@ -133,19 +156,28 @@ impl MemberMonitor {
         node: &Node,
         peers: &Peers,
     ) -> Option<CollectiveState> {
+        if !self.is_due(now) {
+            return None;
+        }
+
         let leads = node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
-        let is_due =
-            self.is_due(now) && (self.status_is_new || leads && self.has_changed(now, node, peers));
-        is_due.then(|| self.take_state(now, node, peers))
+        if self.status_is_new || (leads && self.has_changed(now, node, peers)) {
+            return Some(self.take_state(now, node, peers));
+        }
+        None
     }
 
+    /// Returns the state to publish, if the status text has changed.
     pub(crate) fn take_status_change(
         &mut self,
         now: Time,
         node: &Node,
         peers: &Peers,
     ) -> Option<CollectiveState> {
-        (self.is_due(now) && self.status_is_new).then(|| self.take_state(now, node, peers))
+        if self.is_due(now) && self.status_is_new {
+            return Some(self.take_state(now, node, peers));
+        }
+        None
     }
 
     fn is_due(&self, now: Time) -> bool {
@@ -156,21 +188,26 @@ impl MemberMonitor {
     pub(crate) fn take_state(&mut self, now: Time, node: &Node, peers: &Peers) -> CollectiveState {
         let state = self.state(now, node, peers);
         self.published = state.members.iter().map(Summary::of).collect();
-        (self.published_at, self.status_is_new) = (Some(now), false);
+        self.published_at = Some(now);
+        self.status_is_new = false;
         state
     }
 
     /// Runs with every round of heartbeats, and so must not allocate.
     fn has_changed(&self, now: Time, node: &Node, peers: &Peers) -> bool {
         let members = members(node);
-        let count = members.clone().count();
-        count != self.published.len()
-            || members.zip(&self.published).any(|((name, voter), published)| {
-                let (role, in_contact, disk) = self.summary_of(now, node, peers, name);
-                let same = (*name == published.node, voter, role)
-                    == (true, published.voter, published.role);
-                !same || (in_contact, disk) != (published.in_contact, published.disk)
-            })
+        if members.clone().count() != self.published.len() {
+            return true;
+        }
+
+        members.zip(&self.published).any(|((name, voter), published)| {
+            let (role, in_contact, disk) = self.summary_of(now, node, peers, name);
+            *name != published.node
+                || voter != published.voter
+                || role != published.role
+                || in_contact != published.in_contact
+                || disk != published.disk
+        })
     }
 
     pub(crate) fn state(&self, now: Time, node: &Node, peers: &Peers) -> CollectiveState {
@@ -205,38 +242,37 @@ impl MemberMonitor {
         let durable = if own { node.durable() } else { last.and_then(|last| last.durable) };
         let lag =
             newest.zip(durable).map(|(newest, durable)| newest.index.saturating_sub(durable.index));
-        MemberState {
+
+        let reported = MemberState {
             node: name.clone(),
             address: None,
             voter,
             role,
-            term: if own { Some(node.term()) } else { last.map(|last| last.term) },
-            contact_age: if own {
-                Some(Duration::ZERO)
-            } else {
-                last.map(|last| now.since(last.received_at))
-            },
+            term: last.map(|last| last.term),
+            contact_age: last.map(|last| now.since(last.received_at)),
             in_contact,
             durable,
             lag,
             disk,
-            disk_latency: if own {
-                self.own.disk_latency
-            } else {
-                last.and_then(|last| last.disk_latency)
-            },
+            disk_latency: last.and_then(|last| last.disk_latency),
             willingness: node.willingness_of(name),
-            works: own.then(|| node.role() == Role::Leader && node.working() == Some(node.term())),
-            work_age: self
-                .running_work
-                .silent_since()
-                .filter(|_| own)
-                .map(|since| now.since(since)),
-            status: if own {
-                self.own.status().cloned()
-            } else {
-                last.and_then(|last| last.status.clone())
-            },
+            works: None,
+            work_age: None,
+            status: last.and_then(|last| last.status.clone()),
+        };
+        if !own {
+            return reported;
+        }
+
+        // The peer table has no state for this node itself.
+        MemberState {
+            term: Some(node.term()),
+            contact_age: Some(Duration::ZERO),
+            disk_latency: self.own.disk_latency,
+            works: Some(node.role() == Role::Leader && node.working() == Some(node.term())),
+            work_age: self.running_work.silent_since().map(|since| now.since(since)),
+            status: self.own.status().cloned(),
+            ..reported
         }
     }
 
@@ -249,13 +285,16 @@ impl MemberMonitor {
         name: &NodeId,
     ) -> (Option<Role>, Option<bool>, DiskState) {
         if *name == node.config().node {
-            let disk = match node.is_amnesiac() {
-                _ if self.own.failed => DiskState::Failed,
-                true => DiskState::Amnesiac,
-                false => DiskState::Good,
+            let disk = if self.own.has_disk_failed {
+                DiskState::Failed
+            } else if node.is_amnesiac() {
+                DiskState::Amnesiac
+            } else {
+                DiskState::Good
             };
             return (Some(node.role()), Some(true), disk);
         }
+
         let last = peers.last_state(name);
         let leads = node.leader() == Some(name);
         // A former leader's role is unknown until its next message.
@@ -264,6 +303,8 @@ impl MemberMonitor {
             Some(Role::Leader) => None,
             role => role,
         };
+
+        // Followers exchange no heartbeats, so one cannot tell whether another is in contact.
         let expects_contact = leads || node.role() == Role::Leader;
         let recent = last
             .is_some_and(|last| now.since(last.received_at) < node.timing().election_timeout_min);

@@ -22,6 +22,7 @@ impl GroupMut<'_> {
             // Serve a passed deadline first, so that an expired leader accepts no command.
             self.step(Input::Tick)?;
         }
+
         match command {
             Command::Lead { when, caller } => self.lead(Waiter::Lead { when, caller }),
             Command::Verify { term, on_handover, caller } => self.verify(term, on_handover, caller),
@@ -86,14 +87,15 @@ impl GroupMut<'_> {
         }
     }
 
+    /// Sets the status text. With `of_work`, it lasts only as long as the work of that term.
     pub(super) fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<Term>) {
         match of_work {
             None => self.group.members.set_status(status),
-            Some(term) if self.group.works_in(term) => {
-                self.group.members.set_work_status(Some(status));
-            }
+            Some(term) if self.group.works_in(term) => self.group.members.set_work_status(status),
+            // That work has ended.
             Some(_) => {}
         }
+
         self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
     }
 
@@ -106,14 +108,17 @@ impl GroupMut<'_> {
         state
     }
 
+    /// Registers a call that waits for leadership. That ends the unreadiness after a panic.
     fn lead(&mut self, waiter: Waiter) -> Result<(), HasLeft> {
         self.group.has_panicked = false;
         self.io.inbox.condition().set_panicked(self.group.index, false);
+
         self.group.wait(waiter);
         self.drive_willingness()?;
         self.drive_work()
     }
 
+    /// Sends a round of heartbeats. The caller is answered when a quorum has acknowledged it.
     fn verify(
         &mut self,
         term: Term,
@@ -124,6 +129,7 @@ impl GroupMut<'_> {
             caller.answer(Err(LossCause::Stopped));
             return Ok(());
         };
+
         let since = self.io.clock.now();
         self.group.wait(Waiter::Verify { on_handover, since, lease, caller });
         self.receive(Input::Heartbeat)
@@ -160,6 +166,7 @@ impl GroupMut<'_> {
             caller.answer(Err(ProclaimError::Lost(cause)));
             return Ok(());
         }
+
         if !self.group.node.newest_proposal().is_none_or(may_replace) {
             caller.answer(Err(ProclaimError::InUse));
             return Ok(());
@@ -178,6 +185,7 @@ impl GroupMut<'_> {
     ) -> Result<(), HasLeft> {
         self.group.lifecycle.short_terms.record_resignation(term);
         self.decide_transfer_now()?;
+
         let Some(lease) = self.group.lease_in(term) else {
             if let Some(mut caller) = caller {
                 caller.answer(Err(ResignError::NotLeader { leader: self.group.other_leader() }));
@@ -204,6 +212,7 @@ impl GroupMut<'_> {
     /// Begins the shutdown. If a member's new disk is being admitted to vote, that completes first.
     fn shut_down(&mut self) -> Result<(), HasLeft> {
         self.decide_transfer_now()?;
+
         let now = self.io.clock.now();
         self.group.begin_shutdown(now, self.io.note_stop_request(now));
         let waits = self.group.shutdown_must_wait(now);

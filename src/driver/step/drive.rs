@@ -11,9 +11,11 @@ use crate::types::NodeId;
 const PROBE: RequestId = RequestId(u64::MAX);
 
 impl GroupMut<'_> {
+    /// Does everything that is due in this group, and sets its next deadline.
     pub(in crate::driver) fn drive_deadline(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         self.group.tick(now, &mut self.io.observers);
+
         if self.group.shutdown_deadline <= now {
             let group = self.group.id.clone();
             self.io.observers.log(move || {
@@ -21,15 +23,19 @@ impl GroupMut<'_> {
             });
             return Err(HasLeft);
         }
+
         let deadline = self.io.deadlines.get(self.group.index);
         if self.group.notice_pause(now, deadline, &mut self.io.out) {
             self.io.has_paused = true;
             self.process_output(now)?;
         }
+
+        // If too many groups campaign at once, every reply comes too late.
         if self.group.can_wait() && self.io.calls.is_saturated() {
             self.io.deadlines.enqueue(self.group.index);
             return Ok(());
         }
+
         if self.group.drain_expired(now) {
             self.step(Input::DrainExpired)?;
         }
@@ -37,10 +43,12 @@ impl GroupMut<'_> {
         if self.group.node_deadline() <= now {
             self.step(Input::Tick)?;
         }
+
         self.group.lifecycle.expire(now);
         self.drive_maintenance()?;
         self.drive_willingness()?;
         self.drive_work()?;
+
         self.drive_diagnosis(now);
         self.schedule(now);
         Ok(())
@@ -52,10 +60,12 @@ impl GroupMut<'_> {
         if self.group.resumes_shutdown(now) {
             self.step(Input::Shutdown)?;
         }
+
         let starts = self.group.can_start_work(now);
         if !starts && !self.group.can_join_work(now) {
             return Ok(());
         }
+
         if starts {
             self.step(Input::WorkStarted)?;
         }
@@ -90,6 +100,7 @@ impl GroupMut<'_> {
         let is_added = node.config().join_existing || self.io.addresses.has_own();
         let lists_peer =
             node.hard_state().record.as_ref().is_some_and(|record| record.member(peer).is_some());
+
         if is_added
             && lists_peer
             && is_member(node, &node.config().node)

@@ -23,19 +23,24 @@ impl GroupMut<'_> {
         self.receive(Input::Tick)
     }
 
+    /// Begins the most urgent transfer that is due, if any.
     pub(super) fn drive_maintenance(&mut self) -> Result<(), HasLeft> {
         self.drive_transfer()?;
         if self.group.has_unhandled_failure() {
             return self.hand_over_after_failure();
         }
+
         let Group { node, peers, maintenance, lifecycle, .. } = &*self.group;
-        let Some(lease) = node.lease().filter(|lease| !lease.revoked && !node.is_transferring())
-        else {
+        let Some(lease) = node.lease() else { return Ok(()) };
+        if lease.revoked || node.is_transferring() {
             return Ok(());
-        };
+        }
+
         if let Some(standby) = maintenance.standby() {
             return self.hand_over_from_standby(standby);
         }
+
+        // Instead of waiting out its backoff, a leader yields to a member without a failure.
         let now = self.io.clock.now();
         if node.working().is_none()
             && lifecycle.may_yield(now, lease.committed_at)
@@ -45,6 +50,7 @@ impl GroupMut<'_> {
             self.group.lifecycle.record_yield();
             return self.hand_over(to, HandoverReason::Failure);
         }
+
         match self.group.maintenance.take_failback(now, &self.group.node, &self.group.peers) {
             Some(to) => self.hand_over(to, HandoverReason::Failback),
             None => Ok(()),
@@ -57,6 +63,7 @@ impl GroupMut<'_> {
         if !self.is_final_choice(successor.as_ref()) {
             return Ok(());
         }
+
         self.group.node.set_successor_after_failure(successor);
         if let Some(lease) = self.group.lease_in(None) {
             lease.revoke(LossCause::WorkEnded);
@@ -66,22 +73,31 @@ impl GroupMut<'_> {
 
     pub(super) fn successor_after_failure(&self) -> Option<NodeId> {
         let Group { node, peers, maintenance, .. } = &*self.group;
-        succession::after_failure(node, peers, maintenance.failure_seen_in != Some(node.term()))
+        let is_first_failure = maintenance.failure_seen_in != Some(node.term());
+        succession::after_failure(node, peers, is_first_failure)
     }
 
     /// Hands over if there is a successor. Otherwise resigns if work is running, to end it.
     fn hand_over_from_standby(&mut self, standby: Standby) -> Result<(), HasLeft> {
-        let (now, node) = (self.io.clock.now(), &self.group.node);
-        let (term, works, timing) = (node.term(), node.working().is_some(), node.timing());
-        let may_try = self.group.maintenance.handed_over.is_none_or(|(tried_in, at)| {
-            tried_in != term || !works && now.since(at) >= timing.election_timeout_max * RETRY_AFTER
-        });
-        let successor = succession::best(node, &self.group.peers)
-            .filter(|to| works || self.is_final_choice(Some(to)));
-        let successor = match successor {
-            None if may_try && !works => self.next_on_standby(),
-            successor => successor,
+        let now = self.io.clock.now();
+        let node = &self.group.node;
+        let term = node.term();
+        let works = node.working().is_some();
+
+        let may_try = match self.group.maintenance.handed_over {
+            Some((tried_in, at)) if tried_in == term => {
+                !works && now.since(at) >= node.timing().election_timeout_max * RETRY_AFTER
+            }
+            _ => true,
         };
+
+        // Running work must end now. Without any, there is time to wait for a better successor.
+        let successor = match succession::best(node, &self.group.peers) {
+            Some(to) if works || self.is_final_choice(Some(&to)) => Some(to),
+            _ if may_try && !works => self.next_on_standby(),
+            _ => None,
+        };
+
         match successor {
             Some(to) if may_try => {
                 self.group.maintenance.handed_over = Some((term, now));
@@ -99,8 +115,9 @@ impl GroupMut<'_> {
         if all_are_reachable(node) || node.is_changing_members() {
             return None;
         }
-        let route = maintenance.take_rotation(self.io.clock.now(), node)?;
-        let mut choices = std::iter::once(&route).chain(voters_in_rotation(node));
+
+        let notifier = maintenance.take_rotation(self.io.clock.now(), node)?;
+        let mut choices = std::iter::once(&notifier).chain(voters_in_rotation(node));
         choices.find(|name| peers.can_lead(node, name)).cloned()
     }
 
@@ -113,11 +130,13 @@ impl GroupMut<'_> {
     }
 
     fn hand_over(&mut self, to: NodeId, reason: HandoverReason) -> Result<(), HasLeft> {
-        let (group, node) = (self.group.id.clone(), self.group.node.config().node.clone());
+        let group = self.group.id.clone();
+        let node = self.group.node.config().node.clone();
         let successor = to.clone();
         self.io.observers.log(move || {
             tracing::info!(target: "hustings::election", %group, %node, "handing leadership to {successor}: {}", reason.code());
         });
+
         self.step_for(Input::Transfer(Some(to)), reason)
     }
 }

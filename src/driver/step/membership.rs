@@ -1,8 +1,15 @@
 //! Executes the commands that add, move and remove members.
+//!
+//! A *move* is a request to add a node that votes already, with a new address. A request that
+//! changes a member's address passes through twice: first to start a probe of that address in a
+//! task, and again with the result as its [`AddressCheck`].
+
+use std::sync::Arc;
 
 use super::{GroupMut, HasLeft};
 use crate::driver::command::{AddressCheck, Command, MemberChange};
 use crate::driver::error::MembershipError;
+use crate::driver::lease::lease_cell::LeaseCell;
 use crate::driver::lease::waiter::Waiter;
 use crate::driver::mailbox::Mail;
 use crate::event::Change;
@@ -12,43 +19,54 @@ use crate::observer::PeerCause;
 use crate::types::NodeId;
 
 impl GroupMut<'_> {
-    pub(super) fn change_members(&mut self, mut request: MemberChange) -> Result<(), HasLeft> {
-        let permitted = self.group.node.can_change(request.change, &request.node);
-        let is_voter = permitted == Err(MembershipRefused::AlreadyMember);
-        if let Some(address) = request.address.as_ref().filter(|_| permitted.is_ok() || is_voter)
+    /// Refuses the request, starts the check of its address, or begins the change.
+    pub(super) fn change_members(&mut self, request: MemberChange) -> Result<(), HasLeft> {
+        let is_voter = match self.group.node.can_change(request.change, &request.node) {
+            Ok(()) => false,
+            Err(MembershipRefused::AlreadyMember) => true,
+            Err(refused) => {
+                let error = MembershipError::refused(refused, self.group.other_leader());
+                return refuse(request, error);
+            }
+        };
+
+        if let Some(address) = &request.address
             && let Err(why) = self.io.addresses.check_reachable(&request.node, address)
         {
-            request.caller.answer(Err(MembershipError::Address(why)));
-            return Ok(());
+            return refuse(request, MembershipError::Address(why));
         }
-        if request.check == AddressCheck::Open
-            && (permitted.is_ok() || is_voter)
-            && self.changes_address(&request)
-        {
+        if request.check == AddressCheck::Pending && self.changes_address(&request) {
             self.check_address(request);
             return Ok(());
         }
-        let is_move = is_voter && request.check == AddressCheck::Passed;
-        let begun = match permitted {
-            Err(refused) if !is_move => {
-                Err(MembershipError::refused(refused, self.group.other_leader()))
-            }
-            _ => self.set_address(&request),
-        };
-        if let Err(error) = begun {
-            request.caller.answer(Err(error));
-            return Ok(());
+
+        // A voter is moved only to a new address at which it has answered.
+        if is_voter && request.check != AddressCheck::Passed {
+            return refuse(request, MembershipError::Refused(MembershipRefused::AlreadyMember));
         }
+
+        if let Err(error) = self.set_address(&request) {
+            return refuse(request, error);
+        }
+        if is_voter && let Some(lease) = self.group.lease_in(None) {
+            return self.begin_move(request, lease);
+        }
+        self.begin_add_or_remove(request)
+    }
+
+    /// Members store an address before the log entry that comes with it. So a quorum has the
+    /// address once an entry is committed, even one that only repeats the proclaimed value.
+    fn begin_move(&mut self, request: MemberChange, lease: Arc<LeaseCell>) -> Result<(), HasLeft> {
+        let value = self.group.node.newest_proposal().cloned().unwrap_or_default();
+        self.group.wait(Waiter::Move { lease, index: None, caller: request.caller });
+        self.receive(Input::Proclaim(value))
+    }
+
+    fn begin_add_or_remove(&mut self, request: MemberChange) -> Result<(), HasLeft> {
         let MemberChange { change, node, caller, .. } = request;
         let lease = self.group.lease_in(None);
-        if let (true, Some(lease)) = (is_move, &lease) {
-            // Members store an address before the log entry that comes with it. So a quorum has the
-            // address once an entry is committed, even one that changes nothing.
-            let value = self.group.node.newest_proposal().cloned().unwrap_or_default();
-            self.group.wait(Waiter::Move { lease: lease.clone(), index: None, caller });
-            return self.receive(Input::Proclaim(value));
-        }
         self.group.wait(Waiter::Change { lease, change, node: node.clone(), caller });
+
         self.receive(match change {
             Change::Add => Input::AddMember(node),
             Change::Remove => Input::RemoveMember(node),
@@ -57,12 +75,15 @@ impl GroupMut<'_> {
 
     /// Whether the request gives a new address for a member of any local group.
     fn changes_address(&self, request: &MemberChange) -> bool {
-        let (Some(address), node) = (&request.address, &self.group.node) else { return false };
+        let Some(address) = &request.address else { return false };
+        let node = &self.group.node;
+
         // A member that has moved may lead. Then only its own list has its new address.
         let is_unannounced = request.node == node.config().node
             && !self.group.peers.all_have_called(node)
             && self.io.addresses.update_for(&request.node, address, 0).is_some();
         let is_new = self.io.addresses.of(&request.node).as_ref() != Some(address);
+
         self.io.inbox.admission().is_listed(&request.node) && (is_new || is_unannounced)
     }
 
@@ -74,21 +95,25 @@ impl GroupMut<'_> {
         else {
             return request.caller.answer(Err(MembershipError::Stopped));
         };
+
         let me = probe.from.clone();
         let incumbent = self.find_incumbent(probe.clone());
         let limit = self.group.node.config().timing.election_timeout_max * 4;
         let call = self.io.calls.call_at(address.clone(), probe, limit);
 
-        let (mail, group) = (self.io.mail.clone(), self.group.index);
+        let mail = self.io.mail.clone();
+        let group = self.group.index;
         self.io.clock.spawn(async move {
-            request.check = AddressCheck::Impossible;
-            if let Some(answer) = call.await {
-                let found = responder(&me, &request.node, answer);
-                if let Err(why) = check_found(&request.node, &address, found, incumbent).await {
-                    return request.caller.answer(Err(MembershipError::Address(why)));
+            request.check = match call.await {
+                Some(answer) => {
+                    let found = responder(&me, &request.node, answer);
+                    if let Err(why) = check_found(&request.node, &address, found, incumbent).await {
+                        return request.caller.answer(Err(MembershipError::Address(why)));
+                    }
+                    AddressCheck::Passed
                 }
-                request.check = AddressCheck::Passed;
-            }
+                None => AddressCheck::Unsupported,
+            };
             mail.send(Mail::Command(group, Command::ChangeMembers(request)));
         });
     }
@@ -110,16 +135,24 @@ impl GroupMut<'_> {
         }
     }
 
+    /// Puts the request's address in force, if it has a new one.
     fn set_address(&mut self, request: &MemberChange) -> Result<(), MembershipError> {
         let Some(address) = &request.address else { return Ok(()) };
         let now_ms = u64::try_from(self.io.clock.since_epoch().as_millis()).unwrap_or(u64::MAX);
         let Some(update) = self.io.addresses.update_for(&request.node, address, now_ms) else {
             return Ok(());
         };
+
         self.io.update_address(update).map_err(MembershipError::Address)?;
         self.io.publish_addresses();
         Ok(())
     }
+}
+
+/// Answers the request with an error. The group goes on.
+fn refuse(mut request: MemberChange, error: MembershipError) -> Result<(), HasLeft> {
+    request.caller.answer(Err(error));
+    Ok(())
 }
 
 /// Checks that `node` was found at its new address, and that no other process runs under its name.

@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::GroupMut;
 use crate::driver::group::Group;
 use crate::driver::monitor::diagnosis::report;
-use crate::driver::monitor::heartbeats::gap_min;
+use crate::driver::monitor::heartbeats::{ClockReading, gap_min};
 use crate::driver::peers::is_member;
 use crate::event::EventKind;
 use crate::message::{Identity, Reply, RequestBody};
 use crate::node::{Input, Output};
-use crate::observer::condition::PeerCause;
+use crate::observer::condition::{ConditionNews, PeerCause};
 use crate::types::{ClusterHash, NodeId, Time};
 
 impl GroupMut<'_> {
@@ -21,22 +21,9 @@ impl GroupMut<'_> {
         let clock = heartbeats.record_input(now, &self.io.clock, node, input);
         peers.record_sender(now, node, input);
         diagnosis.record_input(now, node, input);
+
         match input {
-            Input::Reply(reply) => {
-                let (offset, gap_min) = (clock.map(|clock| clock.offset), gap_min(node));
-                heartbeats.record_gap(peers.record_append_reply(now, reply, offset, gap_min));
-                if !node.is_outdated_refusal(reply) {
-                    self.record_reply_outcome(now, reply);
-                }
-                let Group { node, peers, diagnosis, maintenance, .. } = &mut *self.group;
-                if let Some(clock) = clock.filter(|clock| clock.is_significant()) {
-                    diagnosis.record_clock(now, &reply.from.node, clock.offset);
-                }
-                if maintenance.has_failback() {
-                    peers.record_streak(now, node, reply);
-                }
-                self.group.advertisement.record_reply(reply);
-            }
+            Input::Reply(reply) => self.record_reply(now, reply, clock),
             // Other requests do not count as contact: anybody can send one under any name.
             Input::Request { request, .. }
                 if matches!(request.body, RequestBody::AppendEntries { .. })
@@ -53,6 +40,7 @@ impl GroupMut<'_> {
             }
             _ => {}
         }
+
         let Group { node, applicants, maintenance, lifecycle, pace, .. } = &mut *self.group;
         applicants.record_input(now, node, input);
         maintenance.record_input(node, input);
@@ -60,6 +48,28 @@ impl GroupMut<'_> {
         if let Some(pace) = pace {
             pace.record_input(now, input);
         }
+    }
+
+    fn record_reply(&mut self, now: Time, reply: &Reply, clock: Option<ClockReading>) {
+        let Group { node, peers, heartbeats, .. } = &mut *self.group;
+        let offset = clock.map(|clock| clock.offset);
+        let gap = peers.record_append_reply(now, reply, offset, gap_min(node));
+        heartbeats.record_gap(gap);
+
+        if !node.is_outdated_refusal(reply) {
+            self.record_reply_outcome(now, reply);
+        }
+
+        let Group { node, peers, diagnosis, maintenance, advertisement, .. } = &mut *self.group;
+        if let Some(clock) = clock
+            && clock.is_significant()
+        {
+            diagnosis.record_clock(now, &reply.from.node, clock.offset);
+        }
+        if maintenance.has_failback() {
+            peers.record_streak(now, node, reply);
+        }
+        advertisement.record_reply(reply);
     }
 
     fn record_reply_outcome(&mut self, now: Time, reply: &Reply) {
@@ -76,6 +86,8 @@ impl GroupMut<'_> {
         let Group { node, peers, heartbeats, diagnosis, pace, stalls, .. } = &mut *self.group;
         peers.record_appends(&out.requests);
         peers.sync_followers(now, node, out, heartbeats.gauges());
+
+        // A peer that left a round of votes unanswered is silent, unless a precise cause is known.
         for event in &out.events {
             let EventKind::RoundEnded { unanswered, .. } = &event.kind else { continue };
             for name in unanswered {
@@ -84,12 +96,15 @@ impl GroupMut<'_> {
                 }
             }
         }
+
         if !out.events.is_empty() {
             peers.sync_members(now, node);
         }
+
         diagnosis.record_output(now, node, out);
         let is_timed = diagnosis.reports.starts_timing(now, node, &out.requests);
         peers.record_sent(now, &out.requests, is_timed);
+
         if let Some(pace) = pace {
             pace.record_output(now, node, &out.events);
         }
@@ -103,6 +118,18 @@ impl GroupMut<'_> {
         // First, so that a new group is never ready without a verdict on its work.
         self.update_lifecycle(now);
 
+        self.publish_readiness(now);
+        let updates = self.update_conditions(now);
+        self.record_lag(now);
+        self.push_reports(now, updates);
+
+        let Group { node, peers, diagnosis, .. } = &mut *self.group;
+        for name in diagnosis.probes(now, node, peers) {
+            self.probe(&name);
+        }
+    }
+
+    fn publish_readiness(&mut self, now: Time) {
         let GroupMut { group, io } = self;
         group.diagnosis.is_stale |= group.peers.take_contact_changed();
         if group.diagnosis.may_change_readiness() {
@@ -110,36 +137,54 @@ impl GroupMut<'_> {
             io.inbox.condition().waive(group.index, group.diagnosis.awaits_rollout());
             io.inbox.condition().set_unready(group.index, reason);
         }
+    }
+
+    /// Returns the conditions that began, ended or are to be repeated.
+    fn update_conditions(&mut self, now: Time) -> Vec<ConditionNews> {
+        let GroupMut { group, io } = self;
         let idle_reason = group.idle_reason();
-        let Group { index, node, peers, diagnosis, lifecycle, heartbeats, .. } = &mut **group;
+        let Group { node, peers, diagnosis, lifecycle, heartbeats, .. } = &mut **group;
+
         diagnosis.record_failing(lifecycle.failing());
         diagnosis.record_work(heartbeats.gauges().running_work().stalled_since());
         diagnosis.record_certificates(&io.gauges);
         diagnosis.record_jobs(now, &io.clock, node, heartbeats.gauges().running_work());
+
         if diagnosis.is_due(now) {
             peers.expire_distances(now);
         }
-        let updates = diagnosis.update_conditions(now, node, peers, idle_reason);
-        let lag = now.since(io.deadlines.get(*index));
+        diagnosis.update_conditions(now, node, peers, idle_reason)
+    }
+
+    /// Records how late the loop is for this group's deadline. More than a heartbeat is a stall.
+    fn record_lag(&mut self, now: Time) {
+        let Group { index, node, peers, diagnosis, .. } = &mut *self.group;
+        let lag = now.since(self.io.deadlines.get(*index));
         diagnosis.reports.record_lag(lag);
         if lag > node.timing().heartbeat {
             peers.record_stall(now);
         }
+    }
+
+    /// Tells the observers of changed peers and conditions, and of this member's state if due.
+    fn push_reports(&mut self, now: Time, updates: Vec<ConditionNews>) {
+        let GroupMut { group, io } = self;
+        let Group { node, peers, diagnosis, heartbeats, .. } = &mut **group;
+
         if !updates.is_empty() || peers.needs_review() || now >= diagnosis.reports.alive_at() {
             for kind in diagnosis.report_changes(now, peers.review(now, node), &updates) {
                 io.observers.push_report(report(now, node, kind));
             }
         }
+
         if now >= diagnosis.reports.alive_at() {
             let contacts = peers.take_contacts(now, node);
             let progress = heartbeats.gauges().running_work().progress(now);
             io.observers.push_report(diagnosis.reports.sign_of_life(now, node, contacts, progress));
         }
+
         for update in updates {
             io.observers.push_condition(update);
-        }
-        for name in diagnosis.probes(now, node, peers) {
-            self.probe(&name);
         }
     }
 
@@ -152,6 +197,7 @@ impl GroupMut<'_> {
                 self.record_reply_outcome(now, reply);
             }
         }
+
         self.drive_diagnosis(now);
         self.schedule(now);
     }
@@ -166,15 +212,16 @@ impl GroupMut<'_> {
     pub(in crate::driver) fn receive_stray(&mut self, asked: &NodeId, who: &Identity) {
         let now = self.io.clock.now();
         let Group { node, peers, diagnosis, .. } = &mut *self.group;
+
         // The address of a non-member may have been reassigned.
         let is_wanted = is_member(node, asked) || node.changing_member() == Some(asked);
-        let counts = |cause: &PeerCause| *cause == PeerCause::OtherBootstrap || is_wanted;
-        if let Some(cause) =
-            PeerCause::of_wrong_identity(node.identity(), asked, who).filter(counts)
+        if let Some(cause) = PeerCause::of_wrong_identity(node.identity(), asked, who)
+            && (is_wanted || cause == PeerCause::OtherBootstrap)
         {
             peers.record_stray(now, asked, cause.clone());
             diagnosis.record_stray(now, asked, cause);
         }
+
         self.drive_diagnosis(now);
         self.schedule(now);
     }

@@ -40,6 +40,7 @@ impl GroupMut<'_> {
         let is_tick = matches!(input, Input::Tick);
         self.revoke_lapsed()?;
         let now = self.step_core(input);
+
         match self.group.steady {
             Some(steady) if self.is_unchanged(now, steady) => self.process_heartbeats(now, steady),
             _ => {
@@ -115,6 +116,7 @@ impl GroupMut<'_> {
         diagnosis.is_stale || peers.needs_review() || lag > node.timing().heartbeat
     }
 
+    /// Checks that the parts of a full step that were skipped would have changed nothing.
     fn debug_assert_steady(&self, now: Time, steady: Steady) {
         let group = &*self.group;
         let Group { node, advertisement, diagnosis, .. } = group;
@@ -129,6 +131,7 @@ impl GroupMut<'_> {
     }
 }
 
+/// Whether the input is a plain heartbeat, its reply, or the order to send a round of them.
 fn is_of_heartbeat(input: &Input) -> bool {
     match input {
         Input::Heartbeat => true,

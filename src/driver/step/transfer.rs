@@ -18,6 +18,7 @@ use crate::observer::{CollectiveState, HandoverReason, MemberState, UserCommandK
 use crate::types::NodeId;
 
 impl GroupMut<'_> {
+    /// Asks the members for fresh reports, or decides at once if those could change nothing.
     pub(super) fn transfer(&mut self, mut transfer: Transfer) -> Result<(), HasLeft> {
         if self.group.maintenance.requested.is_some() {
             transfer.caller.answer(Err(TransferError::InProgress));
@@ -68,6 +69,7 @@ impl GroupMut<'_> {
             return !self.group.peers.has_replied_after(&favourite, *asked_after);
         }
 
+        // No member qualifies yet. Wait for any whose obstacle may pass or be outdated.
         target::candidates(&state, to).any(|member| match Obstacle::of(&state, member) {
             Some(Obstacle::Starting) => true,
             // A new leader has not heard from every member yet.
@@ -120,6 +122,7 @@ impl GroupMut<'_> {
         }
     }
 
+    /// Returns the best candidate without an obstacle. With `asked_after`, it has replied since.
     fn best_target(
         &self,
         state: &CollectiveState,
@@ -149,6 +152,7 @@ impl GroupMut<'_> {
             .map(|member| member.node.clone())
     }
 
+    /// Returns this group's input to the balancing of leaders.
     pub(super) fn group_report(&self) -> GroupReport {
         GroupReport {
             state: self.member_states(),

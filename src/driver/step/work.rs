@@ -2,6 +2,7 @@
 //! the leadership. Each API call that leads is one *run*. All runs of a term share one *guard*.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{GroupMut, HasLeft};
 use crate::driver::command::{ApplicationEvent, EndedRun, WorkEnd};
@@ -23,20 +24,26 @@ impl GroupMut<'_> {
         self.decide_transfer_now()?;
         self.back_off_if_short(&run);
 
-        let node = &self.group.node;
-        let failed = other_members(node)
-            .filter(|name| node.willingness_of(name) == Some(Willingness::WorkFailed));
-        let others_failed = u32::try_from(failed.count()).unwrap_or(0);
+        let others_failed = self.count_others_failed();
         let failure = match &run.end {
             WorkEnd::Failed(failure) => Some(failure.clone()),
             _ => None,
         };
         let EndedRun { term: work_term, ran, progress, .. } = run;
         self.group.lifecycle.record_end(self.io.clock.now(), run, others_failed);
+
         let Some(failure) = failure else { return Ok(()) };
         self.log_failure(work_term, Millis(ran), failure.clone());
         self.report(ReportKind::WorkOutcome { work_term, ran, failure: Some(failure), progress });
         self.drive_willingness()
+    }
+
+    /// The number of other members that report a recent failure of their work.
+    fn count_others_failed(&self) -> u32 {
+        let node = &self.group.node;
+        let failed = other_members(node)
+            .filter(|name| node.willingness_of(name) == Some(Willingness::WorkFailed));
+        u32::try_from(failed.count()).unwrap_or(0)
     }
 
     pub(super) fn record_application(&mut self, event: ApplicationEvent) -> Result<(), HasLeft> {
@@ -75,9 +82,12 @@ impl GroupMut<'_> {
             matches!(run.end, WorkEnd::Finished | WorkEnd::Stopped) && !was_asked_to_stop;
 
         let now = self.io.clock.now();
-        if !self.group.lifecycle.short_terms.record_end(now, run.term, run.ran, is_unprompted) {
+        let must_warn =
+            self.group.lifecycle.short_terms.record_end(now, run.term, run.ran, is_unprompted);
+        if !must_warn {
             return;
         }
+
         let who = self.group.node.identity().clone();
         self.io.observers.log(move || {
             tracing::warn!(
@@ -89,7 +99,8 @@ impl GroupMut<'_> {
     }
 
     fn log_failure(&mut self, term: Term, ran: Millis, failure: WorkFailure) {
-        let (group, node) = (self.group.id.clone(), self.group.node.config().node.clone());
+        let group = self.group.id.clone();
+        let node = self.group.node.config().node.clone();
         self.io.observers.log(move || {
             let text = failure.to_string().escape_debug().to_string().replace("\\'", "'");
             tracing::warn!(
@@ -104,30 +115,40 @@ impl GroupMut<'_> {
         if !self.group.end_work(term) {
             return Ok(());
         }
-        self.group.members.set_work_status(None);
+
+        self.group.members.clear_work_status();
         self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
-        let (has_finished, resigns) = match self.group.lifecycle.end_in(term) {
+
+        match self.group.lifecycle.end_in(term) {
             Some((WorkEnd::FinishedUntilNextTerm | WorkEnd::FinishedToRepeat, ran)) => {
-                (Some(ran), false)
+                self.report_finished(term, ran);
             }
-            Some((WorkEnd::Finished, ran)) => (Some(ran), true),
+            Some((WorkEnd::Finished, ran)) => {
+                self.report_finished(term, ran);
+                self.revoke_after_work(term);
+            }
             // `drive_maintenance` ends the leadership, unless a stall has revoked it already.
             Some((WorkEnd::Failed(_), _)) => {
                 let successor = self.successor_after_failure();
                 self.group.node.set_successor_after_failure(successor);
-                (None, false)
             }
-            Some((WorkEnd::Stopped | WorkEnd::Killed, _)) | None => (None, true),
-        };
-        if let Some(ran) = has_finished {
-            let progress = self.group.lifecycle.progress_in(term);
-            self.report(ReportKind::WorkOutcome { work_term: term, ran, failure: None, progress });
+            Some((WorkEnd::Stopped | WorkEnd::Killed, _)) | None => self.revoke_after_work(term),
         }
-        if let Some(lease) = self.group.lease_in(Some(term)).filter(|_| resigns) {
-            lease.revoke(LossCause::WorkEnded);
-        }
+
         self.note_panic();
         self.give_up_work()
+    }
+
+    fn report_finished(&mut self, term: Term, ran: Duration) {
+        let progress = self.group.lifecycle.progress_in(term);
+        self.report(ReportKind::WorkOutcome { work_term: term, ran, failure: None, progress });
+    }
+
+    /// Revokes the lease of that term, if this member still holds it. The next step resigns.
+    fn revoke_after_work(&self, term: Term) {
+        if let Some(lease) = self.group.lease_in(Some(term)) {
+            lease.revoke(LossCause::WorkEnded);
+        }
     }
 
     /// After a panic of the work, marks the member unready until a call waits for leadership again.
@@ -135,6 +156,7 @@ impl GroupMut<'_> {
         if self.group.is_wanted() || !std::mem::take(&mut self.group.has_panicked) {
             return;
         }
+
         self.io.inbox.condition().set_panicked(self.group.index, true);
         let group = self.group.id.clone();
         self.io.observers.log(move || {
@@ -146,6 +168,8 @@ impl GroupMut<'_> {
     /// the leadership is kept until a call comes or a willing member takes over (E12).
     pub(super) fn redeliver_guard(&mut self, guard: Arc<Guard>) -> Result<(), HasLeft> {
         self.drive_work()?;
+
+        // If another call has got the guard, this is not its last reference.
         let term = guard.lease.term;
         let is_unclaimed = Arc::into_inner(guard).is_some_and(Guard::take_back);
         if is_unclaimed && self.group.decline_work(term, self.io.clock.now()) {
@@ -168,6 +192,7 @@ impl GroupMut<'_> {
         self.receive(Input::Tick)
     }
 
+    /// If the events begin a handover, gives its reason to the observers, the log and the peers.
     pub(super) fn report_handover(&mut self, events: &[Event]) {
         let has_failed =
             events.first().is_some_and(|event| self.group.lifecycle.has_failed_in(event.term));
@@ -176,9 +201,6 @@ impl GroupMut<'_> {
         self.log_handover(reason);
 
         let Some(term) = events.first().map(|event| event.term) else { return };
-        let is_stall = |event: &Event| {
-            matches!(event.kind, EventKind::GuardRevoked { cause: Revocation::WorkStalled, .. })
-        };
         let has_stalled = match (reason, self.group.lifecycle.end_in(term)) {
             _ if events.iter().any(is_stall) => true,
             (HandoverReason::Failure, Some((WorkEnd::Failed(failure), _))) => {
@@ -188,6 +210,7 @@ impl GroupMut<'_> {
             (HandoverReason::Failure, _) => return,
             _ => false,
         };
+
         let note = HandoverNote { reason, has_stalled };
         self.io.inbox.set_handover(self.group.id.clone(), term, note);
     }
@@ -220,7 +243,8 @@ impl GroupMut<'_> {
         peer: Option<&NodeId>,
         note: HandoverNote,
     ) {
-        let (node, sender) = (&self.group.node, &request.from);
+        let node = &self.group.node;
+        let sender = &request.from;
         if let Some((leader, term)) = request.ended_leadership()
             && (node.leader(), node.term()) == (Some(leader), term)
             && sender.cluster_hash == node.identity().cluster_hash
@@ -228,6 +252,7 @@ impl GroupMut<'_> {
         {
             // A successor passes the reason on with its vote requests.
             self.io.inbox.set_handover(self.group.id.clone(), term, note);
+
             let HandoverNote { reason, has_stalled } = note;
             self.group.maintenance.record_handover(reason);
             if reason == HandoverReason::Failure {
@@ -241,4 +266,8 @@ impl GroupMut<'_> {
         let now = self.io.clock.now();
         self.io.observers.push_report(diagnosis::report(now, &self.group.node, kind));
     }
+}
+
+fn is_stall(event: &Event) -> bool {
+    matches!(event.kind, EventKind::GuardRevoked { cause: Revocation::WorkStalled, .. })
 }
