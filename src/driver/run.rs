@@ -1,5 +1,7 @@
-//! Starts the driver and runs its event loop for all groups: receive, step, serve deadlines, wait.
+//! The driver's event loop for all groups: receive, step, serve deadlines, wait.
 //! The *record* is the replicated member list. A *drained* member votes but runs no work.
+
+mod startup;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,27 +11,19 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::calls::{Calls, ReplyRoute};
 use super::command::DrainChange;
 use super::error::StartError;
-use super::group::{Group, GroupSetup};
-use super::io::{Io, IoParts, OpenRequest};
+use super::group::Group;
+use super::io::{Io, OpenRequest};
 use super::mailbox::{Mail, Mailbox, Quota};
-use super::monitor::observers::Observers;
 use super::peers::is_member;
-use super::policy::addresses::{AddressStore, Addresses};
-use super::policy::bootstrap::Bootstrap;
 use super::policy::reconnect::Reconnect;
 use super::step::{GroupMut, HasLeft};
-use super::writer::Writer;
-use super::{Handle, Setup, Started, StopGuard};
+use super::{Setup, Started, StopGuard};
 use crate::clock::{Clock, Timer};
-use crate::config::Config;
 use crate::message::Identity;
 use crate::node::{Input, Node};
-use crate::observer::Gauges;
-use crate::record::HardState;
-use crate::transport::{AnyTransport, Arrivals, HandleError, InboundRequest, Inbox};
+use crate::transport::{AnyTransport, HandleError, InboundRequest, Inbox};
 use crate::types::{GroupId, NodeId, Time};
 use crate::wire::Envelope;
 
@@ -52,6 +46,7 @@ pub(super) async fn run(setup: Setup, started: oneshot::Sender<Result<Started, S
     // Declared first and so dropped last, also in a panic: `ended` fires after all is released.
     let _end = ended.clone().drop_guard();
     let _stopped = StopGuard(inbox.condition().clone());
+
     match Driver::build(setup, inbox, arrivals).await {
         Err(error) => drop(started.send(Err(error))),
         Ok(mut driver) => {
@@ -72,7 +67,7 @@ struct Driver {
     io: Io,
     /// `None` once a group has stopped.
     groups: Vec<Option<Group>>,
-    /// By group: see [`Handle::ended`].
+    /// By group: see [`Handle::ended`](super::Handle::ended).
     ended: Vec<CancellationToken>,
     by_name: HashMap<GroupId, usize>,
     reconnect: Reconnect,
@@ -84,132 +79,13 @@ struct Driver {
 }
 
 impl Driver {
-    async fn build(setup: Setup, inbox: Inbox, arrivals: Arrivals) -> Result<Driver, StartError> {
-        let (mail, mailbox) = Mailbox::new(arrivals);
-        let Setup { configs, mut storage, transport, clock, .. } = setup;
-        let names = configs.iter().map(|config| config.group.clone());
-        let gauges = inbox.driver_gauges();
-        let observers = Observers::start(setup.observers, setup.propagator, names, gauges, &clock)
-            .map_err(|error| StartError::from_spawn_error(&error))?;
-        let has_rule = setup.rule.is_some();
-        let mut addresses = Addresses::new(configs[0].node.clone(), setup.addresses, setup.rule);
-        let is_drained = storage.load_drained()?;
-        let (store, storage) = AddressStore::open(storage, &mut addresses)?;
-        let (writer, states) =
-            Writer::start(storage, configs.clone(), mail.clone(), clock.clone()).await?;
-        if let Err(error) = transport.start(inbox.clone()).await {
-            writer.finish().await;
-            return Err(StartError::Transport(error));
-        }
-        let calls = Calls::new(transport.clone(), configs.len(), mail.clone(), clock.clone());
-        let (groups, timer) = (configs.len(), clock.timer());
-        let bootstrap = Bootstrap::new(clock.now(), &configs[0].timing, has_rule);
-        let parts = IoParts { clock, mail, inbox, writer, calls, observers, addresses, store };
-        let mut driver = Driver {
-            mailbox,
-            timer,
-            transport,
-            io: Io::new(groups, parts, bootstrap),
-            groups: Vec::with_capacity(configs.len()),
-            ended: Vec::new(),
-            by_name: HashMap::new(),
-            reconnect: Reconnect::default(),
-            due: Vec::new(),
-            refusals_logged: (0, None),
-            is_drained: Arc::new(AtomicBool::new(is_drained)),
-        };
-        driver.io.restore_addresses();
-        let shared = GroupSetup {
-            groups,
-            addresses: Arc::new(driver.io.addresses.all()),
-            advertised: setup.advertised,
-            is_witness: setup.is_witness,
-            failback: setup.failback,
-            sample_every: setup.sample_every,
-            drain_limit: setup.drain_limit,
-            clock: driver.io.clock.clone(),
-        };
-        let has_records = states.iter().any(|state| state.record.is_some());
-        let places = super::spread::places(&configs);
-        driver.io.inbox.admission().set_starting(true);
-        for ((config, state), place) in configs.into_iter().zip(states).zip(places) {
-            let is_new = has_records && state.record.is_none();
-            driver.add_group(config, state, is_new, place, &shared);
-        }
-        driver.io.inbox.admission().set_starting(false);
-
-        if is_drained {
-            driver.log_drained(true);
-        }
-        for node in driver.io.addresses.learned() {
-            driver.forget(&node);
-        }
-        Ok(driver)
-    }
-
-    fn add_group(
-        &mut self,
-        config: Config,
-        state: HardState,
-        is_new: bool,
-        place: usize,
-        setup: &GroupSetup,
-    ) {
-        let (index, io) = (self.groups.len(), &mut self.io);
-        let now = io.clock.now();
-        io.inbox.condition().allow(config.timing.election_timeout_max);
-        self.by_name.insert(config.group.clone(), index);
-        let mut node = Node::without_consent(config, state, io.clock.random(), now, &mut io.out);
-        if setup.groups > 1 {
-            node.set_first_place(place);
-        }
-        let gauges = Arc::new(Gauges::new(node.identity().clone(), io.gauges.clone()));
-        gauges.set_leader_contact(now);
-        io.observers.attach(&gauges);
-        io.inbox.admission().add_group(node.identity());
-        let route = ReplyRoute { mail: io.mail.clone(), group: index, gauges };
-        let mut group = Group::new(route, node, is_new, setup);
-        group.set_drained(self.is_drained.load(Ordering::Relaxed));
-        self.groups.push(Some(group));
-        self.with_group(index, |group| {
-            group.process_output(now)?;
-            group.list_members();
-            group.drive_willingness()
-        });
-    }
-
-    fn handle(&self, group: &Group) -> Handle {
-        let published = group.published();
-        Handle {
-            mail: self.io.mail.clone(),
-            group: group.index,
-            node: group.node.config().node.clone(),
-            view: published.view.subscribe(),
-            events: Arc::downgrade(&published.events),
-            proclaimed: published.proclaimed.subscribe(),
-            #[cfg(all(feature = "jobs", feature = "telemetry"))]
-            observers: self.io.observers.queue(),
-            members: published.members.subscribe(),
-            conditions: group.diagnosis.conditions(),
-            inbox: self.io.inbox.clone(),
-            health: self.io.inbox.health(),
-            ended: self.ended[group.index].clone(),
-            gauges: group.heartbeats.gauges().clone(),
-            is_drained: self.is_drained.clone(),
-            is_first_start: group.node.term().0 <= group.node.config().fence_floor,
-        }
-    }
-
     async fn serve(mut self) {
         while self.groups.iter().any(Option::is_some) {
             self.flush_observers().await;
-            let mut deadline = self.io.deadlines.first().min(self.reconnect.deadline());
-            deadline = deadline.min(self.io.observers.deadline());
-            if self.io.deadlines.has_queued() {
-                deadline = deadline.min(self.io.clock.now() + QUEUE_POLL);
-            }
+            let deadline = self.next_deadline();
             self.io.inbox.condition().set_deadline(deadline);
             let mail = self.mailbox.next(&mut self.timer, deadline).await;
+
             let woke = self.io.clock.now();
             if let Some(mail) = mail {
                 self.receive(mail);
@@ -218,17 +94,33 @@ impl Driver {
                 // Let the sending tasks run, even in a flood.
                 tokio::task::yield_now().await;
             }
+
             if self.has_paused() {
                 self.catch_up().await;
             }
             if self.reconnect.deadline() <= woke {
                 self.receive_held();
             }
+
             self.review_bootstrap();
             self.drive_deadlines();
             self.io.gauges.count_busy(self.io.clock.now().since(woke));
         }
+
         self.finish().await;
+    }
+
+    fn next_deadline(&self) -> Time {
+        let deadline = self
+            .io
+            .deadlines
+            .first()
+            .min(self.reconnect.deadline())
+            .min(self.io.observers.deadline());
+        if self.io.deadlines.has_queued() {
+            return deadline.min(self.io.clock.now() + QUEUE_POLL);
+        }
+        deadline
     }
 
     /// Flushes to the observers if due. Waking them may preempt this thread, so messages go first.
@@ -291,28 +183,36 @@ impl Driver {
                     self.with_group(at, |group| group.receive_disk_check(check));
                 }
             }
-            Mail::Connection(input) => {
-                for at in 0..self.groups.len() {
-                    self.with_group(at, |group| {
-                        if let Input::PeerConnected(peer) = &input {
-                            group.probe_if_added(peer);
-                        }
-                        group.receive(input.clone())
-                    });
-                }
-                self.reconnect.record_input(self.io.clock.now(), &input);
-                self.receive_held();
-            }
+            Mail::Connection(input) => self.receive_connection(&input),
             Mail::MemberRequest(request) => self.receive_member_request(request),
-            Mail::StrangerRequest(request) => {
-                let envelope = Envelope::bare(request.envelope.request, request.envelope.context);
-                let request = InboundRequest { envelope, ..request };
-                self.receive_request(self.group_of(&request), request);
-                self.log_refusals();
-            }
+            Mail::StrangerRequest(request) => self.receive_stranger_request(request),
         }
     }
 
+    /// Tells every group that a connection was made or lost.
+    fn receive_connection(&mut self, input: &Input) {
+        for at in 0..self.groups.len() {
+            self.with_group(at, |group| {
+                if let Input::PeerConnected(peer) = input {
+                    group.probe_if_added(peer);
+                }
+                group.receive(input.clone())
+            });
+        }
+
+        self.reconnect.record_input(self.io.clock.now(), input);
+        self.receive_held();
+    }
+
+    /// Receives a non-member's request, without any addresses or handover reason that it carries.
+    fn receive_stranger_request(&mut self, inbound: InboundRequest) {
+        let envelope = Envelope::bare(inbound.envelope.request, inbound.envelope.context);
+        let inbound = InboundRequest { envelope, ..inbound };
+        self.receive_request(self.group_of(&inbound), inbound);
+        self.log_refusals();
+    }
+
+    /// Applies a drain or an undrain to all groups if it was stored, and answers its caller.
     fn change_drained(&mut self, change: DrainChange, saved: Result<bool, String>) {
         let DrainChange { drained, mut caller } = change;
         if saved.is_ok() && self.is_drained.swap(drained, Ordering::Relaxed) != drained {
@@ -327,9 +227,10 @@ impl Driver {
     fn log_drained(&mut self, drained: bool) {
         let Some(group) = self.groups.iter().flatten().next() else { return };
         let node = group.node.config().node.clone();
-        let line = match drained {
-            true => "this member is drained: it votes, and runs no work until `hustings undrain`",
-            false => "this member is no longer drained",
+        let line = if drained {
+            "this member is drained: it votes, and runs no work until `hustings undrain`"
+        } else {
+            "this member is no longer drained"
         };
         self.io
             .observers
@@ -342,14 +243,17 @@ impl Driver {
         named.or_else(|| self.groups.iter().position(Option::is_some)).unwrap_or(0)
     }
 
+    /// Passes the request to its group, or holds it while a reconnect may change the reply.
     fn receive_member_request(&mut self, inbound: InboundRequest) {
         let at = self.by_name.get(&inbound.envelope.request.from.group).copied();
-        if let Some(Some(group)) = at.and_then(|at| self.groups.get(at))
+        if let Some(at) = at
+            && let Some(group) = self.group(at)
             && let Some(until) = self.reconnect.holds_until(&group.node, &inbound.envelope.request)
             && self.io.clock.now() < until
         {
             return self.reconnect.hold(inbound, until);
         }
+
         self.io.inbox.admission().release(&inbound.envelope.request.from.node);
         match at {
             Some(at) => self.receive_request(at, inbound),
@@ -382,10 +286,17 @@ impl Driver {
             if let Some(note) = handover {
                 group.report_received_handover(&request, peer.as_ref(), note);
             }
-            let (group_index, is_traced) = (group.group.index, context.is_valid());
+
+            let group_index = group.group.index;
+            let is_traced = context.is_valid();
             let call = group.io.open_request(OpenRequest { group: group_index, reply, is_traced });
             group.receive_any(Input::Request { call, request, context, peer })
         });
+    }
+
+    /// Returns a group, unless it has stopped.
+    fn group(&self, at: usize) -> Option<&Group> {
+        self.groups.get(at)?.as_ref()
     }
 
     /// Runs `action` on a group unless it has stopped, and removes the group if it stops.
@@ -413,6 +324,8 @@ impl Driver {
             self.io.inbox.admission().remove_group(&group.id);
             self.io.remove(at);
             *slot = None;
+
+            // The last group ends only when `run` has released all resources.
             if self.groups.iter().any(Option::is_some)
                 && let Some(ended) = self.ended.get(at)
             {
@@ -424,11 +337,13 @@ impl Driver {
     /// Logs the number of requests that the inbox refused, at most once a minute. Called when a
     /// non-member's request is let in.
     fn log_refusals(&mut self) {
-        let (count, now) = (self.io.gauges.turned_away(), self.io.clock.now());
+        let count = self.io.gauges.turned_away();
+        let now = self.io.clock.now();
         let (logged, at) = self.refusals_logged;
         if at.is_some_and(|at| now.since(at) < REFUSALS_LOGGED_EVERY) {
             return;
         }
+
         let requests = count - logged;
         if requests > 0 {
             self.refusals_logged = (count, Some(now));
@@ -441,16 +356,12 @@ impl Driver {
         }
     }
 
-    /// Lets the transport forget a node, unless a group lists it, is changing it, or has no record.
+    /// Lets the transport forget a node, unless a group may still call it.
     fn forget(&mut self, node: &NodeId) {
-        let lists = |group: &Group| {
-            let record = group.node.hard_state().record.as_ref();
-            record.is_none_or(|record| record.member(node).is_some())
-                || group.node.changing_member() == Some(node)
-        };
-        if self.groups.iter().flatten().any(lists) {
+        if self.groups.iter().flatten().any(|group| may_call(&group.node, node)) {
             return;
         }
+
         if self.io.addresses.forget(node) {
             self.io.publish_addresses();
         }
@@ -470,6 +381,7 @@ impl Driver {
         }
         let groups = self.groups.iter().flatten();
         bootstrap.review(groups.map(|group| (&group.node, group.diagnosis.record_holders())));
+
         if !bootstrap.is_open
             && let Some(group) = self.groups.iter().flatten().next()
         {
@@ -483,11 +395,12 @@ impl Driver {
     /// Whether a step has detected a pause, or a deadline is late enough to show one.
     fn has_paused(&mut self) -> bool {
         let now = self.io.clock.now();
-        let is_late = |(deadline, at): (Time, usize)| {
-            let group = self.groups.get(at).and_then(Option::as_ref);
-            group.is_some_and(|group| group.is_late(now, deadline))
-        };
-        std::mem::take(&mut self.io.has_paused) || self.io.deadlines.due(now).any(is_late)
+        if std::mem::take(&mut self.io.has_paused) {
+            return true;
+        }
+
+        let mut due = self.io.deadlines.due(now);
+        due.any(|(deadline, at)| self.group(at).is_some_and(|group| group.is_late(now, deadline)))
     }
 
     /// Reads the requests that arrived in a pause, so that nobody campaigns against a live leader.
@@ -498,16 +411,19 @@ impl Driver {
         }
     }
 
+    /// Serves the groups that queue to campaign, and then those that are due, earliest first.
     fn drive_deadlines(&mut self) {
         while !self.io.calls.is_saturated()
             && let Some(at) = self.io.deadlines.dequeue()
         {
             self.with_group(at, |group| group.drive_deadline());
         }
+
         let now = self.io.clock.now();
         let mut due = std::mem::take(&mut self.due);
         due.extend(self.io.deadlines.due(now).map(|(_, at)| at));
         due.sort_unstable_by_key(|at| (self.io.deadlines.get(*at), *at));
+
         let mut next_round = Time::NEVER;
         for at in due.drain(..) {
             self.with_steady_group(at, |group| {
@@ -519,6 +435,7 @@ impl Driver {
             });
         }
         self.due = due;
+
         if next_round != Time::NEVER {
             self.align_heartbeats(next_round);
         }
@@ -531,10 +448,10 @@ impl Driver {
             self.with_steady_group(at, |group| {
                 let node = &group.group.node;
                 let due = node.heartbeats_sent_at().map(|sent| sent + node.timing().heartbeat);
-                match due.is_some_and(|due| due < next_round) {
-                    true => group.receive_any(Input::Heartbeat),
-                    false => Ok(()),
+                if due.is_some_and(|due| due < next_round) {
+                    group.receive_any(Input::Heartbeat)?;
                 }
+                Ok(())
             });
         }
     }
@@ -542,20 +459,30 @@ impl Driver {
     async fn finish(self) {
         let Driver { mailbox, transport, groups, reconnect, io, .. } = self;
         let Io { clock, calls, writer, open_requests, observers, .. } = io;
+
         // Revoke the guards before the listener closes. Delayed and queued requests fail.
         drop((groups, reconnect));
         let _unread = mailbox.close_requests();
         calls.finish(CALLS_MAX).await;
         drop(open_requests);
+
         stop(transport, &clock).await;
         writer.finish().await;
         observers.finish().await;
     }
 }
 
+/// Whether the core lists that peer, is adding or removing it, or has no record to tell by.
+fn may_call(node: &Node, peer: &NodeId) -> bool {
+    let record = node.hard_state().record.as_ref();
+    record.is_none_or(|record| record.member(peer).is_some())
+        || node.changing_member() == Some(peer)
+}
+
 /// Whether the sender is a member by this node's record, and knows the cluster's hash.
 fn is_of_this_cluster(node: &Node, from: &Identity) -> bool {
-    let (me, record) = (node.identity(), node.hard_state().record.as_ref());
+    let me = node.identity();
+    let record = node.hard_state().record.as_ref();
     (&from.cluster, &from.group, from.cluster_hash) == (&me.cluster, &me.group, me.cluster_hash)
         && record.is_some_and(|record| record.member(&from.node).is_some())
 }

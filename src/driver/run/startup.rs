@@ -1,0 +1,164 @@
+//! Builds a driver: its threads, its transport, a group for each configuration, and their handles.
+//! The *record* is the replicated member list. A *drained* member votes but runs no work.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::Driver;
+use crate::config::Config;
+use crate::driver::calls::{Calls, ReplyRoute};
+use crate::driver::error::StartError;
+use crate::driver::group::{Group, GroupSetup};
+use crate::driver::io::{Io, IoParts};
+use crate::driver::mailbox::Mailbox;
+use crate::driver::monitor::observers::Observers;
+use crate::driver::policy::addresses::{AddressStore, Addresses};
+use crate::driver::policy::bootstrap::Bootstrap;
+use crate::driver::policy::reconnect::Reconnect;
+use crate::driver::policy::spread;
+use crate::driver::writer::Writer;
+use crate::driver::{Handle, Setup};
+use crate::node::Node;
+use crate::observer::Gauges;
+use crate::record::HardState;
+use crate::transport::{Arrivals, Inbox};
+
+impl Driver {
+    /// Starts the observers, the writer and the transport, and then adds the groups.
+    pub(super) async fn build(
+        setup: Setup,
+        inbox: Inbox,
+        arrivals: Arrivals,
+    ) -> Result<Driver, StartError> {
+        let (mail, mailbox) = Mailbox::new(arrivals);
+        let Setup { configs, mut storage, transport, clock, .. } = setup;
+
+        let names = configs.iter().map(|config| config.group.clone());
+        let gauges = inbox.driver_gauges();
+        let observers = Observers::start(setup.observers, setup.propagator, names, gauges, &clock)
+            .map_err(|error| StartError::from_spawn_error(&error))?;
+
+        let has_rule = setup.rule.is_some();
+        let mut addresses = Addresses::new(configs[0].node.clone(), setup.addresses, setup.rule);
+        let is_drained = storage.load_drained()?;
+        let (store, storage) = AddressStore::open(storage, &mut addresses)?;
+        let (writer, states) =
+            Writer::start(storage, configs.clone(), mail.clone(), clock.clone()).await?;
+
+        if let Err(error) = transport.start(inbox.clone()).await {
+            writer.finish().await;
+            return Err(StartError::Transport(error));
+        }
+
+        let calls = Calls::new(transport.clone(), configs.len(), mail.clone(), clock.clone());
+        let groups = configs.len();
+        let timer = clock.timer();
+        let bootstrap = Bootstrap::new(clock.now(), &configs[0].timing, has_rule);
+        let parts = IoParts { clock, mail, inbox, writer, calls, observers, addresses, store };
+        let mut driver = Driver {
+            mailbox,
+            timer,
+            transport,
+            io: Io::new(groups, parts, bootstrap),
+            groups: Vec::with_capacity(configs.len()),
+            ended: Vec::new(),
+            by_name: HashMap::new(),
+            reconnect: Reconnect::default(),
+            due: Vec::new(),
+            refusals_logged: (0, None),
+            is_drained: Arc::new(AtomicBool::new(is_drained)),
+        };
+        driver.io.restore_addresses();
+
+        let shared = GroupSetup {
+            groups,
+            addresses: Arc::new(driver.io.addresses.all()),
+            advertised: setup.advertised,
+            is_witness: setup.is_witness,
+            failback: setup.failback,
+            sample_every: setup.sample_every,
+            drain_limit: setup.drain_limit,
+            clock: driver.io.clock.clone(),
+        };
+
+        let has_records = states.iter().any(|state| state.record.is_some());
+        let places = spread::places(&configs);
+        driver.io.inbox.admission().set_starting(true);
+        for ((config, state), place) in configs.into_iter().zip(states).zip(places) {
+            let is_new = has_records && state.record.is_none();
+            driver.add_group(config, state, is_new, place, &shared);
+        }
+        driver.io.inbox.admission().set_starting(false);
+
+        if is_drained {
+            driver.log_drained(true);
+        }
+
+        // Drop the stored addresses of nodes that no group lists any more.
+        for node in driver.io.addresses.learned() {
+            driver.forget(&node);
+        }
+        Ok(driver)
+    }
+
+    /// Creates a group's core, and executes its first output. For `is_new`, see [`Group::new`].
+    /// `place` is this member's turn in the group's first election.
+    fn add_group(
+        &mut self,
+        config: Config,
+        state: HardState,
+        is_new: bool,
+        place: usize,
+        setup: &GroupSetup,
+    ) {
+        let index = self.groups.len();
+        let io = &mut self.io;
+        let now = io.clock.now();
+        io.inbox.condition().allow(config.timing.election_timeout_max);
+        self.by_name.insert(config.group.clone(), index);
+
+        let mut node = Node::without_consent(config, state, io.clock.random(), now, &mut io.out);
+        if setup.groups > 1 {
+            node.set_first_place(place);
+        }
+
+        let gauges = Arc::new(Gauges::new(node.identity().clone(), io.gauges.clone()));
+        gauges.set_leader_contact(now);
+        io.observers.attach(&gauges);
+        io.inbox.admission().add_group(node.identity());
+
+        let route = ReplyRoute { mail: io.mail.clone(), group: index, gauges };
+        let mut group = Group::new(route, node, is_new, setup);
+        group.set_drained(self.is_drained.load(Ordering::Relaxed));
+        self.groups.push(Some(group));
+
+        self.with_group(index, |group| {
+            group.process_output(now)?;
+            group.list_members();
+            group.drive_willingness()
+        });
+    }
+
+    pub(super) fn handle(&self, group: &Group) -> Handle {
+        let published = group.published();
+        Handle {
+            mail: self.io.mail.clone(),
+            group: group.index,
+            node: group.node.config().node.clone(),
+            view: published.view.subscribe(),
+            events: Arc::downgrade(&published.events),
+            proclaimed: published.proclaimed.subscribe(),
+            #[cfg(all(feature = "jobs", feature = "telemetry"))]
+            observers: self.io.observers.queue(),
+            members: published.members.subscribe(),
+            conditions: group.diagnosis.conditions(),
+            inbox: self.io.inbox.clone(),
+            health: self.io.inbox.health(),
+            ended: self.ended[group.index].clone(),
+            gauges: group.heartbeats.gauges().clone(),
+            is_drained: self.is_drained.clone(),
+            is_first_start: group.node.term().0 <= group.node.config().fence_floor,
+        }
+    }
+}
