@@ -79,20 +79,22 @@ impl Peers {
 
     /// Returns the index of the node's row. Empty rows are dropped before one is added.
     fn index_or_insert(&mut self, name: &NodeId) -> usize {
-        self.rows.iter().position(|peer| peer.node == *name).unwrap_or_else(|| {
-            self.rows.retain(|peer| !peer.is_empty());
-            self.rows.reserve_exact(1);
-            self.rows.push(Peer {
-                node: name.clone(),
-                state: None,
-                pending_append: None,
-                contact: None,
-                reach: None,
-                gauges: None,
-                streak: None,
-            });
-            self.rows.len() - 1
-        })
+        if let Some(at) = self.rows.iter().position(|peer| peer.node == *name) {
+            return at;
+        }
+
+        self.rows.retain(|peer| !peer.is_empty());
+        self.rows.reserve_exact(1);
+        self.rows.push(Peer {
+            node: name.clone(),
+            state: None,
+            pending_append: None,
+            contact: None,
+            reach: None,
+            gauges: None,
+            streak: None,
+        });
+        self.rows.len() - 1
     }
 }
 

@@ -43,8 +43,12 @@ impl Peer {
     /// Returns the outcome of the latest call. A timeout counts as `Far` if replies arrive late.
     pub(super) fn outcome(&self) -> PeerCause {
         let Some(contact) = &self.contact else { return PeerCause::Untried };
-        let far = self.excess().filter(|_| contact.cause == PeerCause::Silent);
-        far.unwrap_or_else(|| contact.cause.clone())
+        if contact.cause == PeerCause::Silent
+            && let Some(far) = self.excess()
+        {
+            return far;
+        }
+        contact.cause.clone()
     }
 
     fn excess(&self) -> Option<PeerCause> {
@@ -57,12 +61,15 @@ impl Peers {
     pub(crate) fn set_addresses(&mut self, addresses: &Arc<BTreeMap<NodeId, Arc<str>>>) {
         let former = std::mem::replace(&mut self.addresses, addresses.clone());
         for peer in &mut self.rows {
-            peer.contact.take_if(|_| former.get(&peer.node) != addresses.get(&peer.node));
+            if former.get(&peer.node) != addresses.get(&peer.node) {
+                peer.contact = None;
+            }
         }
     }
 
     pub(crate) fn record_outcome(&mut self, now: Time, name: &NodeId, cause: PeerCause) {
         self.record_reach(now, name, &cause);
+
         let has_answered = cause == PeerCause::Answers;
         if let Some(contact) = self.row_mut(name).and_then(|peer| peer.contact.as_mut()) {
             let is_first_answer = has_answered && !contact.has_answered;
@@ -99,6 +106,7 @@ impl Peers {
         if let Some(reach) = &mut peer.reach {
             reach.add_round_trip(round_trip);
         }
+
         let was_far = peer.excess().is_some();
         let Some(contact) = &mut peer.contact else { return };
         let before = contact.distance.map_or(Duration::ZERO, |distance| distance.round_trips[1]);
@@ -129,6 +137,7 @@ impl Peers {
     pub(crate) fn too_far(&self, node: &Node) -> Vec<PeerState> {
         let if_far = |name| Some(self.state_with(name, self.row(name)?.excess()?));
         let far: Vec<PeerState> = other_members(node).filter_map(if_far).collect();
+
         let count = other_members(node).count() + 1;
         if count - far.len() < quorum(count) { far } else { Vec::new() }
     }

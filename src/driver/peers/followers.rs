@@ -39,10 +39,15 @@ impl Peers {
         let from = &reply.from;
         let is_fit = Obstacle::reported_as(willingness).is_none() && !from.amnesiac;
         if !is_fit || !reply.verdict.is_granted() || !is_member(node, &from.node) {
-            self.row_mut(&from.node).into_iter().for_each(|peer| peer.streak = None);
+            if let Some(peer) = self.row_mut(&from.node) {
+                peer.streak = None;
+            }
             return;
         }
-        let (term, incarnation, priority) = (reply.term, from.incarnation, from.priority);
+
+        let term = reply.term;
+        let incarnation = from.incarnation;
+        let priority = from.priority;
         let streak = &mut self.row_or_insert(&from.node).streak;
         if let Some(streak) = streak
             && (streak.term, streak.incarnation) == (term, incarnation)
@@ -51,6 +56,7 @@ impl Peers {
             streak.latest = now;
             return;
         }
+
         *streak = Some(Streak { term, incarnation, priority, since: now, latest: now });
         for former in self.rows.iter_mut().filter(|peer| !is_member(node, &peer.node)) {
             former.streak = None;
@@ -71,8 +77,13 @@ impl Peers {
         if let Some(offset) = clock_offset {
             gauges.set_clock_offset(offset);
         }
+
         let silence = now.since(gauges.record_contact(now));
-        (silence > gap_min).then_some(silence).inspect(|_| gauges.count_gap())
+        if silence <= gap_min {
+            return None;
+        }
+        gauges.count_gap();
+        Some(silence)
     }
 
     /// Keeps gauges for each follower, from a term's first round of heartbeats until leadership
@@ -83,9 +94,13 @@ impl Peers {
             && self.led_term != Some(node.term())
             && out.requests.iter().any(Request::is_heartbeat)
             && (self.led_term.is_none() || node.heartbeats_sent_at() == Some(now));
+
+        // The gauges of an earlier leadership end with it.
         if (!leads || is_first_round) && self.led_term.take().is_some() {
             self.drop_gauges(|_| true);
         }
+
+        // Within a term, the followers change only with the members.
         let changes_members =
             |event: &Event| matches!(event.kind, EventKind::MembersChanged { .. });
         if is_first_round {
@@ -93,17 +108,22 @@ impl Peers {
         } else if self.led_term.is_none() || !out.events.iter().any(changes_members) {
             return;
         }
+
         self.drop_gauges(|name| !is_member(node, name));
         for (name, votes) in members(node).filter(|(name, _)| **name != node.config().node) {
-            self.row_or_insert(name)
-                .gauges
-                .insert(gauges.peers().get(name))
-                .track_follower(now, votes);
+            let row = self.row_or_insert(name);
+            let follower = row.gauges.insert(gauges.peers().get(name));
+            follower.track_follower(now, votes);
         }
     }
 
     fn drop_gauges(&mut self, applies: impl Fn(&NodeId) -> bool) {
-        let rows = self.rows.iter_mut().filter(|peer| applies(&peer.node));
-        rows.filter_map(|peer| peer.gauges.take()).for_each(|gauges| gauges.forget());
+        for peer in &mut self.rows {
+            if applies(&peer.node)
+                && let Some(gauges) = peer.gauges.take()
+            {
+                gauges.forget();
+            }
+        }
     }
 }

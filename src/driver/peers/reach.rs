@@ -27,9 +27,8 @@ pub(super) struct Reach {
     failure: Option<(PeerCause, Time)>,
     /// Why the peer is lost. Cleared when it replies, or when this node follows a leader.
     lost: Option<PeerCause>,
-    /// The code of the reported loss, until the peer is reported as regained. Empty once this node
-    /// has followed a leader, so that the next loss is reported again.
-    reported: Option<&'static str>,
+    /// The reported loss, until the peer is reported as regained.
+    reported: Option<ReportedLoss>,
     /// When the rate limit permits a full burst again.
     refilled_at: Time,
     /// The heartbeat whose round trip is being measured, and when it was sent.
@@ -37,13 +36,23 @@ pub(super) struct Reach {
     round_trips_us: Vec<u32>,
 }
 
+#[derive(Debug, Clone, Copy)]
+enum ReportedLoss {
+    /// The code of its cause. An equivalent loss is not reported again.
+    Current(&'static str),
+    /// This node has followed a leader since, so the next loss is reported whatever its cause.
+    Outdated,
+}
+
 impl Peers {
     pub(super) fn record_reach(&mut self, now: Time, name: &NodeId, cause: &PeerCause) {
         let Some(reach) = self.reach_mut(name) else { return };
         self.needs_review |= match cause {
             PeerCause::Answers => {
-                (reach.last_contact, reach.unanswered_since) = (Some(now), None);
-                (reach.failure, reach.lost) = (None, None);
+                reach.last_contact = Some(now);
+                reach.unanswered_since = None;
+                reach.failure = None;
+                reach.lost = None;
                 reach.reported.is_some()
             }
             PeerCause::Untried => false,
@@ -92,7 +101,8 @@ impl Peers {
     pub(crate) fn record_stall(&mut self, now: Time) {
         self.resumed_at = now;
         for reach in self.rows.iter_mut().filter_map(|peer| peer.reach.as_mut()) {
-            (reach.unanswered_since, reach.timed) = (None, None);
+            reach.unanswered_since = None;
+            reach.timed = None;
             reach.round_trips_us.clear();
         }
     }
@@ -103,6 +113,7 @@ impl Peers {
         for former in self.rows.iter_mut().filter(|peer| !is_member(node, &peer.node)) {
             former.reach = None;
         }
+
         for (name, votes) in members(node).filter(|(name, _)| *name != me) {
             let at = self.index_or_insert(name);
             if let Some(reach) = &mut self.rows[at].reach {
@@ -113,11 +124,15 @@ impl Peers {
                 self.rows[at..].rotate_left(1);
             }
         }
+
         let leader = node.leader().filter(|leader| *leader != me);
         if self.leader.as_ref() != leader {
             self.leader = leader.cloned();
-            leader.inspect(|leader| self.record_leader_request(now, leader));
+            if let Some(leader) = leader {
+                self.record_leader_request(now, leader);
+            }
         }
+
         self.needs_review = true;
     }
 
@@ -132,12 +147,17 @@ impl Peers {
         for peer in &mut self.rows {
             if let (Some(leader), Some(reach)) = (&self.leader, &mut peer.reach) {
                 // A follower does not call its peers, so it cannot lose them.
-                (reach.unanswered_since, reach.failure, reach.lost) = (None, None, None);
+                reach.unanswered_since = None;
+                reach.failure = None;
+                reach.lost = None;
                 if *leader != peer.node {
-                    reach.reported = reach.reported.map(|_| "");
+                    if reach.reported.is_some() {
+                        reach.reported = Some(ReportedLoss::Outdated);
+                    }
                     continue;
                 }
             }
+
             let loss = peer.loss(now, silence_max(node));
             let Some(reach) = &mut peer.reach else { continue };
             reach.lost = loss.or(reach.lost.take());
@@ -148,37 +168,47 @@ impl Peers {
 
     /// Returns the peers for a sign of life, the leader first, and clears their round trips.
     pub(crate) fn take_contacts(&mut self, now: Time, node: &Node) -> Vec<PeerContact> {
-        let (leads, limit) = (node.role() == Role::Leader, silence_max(node));
+        let leads = node.role() == Role::Leader;
+        let limit = silence_max(node);
+
         let mut contacts = Vec::with_capacity(self.rows.len());
         for Peer { node: name, reach, .. } in &mut self.rows {
             let is_leader = self.leader.as_ref() == Some(name);
-            let Some(reach) = reach.as_mut().filter(|reach| leads || reach.votes || is_leader)
-            else {
+            let Some(reach) = reach else { continue };
+            if !leads && !reach.votes && !is_leader {
                 continue;
-            };
+            }
+
             let seen_within = |limit| reach.last_contact.is_some_and(|at| now.since(at) < limit);
             let awaits_reply = reach.unanswered_since.is_some();
             let cause = match (&reach.lost, &self.leader) {
                 (Some(cause), _) => cause.clone(),
+                // A follower hears only from its leader.
                 (None, Some(_)) if !is_leader => PeerCause::Untried,
                 _ if seen_within(limit) => PeerCause::Answers,
+                // This node's own stall may explain the silence.
                 _ if reach.last_contact < Some(self.resumed_at) => PeerCause::Untried,
                 (None, Some(_)) => PeerCause::Silent,
                 // Without a leader, calls are an election timeout or more apart.
                 _ if !leads && !awaits_reply && seen_within(limit * 4) => PeerCause::Answers,
                 _ => PeerCause::Untried,
             };
+
+            let median = reach.take_median();
             let is_called = self.leader.is_none() && cause != PeerCause::Untried;
-            let round_trip = reach.take_median().filter(|_| is_called);
+            let round_trip = if is_called { median } else { None };
+
+            let contact = PeerContact { node: name.clone(), votes: reach.votes, cause, round_trip };
             let at = if is_leader { 0 } else { contacts.len() };
-            let (node, votes) = (name.clone(), reach.votes);
-            contacts.insert(at, PeerContact { node, votes, cause, round_trip });
+            contacts.insert(at, contact);
         }
+
         // This node's record may be too old to list the leader.
         if let Some(leader) = &self.leader
             && !contacts.iter().any(|contact| contact.node == *leader)
         {
-            let (node, cause) = (leader.clone(), PeerCause::Answers);
+            let node = leader.clone();
+            let cause = PeerCause::Answers;
             contacts.insert(0, PeerContact { node, votes: true, cause, round_trip: None });
         }
         contacts
@@ -196,7 +226,11 @@ impl Peer {
         if let Some((cause, _)) = &reach.failure {
             return Some(cause.clone());
         }
-        (now.since(reach.unanswered_since?) >= timeout).then(|| match self.outcome() {
+        if now.since(reach.unanswered_since?) < timeout {
+            return None;
+        }
+
+        Some(match self.outcome() {
             cause @ (PeerCause::Far { .. } | PeerCause::Closed | PeerCause::Unreachable(_)) => {
                 cause
             }
@@ -206,17 +240,27 @@ impl Peer {
 }
 
 impl Reach {
+    /// Returns a report if the peer was regained, or lost for a new cause within the rate limit.
     fn report_change(&mut self, now: Time, name: &NodeId) -> Option<ReportKind> {
         let Some(cause) = &self.lost else {
             // Following a leader also clears a loss. Only contact counts as regaining the peer.
-            self.reported.take_if(|_| self.last_contact == Some(now))?;
+            if self.reported.is_none() || self.last_contact != Some(now) {
+                return None;
+            }
+            self.reported = None;
             return Some(ReportKind::PeerRegained { peer: name.clone() });
         };
-        let is_known = self.reported.is_some_and(|code| is_equivalent(code, cause.code()));
-        if is_known || self.refilled_at.since(now) > LOSSES_EVERY * (LOSSES_BURST - 1) {
+
+        let is_known = match self.reported {
+            Some(ReportedLoss::Current(code)) => is_equivalent(code, cause.code()),
+            Some(ReportedLoss::Outdated) | None => false,
+        };
+        let is_rate_limited = self.refilled_at.since(now) > LOSSES_EVERY * (LOSSES_BURST - 1);
+        if is_known || is_rate_limited {
             return None;
         }
-        self.reported = Some(cause.code());
+
+        self.reported = Some(ReportedLoss::Current(cause.code()));
         self.refilled_at = self.refilled_at.max(now) + LOSSES_EVERY;
         let silent_for = self.last_contact.map(|at| whole_millis(now.since(at)));
         Some(ReportKind::PeerLost { peer: name.clone(), cause: cause.clone(), silent_for })

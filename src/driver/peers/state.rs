@@ -115,8 +115,10 @@ impl Peers {
             RequestBody::AppendEntries { .. } => (Role::Leader, Some(request.term)),
             RequestBody::TimeoutNow | RequestBody::Resign => (Role::Follower, Some(request.term)),
         };
+
         let Some(state) = self.record_identity(now, node, &request.from) else { return };
-        (state.role, state.has_called) = (Some(role), true);
+        state.role = Some(role);
+        state.has_called = true;
         state.term = term.unwrap_or(state.term);
     }
 
@@ -124,10 +126,12 @@ impl Peers {
         let row = self.row_mut(&reply.from.node);
         let append = row.and_then(|peer| peer.pending_append.take_if(|id| *id == reply.id));
         let Some(state) = self.record_identity(now, node, &reply.from) else { return };
+
         // A granted pre-vote echoes the term that was asked for.
         if reply.kind != RequestKind::PreVote || !reply.verdict.is_granted() {
             state.term = reply.term;
         }
+
         match (&reply.verdict, reply.kind) {
             (Verdict::Granted, RequestKind::AppendEntries | RequestKind::RequestVote) => {
                 state.role = Some(Role::Follower);
@@ -138,15 +142,19 @@ impl Peers {
             (Verdict::Refused(Reason::StorageError), _) => state.disk = DiskState::Failed,
             _ => {}
         }
+
         if let ReplyBody::Append { durable, status, .. } = &reply.body {
             state.durable = durable.or(state.durable);
             if let Some(status) = status {
-                state.status = Some(status.clone()).filter(|status| !status.is_empty());
+                // An empty text clears the status.
+                state.status = if status.is_empty() { None } else { Some(status.clone()) };
             }
         }
         if reply.kind == RequestKind::AppendEntries {
             state.replied_to = Some(reply.id);
         }
+
+        // The reply to a request with a record has waited for the member's disk.
         if append.is_some() {
             state.disk_latency = Some(reply.processing_time);
         }
@@ -163,6 +171,8 @@ impl Peers {
         if from.cluster != own.cluster || from.group != own.group || from.node == own.node {
             return None;
         }
+
+        // Before a member gets a state, those of former members are dropped.
         if self.last_state(&from.node).is_none() {
             if !is_member(node, &from.node) {
                 return None;
@@ -171,6 +181,7 @@ impl Peers {
                 former.state = None;
             }
         }
+
         let state = self.row_or_insert(&from.node).state.get_or_insert(LastState {
             received_at: now,
             incarnation: from.incarnation,
@@ -186,18 +197,19 @@ impl Peers {
             failed_at: None,
             restarted_at: None,
         });
+
         // Only a grant or a restart shows that a failed disk has recovered.
         let failed = state.disk == DiskState::Failed && state.incarnation == from.incarnation;
-        state.disk = match from.amnesiac {
-            _ if failed => DiskState::Failed,
-            true => DiskState::Amnesiac,
-            false => DiskState::Good,
-        };
+        if !failed {
+            state.disk = if from.amnesiac { DiskState::Amnesiac } else { DiskState::Good };
+        }
+
         if state.incarnation != from.incarnation {
             state.status = None;
             state.restarted_at = Some(now);
         }
-        (state.received_at, state.priority) = (now, from.priority);
+        state.received_at = now;
+        state.priority = from.priority;
         state.incarnation = from.incarnation;
         Some(state)
     }

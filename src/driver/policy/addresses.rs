@@ -20,10 +20,10 @@ use crate::transport::AddressRule;
 use crate::types::NodeId;
 use crate::wire::ADDRESSES_LEN_MAX;
 
+pub(crate) use stored::AddressStore;
+
 /// The time to listen for an existing cluster if an `AddressRule` is set, which needs DNS lookups.
 pub(crate) const LISTEN_TIME_WITH_RULE: Duration = Duration::from_secs(2);
-
-pub(crate) use stored::AddressStore;
 
 /// The limit on the former addresses that are remembered for one node.
 const SUPERSEDED_MAX: usize = 16;
@@ -88,6 +88,8 @@ impl Addresses {
         if self.in_force(node).is_some_and(|known| known.address == address && known.version > 0) {
             return None;
         }
+
+        // The version rises even if the clock went back.
         let known = self.learned.get(node).map_or(0, |known| known.version);
         let version = now_ms.max(known.saturating_add(1));
         Some(Update { node: node.clone(), address: address.to_owned(), version })
@@ -99,14 +101,21 @@ impl Addresses {
             return Vec::new();
         }
         self.last_received.insert(from, encoded.clone());
-        let is_newer = |update: &Update| match self.learned.get(&update.node) {
+
+        let updates = parse(encoded).into_iter().take(MEMBERS_MAX * 2);
+        updates.filter(|update| self.is_newer(update)).collect()
+    }
+
+    /// An address from another member's list (version 0) only fills a gap. Between equal versions
+    /// the address decides, so that all members choose the same.
+    fn is_newer(&self, update: &Update) -> bool {
+        match self.learned.get(&update.node) {
             Some(known) => {
-                (update.version, &update.address) > (known.version, &known.address)
-                    && update.version > 0
+                update.version > 0
+                    && (update.version, &update.address) > (known.version, &known.address)
             }
             None => update.version > 0 || self.configured(&update.node).is_none(),
-        };
-        parse(encoded).into_iter().take(MEMBERS_MAX * 2).filter(is_newer).collect()
+        }
     }
 
     /// Call when the members change: addresses that were ignored may apply now.
@@ -114,40 +123,56 @@ impl Addresses {
         self.last_received = ByNode::new();
     }
 
+    /// Learns an address, and remembers those that it replaces, to recognise a stale list.
     pub(crate) fn apply(&mut self, Update { node, address, version }: Update) {
-        let former = self.learned.remove(&node);
-        let mut supersedes =
-            former.map_or(Vec::new(), |former| [former.supersedes, vec![former.address]].concat());
+        let mut supersedes = Vec::new();
+        if let Some(former) = self.learned.remove(&node) {
+            supersedes = former.supersedes;
+            supersedes.push(former.address);
+        }
         if let Some(configured) = self.configured(&node) {
             supersedes.retain(|other| *other != configured);
             supersedes.push(configured);
         }
         supersedes.drain(..supersedes.len().saturating_sub(SUPERSEDED_MAX));
+
         self.learned.insert(node.clone(), Learned { address, version, supersedes });
         self.yield_to_list(&node);
     }
 
     /// Forgets the node's former addresses if the list is not stale. Returns whether there were any.
     fn yield_to_list(&mut self, node: &NodeId) -> bool {
-        let (Some(listed), Some(learned)) = (self.configured(node), self.learned.get_mut(node))
-        else {
-            return false;
-        };
+        let Some(listed) = self.configured(node) else { return false };
+        let Some(learned) = self.learned.get_mut(node) else { return false };
         let is_stale = listed != learned.address && learned.supersedes.contains(&listed);
-        !is_stale && !std::mem::take(&mut learned.supersedes).is_empty()
+        if is_stale {
+            return false;
+        }
+
+        let forgotten = std::mem::take(&mut learned.supersedes);
+        !forgotten.is_empty()
     }
 
     /// Restores the stored addresses. Returns whether they have to be stored again.
     fn restore(&mut self, learned: BTreeMap<NodeId, Learned>) -> bool {
         self.learned = learned;
-        self.learned().iter().filter(|node| self.yield_to_list(node)).count() > 0
+
+        let mut has_changed = false;
+        for node in self.learned() {
+            has_changed |= self.yield_to_list(&node);
+        }
+        has_changed
     }
 
     /// Refuses a loopback or wildcard address while another member is on another host. The leader
     /// might reach it, but the others would call themselves.
     pub(crate) fn check_reachable(&self, node: &NodeId, address: &str) -> Result<(), String> {
+        if !is_local(address) {
+            return Ok(());
+        }
+
         let remote = self.all().into_iter().find(|(other, at)| other != node && !is_local(at));
-        match remote.filter(|_| is_local(address)) {
+        match remote {
             None => Ok(()),
             Some((other, at)) => Err(format!(
                 "{address:?} is a loopback or wildcard address, at which {other} ({}) would not \
@@ -165,25 +190,31 @@ impl Addresses {
     /// Encodes the addresses for requests, newest first: `d=host:port,@version,b=host:port`. Older
     /// releases skip the versions. Empty until one is learned. Also returns the nodes left out.
     pub(crate) fn encode(&self, is_member: impl Fn(&NodeId) -> bool) -> (String, Vec<NodeId>) {
-        let (mut text, mut left_out) = (String::new(), Vec::new());
+        let mut text = String::new();
+        let mut left_out = Vec::new();
         if self.learned.is_empty() {
             return (text, left_out);
         }
+
         let version = |node: &NodeId| self.in_force(node).map_or(0, |learned| learned.version);
         let mut all: Vec<_> = self.all().into_iter().collect();
         // A member's own entry in its list may be where it listens, such as 0.0.0.0.
         all.retain(|(node, _)| version(node) > 0 || (*node != self.me && is_member(node)));
         all.sort_by_key(|(node, _)| std::cmp::Reverse(version(node)));
+
         for (node, address) in all {
-            let one = match version(&node) {
+            let entry = match version(&node) {
                 0 => format!("{node}={address},"),
                 version => format!("{node}={address},@{version},"),
             };
-            match text.len() + one.len() <= ADDRESSES_LEN_MAX {
-                true => text.push_str(&one),
-                false => left_out.push(node),
+            if text.len() + entry.len() <= ADDRESSES_LEN_MAX {
+                text.push_str(&entry);
+            } else {
+                left_out.push(node);
             }
         }
+
+        // Remove the trailing comma.
         text.pop();
         (text, left_out)
     }
@@ -193,6 +224,7 @@ impl Addresses {
         listed.or_else(|| self.rule.as_ref()?.address_of(node))
     }
 
+    /// Returns the learned address, unless the operator has since listed another.
     fn in_force(&self, node: &NodeId) -> Option<&Learned> {
         let learned = self.learned.get(node)?;
         let is_known =
@@ -206,6 +238,7 @@ fn is_local(address: &str) -> bool {
     let address = address.trim_start_matches("http://").to_ascii_lowercase();
     let host = address.rsplit_once(':').map_or(&*address, |(host, _)| host);
     let host = host.trim_matches(['[', ']', '.']);
+
     match host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
         Ok(ip) => ip.is_loopback() || ip.is_unspecified(),
         // The resolver also reads `0` and `127.1` as addresses.
@@ -219,6 +252,7 @@ fn is_local(address: &str) -> bool {
     }
 }
 
+/// Reads the format of [`Addresses::encode`], and skips malformed entries.
 fn parse(encoded: &str) -> Vec<Update> {
     let mut updates = Vec::new();
     let mut parts = encoded.split(',').peekable();
@@ -275,7 +309,8 @@ mod tests {
 
     #[test]
     fn a_newcomer_learns_the_members_that_its_list_lacks() {
-        let (mut a, mut d) = (member("a", LIST), member("d", &[("a", "a:1"), ("b", "proxy:1")]));
+        let mut a = member("a", LIST);
+        let mut d = member("d", &[("a", "a:1"), ("b", "proxy:1")]);
         set(&mut a, "d", "d:1", 7);
         assert_eq!(a.encode(|_| true).0, "d=d:1,@7,b=b:1,c=c:1");
         gossip(&a, &mut d);
@@ -285,7 +320,8 @@ mod tests {
 
     #[test]
     fn the_later_change_wins_even_if_the_clock_went_back() {
-        let (mut a, mut b) = (member("a", LIST), member("b", LIST));
+        let mut a = member("a", LIST);
+        let mut b = member("b", LIST);
         set(&mut a, "c", "z:1", 100);
         gossip(&a, &mut b);
         set(&mut b, "c", "y:1", 5);
@@ -323,8 +359,8 @@ mod tests {
 
     #[test]
     fn a_local_address_is_refused_only_beside_a_remote_member() {
-        let (remote, local) =
-            (member("a", LIST), member("a", &[("b", "127.0.0.1:2"), ("c", "c:1")]));
+        let remote = member("a", LIST);
+        let local = member("a", &[("b", "127.0.0.1:2"), ("c", "c:1")]);
         for address in [
             "127.0.0.1:1",
             "http://127.0.1.1:1/",

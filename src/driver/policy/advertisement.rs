@@ -42,12 +42,15 @@ impl Advertisement {
     pub(crate) fn attach(&mut self, request: &mut Request) {
         let RequestBody::AppendEntries { advertised, .. } = &mut request.body else { return };
         let Some(own) = &self.own else { return };
+
         if self.term != request.term {
-            (self.term, self.deliveries) = (request.term, BTreeMap::new());
+            self.term = request.term;
+            self.deliveries = BTreeMap::new();
         }
         if !self.deliveries.contains_key(&request.to) {
             self.deliveries.insert(request.to.clone(), DeliveryState::default());
         }
+
         let Some(delivery) = self.deliveries.get_mut(&request.to) else { return };
         if delivery.confirmed_by.is_none() {
             delivery.first_request.get_or_insert(request.id);
@@ -82,21 +85,20 @@ impl Advertisement {
         if self.own.is_none() || reply.kind != RequestKind::AppendEntries {
             return;
         }
+
         let start = reply.from.start_id;
-        match self.deliveries.get_mut(&reply.from.node) {
-            Some(delivery) if delivery.confirmed_by == Some(start) => {}
-            Some(delivery) if delivery.confirmed_by.is_some() => {
-                *delivery = DeliveryState::default();
-            }
-            Some(delivery) if reply.verdict.is_granted() => {
-                let carried =
-                    delivery.first_request.is_some_and(|first_request| reply.id >= first_request);
+        let Some(delivery) = self.deliveries.get_mut(&reply.from.node) else { return };
+        match delivery.confirmed_by {
+            Some(confirmed_by) if confirmed_by != start => *delivery = DeliveryState::default(),
+            None if reply.verdict.is_granted() => {
+                let carried = delivery.first_request.is_some_and(|first| reply.id >= first);
                 delivery.confirmed_by = carried.then_some(start);
             }
             _ => {}
         }
     }
 
+    /// The value that the current leader advertises, if this node has it.
     pub(crate) fn of_leader(&self, node: &Node) -> Option<&Arc<str>> {
         let leader = node.leader()?;
         if *leader == node.config().node {

@@ -39,30 +39,32 @@ impl Applicants {
         if !is_probe || !could_join(node, request, peer.as_ref()) {
             return;
         }
+
         let name = &request.from.node;
         self.0.retain(|other| other.node != *name && now.since(other.asked_at) < APPLICANT_TTL);
         if self.0.len() >= APPLICANTS_MAX {
             self.0.remove(0);
         }
+
         let is_authenticated = peer.is_some();
         self.0.push(Applicant { node: name.clone(), is_authenticated, asked_at: now });
     }
 
     /// Returns the recent applicants that are still not members.
     pub(crate) fn newest(&self, now: Time, node: &Node) -> Vec<Applicant> {
-        let waits = |one: &&Applicant| {
-            now.since(one.asked_at) < APPLICANT_TTL && !is_member(node, &one.node)
-        };
-        self.0.iter().filter(waits).cloned().collect()
+        let recent =
+            self.0.iter().filter(|applicant| now.since(applicant.asked_at) < APPLICANT_TTL);
+        recent.filter(|applicant| !is_member(node, &applicant.node)).cloned().collect()
     }
 }
 
 /// Whether the sender is of this cluster or of none, and only lacks membership.
 fn could_join(node: &Node, request: &Request, peer: Option<&NodeId>) -> bool {
-    let (me, from) = (node.identity(), &request.from);
+    let me = node.identity();
+    let from = &request.from;
     let same_cluster = from.cluster == me.cluster && from.group == me.group;
-    let honest = peer.is_none_or(|peer| *peer == from.node);
-    same_cluster && honest && same_bootstrap(me, from) && !is_member(node, &from.node)
+    let uses_own_name = peer.is_none_or(|peer| *peer == from.node);
+    same_cluster && uses_own_name && same_bootstrap(me, from) && !is_member(node, &from.node)
 }
 
 #[cfg(test)]
@@ -109,14 +111,16 @@ mod tests {
     }
 
     fn send(applicants: &mut Applicants, node: &Node, request: Request, peer: Option<&str>) {
-        let (call, context) = (CallId(1), TraceContext::NONE);
+        let call = CallId(1);
+        let context = TraceContext::NONE;
         let input = Input::Request { call, request, context, peer: peer.map(name) };
         applicants.record_input(NOW, node, &input);
     }
 
     #[test]
     fn foreign_and_impersonating_nodes_are_not_applicants() {
-        let (node, mut applicants) = (single_member(), Applicants::default());
+        let node = single_member();
+        let mut applicants = Applicants::default();
         let with = |change: fn(&mut Identity)| {
             let mut request = join_request(&node, "d");
             change(Arc::make_mut(&mut request.from));
@@ -140,7 +144,8 @@ mod tests {
 
     #[test]
     fn a_flood_of_names_is_capped() {
-        let (node, mut applicants) = (single_member(), Applicants::default());
+        let node = single_member();
+        let mut applicants = Applicants::default();
         for at in 0..1000 {
             send(&mut applicants, &node, join_request(&node, &format!("n{at}")), None);
         }

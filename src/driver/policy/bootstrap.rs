@@ -57,15 +57,16 @@ impl Bootstrap {
 
     /// Returns the length of the listening period.
     pub(crate) fn listen_time(timing: &Timing, has_rule: bool) -> Duration {
-        match has_rule {
-            true => LISTEN_TIME_WITH_RULE,
-            false => timing.election_timeout_min.min(LISTEN_TIME_MAX),
+        if has_rule {
+            LISTEN_TIME_WITH_RULE
+        } else {
+            timing.election_timeout_min.min(LISTEN_TIME_MAX)
         }
     }
 
     /// The end of the listening period, while it matters to that node.
     pub(crate) fn deadline(&self, now: Time, node: &Node) -> Time {
-        let listens = now < self.listen_until && node.hard_state().record.is_none();
+        let listens = now < self.listen_until && lacks_record(node);
         if listens { self.listen_until } else { Time::NEVER }
     }
 
@@ -88,42 +89,58 @@ impl Bootstrap {
                 |node: &&NodeId| !config.members.contains(node) && addresses.of(node).is_some();
             return Consent::Withheld(holders.iter().filter(is_known).cloned().collect());
         }
-        let is_as_listed = |voters: &[NodeId]| {
-            voters.len() == config.members.len()
-                && voters.iter().all(|voter| config.members.contains(voter))
-        };
+
         match &self.sibling {
-            Some(sibling) if config.join_existing || !is_as_listed(&sibling.voters) => {
-                match sibling.is_committed {
-                    true => Consent::With(sibling.voters.clone()),
-                    false => Consent::Withheld(Vec::new()),
+            Some(sibling) if config.join_existing || !sibling.has_voters(&config.members) => {
+                if sibling.is_committed {
+                    Consent::With(sibling.voters.clone())
+                } else {
+                    Consent::Withheld(Vec::new())
                 }
             }
             _ => Consent::Given { keeps_quarantine: self.has_rule },
         }
     }
 
-    /// Chooses the group whose members a new group gets. Every member chooses the same: the first
-    /// by name of those whose record is known to be committed.
+    /// Updates the shared state from each local group's core and the holders that it has seen.
     pub(crate) fn review<'a>(
         &mut self,
         mut groups: impl Iterator<Item = (&'a Node, &'a [NodeId])> + Clone,
     ) {
         self.is_stale = false;
-        let is_blank = |node: &Node| node.hard_state().record.is_none();
-        self.is_open = groups.clone().any(|(node, _)| is_blank(node));
-        let records = groups.clone().filter_map(|(node, _)| {
-            let committed = node.committed();
-            let record: &Record = committed.or(node.hard_state().record.as_deref())?;
-            let votes = record.member(&node.config().node).is_some_and(|me| me.voter);
-            votes.then_some(((committed.is_none(), &node.config().group), record))
-        });
-        self.sibling = records.min_by_key(|(key, _)| *key).map(|((is_unknown, _), record)| {
-            let voters = record.members.iter().filter(|member| member.voter);
-            let voters = voters.map(|member| member.node.clone()).collect();
-            Sibling { voters, is_committed: !is_unknown }
-        });
+        self.is_open = groups.clone().any(|(node, _)| lacks_record(node));
+        self.sibling = Sibling::choose(groups.clone().map(|(node, _)| node));
         self.has_holder = self.sibling.is_none()
-            && groups.any(|(node, holders)| is_blank(node) && !holders.is_empty());
+            && groups.any(|(node, holders)| lacks_record(node) && !holders.is_empty());
     }
+}
+
+impl Sibling {
+    /// Chooses the group whose members a new group gets. Every member chooses the same: the first
+    /// by name of those whose record is known to be committed.
+    fn choose<'a>(groups: impl Iterator<Item = &'a Node>) -> Option<Sibling> {
+        let (node, record) = groups
+            .filter_map(|node| Some((node, record_as_voter(node)?)))
+            .min_by_key(|&(node, _)| (node.committed().is_none(), &node.config().group))?;
+
+        let voters = record.members.iter().filter(|member| member.voter);
+        let voters = voters.map(|member| member.node.clone()).collect();
+        Some(Sibling { voters, is_committed: node.committed().is_some() })
+    }
+
+    /// Whether its voters are exactly these nodes, in any order.
+    fn has_voters(&self, nodes: &[NodeId]) -> bool {
+        self.voters.len() == nodes.len() && self.voters.iter().all(|voter| nodes.contains(voter))
+    }
+}
+
+/// Returns the committed record, or else the latest, if it gives this node a vote.
+fn record_as_voter(node: &Node) -> Option<&Record> {
+    let record: &Record = node.committed().or(node.hard_state().record.as_deref())?;
+    let me = record.member(&node.config().node)?;
+    me.voter.then_some(record)
+}
+
+fn lacks_record(node: &Node) -> bool {
+    node.hard_state().record.is_none()
 }

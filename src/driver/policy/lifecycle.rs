@@ -65,6 +65,7 @@ struct Streak {
     stable_since: Option<(Term, Time)>,
 }
 
+/// The work's present activity. Together with the last run, it decides the [`WorkState`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Activity {
     Running,
@@ -131,6 +132,7 @@ impl Lifecycle {
         Some(verdict)
     }
 
+    /// Records a run's outcome, and when work may start again in its term.
     /// `others_failed`: the number of other members whose work has failed recently.
     pub(crate) fn record_end(&mut self, now: Time, run: EndedRun, others_failed: u32) {
         let EndedRun { term, ran, end, progress } = run;
@@ -140,12 +142,14 @@ impl Lifecycle {
                 now + self.record_failure(failed, ran, others_failed)
             }
             WorkEnd::FinishedUntilNextTerm => Time::NEVER,
-            WorkEnd::FinishedToRepeat => {
-                let wait =
-                    if ran < FULL_RUN { backoff(self.short_runs, ran) } else { Duration::ZERO };
-                self.short_runs =
-                    if ran < FULL_RUN { self.short_runs.saturating_add(1) } else { 0 };
+            WorkEnd::FinishedToRepeat if ran < FULL_RUN => {
+                let wait = backoff(self.short_runs, ran);
+                self.short_runs = self.short_runs.saturating_add(1);
                 now + wait
+            }
+            WorkEnd::FinishedToRepeat => {
+                self.short_runs = 0;
+                now
             }
             WorkEnd::Killed => {
                 self.summary.last_killed = Some(now);
@@ -157,14 +161,17 @@ impl Lifecycle {
                 now
             }
         };
+
         self.last_run = Some(LastRun { term, ran, end, progress, restart_at });
     }
 
-    /// Returns the backoff.
+    /// Starts or extends the streak of failures, and returns the backoff.
     fn record_failure(&mut self, failed: FailedRun, ran: Duration, others_failed: u32) -> Duration {
         let before = self.streak.as_ref().map_or(0, |streak| streak.attempts);
         let attempts = before.saturating_add(1 + others_failed);
         let backoff = backoff(attempts, ran);
+
+        // To end the streak, a leader must outlast the longest backoff and twice the failed run.
         let recovery = (ran.saturating_mul(2) + RETRY_MAX).clamp(RECOVERY_MIN, RECENT);
         let is_repeated = attempts > 1 || self.failed_until.is_some();
         self.streak = Some(Streak {
@@ -175,6 +182,7 @@ impl Lifecycle {
             recovery,
             stable_since: None,
         });
+
         self.summary.is_failing = is_repeated;
         self.failed_until = Some(failed.at + RECENT);
         self.has_recovered = false;
@@ -186,6 +194,7 @@ impl Lifecycle {
 
     /// Publishes the state if it has changed. `led`: the current term, if its leader is known.
     pub(crate) fn update(&mut self, now: Time, activity: Activity, led: Option<Term>) {
+        // Each change of leader restarts the time that ends a streak.
         if let Some(streak) = &mut self.streak
             && streak.stable_since.map(|(term, _)| term) != led
         {
@@ -194,6 +203,7 @@ impl Lifecycle {
             }
             streak.stable_since = led.map(|term| (term, now));
         }
+
         let state = self.state(activity);
         if state != self.summary.state {
             self.summary.state = state;
@@ -208,6 +218,8 @@ impl Lifecycle {
             Activity::Standby => return WorkState::Idle,
             Activity::NotRunning { leads, is_wanted } => (leads, is_wanted),
         };
+
+        // A new leader that waits out its backoff shows the failure that caused it.
         let backs_off = self.streak.as_ref().is_some_and(|streak| !streak.wait().is_zero());
         let has_run = self.last_run.as_ref().is_some_and(|run| leads == Some(run.term));
         if let Some(last) = &self.summary.last_failure
@@ -215,6 +227,7 @@ impl Lifecycle {
         {
             return WorkState::Failed(last.failure.clone());
         }
+
         match &self.last_run {
             Some(run) if has_run || !is_wanted => match &run.end {
                 WorkEnd::Failed(failure) => WorkState::Failed(failure.clone()),
@@ -228,6 +241,7 @@ impl Lifecycle {
         }
     }
 
+    /// Forgets a failure that is no longer recent, and a streak that a leader has outlasted.
     pub(crate) fn expire(&mut self, now: Time) {
         self.failed_until.take_if(|until| now >= *until);
         if self.streak.take_if(|streak| now >= streak.ends_at()).is_some() {
@@ -254,12 +268,15 @@ impl Lifecycle {
 
     /// Whether a leader since `established` is backing off, and may hand over instead.
     pub(crate) fn may_yield(&self, now: Time, established: Time) -> bool {
-        let backs_off = |streak: &Streak| established <= now && now < established + streak.wait();
-        self.streak.as_ref().is_some_and(|streak| backs_off(streak) && streak.may_yield)
+        let Some(streak) = &self.streak else { return false };
+        let backs_off = established <= now && now < established + streak.wait();
+        backs_off && streak.may_yield
     }
 
     pub(crate) fn record_yield(&mut self) {
-        self.streak.iter_mut().for_each(|streak| streak.may_yield = false);
+        if let Some(streak) = &mut self.streak {
+            streak.may_yield = false;
+        }
     }
 
     pub(crate) fn has_failed_recently(&self) -> bool {
@@ -268,7 +285,10 @@ impl Lifecycle {
 
     /// While failures repeat: the last one, and how long a leader must last to end the streak.
     pub(crate) fn failing(&self) -> Option<(WorkFailure, Duration)> {
-        let last = self.summary.last_failure.as_ref().filter(|_| self.summary.is_failing)?;
+        if !self.summary.is_failing {
+            return None;
+        }
+        let last = self.summary.last_failure.as_ref()?;
         Some((last.failure.clone(), self.streak.as_ref()?.recovery))
     }
 

@@ -20,6 +20,8 @@ const BACKOFF_MAX: u32 = 32;
 /// campaigns. That voter may be on standby, too.
 const ROTATION_MIN: Duration = Duration::from_secs(1);
 const ROTATION_MAX: Duration = Duration::from_secs(30);
+/// After this long without such a handover, the wait is [`ROTATION_MIN`] again.
+const ROTATION_MEMORY: Duration = ROTATION_MAX.saturating_mul(10);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Failback {
@@ -75,8 +77,13 @@ impl Maintenance {
     }
 
     pub(crate) fn standby(&self) -> Option<Standby> {
-        let drained = self.is_drained.then_some(Standby::Drained);
-        self.is_witness.then_some(Standby::Witness).or(drained)
+        if self.is_witness {
+            Some(Standby::Witness)
+        } else if self.is_drained {
+            Some(Standby::Drained)
+        } else {
+            None
+        }
     }
 
     /// Records pre-votes to this leader, and reports of failed work. Call before the step.
@@ -88,6 +95,7 @@ impl Maintenance {
         {
             self.asked_by = Some((node.term(), request.from.node.clone()));
         }
+
         let Input::Reply(reply) = input else { return };
         let ReplyBody::Append { willingness, .. } = reply.body else { return };
         if willingness == Willingness::WorkFailed {
@@ -110,24 +118,31 @@ impl Maintenance {
     /// Returns the leader, if this follower is on standby and the input is another member's
     /// campaign. That member is cut off from the leader, and a probe tells the leader so.
     pub(crate) fn leader_to_notify(&self, node: &Node, input: &Input) -> Option<NodeId> {
-        let (Some(_), Input::Request { request, .. }) = (self.standby(), input) else {
+        let Input::Request { request, .. } = input else { return None };
+        let sender = &request.from.node;
+        let is_campaign = matches!(request.body, RequestBody::PreVote { last: Some(_) });
+        if self.standby().is_none() || !is_campaign || !is_member(node, sender) {
             return None;
-        };
-        let is_campaign = matches!(request.body, RequestBody::PreVote { last: Some(_) })
-            && is_member(node, &request.from.node);
-        let is_third =
-            |leader: &&NodeId| ![&request.from.node, &node.config().node].contains(leader);
-        node.leader().filter(|leader| is_campaign && is_third(leader)).cloned()
+        }
+
+        let leader = node.leader()?;
+        if leader == sender || *leader == node.config().node {
+            return None;
+        }
+        Some(leader.clone())
     }
 
     /// Returns `asked_by` if a leader on standby should hand over now. Doubles the next wait.
     pub(crate) fn take_rotation(&mut self, now: Time, node: &Node) -> Option<NodeId> {
         let wait = match self.rotated {
-            Some((at, waited)) if now.since(at) < ROTATION_MAX * 10 => ROTATION_MAX.min(waited * 2),
+            Some((at, waited)) if now.since(at) < ROTATION_MEMORY => ROTATION_MAX.min(waited * 2),
             _ => ROTATION_MIN,
         };
-        let is_due = now.since(node.lease()?.committed_at) >= wait;
-        let (_, notifier) = self.asked_by.take_if(|(term, _)| is_due && *term == node.term())?;
+        if now.since(node.lease()?.committed_at) < wait {
+            return None;
+        }
+
+        let (_, notifier) = self.asked_by.take_if(|(term, _)| *term == node.term())?;
         self.rotated = Some((now, wait));
         Some(notifier)
     }
@@ -139,7 +154,11 @@ impl Maintenance {
         node: &Node,
         peers: &Peers,
     ) -> Option<NodeId> {
-        let (failback, lease) = (self.failback?, node.lease()?);
+        let failback = self.failback?;
+        let lease = node.lease()?;
+
+        // The highest priority wins, and then the longest streak. An offset that only spreads the
+        // groups is no reason to fail back.
         let spread = if failback.is_spread { spread::offset_max(node) } else { 0 };
         let own = usize::from(node.config().priority) + spread;
         let (to, streak) = members(node)
@@ -147,6 +166,7 @@ impl Maintenance {
             .filter(|(_, streak)| usize::from(streak.priority) > own)
             .filter(|(name, _)| node.can_transfer(Some(name)).is_ok())
             .max_by_key(|(_, streak)| (streak.priority, Reverse(streak.since)))?;
+
         let period = failback.after.max(node.timing().election_timeout_max);
         let (since, wait) = match self.failed_back {
             // The last one failed, or leadership came straight back.
@@ -159,6 +179,7 @@ impl Maintenance {
         if streak.latest.since(since) < wait || node.is_changing_members() {
             return None;
         }
+
         self.failed_back = Some((now, wait));
         Some(to.clone())
     }

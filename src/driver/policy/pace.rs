@@ -69,20 +69,18 @@ impl Pace {
 
     /// Records late rounds and setbacks. Call after the step.
     pub(crate) fn record_output(&mut self, now: Time, node: &Node, events: &[Event]) {
-        let is_setback = |event: &Event| {
-            matches!(
-                event.kind,
-                EventKind::ElectionStarted { trigger: Trigger::ElectionTimeout, .. }
-                    | EventKind::GuardRevoked { cause: Revocation::LeaseLapsed, .. }
-            )
-        };
-        let (timing, sent) = (node.timing(), node.heartbeats_sent_at());
+        let timing = node.timing();
+        let sent = node.heartbeats_sent_at();
         let is_shortened = timing.heartbeat < node.config().timing.heartbeat;
+
         // A follower's interval has grown without any event, so its leader has had a setback.
         let has_slowed = !is_shortened && sent.is_none() && events.is_empty();
         if self.is_shortened && (has_slowed || events.iter().any(is_setback)) {
             self.record_setback(now);
         }
+
+        // A new round shows the delay of the one before. Without a quorum's answer, all of the time
+        // between them counts.
         match (self.round, sent) {
             (Some(before), Some(sent)) if sent > before => {
                 let pause = sent.since(before);
@@ -93,6 +91,7 @@ impl Pace {
             (None, Some(_)) => self.begin_to_lead(now),
             _ => {}
         }
+
         self.round = sent;
         self.is_shortened = is_shortened;
         if is_shortened {
@@ -102,34 +101,45 @@ impl Pace {
 
     fn begin_to_lead(&mut self, now: Time) {
         let succeeds = self.shortened_at.is_some_and(|at| now.since(at) < SUCCESSOR_STABLE_PERIOD);
-        self.stable_since = match succeeds && !self.stable_period.is_extended() {
-            true => now.before(STABLE_PERIOD_MIN - SUCCESSOR_STABLE_PERIOD),
-            false => now,
+        self.stable_since = if succeeds && !self.stable_period.is_extended() {
+            // Backdated, so that only the successor's period remains.
+            now.before(STABLE_PERIOD_MIN - SUCCESSOR_STABLE_PERIOD)
+        } else {
+            now
         };
         self.delay_max = Duration::ZERO;
     }
 
     fn record_setback(&mut self, now: Time) {
         self.stable_period.grow(now);
-        (self.stable_since, self.delay_max) = (now, Duration::ZERO);
+        self.stable_since = now;
+        self.delay_max = Duration::ZERO;
     }
 
     /// Returns the input that changes the leader's interval, if it should change.
     pub(crate) fn change(&mut self, now: Time, node: &Node) -> Option<Input> {
+        // Only a leader has a round.
         self.round?;
-        let (configured, current) = (node.config().timing.heartbeat, node.timing().heartbeat);
+        let configured = node.config().timing.heartbeat;
+        let current = node.timing().heartbeat;
+
         if self.is_shortened && self.delay_max > current / 2 {
             self.record_setback(now);
             return Some(Input::Pace(configured));
         }
+
         self.stable_period.shrink(now);
         if now.since(self.stable_since) < self.stable_period.length {
             return None;
         }
+
         let penalty =
             if self.stable_period.is_extended() { self.fastest / 2 } else { Duration::ZERO };
         let interval = (self.delay_max * DELAY_FACTOR).max(self.fastest + penalty).min(configured);
-        (self.stable_since, self.delay_max) = (now, Duration::ZERO);
+        self.stable_since = now;
+        self.delay_max = Duration::ZERO;
+
+        // A change of up to a quarter is not made.
         let is_worth_it = interval < current * 3 / 4 || interval > current * 5 / 4;
         is_worth_it.then_some(Input::Pace(interval))
     }
@@ -152,6 +162,14 @@ impl StablePeriod {
     }
 }
 
+fn is_setback(event: &Event) -> bool {
+    matches!(
+        event.kind,
+        EventKind::ElectionStarted { trigger: Trigger::ElectionTimeout, .. }
+            | EventKind::GuardRevoked { cause: Revocation::LeaseLapsed, .. }
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -161,7 +179,8 @@ mod tests {
     #[test]
     fn the_stable_period_limits_setbacks_to_one_an_hour_and_recovers() {
         let mut stable_period = StablePeriod { length: STABLE_PERIOD_MIN, since: Time::ZERO };
-        let (mut now, mut setbacks) = (Time::ZERO, 0);
+        let mut now = Time::ZERO;
+        let mut setbacks = 0;
         // The worst case: a setback each time that the interval has just been shortened.
         while now.since(Time::ZERO) < 24 * HOUR {
             now = now + stable_period.length;

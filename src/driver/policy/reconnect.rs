@@ -34,7 +34,7 @@ impl Reconnect {
     pub(crate) fn holds_until(&self, node: &Node, request: &Request) -> Option<Time> {
         let (to, since) = self.to.as_ref()?;
         let decides = node.leader() == Some(to) && Ballot::of(request.body.kind()).is_some();
-        decides.then(|| *since + node.timing().succession_slot)
+        if decides { Some(*since + node.timing().succession_slot) } else { None }
     }
 
     pub(crate) fn hold(&mut self, request: InboundRequest, until: Time) {

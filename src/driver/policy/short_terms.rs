@@ -57,6 +57,7 @@ impl ShortTerms {
             *self = ShortTerms::default();
             return false;
         }
+
         let gave_up = is_unprompted || self.resigned_by_work == Some(term);
         if !gave_up || self.counted == Some(term) {
             return false;

@@ -4,6 +4,7 @@ use crate::config::Config;
 use crate::driver::peers::{PeerHistory, members};
 use crate::node::Node;
 use crate::observer::CollectiveState;
+use crate::types::GroupId;
 
 /// One group's knowledge of the members, for deciding where the group may move.
 #[derive(Debug)]
@@ -29,11 +30,13 @@ pub(crate) fn places(configs: &[Config]) -> Vec<usize> {
     let mut groups: Vec<_> = configs.iter().map(|config| &config.group).collect();
     groups.sort();
 
-    let place = |config: &Config| {
-        let count = config.members.len();
-        let me = config.members.iter().filter(|member| **member < config.node).count();
-        let first = groups.binary_search(&&config.group).unwrap_or(0) % count;
-        (me + count - first) % count
-    };
-    configs.iter().map(place).collect()
+    configs.iter().map(|config| place(config, &groups)).collect()
+}
+
+/// The n-th group by name prefers the n-th member by name, and then those after it, in a circle.
+fn place(config: &Config, sorted_groups: &[&GroupId]) -> usize {
+    let count = config.members.len();
+    let me = config.members.iter().filter(|member| **member < config.node).count();
+    let first = sorted_groups.binary_search(&&config.group).unwrap_or(0) % count;
+    (me + count - first) % count
 }

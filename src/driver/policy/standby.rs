@@ -10,7 +10,7 @@ use crate::types::truncated;
 
 /// Why a member runs no work, whatever its application wants.
 ///
-/// The leader learns it from the member's [`Willingness`]. Release 0.1.0 (b7a8ccd) uses `Idle`
+/// The leader learns it from the member's [`Willingness`]. Release 0.1.0 uses `Idle`
 /// and a status text that begins with a mark, such as `[drained]`, so that is still supported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Standby {

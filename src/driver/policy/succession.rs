@@ -31,8 +31,10 @@ pub(crate) fn best_of<'a>(
     voters: impl Iterator<Item = &'a NodeId>,
 ) -> Option<NodeId> {
     let by_core = node.can_transfer(None).ok()?;
-    let able =
-        voters.filter_map(|name| Some(((suitability(node, peers, name)?, *name == by_core), name)));
+    let able = voters.filter_map(|name| {
+        let rank = (suitability(node, peers, name)?, *name == by_core);
+        Some((rank, name))
+    });
     able.max().map(|(_, name)| name.clone())
 }
 
@@ -44,12 +46,19 @@ pub(crate) fn best_of<'a>(
 pub(crate) fn after_failure(node: &Node, peers: &Peers, is_first: bool) -> Option<NodeId> {
     let able = voters_in_rotation(node).enumerate().filter_map(|(position, name)| {
         let rank = suitability(node, peers, name).filter(|rank| *rank > Suitability::Idle)?;
-        let priority = is_first.then(|| peers.last_state(name).map_or(0, |state| state.priority));
+        let priority = match peers.last_state(name) {
+            Some(state) if is_first => state.priority,
+            _ => 0,
+        };
         Some(((rank, priority, Reverse(position)), name))
     });
-    // Through a member on standby, leadership can reach a replica that this one cannot.
-    let itself = || all_are_reachable(node).then_some(&node.config().node);
-    able.max().map(|(_, name)| name).or_else(itself).cloned()
+    if let Some((_, name)) = able.max() {
+        return Some(name.clone());
+    }
+
+    // Through a member on standby, leadership can reach a replica that this one cannot. So this
+    // member names itself only if it reaches all voters.
+    if all_are_reachable(node) { Some(node.config().node.clone()) } else { None }
 }
 
 pub(crate) fn is_willing(node: &Node, peers: &Peers, name: &NodeId) -> bool {
@@ -57,16 +66,17 @@ pub(crate) fn is_willing(node: &Node, peers: &Peers, name: &NodeId) -> bool {
 }
 
 fn is_on_standby(node: &Node, peers: &Peers, name: &NodeId) -> bool {
-    let state = peers.last_state(name);
-    state
-        .and_then(|state| Standby::read(node.willingness_of(name), state.status.as_deref()))
-        .is_some()
+    let Some(state) = peers.last_state(name) else { return false };
+    Standby::read(node.willingness_of(name), state.status.as_deref()).is_some()
 }
 
 /// Returns `None` if the member cannot take over, or is on standby.
 fn suitability(node: &Node, peers: &Peers, name: &NodeId) -> Option<Suitability> {
-    let can_succeed = peers.can_lead(node, name) && !is_on_standby(node, peers, name);
-    can_succeed.then(|| match node.willingness_of(name) {
+    if !peers.can_lead(node, name) || is_on_standby(node, peers, name) {
+        return None;
+    }
+
+    Some(match node.willingness_of(name) {
         Some(Willingness::Willing) => Suitability::Willing,
         Some(Willingness::WorkFailed) => Suitability::Failed,
         Some(Willingness::Unfit) => Suitability::Unfit,

@@ -111,11 +111,11 @@ impl Obstacle {
 
 /// Whether the leader runs work, or a voter in contact waits to run it.
 pub(crate) fn has_work(state: &CollectiveState) -> bool {
-    state.members.iter().filter(|member| member.voter && member.in_contact == Some(true)).any(
-        |member| {
-            member.works == Some(true) || member.willingness.is_some_and(Willingness::is_willing)
-        },
-    )
+    let mut voters =
+        state.members.iter().filter(|member| member.voter && member.in_contact == Some(true));
+    voters.any(|member| {
+        member.works == Some(true) || member.willingness.is_some_and(Willingness::is_willing)
+    })
 }
 
 /// Returns the voters that a move to `to` could go to. Without a name, those are all the others.
@@ -136,5 +136,5 @@ pub(crate) fn describe_obstacles(state: &CollectiveState, to: Option<&NodeId>) -
     let causes: Vec<String> = candidates(state, to)
         .filter_map(|member| Some(Obstacle::of(state, member)?.describe(&member.node)))
         .collect();
-    (!causes.is_empty()).then(|| causes.join("; "))
+    if causes.is_empty() { None } else { Some(causes.join("; ")) }
 }

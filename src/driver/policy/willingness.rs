@@ -45,10 +45,8 @@ impl WillingnessTracker {
 
     /// When a delayed `Idle` is due. The first needs no deadline: `Driver::add_group` reports it.
     pub(crate) fn due(&self) -> Time {
-        match (self.reported, self.idle_at) {
-            (reported, at) if reported.is_willing() && at > Time::ZERO => at,
-            _ => Time::NEVER,
-        }
+        let is_delayed = self.reported.is_willing() && self.idle_at > Time::ZERO;
+        if is_delayed { self.idle_at } else { Time::NEVER }
     }
 
     /// Returns an input if the core's value is outdated. `wanted`: a call waits or works.
@@ -64,12 +62,15 @@ impl WillingnessTracker {
             let is_new = std::mem::replace(&mut self.reported, willingness) != willingness;
             return is_new.then_some(Input::SetWillingness(willingness, None));
         }
+
         let willingness = match (&self.unfit, wanted) {
             (Some(_), _) => Willingness::Unfit,
             (None, true) if self.has_failed => Willingness::WorkFailed,
             (None, true) => Willingness::Willing,
             (None, false) => Willingness::Idle,
         };
+
+        // A willing member becomes idle only after the delay. Every other change is immediate.
         if willingness != Willingness::Idle || self.reported == Willingness::Idle {
             self.idle_at = Time::NEVER;
         } else if self.idle_at == Time::NEVER {
@@ -80,7 +81,9 @@ impl WillingnessTracker {
         if willingness == self.reported || waits {
             return None;
         }
-        (self.reported, self.idle_at) = (willingness, Time::NEVER);
+
+        self.reported = willingness;
+        self.idle_at = Time::NEVER;
         let why = self.unfit.clone().filter(|why| !why.is_empty());
         Some(Input::SetWillingness(willingness, why))
     }

@@ -33,6 +33,7 @@ impl AddressStore {
     ) -> Result<(AddressStore, Box<dyn Storage>), StorageError> {
         let saved: Option<Arc<str>> = storage.load_addresses()?.map(Arc::from);
         let store = AddressStore { newest: Arc::new(Mutex::new(saved.clone())) };
+
         if let Some(text) = &saved {
             let learned = decode(text).map_err(|why| {
                 StorageError::Other(format!(
@@ -44,6 +45,7 @@ impl AddressStore {
                 store.save(addresses);
             }
         }
+
         let storage = WithAddresses { storage, store: store.clone(), saved, has_warned: false };
         Ok((store, Box::new(storage)))
     }
@@ -64,6 +66,7 @@ fn decode(text: &str) -> Result<BTreeMap<NodeId, Learned>, String> {
     }
 }
 
+/// A storage that also saves the newest addresses of an [`AddressStore`].
 struct WithAddresses {
     storage: Box<dyn Storage>,
     store: AddressStore,
@@ -75,11 +78,16 @@ impl WithAddresses {
     /// Saves the latest addresses. A failure costs no vote: it is logged once, and retried.
     fn flush(&mut self) {
         let newest = self.store.newest.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let Some(text) = newest.filter(|newest| Some(newest) != self.saved.as_ref()) else {
+        let Some(text) = newest else { return };
+        if self.saved.as_ref() == Some(&text) {
             return;
-        };
+        }
+
         match self.storage.save_addresses(&text) {
-            Ok(()) => (self.saved, self.has_warned) = (Some(text), false),
+            Ok(()) => {
+                self.saved = Some(text);
+                self.has_warned = false;
+            }
             Err(_) if self.has_warned => {}
             Err(error) => {
                 self.has_warned = true;

@@ -33,6 +33,7 @@ pub(crate) struct Application {
     brief_stays: u32,
     client_crash: Option<ClientCrash>,
     command: Option<CommandSummary>,
+    /// When the command last started.
     started_at: Time,
     record: CommandRecord,
 }
@@ -54,6 +55,7 @@ pub(crate) struct Verdict {
     pub(crate) fault: Option<ApplicationFault>,
 }
 
+/// Whether work waits or runs. After it has left, it is `Reconnecting` for [`RECONNECT_TIME`].
 #[derive(Debug, Clone, Copy, Default)]
 enum Presence {
     #[default]
@@ -150,6 +152,7 @@ impl Application {
             crash.is_repeated |= now.since(before.at) >= lasted;
         }
 
+        // A replacement must outlast this client, or the probe would pass between two crashes.
         let must_last = if crash.is_repeated {
             STABLE_PERIOD + lasted * 3 / 2
         } else if lasted < STABLE_PERIOD {
@@ -195,11 +198,12 @@ impl Application {
         self.has_clients
     }
 
+    /// Returns the verdict as of `now`.
     /// `is_excused`: the member is drained or a witness, so it needs no work.
     pub(super) fn update(&mut self, now: Time, demand: Demand, is_excused: bool) -> Verdict {
         // A client that has finished and does not ask again looks the same as one that has died.
         let is_present =
-            demand == Demand::Present || demand == Demand::Finished && !self.has_clients;
+            demand == Demand::Present || (demand == Demand::Finished && !self.has_clients);
         self.update_presence(now, is_present);
         if now >= self.recovers_at() {
             self.record = CommandRecord::Good;
@@ -216,6 +220,7 @@ impl Application {
             _ if self.is_socket_lost => Some(ApplicationFault::SocketLost),
             _ => (now >= self.overdue_at()).then_some(ApplicationFault::NoClient),
         };
+
         let unready = match self.record {
             _ if is_excused => None,
             CommandRecord::Good if self.absent_since.is_some() => Some(Unready::WorkAbsent),
@@ -255,6 +260,7 @@ impl Application {
         if self.brief_stays > 1 { since + STABLE_PERIOD } else { since }
     }
 
+    /// When the running command has lasted long enough to make up for its exits.
     fn recovers_at(&self) -> Time {
         let is_running = self.command.as_ref().is_some_and(|command| command.is_running);
         match self.record {
@@ -267,6 +273,7 @@ impl Application {
         }
     }
 
+    /// When the absence of clients becomes a fault.
     fn overdue_at(&self) -> Time {
         match self.absent_since {
             Some(since) if self.has_clients => since + START_TIME,
