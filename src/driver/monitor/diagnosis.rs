@@ -117,15 +117,18 @@ impl Diagnosis {
         node: &Node,
         reply: &Reply,
     ) -> Option<PeerCause> {
-        let (me, from) = (node.identity(), &reply.from);
+        let me = node.identity();
+        let from = &reply.from;
         if from.cluster != me.cluster || from.group != me.group {
             return None;
         }
+
         if !same_bootstrap(me, from) {
             let cause = PeerCause::OtherBootstrap;
             self.record_anomaly(now, ConditionKind::OtherBootstrap, &from.node, cause.clone());
             return Some(cause);
         }
+
         // A refusal by the admission check carries neither a start id nor a timing.
         if from.timing != me.timing && from.start_id != StartId(0) {
             let seen = self.anomalies.identify_timing(from.timing, &node.config().timing);
@@ -135,6 +138,7 @@ impl Diagnosis {
                 return Some(cause);
             }
         }
+
         Some(match reply.verdict {
             Verdict::Refused(
                 reason @ (Reason::NotAMember | Reason::WrongCluster | Reason::Unsupported),
@@ -171,6 +175,7 @@ impl Diagnosis {
             }
         }
         self.reports.record_events(now, &out.events);
+
         for (_, reply) in &out.replies {
             if reply.verdict == Verdict::Refused(Reason::NotAMember)
                 && reply.to.node != node.config().node
@@ -179,6 +184,7 @@ impl Diagnosis {
                 self.record_anomaly(now, ConditionKind::UnknownNode, &reply.to.node, cause);
             }
         }
+
         if !out.events.is_empty() {
             self.is_stale = true;
             self.readiness.record_step(node);
@@ -195,6 +201,7 @@ impl Diagnosis {
         self.symptoms.has_slow_disk(node)
     }
 
+    /// Records since when the work has been stalled, if it is.
     pub(crate) fn record_work(&mut self, stalled_since: Option<Time>) {
         self.is_stale |= self.symptoms.record_work(stalled_since);
     }
@@ -202,7 +209,8 @@ impl Diagnosis {
     /// While failures repeat, records the last one and how long a leader must last to end them.
     pub(crate) fn record_failing(&mut self, failing: Option<(WorkFailure, Duration)>) {
         if self.symptoms.failing != failing {
-            (self.symptoms.failing, self.is_stale) = (failing, true);
+            self.symptoms.failing = failing;
+            self.is_stale = true;
         }
     }
 
@@ -235,6 +243,7 @@ impl Diagnosis {
         let other_timing = node.config().volatile && self.anomalies.has(ConditionKind::OtherTiming);
         let is_rejected = self.symptoms.is_rejected();
         let reason = self.readiness.update(now, node, peers, is_rejected, other_timing);
+
         let exists = !self.record_holders().is_empty();
         self.readiness.update_rollout(node, peers, is_rejected, exists);
         reason
@@ -267,15 +276,18 @@ impl Diagnosis {
         if !self.is_due(now) {
             return Vec::new();
         }
+
         self.is_stale = false;
         self.anomalies.expire(now);
         self.symptoms.record_idleness(now, idle_reason);
         self.reports.has_finished = idle_reason == Some(NoWork::Finished);
+
         let mut findings =
             self.symptoms.findings(node, peers, &self.anomalies, self.discovery.holders());
         findings.extend(self.certificates.findings());
         findings.extend(self.jobs.findings());
         let reports = self.conditions.update(now, node.identity(), findings);
+
         let expires_at = self.anomalies.expires_at().min(peers.distance_expires_at());
         self.next_at = self.conditions.next_at().min(expires_at);
         reports

@@ -22,6 +22,7 @@ impl Handovers {
     pub(crate) fn record(&mut self, events: &[Event], has_failed: bool) -> Option<HandoverReason> {
         let planned = self.planned.take();
         events.iter().find_map(|event| match event.kind {
+            // A transfer can be called off until the guard is revoked, so its reason waits.
             EventKind::TransferStarted { cause, .. } => {
                 self.transfer = planned.or(match cause {
                     TransferCause::Unfit => Some(HandoverReason::Unfit),

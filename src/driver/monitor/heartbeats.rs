@@ -13,6 +13,7 @@ use crate::types::{NodeId, Term, Time, TraceContext};
 /// A silence longer than this many heartbeat intervals is a gap.
 const GAP: u32 = 2;
 
+/// The most requests of one round that are sampled.
 const SAMPLED_MAX: usize = 64;
 
 /// The interval at which a follower sends its wall clock unasked: twice per lifetime of the
@@ -35,6 +36,7 @@ pub(crate) struct HeartbeatSampler {
     clock_due: Time,
 }
 
+/// The rounds of heartbeats that this node has sent in its term.
 #[derive(Debug)]
 struct Leading {
     term: Term,
@@ -46,6 +48,7 @@ struct Leading {
     gap: Option<Duration>,
 }
 
+/// The heartbeats that this node has accepted from one leader in one term.
 #[derive(Debug)]
 struct Following {
     leader: NodeId,
@@ -125,13 +128,12 @@ impl HeartbeatSampler {
         match input {
             Input::Request { call, request, context, .. } if request.is_heartbeat() => {
                 self.gauges.count_received();
-                let (from, context) = (request.from.clone(), *context);
                 self.inbound = Some(Inbound {
                     call: *call,
                     id: request.id,
-                    from,
+                    from: request.from.clone(),
                     term: request.term,
-                    context,
+                    context: *context,
                 });
             }
             Input::Reply(reply) => return self.record_reply(now, clock, node, reply),
@@ -152,8 +154,10 @@ impl HeartbeatSampler {
         reply: &Reply,
     ) -> Option<ClockReading> {
         let ReplyBody::Append { clock: peer_clock, .. } = reply.body else { return None };
-        let mut reading = None;
         let sampled = self.take_sampled(reply.id);
+
+        // The follower read its clock about half a round trip ago.
+        let mut reading = None;
         if let Some(peer_clock) = peer_clock
             && let Some(sent) = sampled.or_else(|| self.sent_since(reply.id))
             && let Some(own) = clock.comparable_wall()
@@ -162,6 +166,7 @@ impl HeartbeatSampler {
             let offset = ClockOffset::between(own, peer_clock + one_way);
             reading = Some(ClockReading { offset, error: one_way });
         }
+
         if let Some(sent) = sampled {
             let round_trip = now.since(sent);
             let kind = SampleKind::Answered {
@@ -198,9 +203,11 @@ impl HeartbeatSampler {
         if !out.events.is_empty() {
             self.gauges.peers().set_contact_max(node.timing().election_timeout_min);
         }
+
         if let Some(inbound) = self.inbound.take() {
             self.record_answer(now, node, &inbound, out);
         }
+
         if node.role() != Role::Leader {
             self.leading = None;
         } else if out.requests.iter().any(Request::is_heartbeat) {
@@ -214,31 +221,42 @@ impl HeartbeatSampler {
     }
 
     fn record_leadership(&self, node: &Node) {
-        let (contact, lease) = (node.quorum_contact(), node.lease());
+        let contact = node.quorum_contact();
+        let lease = node.lease();
         self.gauges.set_leadership(contact, lease.map(|lease| lease.end));
         if let Some(contact) = contact.filter(|contact| *contact != Time::ZERO) {
             self.gauges.set_leader_contact(contact);
         }
     }
 
+    /// Counts a round. Samples the first of a term, the first after a gap, and one in `every`.
     fn record_round(&mut self, now: Time, node: &Node, requests: &[Request]) {
         let term = node.term();
         if self.leading.as_ref().is_none_or(|leading| leading.term != term) {
-            let (last_round, first_request, gap) = (now, None, None);
-            self.leading = Some(Leading { term, rounds: 0, last_round, first_request, gap });
+            self.leading =
+                Some(Leading { term, rounds: 0, last_round: now, first_request: None, gap: None });
             self.following = None;
         }
+
         let Some(leading) = &mut self.leading else { return };
         let heartbeats = requests.iter().filter(|request| request.is_heartbeat());
         leading.first_request = heartbeats.clone().map(|request| request.id).min();
-        let pause = now.since(std::mem::replace(&mut leading.last_round, now));
-        let gap = leading.gap.take().max(Some(pause).filter(|pause| *pause > gap_min(node)));
-        let number = leading.rounds + 1;
-        leading.rounds = number;
-        let first = number == 1;
-        if !first && gap.is_none() && !number.is_multiple_of(self.every) {
+
+        // The gap is the longer of a follower's silence and this leader's own pause.
+        let pause = now.since(leading.last_round);
+        leading.last_round = now;
+        let mut gap = leading.gap.take();
+        if pause > gap_min(node) {
+            gap = gap.max(Some(pause));
+        }
+
+        leading.rounds += 1;
+        let number = leading.rounds;
+        let is_sampled = number == 1 || gap.is_some() || number.is_multiple_of(self.every);
+        if !is_sampled {
             return;
         }
+
         // Answers to a former sampled round would come too late.
         self.sampled.clear();
         self.report(now, node, SampleKind::Round { number, gap });
@@ -248,13 +266,17 @@ impl HeartbeatSampler {
         }
     }
 
+    /// Counts a heartbeat that this node has accepted. Samples it by the same rule as a round, or
+    /// because the leader traces it.
     fn record_answer(&mut self, now: Time, node: &Node, inbound: &Inbound, out: &Output) {
         let answer = out.replies.iter().find(|(call, _)| *call == inbound.call);
         let Some(verdict) = answer.map(|(_, reply)| reply.verdict.clone()) else { return };
         if !verdict.is_granted() {
             return;
         }
-        let (leader, term) = (&inbound.from.node, inbound.term);
+
+        let leader = &inbound.from.node;
+        let term = inbound.term;
         self.following.take_if(|following| following.leader != *leader || following.term != term);
         let following = self.following.get_or_insert_with(|| Following {
             leader: leader.clone(),
@@ -263,15 +285,17 @@ impl HeartbeatSampler {
             received: 0,
             gauges: self.gauges.peers().get(leader),
         });
+
         self.gauges.set_leader_contact(now);
         let last = std::mem::replace(&mut following.last, now);
         following.received += 1;
-        let interval = (last != Time::ZERO).then(|| now.since(last));
+        let interval = if last == Time::ZERO { None } else { Some(now.since(last)) };
         let ends_gap = interval.is_some_and(|interval| interval > gap_min(node));
-        let due = following.received.is_multiple_of(self.every);
         if ends_gap {
             following.gauges.count_gap();
         }
+
+        let due = following.received.is_multiple_of(self.every);
         if inbound.context.is_valid() || ends_gap || due || interval.is_none() {
             let kind = SampleKind::Received {
                 from: leader.clone(),

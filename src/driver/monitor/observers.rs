@@ -79,6 +79,7 @@ pub(crate) struct Observed<'a> {
     pub(crate) heartbeats: &'a mut HeartbeatSampler,
 }
 
+/// One entry in the queue to the observer thread.
 enum Item {
     Event(Event),
     Notice(Notice),
@@ -126,6 +127,15 @@ impl PendingContexts {
     }
 }
 
+/// A group's latest campaign.
+#[derive(Clone, Copy, Default)]
+struct Election {
+    /// The sequence number of its `ElectionStarted`.
+    started: u64,
+    /// The trace and span ids that were reserved for it.
+    reserved: Option<Reservation>,
+}
+
 /// The loop's handle to the observer thread.
 pub(crate) struct Observers {
     sender: mpsc::UnboundedSender<Vec<Item>>,
@@ -135,8 +145,8 @@ pub(crate) struct Observers {
     has_propagator: bool,
     /// By group: the state that the observer thread publishes, and the last copy read.
     tracing: Vec<(Arc<Published>, Tracing)>,
-    /// By group: the sequence number of its latest `ElectionStarted`, and the ids reserved for it.
-    elections: Vec<(u64, Option<Reservation>)>,
+    /// By group.
+    elections: Vec<Election>,
     /// By group.
     routine: Vec<RoutineSteps>,
     /// When the oldest event among the items happened.
@@ -157,10 +167,13 @@ impl Observers {
     ) -> std::io::Result<Observers> {
         let (sender, queue) = mpsc::unbounded_channel();
         let (end, ended) = oneshot::channel();
+
         let groups: Vec<_> = groups.map(|group| (group, Arc::new(Published::default()))).collect();
         let tracing = groups.iter().map(|(_, cell)| (cell.clone(), Tracing::default())).collect();
-        let (has_propagator, elections) = (propagator.is_some(), vec![(0, None); groups.len()]);
+        let has_propagator = propagator.is_some();
+        let elections = vec![Election::default(); groups.len()];
         let routine = vec![RoutineSteps::default(); groups.len()];
+
         let thread =
             ObserverThread { observers, propagator, groups, driver_gauges: driver_gauges.clone() };
         let body = async move {
@@ -168,18 +181,18 @@ impl Observers {
             let _ = end.send(());
         };
         clock.thread("hustings-observers", body)?;
-        let (driver_gauges, clock) = (driver_gauges.clone(), clock.clone());
+
         Ok(Observers {
             sender,
             items: Vec::new(),
-            driver_gauges,
+            driver_gauges: driver_gauges.clone(),
             has_propagator,
             tracing,
             elections,
             routine,
             oldest: None,
             is_held: false,
-            clock,
+            clock: clock.clone(),
             ended,
         })
     }
@@ -188,6 +201,7 @@ impl Observers {
         self.items.push(Item::Notice(Notice::Gauges(gauges.clone())));
     }
 
+    /// Queues a step's events, its heartbeat samples, and the members' state if that has changed.
     pub(crate) fn push_output(&mut self, now: Time, group: &mut Observed<'_>, out: &Output) {
         if !out.events.is_empty()
             && let Some(steps) = self.routine.get_mut(group.index)
@@ -202,6 +216,7 @@ impl Observers {
             self.oldest.get_or_insert(now);
             self.is_held = self.has_propagator && is_of_election(event);
             self.follow_reservation(group.index, event);
+
             if let EventKind::Established { .. } = event.kind {
                 let state = group.members.take_state(now, group.node, group.peers);
                 self.push(|| Item::Notice(Notice::Collective(Box::new(state))));
@@ -210,14 +225,17 @@ impl Observers {
                 self.request_election_context(group.index, lease);
             }
         }
+
         group.heartbeats.record_output(now, group.node, out);
         for sample in group.heartbeats.take_samples() {
             self.push_sample(|| Item::Notice(Notice::Heartbeat(sample)));
         }
+
         // Only a step that sends heartbeats checks whether the state of any member has changed.
-        let change = match out.requests.iter().any(Request::is_heartbeat) {
-            true => group.members.take_change(now, group.node, group.peers),
-            false => group.members.take_status_change(now, group.node, group.peers),
+        let change = if out.requests.iter().any(Request::is_heartbeat) {
+            group.members.take_change(now, group.node, group.peers)
+        } else {
+            group.members.take_status_change(now, group.node, group.peers)
         };
         self.push_collective(change);
     }
@@ -227,9 +245,9 @@ impl Observers {
         match event.kind {
             EventKind::ElectionStarted { .. } => {
                 let next = self.tracing(group).next_election;
-                if let Some((started, reserved)) = self.elections.get_mut(group) {
-                    *reserved = next.filter(|next| next.after == *started);
-                    *started = event.sequence;
+                if let Some(election) = self.elections.get_mut(group) {
+                    election.reserved = next.filter(|next| next.after == election.started);
+                    election.started = event.sequence;
                 }
             }
             EventKind::LeaderChanged { .. } if self.has_propagator => {
@@ -247,14 +265,17 @@ impl Observers {
         request: &Request,
         events: &[Event],
     ) -> Option<PendingContexts> {
-        let ids = self.elections.get(group)?.1?;
+        let ids = self.elections.get(group)?.reserved?;
+        let is_ballot = Ballot::of(request.body.kind()).is_some();
         let begins_round = |event: &Event| matches!(event.kind, EventKind::RoundStarted { .. });
-        (Ballot::of(request.body.kind()).is_some() && events.iter().any(begins_round)).then(|| {
-            PendingContexts {
-                answer: None,
-                fallback: Contexts { request: ids.request(request.id), election: ids.election() },
-                driver_gauges: self.driver_gauges.clone(),
-            }
+        if !is_ballot || !events.iter().any(begins_round) {
+            return None;
+        }
+
+        Some(PendingContexts {
+            answer: None,
+            fallback: Contexts { request: ids.request(request.id), election: ids.election() },
+            driver_gauges: self.driver_gauges.clone(),
         })
     }
 
@@ -325,6 +346,7 @@ impl Observers {
         if !self.has_propagator {
             return None;
         }
+
         let is_off = self.tracing(group).is_off;
         if is_off && self.driver_gauges.lacks_tracer_provider() {
             return None;
@@ -333,10 +355,12 @@ impl Observers {
             self.push_sample(|| Item::Refresh(group));
             return None;
         }
+
         if self.driver_gauges.observers().is_late() {
             self.driver_gauges.observers().count_missed_context();
             return None;
         }
+
         let (answer, awaited) = oneshot::channel();
         self.items.push(Item::ContextQuery(ContextQuery { group, request, answer }));
         let fallback = Contexts { request: TraceContext::NONE, election: self.election(group) };
@@ -350,11 +374,12 @@ impl Observers {
     /// The trace context of the group's newest election, as far as it is known. Never waits.
     pub(crate) fn election(&mut self, group: usize) -> TraceContext {
         match self.elections.get(group) {
-            Some((_, Some(reserved))) => reserved.election(),
+            Some(Election { reserved: Some(reserved), .. }) => reserved.election(),
             _ => self.tracing(group).election,
         }
     }
 
+    /// Returns the propagator's state, or the last copy if it is locked: the loop must not wait.
     fn tracing(&mut self, group: usize) -> Tracing {
         let Some((cell, known)) = self.tracing.get_mut(group) else { return Tracing::default() };
         if let Ok(newest) = cell.try_lock() {
@@ -363,12 +388,14 @@ impl Observers {
         *known
     }
 
+    /// Flushes at once if a request waits for its contexts.
     pub(crate) fn flush_if_awaited(&mut self) {
         if matches!(self.items.last(), Some(Item::ContextQuery(_))) {
             self.flush();
         }
     }
 
+    /// When the items must be flushed: at once, unless they are held for an election.
     pub(crate) fn deadline(&self) -> Time {
         match self.oldest {
             _ if self.items.is_empty() => Time::NEVER,
@@ -378,10 +405,12 @@ impl Observers {
     }
 
     pub(crate) fn flush(&mut self) {
-        (self.oldest, self.is_held) = (None, false);
+        self.oldest = None;
+        self.is_held = false;
         if self.items.is_empty() {
             return;
         }
+
         self.driver_gauges.observers().count_queued(self.items.len());
         // The thread runs as long as `self` exists.
         let _ = self.sender.send(std::mem::take(&mut self.items));
@@ -392,6 +421,7 @@ impl Observers {
         self.flush();
         let Observers { sender, ended, driver_gauges, clock, .. } = self;
         drop(sender);
+
         if clock.timeout(FINISH_MAX, ended).await.is_none() {
             let waiting = driver_gauges.observers().waiting();
             crate::logging::defer(move || {

@@ -22,7 +22,8 @@ pub(super) struct RoutineSteps {
     kept: Kept,
 }
 
-/// The newest of each kind that was not routine. An operation that began in full also ends in full.
+/// The newest record, request, call, write and vote whose events were not routine, and so were
+/// kept. If the start of an operation was kept, its end is kept too.
 #[derive(Debug, Clone, Default)]
 struct Kept {
     record: Option<RecordId>,

@@ -35,6 +35,7 @@ impl Stalls {
                     cause: LeadershipEnd::LeaseLapsed | LeadershipEnd::Paused,
                     ..
                 } => found = self.record_lapse(now, node, event.term).or(found),
+                // A leader shows that a quorum answers again.
                 EventKind::LeaderChanged { .. } | EventKind::Elected { .. } => {
                     if let Some(silence) = self.silent_since.take().map(|since| now.since(since)) {
                         let what = format!("no quorum answered for up to {}", rounded(silence));
@@ -44,8 +45,10 @@ impl Stalls {
                 _ => {}
             }
         }
+
         let (what, stall) = found?;
-        let (who, term) = (node.identity().clone(), self.lapsed.map(|term| term.0));
+        let who = node.identity().clone();
+        let term = self.lapsed.map(|term| term.0);
         Some(move || {
             tracing::warn!(
                 target: "hustings::election", group = %who.group, node = %who.node, term,
@@ -65,6 +68,7 @@ impl Stalls {
         let timeout =
             node.timing().election_timeout_min.max(Timing::default().election_timeout_min);
         let interval = timeout / 3;
+        // Without a stall of this process just before the lapse, the quorum was silent.
         let Some((_, late)) = self.resumed.filter(|(at, _)| now.since(*at) < interval) else {
             self.silent_since = Some(now.before(timeout));
             return None;
@@ -72,7 +76,8 @@ impl Stalls {
 
         // The stall began up to one heartbeat interval before the deadline that it missed.
         let longest = late + interval;
-        let (from, to) = (rounded(late), rounded(longest));
+        let from = rounded(late);
+        let to = rounded(longest);
         Some((format!("this process stalled for {from} to {to}"), longest))
     }
 }

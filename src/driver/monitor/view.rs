@@ -100,33 +100,32 @@ impl Cause {
     }
 }
 
+/// Updates the view after a step, and wakes its watchers only if it has changed.
 pub(crate) fn publish(
     node: &Node,
     events: &[Event],
     advertised: Option<&Arc<str>>,
     sender: &watch::Sender<View>,
 ) {
-    let mut cause: Option<Cause> = None;
-    for next in events.iter().filter_map(|event| Cause::of(&event.kind)) {
-        if cause.is_none_or(|before| next.rank() >= before.rank()) {
-            cause = Some(next);
-        }
-    }
+    // Of equal ranks, the last wins.
+    let causes = events.iter().filter_map(|event| Cause::of(&event.kind));
+    let cause = causes.max_by_key(|cause| cause.rank());
+
     sender.send_if_modified(|view| {
         let same = is_current(view, node, advertised);
         let cause = cause.unwrap_or(view.cause);
         if same && cause == view.cause {
             return false;
         }
+
         if !same {
             let is_new = (view.leader.as_ref(), view.term) != (node.leader(), node.term());
-            let since =
-                if is_new { events.last().map(|event| event.at) } else { view.leader_since };
-            *view = View {
-                leader_since: since.filter(|_| node.leader().is_some()),
-                advertised: advertised.cloned(),
-                ..of(node, cause)
+            let leader_since = match node.leader() {
+                None => None,
+                Some(_) if is_new => events.last().map(|event| event.at),
+                Some(_) => view.leader_since,
             };
+            *view = View { leader_since, advertised: advertised.cloned(), ..of(node, cause) };
         }
         view.cause = cause;
         true

@@ -50,6 +50,7 @@ impl Anomalies {
             }
             return false;
         }
+
         let is_first = !self.has(kind);
         if self.seen.len() >= SENDERS_MAX {
             self.seen.remove(0);
@@ -58,6 +59,7 @@ impl Anomalies {
         is_first
     }
 
+    /// Records the request's anomaly, if any. Returns whether that is the first of its kind.
     pub(super) fn check_request(&mut self, now: Time, node: &Node, request: &Request) -> bool {
         match self.classify(node, request) {
             Some((kind, cause)) => self.record(now, kind, &request.from.node, cause),
@@ -66,14 +68,17 @@ impl Anomalies {
     }
 
     fn classify(&mut self, node: &Node, request: &Request) -> Option<(ConditionKind, PeerCause)> {
-        let (me, from): (&Identity, &Identity) = (node.identity(), &request.from);
+        let me: &Identity = node.identity();
+        let from: &Identity = &request.from;
         if from.cluster != me.cluster {
-            let (cluster, node) = (from.cluster.clone(), from.node.clone());
+            let cluster = from.cluster.clone();
+            let node = from.node.clone();
             return Some((ConditionKind::OtherCluster, PeerCause::OtherCluster { cluster, node }));
         }
         if from.group != me.group {
             return None;
         }
+
         if request.to != me.node {
             return Some((ConditionKind::WrongAddress, PeerCause::Means(request.to.clone())));
         }
@@ -84,9 +89,12 @@ impl Anomalies {
             let seen = self.identify_timing(from.timing, &node.config().timing);
             return Some((ConditionKind::OtherTiming, PeerCause::OtherTiming(seen)));
         }
+
         let has_record = node.hard_state().record.is_some();
-        (has_record && request.term.0 > node.term().0.saturating_add(TERM_JUMP_MAX))
-            .then_some((ConditionKind::AbsurdTerm, PeerCause::AbsurdTerm))
+        if has_record && request.term.0 > node.term().0.saturating_add(TERM_JUMP_MAX) {
+            return Some((ConditionKind::AbsurdTerm, PeerCause::AbsurdTerm));
+        }
+        None
     }
 
     /// Searches for the timing with the fingerprint `theirs`. The result is cached, and the number
@@ -98,6 +106,7 @@ impl Anomalies {
         if self.timings.len() >= TIMINGS_MAX {
             return TimingSeen { theirs, heartbeat: None, own_heartbeat: own.heartbeat };
         }
+
         let seen = TimingSeen::of(theirs, own);
         self.timings.push(seen);
         seen
@@ -113,9 +122,10 @@ impl Anomalies {
 
     /// Forgets the `UnknownNode` and `OtherBootstrap` anomalies of nodes that are now members.
     pub(super) fn admit(&mut self, is_member: impl Fn(&NodeId) -> bool) {
-        let ends =
-            |kind| matches!(kind, ConditionKind::UnknownNode | ConditionKind::OtherBootstrap);
-        self.seen.retain(|anomaly| !(ends(anomaly.kind) && is_member(&anomaly.node)));
+        self.seen.retain(|anomaly| match anomaly.kind {
+            ConditionKind::UnknownNode | ConditionKind::OtherBootstrap => !is_member(&anomaly.node),
+            _ => true,
+        });
     }
 
     pub(super) fn expire(&mut self, now: Time) {

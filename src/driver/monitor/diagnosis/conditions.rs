@@ -110,6 +110,8 @@ impl Conditions {
             condition: condition.clone(),
             stage,
         };
+
+        // A condition that ends within its grace period is never reported.
         let has_ended =
             |open: &mut Open| !findings.iter().any(|finding| finding.kind == open.condition.kind);
         let ended = self.open.extract_if(.., has_ended);
@@ -117,14 +119,14 @@ impl Conditions {
             .filter(|open| open.reported_at.is_some())
             .map(|open| update_of(&open.condition, ConditionStage::Ended))
             .collect();
+
         self.next_at = Time::NEVER;
         for finding in findings {
-            let (grace, every) = (finding.grace, finding.every.unwrap_or(REPORT_EVERY));
-            let differs = |open: &Open| {
-                open.condition.kind == finding.kind && open.condition.detail != finding.detail
-            };
-            let has_changed = finding.every.is_some() && self.open.iter().any(differs);
+            let grace = finding.grace;
+            let every = finding.every.unwrap_or(REPORT_EVERY);
+            let has_changed = finding.every.is_some() && self.has_other_detail(&finding);
             let open = self.open(now, finding);
+
             let due = open.reported_at.map_or(open.condition.since + grace, |at| at + every);
             let next_at = if now >= due || has_changed {
                 let stage = match open.reported_at.replace(now) {
@@ -139,15 +141,27 @@ impl Conditions {
             self.next_at = self.next_at.min(next_at);
         }
         self.open.shrink_to_fit();
-        // Publish between reports, too, so that `status` is current.
+
+        self.publish();
+        reports
+    }
+
+    /// Whether the finding's condition is open, with a different detail.
+    fn has_other_detail(&self, finding: &Finding) -> bool {
+        let mut conditions = self.open.iter().map(|open| &open.condition);
+        conditions.any(|open| open.kind == finding.kind && open.detail != finding.detail)
+    }
+
+    /// Publishes the reported conditions. Called between reports too, so that `status` is current.
+    fn publish(&self) {
         let reported = self.open.iter().filter(|open| open.reported_at.is_some());
         let reported = reported.map(|open| &open.condition);
         if !reported.clone().eq(self.published.borrow().iter()) {
             self.published.send_replace(reported.cloned().collect());
         }
-        reports
     }
 
+    /// Opens the finding's condition unless it is open, and updates its peers and detail.
     fn open(&mut self, now: Time, finding: Finding) -> &mut Open {
         let Finding { kind, since, peers, detail, .. } = finding;
         let known = self.open.iter().position(|open| open.condition.kind == kind);
@@ -157,8 +171,10 @@ impl Conditions {
             self.open.push(Open { condition, reported_at: None });
             self.open.len() - 1
         });
+
         let open = &mut self.open[at];
-        (open.condition.peers, open.condition.detail) = (peers, detail);
+        open.condition.peers = peers;
+        open.condition.detail = detail;
         open
     }
 }

@@ -10,7 +10,10 @@ use crate::node::{Input, Node};
 use crate::record::MEMBERS_MAX;
 use crate::types::{ClusterHash, NodeId, Time};
 
+/// The interval of probes from a member that is alone in its record, but not in its list.
 const SOLE_MEMBER_PROBE_EVERY: Duration = Duration::from_secs(1);
+/// The longest interval of probes before a bootstrap.
+const BOOTSTRAP_PROBE_INTERVAL_MAX: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
 pub(super) struct Discovery {
@@ -45,6 +48,7 @@ impl Discovery {
         !is_unread && self.record(node, from)
     }
 
+    /// Adds or removes the sender as a holder. Returns whether that is a change.
     fn record(&mut self, node: &Node, from: &Identity) -> bool {
         let me = node.identity();
         if node.hard_state().record.is_some()
@@ -53,8 +57,10 @@ impl Discovery {
         {
             return false;
         }
+
+        let has_record = from.cluster_hash != ClusterHash(0);
         let known = self.holders.iter().position(|holder| *holder == from.node);
-        match (known, from.cluster_hash != ClusterHash(0)) {
+        match (known, has_record) {
             (None, true) if self.holders.len() < MEMBERS_MAX => {
                 self.holders.push(from.node.clone());
             }
@@ -80,12 +86,14 @@ impl Discovery {
         if now < self.next_probe_at(node, peers) {
             return Vec::new();
         }
+
         let config = node.config();
         if node.hard_state().record.is_none() {
             self.probe_at =
-                now + (node.timing().round_timeout() / 4).min(SOLE_MEMBER_PROBE_EVERY / 4);
+                now + (node.timing().round_timeout() / 4).min(BOOTSTRAP_PROBE_INTERVAL_MAX);
             return peers.unlisted(node).cloned().collect();
         }
+
         self.probe_at = now + SOLE_MEMBER_PROBE_EVERY;
         config.members.iter().filter(|other| **other != config.node).cloned().collect()
     }

@@ -17,6 +17,7 @@ use crate::types::{Term, Time};
 const SCAN_DELAY: Duration = Duration::from_millis(100);
 /// The wall clock is read this often, because it may step.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The bounds of the *grace*: the time by which a run may be late before it is overdue.
 const GRACE_MIN: Duration = Duration::from_secs(10);
 const GRACE_MAX: Duration = Duration::from_secs(60);
 /// The end of the grace is measured on the monotonic clock, so that the scheduler can catch up
@@ -26,6 +27,7 @@ const CONFIRMATION: Duration = Duration::from_secs(3);
 const REPORT_EVERY: Duration = Duration::from_secs(3600);
 /// Each new detail is logged and journaled, so one about the same jobs is kept for this long.
 const DETAIL_LIFETIME: Duration = Duration::from_secs(600);
+/// A condition's detail names this many jobs, and counts the rest.
 const NAMED_JOBS_MAX: usize = 5;
 
 /// A job's name, and the words that follow it in a condition's detail.
@@ -40,9 +42,11 @@ pub(super) struct Jobs {
     check: Check,
     /// When a run was first seen to have lost its leader.
     orphaned_at: Option<WallTime>,
+    /// Since when some job has been late: see [`CONFIRMATION`].
     late_since: Option<Time>,
 }
 
+/// The next look at the table, and its time on the monotonic clock.
 #[derive(Debug, Default)]
 enum Check {
     #[default]
@@ -66,7 +70,9 @@ impl Jobs {
         node: &Node,
         work: &RunningWork,
     ) -> bool {
-        let has_changed = self.follow(node, work) | work.take_job_table_problem_changed();
+        let has_new_table = self.follow(node, work);
+        let has_new_problem = work.take_job_table_problem_changed();
+        let has_changed = has_new_table || has_new_problem;
         if has_changed && self.summary.stored.is_none() {
             self.check = Check::Scan { at: now };
         } else if has_changed && !matches!(self.check, Check::Scan { .. }) {
@@ -84,6 +90,7 @@ impl Jobs {
         }
     }
 
+    /// From when a step makes the next check.
     pub(super) fn due_at(&self) -> Time {
         match self.check {
             Check::Never => Time::NEVER,
@@ -91,6 +98,7 @@ impl Jobs {
         }
     }
 
+    /// When the loop must wake for the next check, if no step has made it.
     pub(super) fn next_at(&self) -> Time {
         match self.check {
             Check::Never => Time::NEVER,
@@ -112,6 +120,7 @@ impl Jobs {
         let Some(record) = node.committed().or(node.hard_state().record.as_deref()) else {
             return false;
         };
+
         let had_table = self.summary.stored.is_some();
         let leader_term = node.leader().map(|_| node.term());
         let has_new_leader = std::mem::replace(&mut self.leader_term, leader_term) != leader_term;
@@ -121,17 +130,23 @@ impl Jobs {
 
         let value = &record.proclaimed;
         let cluster = node.identity().cluster_hash;
-        self.summary.stored =
-            is_table(value).then(|| Arc::new(StoredTable::new(value.clone(), cluster)));
+        self.summary.stored = if is_table(value) {
+            Some(Arc::new(StoredTable::new(value.clone(), cluster)))
+        } else {
+            None
+        };
         work.jobs().stored.clone_from(&self.summary.stored);
         had_table || self.summary.stored.is_some()
     }
 
+    /// Publishes the problems of all jobs, and plans the next check. Returns whether they changed.
     fn scan(&mut self, now: Time, date: WallTime, node: &Node, work: &RunningWork) -> bool {
         let (overdue, mut scan_date) = self.overdue(now, date, node);
         let clock_fault = self.summary.table().and_then(|table| table.clock_fault.as_ref());
 
-        let (mut gave_up, mut failing, mut early) = (Vec::new(), Vec::new(), Vec::new());
+        let mut gave_up = Vec::new();
+        let mut failing = Vec::new();
+        let mut early = Vec::new();
         for (name, entry) in self.summary.declared() {
             if let Some(due) = entry.gave_up {
                 gave_up.push((name.clone(), format!(", due {due}")));
@@ -143,8 +158,8 @@ impl Jobs {
                 && fault.job == *name
                 && date < fault.until
             {
-                early
-                    .push((name.clone(), format!(", due {}, found at {}", fault.due, fault.found)));
+                let words = format!(", due {}, found at {}", fault.due, fault.found);
+                early.push((name.clone(), words));
                 scan_date = scan_date.min(fault.until);
             }
         }
@@ -167,6 +182,7 @@ impl Jobs {
             WallTime::MAX => Check::Never,
             date => Check::Date { at: now + CHECK_INTERVAL, date },
         };
+
         let has_changed = problems != self.summary.problems;
         work.jobs().problems.clone_from(&problems);
         self.summary.problems = problems;
@@ -189,24 +205,30 @@ impl Jobs {
 
     /// Returns the overdue jobs, and the date before which none is.
     fn overdue(&mut self, now: Time, date: WallTime, node: &Node) -> (Vec<Affected>, WallTime) {
-        // Due times follow the leader's clock, so its followers do not judge them.
-        let is_judge = node.role() == Role::Leader || node.leader().is_none();
         let orphaned_at = self.orphaned_at.take().unwrap_or(date).min(date);
+
+        // Due times follow the leader's clock, so its followers do not judge them.
+        if node.role() != Role::Leader && node.leader().is_some() {
+            self.late_since = None;
+            return (Vec::new(), WallTime::MAX);
+        }
+
         let mut late = Vec::new();
         let mut first_deadline = WallTime::MAX;
         let mut is_certain = false;
-
-        for (name, entry) in self.summary.declared().filter(|_| is_judge) {
+        for (name, entry) in self.summary.declared() {
             let Some(next) = entry.next else { continue };
             // A time in the future is from a wrong clock.
             let changed = entry.at.filter(|at| *at <= date + GRACE_MAX).unwrap_or(next);
             let is_running = entry.outcome == Some(Outcome::Running);
 
+            // The run that should start next, when it should, and why it may not have.
             let (due, expected, cause) = match entry.unfinished() {
                 None => (next, next.max(changed), ""),
                 Some(_) if is_running && self.leader_term == Some(Term(entry.term)) => {
                     (next, next.max(changed), ", waits for the run before")
                 }
+                // The run's leader is gone.
                 Some(due) if is_running => {
                     self.orphaned_at = Some(orphaned_at);
                     (due, orphaned_at, ", is not retried")
@@ -238,6 +260,7 @@ impl Jobs {
         (late, first_deadline)
     }
 
+    /// Returns the problem of that kind, if any job is affected.
     fn describe(
         &self,
         kind: ConditionKind,
@@ -272,6 +295,7 @@ fn grace(entry: &Entry) -> Duration {
     period.unwrap_or(GRACE_MAX).clamp(GRACE_MIN, GRACE_MAX)
 }
 
+/// The longest wait that the scheduler may choose before it retries the entry's run.
 fn backoff_max(entry: &Entry) -> Duration {
     if !matches!(entry.outcome, Some(Outcome::Failed | Outcome::TimedOut)) {
         return Duration::ZERO;

@@ -51,10 +51,12 @@ impl Readiness {
     ) -> Option<Unready> {
         self.quorum_reached |= reaches_quorum(node, peers);
         let reason = self.unready_reason(node, is_rejected, other_timing && !self.leader_seen);
+
         // In a rolling restart, the next leader to stop must not hand over to a quarantined member.
         let quarantine = node.promises().quarantine_until();
         self.votes_at = (reason.is_none() && now < quarantine).then_some(quarantine);
         let reason = reason.or(self.votes_at.map(|_| Unready::RestartQuarantine));
+
         self.is_ready = reason.is_none();
         reason
     }
@@ -73,10 +75,14 @@ impl Readiness {
         is_rejected: bool,
         exists: bool,
     ) {
+        if self.is_ready || is_rejected {
+            self.awaits_rollout = false;
+            return;
+        }
+
         let lacks_group = |name: &NodeId| peers.cause_of(name) == PeerCause::NoSuchGroup;
         let config = node.config();
         self.awaits_rollout = match &node.hard_state().record {
-            _ if self.is_ready || is_rejected => false,
             None => {
                 let is_new = self.is_new || config.members.iter().any(lacks_group);
                 self.awaits_rollout || (is_new && !exists)
@@ -97,17 +103,22 @@ impl Readiness {
         other_timing: bool,
     ) -> Option<Unready> {
         let config = node.config();
-        let (me, disk) = (&config.node, node.identity().disk);
+        let me = &config.node;
+        let disk = node.identity().disk;
         let Some(record) = &node.hard_state().record else {
-            return Some(match config.join_existing {
-                _ if other_timing => Unready::OtherTiming,
-                true => Unready::NotAMember,
-                false => Unready::WaitsForMembers,
+            return Some(if other_timing {
+                Unready::OtherTiming
+            } else if config.join_existing {
+                Unready::NotAMember
+            } else {
+                Unready::WaitsForMembers
             });
         };
-        let Some(member) = record.member(me).filter(|_| !is_rejected) else {
+
+        let Some(member) = record.member(me) else { return Some(Unready::NotAMember) };
+        if is_rejected {
             return Some(Unready::NotAMember);
-        };
+        }
         if other_timing {
             return Some(Unready::OtherTiming);
         }
@@ -120,6 +131,7 @@ impl Readiness {
         if !self.leader_seen {
             return Some(Unready::NoLeaderHeard);
         }
+
         match node.committed() {
             None => Some(Unready::RecordUnknown),
             Some(committed) if !committed.has_voter(me, disk) => Some(Unready::DiskNotAdmitted),
@@ -145,6 +157,7 @@ impl Readiness {
         if now < self.probe_at || !self.wants_probe(node) {
             return Vec::new();
         }
+
         self.probe_at = now + node.timing().heartbeat;
         let Some(record) = &node.hard_state().record else { return Vec::new() };
         let voters = record.members.iter().filter(|member| member.voter);
@@ -153,6 +166,7 @@ impl Readiness {
     }
 }
 
+/// Whether this node and the voters that have ever answered it are a quorum.
 fn reaches_quorum(node: &Node, peers: &Peers) -> bool {
     let Some(record) = &node.hard_state().record else { return false };
     let is_reached = |name: &NodeId| *name == node.config().node || peers.has_answered(name);
@@ -160,6 +174,7 @@ fn reaches_quorum(node: &Node, peers: &Peers) -> bool {
     voters.filter(|member| is_reached(&member.node)).count() >= quorum(record.voters())
 }
 
+/// Whether this node's latest record lists it.
 pub(super) fn is_listed(node: &Node) -> bool {
     let record = node.hard_state().record.as_ref();
     record.is_some_and(|record| record.member(&node.config().node).is_some())

@@ -18,6 +18,7 @@ use crate::types::{Time, whole_millis};
 const SETTLING: Duration = Duration::from_secs(1);
 /// The journal budget for the signs of life of a whole process.
 const BYTES_PER_HOUR: u64 = 300_000;
+/// The longest interval between signs of life, even if they then exceed the budget.
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
 
 #[derive(Debug)]
@@ -83,21 +84,27 @@ impl Reports {
         if !kinds.is_empty() {
             self.alive_at = self.alive_at.min(now + SETTLING);
         }
+
         for update in updates.iter().filter(|update| update.stage != ConditionStage::Lasts) {
             kinds.push(self.condition(&update.condition, update.stage == ConditionStage::Began));
         }
-        let is_alive_due = now >= self.alive_at;
-        for condition in active.iter().filter(|_| is_alive_due) {
-            if !self.conditions.iter().any(|reported| is_same(reported, condition)) {
-                kinds.push(self.condition(condition, true));
+
+        if now >= self.alive_at {
+            for condition in active {
+                if !self.conditions.iter().any(|reported| is_same(reported, condition)) {
+                    kinds.push(self.condition(condition, true));
+                }
             }
         }
         kinds
     }
 
+    /// Returns the report that a condition holds or has ended, and remembers it as reported.
     fn condition(&mut self, condition: &Condition, holds: bool) -> ReportKind {
         self.conditions.retain(|reported| reported.kind != condition.kind);
-        self.conditions.extend(holds.then(|| condition.clone()));
+        if holds {
+            self.conditions.push(condition.clone());
+        }
         self.conditions.shrink_to_fit();
         ReportKind::Condition { condition: condition.clone(), holds }
     }
@@ -126,20 +133,24 @@ impl Reports {
             stall: whole_millis(std::mem::take(&mut self.stall)),
             conditions: self.conditions.iter().map(|condition| condition.kind).collect(),
         };
+
         // Lengthen the interval to fit the budget, except in an outage: that is worth the bytes.
         loop {
             let report = report(now, node, ReportKind::Alive(sign.clone()));
             let bytes = journal::line_len(&report) as u64 * u64::from(self.groups);
             let needed = Duration::from_secs((bytes * 3600).div_ceil(BYTES_PER_HOUR));
             if needed.min(INTERVAL_MAX) <= sign.interval || node.leader().is_none() {
-                (self.alive_at, self.timed_at) = (now + sign.interval, now);
+                self.alive_at = now + sign.interval;
+                self.timed_at = now;
                 return report;
             }
+
             // Another interval may make the line longer.
             sign.interval = needed.min(INTERVAL_MAX);
         }
     }
 
+    /// The interval between signs of life. It grows with the groups, which share one journal.
     fn interval(&self) -> Duration {
         (ALIVE_INTERVAL * self.groups).min(INTERVAL_MAX)
     }

@@ -68,13 +68,16 @@ impl Symptoms {
 
     pub(super) fn record_step(&mut self, now: Time, node: &Node) {
         self.stalled_at.take_if(|at| now.since(*at) > STALL_MEMORY);
+
         if node.leader().is_some() {
-            (self.quorum_unreachable, self.disk_admission_impossible, self.campaigns) =
-                (false, false, 0);
+            self.quorum_unreachable = false;
+            self.disk_admission_impossible = false;
+            self.campaigns = 0;
             self.leaderless_since = None;
         } else {
             self.leaderless_since.get_or_insert(now);
         }
+
         // Its own record may predate its removal, so only contact with a leader clears this.
         if is_listed(node) && node.leader().is_some() {
             self.is_rejected = false;
@@ -126,33 +129,26 @@ impl Symptoms {
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
         findings.extend(self.membership(node, peers, holders));
-        let hang = self.hang.map(|limit| format!("the disk has not answered for {limit:?}"));
-        let storage_error = self.storage_error.clone().or(hang);
-        findings.extend(
-            storage_error
-                .map(|error| Finding::new(ConditionKind::StorageFailed).with_detail(error)),
-        );
+        findings.extend(self.storage_failure());
         findings.extend(self.slowness(node));
         findings.extend(self.leaderlessness(node, peers));
         findings.extend(distance(node, peers, self.stalled_at.is_some()));
-        findings.extend(
-            self.disk_admission_impossible
-                .then(|| Finding::new(ConditionKind::DiskAdmissionImpossible)),
-        );
-        findings.extend(self.terms_exhausted.then(|| Finding::new(ConditionKind::TermExhausted)));
+        if self.disk_admission_impossible {
+            findings.push(Finding::new(ConditionKind::DiskAdmissionImpossible));
+        }
+        if self.terms_exhausted {
+            findings.push(Finding::new(ConditionKind::TermExhausted));
+        }
+
         findings.extend(self.idleness(node));
-        findings.extend(self.failing.as_ref().map(|(failure, recovery)| {
-            Finding::new(ConditionKind::WorkFailing).with_detail(format!(
-                "last failure: {failure}; ends when one leader has lasted {} s",
-                recovery.as_secs_f64().ceil()
-            ))
-        }));
+        findings.extend(self.failing_work());
         if let Some(fault) = &self.application {
             findings.push(Finding::new(fault.kind()).with_detail(fault.detail()));
         }
         if self.work_stalled_since.is_some() {
             findings.push(Finding::new(ConditionKind::WorkStalled).since(self.work_stalled_since));
         }
+
         for kind in ConditionKind::ALL {
             let of_kind = anomalies.of_kind(*kind);
             let states: Vec<PeerState> = of_kind
@@ -165,6 +161,24 @@ impl Symptoms {
         findings
     }
 
+    fn storage_failure(&self) -> Option<Finding> {
+        let detail = match (&self.storage_error, self.hang) {
+            (Some(error), _) => error.clone(),
+            (None, Some(limit)) => format!("the disk has not answered for {limit:?}"),
+            (None, None) => return None,
+        };
+        Some(Finding::new(ConditionKind::StorageFailed).with_detail(detail))
+    }
+
+    fn failing_work(&self) -> Option<Finding> {
+        let (failure, recovery) = self.failing.as_ref()?;
+        let seconds = recovery.as_secs_f64().ceil();
+        let detail =
+            format!("last failure: {failure}; ends when one leader has lasted {seconds} s");
+        Some(Finding::new(ConditionKind::WorkFailing).with_detail(detail))
+    }
+
+    /// Returns `LeadsWithoutWork`. It has a grace period, unless the work has finished.
     fn idleness(&self, node: &Node) -> Option<Finding> {
         let (since, why) = self.idle?;
         let grace = match why {
@@ -178,6 +192,7 @@ impl Symptoms {
             NoWork::Finished => "the work has finished".to_owned(),
             NoWork::Unwanted => String::new(),
         };
+
         let finding = Finding::new(ConditionKind::LeadsWithoutWork);
         Some(finding.since(Some(since)).after(grace).with_detail(detail))
     }
@@ -201,9 +216,10 @@ impl Symptoms {
             None => {
                 // If all peers answer, they are only listening for an existing cluster.
                 let states = peers.unresponsive_or_all(node);
-                let grace = match states.iter().all(|peer| peer.cause == PeerCause::Answers) {
-                    true => LISTEN_TIME_WITH_RULE + timing.election_timeout_max,
-                    false => timing.election_timeout_min / 2,
+                let grace = if states.iter().all(|peer| peer.cause == PeerCause::Answers) {
+                    LISTEN_TIME_WITH_RULE + timing.election_timeout_max
+                } else {
+                    timing.election_timeout_min / 2
                 };
                 Some(Finding::new(ConditionKind::WaitsForMembers).after(grace).about(states))
             }
@@ -224,11 +240,16 @@ impl Symptoms {
     /// Returns `StorageSlow` if the last two writes were slow enough to delay elections.
     fn slowness(&self, node: &Node) -> Option<Finding> {
         let took = self.writes[0].min(self.writes[1]);
-        let is_slow = took >= node.timing().election_timeout_min / 2;
+        if took < node.timing().election_timeout_min / 2 {
+            return None;
+        }
+
         let detail = format!("a write takes {}ms", took.as_millis());
-        is_slow.then(|| Finding::new(ConditionKind::StorageSlow).with_detail(detail))
+        Some(Finding::new(ConditionKind::StorageSlow).with_detail(detail))
     }
 
+    /// Returns `NoQuorum` if a campaign has reached too few voters. Otherwise returns `NoLeader`
+    /// while no leader is known.
     fn leaderlessness(&self, node: &Node, peers: &Peers) -> Option<Finding> {
         let (kind, grace) = if self.quorum_unreachable {
             // A round that is shorter than the election timeout may have met a tolerated pause.
@@ -239,6 +260,7 @@ impl Symptoms {
         } else {
             return None;
         };
+
         let plural = if self.campaigns == 1 { "" } else { "s" };
         let campaigns = format!("{} campaign{plural} since a leader was known", self.campaigns);
         let finding = Finding::new(kind).since(self.leaderless_since).after(grace);

@@ -1,3 +1,5 @@
+//! Tests of when conditions are reported, and of the messages that raise them.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -40,6 +42,7 @@ fn a_condition_is_reported_when_it_begins_every_ten_seconds_and_when_it_ends() {
     let mut diagnosis = Diagnosis::new(1, false);
     let mut peers =
         Peers::new(Arc::new(BTreeMap::from([(name("b"), Arc::from("127.0.0.1:7301"))])));
+
     diagnosis.record_output(ms(1), &node, &out);
     peers.record_outcome(ms(2), &name("b"), PeerCause::Refused);
     let unresolved = CallError::Unreachable("does not resolve: c".into());
@@ -49,6 +52,7 @@ fn a_condition_is_reported_when_it_begins_every_ten_seconds_and_when_it_ends() {
         diagnosis.update_conditions(ms(2), &node, &peers, None).is_empty(),
         "half an election timeout is no wait"
     );
+
     let due = diagnosis.next_at(&node, &peers);
     assert!(diagnosis.update_conditions(Time(due.0 - 1), &node, &peers, None).is_empty());
     let updates = diagnosis.update_conditions(due, &node, &peers, None);
@@ -77,6 +81,7 @@ fn a_condition_is_reported_when_it_begins_every_ten_seconds_and_when_it_ends() {
         [(Waits, Lasts)],
         "the other one has grace"
     );
+
     let idle = due + REPORT_EVERY + Duration::from_secs(1);
     assert_eq!(diagnosis.next_at(&node, &peers), idle);
     assert_eq!(
@@ -92,6 +97,7 @@ fn a_condition_is_reported_when_it_begins_every_ten_seconds_and_when_it_ends() {
         )),
         [(Waits, Lasts)]
     );
+
     diagnosis.is_stale = true;
     assert_eq!(
         stages(&diagnosis.update_conditions(due + REPORT_EVERY * 2, &node, &peers, None)),
@@ -105,24 +111,29 @@ fn a_condition_is_reported_when_it_begins_every_ten_seconds_and_when_it_ends() {
 fn requests_from_non_members_use_bounded_memory_and_are_not_contact() {
     let mut out = Output::default();
     let node = first_start(&mut out);
-    let (mut diagnosis, mut peers) = (Diagnosis::new(1, false), Peers::default());
+    let mut diagnosis = Diagnosis::new(1, false);
+    let mut peers = Peers::default();
     let updates = diagnosis.update_conditions(ms(1), &node, &peers, None);
     assert!(updates.is_empty());
+
     for at in 0..500_u32 {
         let from =
             Identity { node: name(&format!("x{at}")), timing: at, ..(**node.identity()).clone() };
         let body = RequestBody::Resign;
-        let (id, term) = (RequestId(1), Term(1));
+        let id = RequestId(1);
+        let term = Term(1);
         let request =
             Request { from: Arc::new(from), to: name("a"), id, term, body, newer_start: None };
         let context = crate::types::TraceContext::NONE;
         let input = Input::Request { call: crate::event::CallId(1), request, context, peer: None };
+
         peers.record_sender(ms(2), &node, &input);
         assert!(peers.last_state(&name(&format!("x{at}"))).is_none());
         diagnosis.record_input(ms(2), &node, &input);
         assert!(at == 0 || !diagnosis.is_stale, "one of a kind is enough");
         diagnosis.update_conditions(ms(2), &node, &peers, None);
     }
+
     assert_eq!(peers.contact_count(), 0, "{peers:?}");
     assert_eq!(diagnosis.anomalies.counts(), (SENDERS_MAX, TIMINGS_MAX));
 }
@@ -131,7 +142,8 @@ fn requests_from_non_members_use_bounded_memory_and_are_not_contact() {
 fn each_kind_of_anomaly_raises_its_own_condition() {
     let mut out = Output::default();
     let node = first_start(&mut out);
-    let (mut diagnosis, peers) = (Diagnosis::new(1, false), Peers::default());
+    let mut diagnosis = Diagnosis::new(1, false);
+    let peers = Peers::default();
     let me = node.identity();
     let request = |from: Identity, to: &str| Input::Request {
         call: crate::event::CallId(1),
@@ -146,6 +158,7 @@ fn each_kind_of_anomaly_raises_its_own_condition() {
         context: crate::types::TraceContext::NONE,
         peer: None,
     };
+
     let b = Identity { node: name("b"), ..(**me).clone() };
     let foreign = Identity { cluster: ClusterId::new("other").expect("a name"), ..b.clone() };
     let timed =
@@ -153,6 +166,7 @@ fn each_kind_of_anomaly_raises_its_own_condition() {
     for (from, to) in [(foreign, "a"), (b.clone(), "c"), (timed, "a"), (b, "a")] {
         diagnosis.record_input(ms(1), &node, &request(from, to));
     }
+
     let texts: Vec<String> = diagnosis
         .update_conditions(ms(1), &node, &peers, None)
         .iter()
@@ -166,6 +180,7 @@ fn each_kind_of_anomaly_raises_its_own_condition() {
             "members are configured with different timing, and use the leader's: b: has a heartbeat of 80ms, this node has 50ms",
         ]
     );
+
     let updates = diagnosis.update_conditions(ms(1) + ANOMALY_TTL, &node, &peers, None);
     let ended = updates.iter().filter(|update| update.stage == ConditionStage::Ended).count();
     assert_eq!(ended, 3, "nothing more of the kind has come");
@@ -188,6 +203,7 @@ fn a_refusal_without_a_start_id_is_not_a_timing_mismatch() {
             body: ReplyBody::None,
             newer_start: None,
         };
+
         let mut diagnosis = Diagnosis::new(1, false);
         diagnosis.check_reply(ms(2), &node, &reply);
         assert_eq!(diagnosis.anomalies.has(ConditionKind::OtherTiming), differs);

@@ -28,17 +28,25 @@ pub(super) struct ObserverThread {
     pub(super) driver_gauges: Arc<DriverGauges>,
 }
 
+/// The numbers of items that were dropped because the observers lagged.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Drops {
+    samples: u64,
+    events: u64,
+}
+
 impl ObserverThread {
     /// Handles items until the driver has stopped, and then drops the observers.
     pub(super) async fn run(mut self, mut queue: mpsc::UnboundedReceiver<Vec<Item>>) {
-        let mut logged = (0, 0);
+        let mut logged = Drops::default();
         while let Some(items) = queue.recv().await {
             for item in items {
-                self.take(item);
+                self.handle(item);
                 self.driver_gauges.observers().count_delivered();
             }
             self.log_drops(&mut logged);
         }
+
         for observer in self.observers.drain(..) {
             // The destructor may be user code, too.
             let _ = catch_unwind(AssertUnwindSafe(|| drop(observer)));
@@ -46,7 +54,7 @@ impl ObserverThread {
         let _ = catch_unwind(AssertUnwindSafe(|| drop(self.propagator.take())));
     }
 
-    fn take(&mut self, item: Item) {
+    fn handle(&mut self, item: Item) {
         match item {
             Item::Event(event) => self.notify_all(|observer| observer.observe(&event)),
             Item::Notice(notice) => self.notify_all(|observer| observer.notice(&notice)),
@@ -79,6 +87,7 @@ impl ObserverThread {
             }
             None => TraceContext::NONE,
         };
+
         // The request may have timed out, and left without a context.
         let _ = answer.send(Contexts { request, election });
     }
@@ -91,20 +100,24 @@ impl ObserverThread {
             !ask_propagator(&mut self.propagator, |propagator| propagator.is_tracing(name));
         let next_election =
             ask_propagator(&mut self.propagator, |propagator| propagator.reserve(name));
+
         *cell.lock().unwrap_or_else(PoisonError::into_inner) =
             Tracing { election, is_off, next_election };
         election
     }
 
     /// Logs what was dropped, once the observers have caught up.
-    fn log_drops(&self, logged: &mut (u64, u64)) {
+    fn log_drops(&self, logged: &mut Drops) {
         let backlog = self.driver_gauges.observers();
-        let lost = (backlog.samples_left_out(), backlog.events_left_out());
+        let lost = Drops { samples: backlog.samples_left_out(), events: backlog.events_left_out() };
         if backlog.waiting() > 0 || lost == *logged {
             return;
         }
-        let (samples, events) = (lost.0 - logged.0, lost.1 - logged.1);
+
+        let samples = lost.samples - logged.samples;
+        let events = lost.events - logged.events;
         *logged = lost;
+
         let log = || {
             tracing::warn!(
                 target: "hustings::driver", samples, events,
@@ -115,6 +128,7 @@ impl ObserverThread {
     }
 }
 
+/// Runs a query. Returns the default if there is no propagator, and removes one that panics.
 fn ask_propagator<T: Default>(
     propagator: &mut Option<Box<dyn Propagator>>,
     query: impl FnOnce(&mut dyn Propagator) -> T,
