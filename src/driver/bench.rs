@@ -50,7 +50,8 @@ impl Watch {
     /// Returns a fixture that reports to `telemetry`, and samples one in `every` heartbeat rounds.
     #[must_use]
     pub fn with(telemetry: impl Observer + Propagator + Clone, every: u64) -> Watch {
-        let (observer, propagator) = (Box::new(telemetry.clone()), Box::new(telemetry));
+        let observer = Box::new(telemetry.clone());
+        let propagator = Box::new(telemetry);
         Watch { every, telemetry: Some(Telemetry { observer, propagator }), ..Watch::counting() }
     }
 
@@ -62,6 +63,7 @@ impl Watch {
                 Gauges::new(node.identity().clone(), Arc::new(DriverGauges::new(Arc::default())));
             HeartbeatSampler::new(Arc::new(gauges), every)
         });
+
         heartbeats.record_input(now, &Clock::default(), node, input);
         self.peers.record_sender(now, node, input);
         if let Input::Reply(reply) = input {
@@ -81,11 +83,13 @@ impl Watch {
         out.events.iter().for_each(|event| self.members.record_event(event));
         self.peers.record_appends(&out.requests);
         self.peers.sync_followers(now, node, out, heartbeats.gauges());
+
         if let Some(telemetry) = &mut self.telemetry {
             for event in &out.events {
                 let _ = catch_unwind(AssertUnwindSafe(|| telemetry.observer.observe(event)));
             }
         }
+
         heartbeats.record_output(now, node, out);
         for sample in heartbeats.take_samples() {
             let notice = Notice::Heartbeat(sample);
@@ -93,12 +97,14 @@ impl Watch {
                 let _ = catch_unwind(AssertUnwindSafe(|| telemetry.observer.notice(&notice)));
             }
         }
-        std::hint::black_box(
-            match out.requests.iter().any(crate::message::Request::is_heartbeat) {
-                true => self.members.take_change(now, node, &self.peers),
-                false => self.members.take_status_change(now, node, &self.peers),
-            },
-        );
+
+        let change = if out.requests.iter().any(crate::message::Request::is_heartbeat) {
+            self.members.take_change(now, node, &self.peers)
+        } else {
+            self.members.take_status_change(now, node, &self.peers)
+        };
+        std::hint::black_box(change);
+
         let Some(telemetry) = &mut self.telemetry else { return };
         let mut election = None;
         for request in &out.requests {
@@ -106,9 +112,10 @@ impl Watch {
                 let election =
                     election.get_or_insert_with(|| telemetry.propagator.election(&self.group));
                 std::hint::black_box(election);
-                match request.is_heartbeat() && !heartbeats.is_sampled(request.id) {
-                    true => TraceContext::NONE,
-                    false => telemetry.propagator.request(&self.group, request.id),
+                if request.is_heartbeat() && !heartbeats.is_sampled(request.id) {
+                    TraceContext::NONE
+                } else {
+                    telemetry.propagator.request(&self.group, request.id)
                 }
             }));
             contexts.push(answer.unwrap_or_default());

@@ -21,9 +21,9 @@ impl<T> Caller<T> {
 
     /// Sends the result if there is one, and returns whether there is.
     pub(super) fn answer_if_decided(&mut self, answer: Option<T>) -> bool {
-        let is_decided = answer.is_some();
-        answer.into_iter().for_each(|answer| self.answer(answer));
-        is_decided
+        let Some(answer) = answer else { return false };
+        self.answer(answer);
+        true
     }
 
     pub(super) fn is_gone(&self) -> bool {

@@ -72,7 +72,9 @@ impl Calls {
         now: Time,
         timing: &Timing,
     ) {
-        let (is_heartbeat, deadline) = (request.is_heartbeat(), deadline(&request.body, timing));
+        let is_heartbeat = request.is_heartbeat();
+        let deadline = deadline(&request.body, timing);
+
         if is_heartbeat && contexts.is_none() {
             // If a custom transport panics or lacks this method, the dropped heartbeat is resent.
             let heartbeat = PendingHeartbeat::new(request, now + deadline, route.clone());
@@ -107,18 +109,20 @@ impl Calls {
             let error = CallError::Unreachable("too many calls to it are under way".into());
             return pending.settle(Err(error));
         };
+
         let ends_leadership = matches!(request.body, RequestBody::Resign | RequestBody::TimeoutNow);
-        let resignation_guard = ends_leadership.then(|| self.resignation_guard(group));
-        let poll = Ballot::of(request.body.kind()).map(|_| self.poll(group));
+        let resignation_guard = if ends_leadership { self.resignation_guard(group) } else { None };
+        let is_ballot = Ballot::of(request.body.kind()).is_some();
+        let poll = if is_ballot { Some(self.poll(group)) } else { None };
         // `finish` waits for the tokens, and a silent leader must not delay the exit further.
         let token = (!request.asks_to_leave()).then_some(token);
-        let (transport, clock) = (self.transport.clone(), self.clock.clone());
-        let timer = matches!(request.body, RequestBody::PreVote { .. }).then(|| {
-            let (mail, to, since) = (self.mail.clone(), request.to.clone(), self.clock.now());
-            RoundTripTimer { mail, group, to, since }
-        });
+        let timer = self.round_trip_timer(group, &request);
+
+        let transport = self.transport.clone();
+        let clock = self.clock.clone();
         self.clock.spawn(async move {
             let held = (token, resignation_guard);
+
             let mut context = TraceContext::NONE;
             if let Some((contexts, wait_max)) = contexts {
                 let contexts = contexts.get(&clock, wait_max).await;
@@ -127,10 +131,12 @@ impl Calls {
                     *election = contexts.election;
                 }
             }
+
             let limit = if timer.is_some() { deadline * LATE_REPLY_FACTOR } else { deadline };
             let mut call = pin!(transport.call(request, context, limit));
             let result = clock.timeout(deadline + GRACE, call.as_mut()).await;
             let is_late = result.is_none();
+
             if let (Some(poll), Some(Ok(_))) = (poll, &result) {
                 poll.mark_answered();
             }
@@ -139,7 +145,10 @@ impl Calls {
             }
             pending.settle(result.unwrap_or(Err(CallError::Timeout)));
             drop(held);
-            if let Some(timer) = timer.filter(|_| is_late)
+
+            // The call has failed for the core, but a late reply still shows the peer's distance.
+            if is_late
+                && let Some(timer) = timer
                 && let Some(Ok(reply)) = clock.timeout(limit, call).await
             {
                 timer.report(clock.now(), &reply);
@@ -147,18 +156,33 @@ impl Calls {
         });
     }
 
+    /// Starts a timer if the request is a pre-vote.
+    fn round_trip_timer(&self, group: usize, request: &Request) -> Option<RoundTripTimer> {
+        let RequestBody::PreVote { .. } = request.body else { return None };
+        Some(RoundTripTimer {
+            mail: self.mail.clone(),
+            group,
+            to: request.to.clone(),
+            since: self.clock.now(),
+        })
+    }
+
     /// Sends a request that the core did not ask for. The core sees neither reply nor failure.
     pub(super) fn probe(&mut self, group: usize, request: Request, timing: &Timing) {
         let Some(token) = self.token(group, &request.to) else { return };
         let deadline = deadline(&request.body, timing);
-        let (transport, mail, clock) =
-            (self.transport.clone(), self.mail.clone(), self.clock.clone());
+        let transport = self.transport.clone();
+        let mail = self.mail.clone();
+        let clock = self.clock.clone();
         let poll = self.poll(group);
+
         self.clock.spawn(async move {
             let _token = token;
-            let (asked, me) = (request.to.clone(), request.from.clone());
+            let asked = request.to.clone();
+            let me = request.from.clone();
             let call = transport.call(request, TraceContext::NONE, deadline);
             let Some(Ok(reply)) = clock.timeout(deadline + GRACE, call).await else { return };
+
             poll.mark_answered();
             mail.send(match PeerCause::of_wrong_identity(&me, &asked, &reply.from) {
                 Some(_) => Mail::Stray { group, asked, who: reply.from },
@@ -167,6 +191,7 @@ impl Calls {
         });
     }
 
+    /// Returns the group's poll in flight or a new one, and counts it as unanswered.
     fn poll(&mut self, group: usize) -> Arc<Poll> {
         let poll = self.polls[group].upgrade().unwrap_or_default();
         self.polls[group] = Arc::downgrade(&poll);
@@ -174,11 +199,13 @@ impl Calls {
         poll
     }
 
+    /// Returns the guard that the group's resignation calls share. The last to end drops it.
     fn resignation_guard(&mut self, group: usize) -> Option<Arc<DropGuard>> {
         let (token, guard) = self.resignations.get_mut(group)?;
         if let Some(guard) = guard.upgrade() {
             return Some(guard);
         }
+
         *token = CancellationToken::new();
         let held = Arc::new(token.clone().drop_guard());
         *guard = Arc::downgrade(&held);
@@ -188,7 +215,7 @@ impl Calls {
     /// Returns a token that is cancelled when the group's resignation calls in flight, if any, end.
     pub(super) fn resignation(&self, group: usize) -> Option<CancellationToken> {
         let (token, guard) = self.resignations.get(group)?;
-        (guard.strong_count() > 0).then(|| token.clone())
+        if guard.strong_count() > 0 { Some(token.clone()) } else { None }
     }
 
     /// Gives the transport a node's address. A panic in a custom transport counts as a refusal.
@@ -206,7 +233,8 @@ impl Calls {
         request: Request,
         deadline: Duration,
     ) -> impl Future<Output = Option<Result<Reply, CallError>>> + Send + use<> {
-        let (transport, clock) = (self.transport.clone(), self.clock.clone());
+        let transport = self.transport.clone();
+        let clock = self.clock.clone();
         async move {
             let call = transport.call_at(&address, request, deadline);
             clock.timeout(deadline + GRACE, call).await.unwrap_or(Some(Err(CallError::Timeout)))
@@ -221,14 +249,16 @@ impl Calls {
     /// Waits until every call has ended, at most for `limit`, so that the last `Resign` arrives.
     pub(super) async fn finish(&self, limit: Duration) {
         let until = self.clock.now() + limit;
-        let busy = || {
-            self.tokens.iter().flat_map(ByNode::values).any(|token| Arc::strong_count(token) > 1)
-        };
-        while busy() && self.clock.now() < until {
+        while self.has_calls_in_flight() && self.clock.now() < until {
             self.clock.sleep(Duration::from_millis(1)).await;
         }
     }
 
+    fn has_calls_in_flight(&self) -> bool {
+        self.tokens.iter().flat_map(ByNode::values).any(|token| Arc::strong_count(token) > 1)
+    }
+
+    /// Returns a token for one more call to that peer, or `None` at [`OUTSTANDING_MAX`].
     fn token(&mut self, group: usize, to: &NodeId) -> Option<Arc<()>> {
         let peers = self.tokens.get_mut(group)?;
         if peers.get(to).is_none() {
@@ -278,7 +308,8 @@ impl RoundTripTimer {
     fn report(&self, now: Time, reply: &Reply) {
         if reply.from.node == self.to {
             let round_trip = now.since(self.since).saturating_sub(reply.processing_time);
-            let (group, to) = (self.group, self.to.clone());
+            let group = self.group;
+            let to = self.to.clone();
             self.mail.send(Mail::Distance { group, to, round_trip });
         }
     }
@@ -295,7 +326,10 @@ pub(super) struct ReplyRoute {
 
 impl HeartbeatSender for ReplyRoute {
     fn complete(&self, request: &Request, outcome: Result<Reply, CallError>) {
-        let (group, me, to) = (self.group, &request.from, &request.to);
+        let group = self.group;
+        let me = &request.from;
+        let to = &request.to;
+
         let error = match outcome {
             // A different cluster hash is left to the core: its own may be the outdated one.
             Ok(reply) if reply.from.node != *to || reply.from.cluster != me.cluster => {
@@ -316,6 +350,7 @@ impl HeartbeatSender for ReplyRoute {
             }
             Err(error) => error,
         };
+
         if request.is_heartbeat() {
             self.gauges.count_failed(&error);
         }
@@ -351,8 +386,9 @@ impl Drop for PendingCall {
 }
 
 fn describe_stray(me: &Identity, who: &Identity) -> String {
-    match who.cluster == me.cluster {
-        true => format!("answered by {}", who.node),
-        false => format!("answered by {} of the cluster {:?}", who.node, who.cluster.as_str()),
+    if who.cluster == me.cluster {
+        format!("answered by {}", who.node)
+    } else {
+        format!("answered by {} of the cluster {:?}", who.node, who.cluster.as_str())
     }
 }

@@ -60,6 +60,8 @@ impl Deadlines {
     }
 
     pub(super) fn dequeue(&mut self) -> Option<usize> {
-        self.queue.pop_front().inspect(|group| self.is_queued[*group] = false)
+        let group = self.queue.pop_front()?;
+        self.is_queued[group] = false;
+        Some(group)
     }
 }

@@ -51,10 +51,12 @@ pub(crate) struct Published {
     pub(crate) members: watch::Sender<Vec<Member>>,
 }
 
+/// Running work. It may outlast the leadership whose lease it has.
 #[derive(Debug)]
 struct Work {
     lease: Arc<LeaseCell>,
     guard: Weak<Guard>,
+    /// The log has said that the work runs beyond its lease.
     overrun_reported: bool,
 }
 
@@ -137,14 +139,18 @@ impl Group {
             proclaimed: watch::Sender::new(None),
             members: watch::Sender::new(Vec::new()),
         };
+
         let record = node.hard_state().record.as_ref();
-        let listed =
-            record.map(|record| record.members.iter().map(|member| member.node.clone()).collect());
+        let listed = match record {
+            Some(record) => record.members.iter().map(|member| member.node.clone()).collect(),
+            None => node.config().members.clone(),
+        };
+
         Group {
             index: route.group,
             route: Arc::new(route),
             id: node.config().group.clone(),
-            listed: listed.unwrap_or_else(|| node.config().members.clone()),
+            listed,
             had_leader_at_start: record.is_some_and(|record| record.id.term.0 > 0),
             pace: Pace::of(&node),
             stalls: Stalls::default(),
@@ -187,11 +193,13 @@ impl Group {
         self.publish_lease(events);
         let advertised = self.advertisement.of_leader(&self.node);
         view::publish(&self.node, events, advertised, &self.published.view);
+
         let committed = self.node.committed();
         if committed.map(|record| record.id) != self.committed {
             self.committed = committed.map(|record| record.id);
             let value = committed.map(|record| record.proclaimed.clone());
             self.published.proclaimed.send_replace(value);
+
             let members = committed.map(|record| record.members.clone()).unwrap_or_default();
             self.published.members.send_if_modified(|known| {
                 let changed = *known != members;
@@ -201,17 +209,22 @@ impl Group {
         }
     }
 
+    /// Copies the core's lease to the cell that the work reads. Each term gets a new cell.
     pub(super) fn publish_lease(&mut self, events: &[Event]) {
-        let (term, lease) = (self.node.term(), self.node.lease());
+        let term = self.node.term();
+        let lease = self.node.lease();
         if let Some(former) = self.lease.take_if(|former| lease.is_none() || former.term != term) {
             // F2: the old term is lost before the new one can be handed out.
             former.lose(loss_cause(events).unwrap_or(LossCause::Stopped));
         }
+
         let Some(lease) = lease else { return };
-        let (timing, limit) = (self.node.timing(), self.drain_limit);
+        let timing = self.node.timing();
+        let limit = self.drain_limit;
         let cell = self.lease.get_or_insert_with(|| {
             Arc::new(LeaseCell::new(term, timing, limit, self.clock.clone()))
         });
+
         if lease.revoked && !cell.is_over() {
             cell.revoke(revocation_cause(events).unwrap_or(LossCause::Stopped));
         }
@@ -251,14 +264,9 @@ impl Group {
 
     /// When the lease of running work next needs the loop.
     pub(super) fn lease_deadline(&self) -> Time {
-        let mut deadline = Time::NEVER;
-        if let Some(work) = &self.work {
-            deadline = deadline.min(work.lease.wake_at()).min(self.drained_at());
-            if !work.overrun_reported {
-                deadline = deadline.min(work.lease.end());
-            }
-        }
-        deadline
+        let Some(work) = &self.work else { return Time::NEVER };
+        let deadline = work.lease.wake_at().min(self.drained_at());
+        if work.overrun_reported { deadline } else { deadline.min(work.lease.end()) }
     }
 
     /// Whether no API call, transfer or shutdown waits for something that a heartbeat may bring.
@@ -279,7 +287,8 @@ impl Group {
 
     /// The slower of the current and the configured timing, for waits that involve disks or work.
     pub(super) fn slowest_timing(&self) -> &Timing {
-        let (in_force, configured) = (self.node.timing(), &self.node.config().timing);
+        let in_force = self.node.timing();
+        let configured = &self.node.config().timing;
         if in_force.heartbeat < configured.heartbeat { configured } else { in_force }
     }
 
@@ -302,9 +311,11 @@ impl Group {
     /// and the connection may be closed. So a follower first waits for the next heartbeat.
     pub(super) fn notice_pause(&mut self, now: Time, deadline: Time, out: &mut Output) -> bool {
         self.schedule_stall_check(now);
-        if !self.is_late(now, deadline) || std::mem::replace(&mut self.pause_reported, true) {
+        if self.pause_reported || !self.is_late(now, deadline) {
             return false;
         }
+
+        self.pause_reported = true;
         self.node.step(now, Input::Paused(now.since(deadline)), out);
         let timing = self.node.timing();
         self.listen_until = now + timing.heartbeat + timing.round_trip_max;
@@ -336,9 +347,11 @@ impl Group {
     pub(super) fn tick(&mut self, now: Time, observers: &mut Observers) {
         let Some(work) = &mut self.work else { return };
         work.lease.tick(now);
+
         if now >= work.lease.end() && !work.overrun_reported {
             work.overrun_reported = true;
-            let (group, term) = (self.id.clone(), work.lease.term.0);
+            let group = self.id.clone();
+            let term = work.lease.term.0;
             observers.log(move || {
                 tracing::warn!(
                     target: "hustings::election", %group, term,
@@ -351,9 +364,10 @@ impl Group {
     /// Why the lease has lapsed, if the core does not know it yet (E11).
     pub(super) fn lapsed(&self) -> Option<Revocation> {
         let lease = self.lease.as_ref().filter(|lease| lease.is_over())?;
-        let revoked = self.node.lease().is_none_or(|lease| lease.revoked);
-        (!revoked)
-            .then(|| lease.stop_cause().map_or(Revocation::LeaseLapsed, LossCause::revocation))
+        if self.node.lease()?.revoked {
+            return None;
+        }
+        Some(lease.stop_cause().map_or(Revocation::LeaseLapsed, LossCause::revocation))
     }
 
     /// Whether work that was asked to stop runs past its deadline, while this node still leads.
@@ -364,10 +378,10 @@ impl Group {
     /// When the driver stops waiting for work that was asked to stop: a little after its deadline.
     fn drained_at(&self) -> Time {
         let (Some(work), Some(lease)) = (&self.work, &self.lease) else { return Time::NEVER };
-        match Arc::ptr_eq(&work.lease, lease) && !self.node.is_handing_over() {
-            true => lease.drained_at(self.slowest_timing().election_timeout_min),
-            false => Time::NEVER,
+        if !Arc::ptr_eq(&work.lease, lease) || self.node.is_handing_over() {
+            return Time::NEVER;
         }
+        lease.drained_at(self.slowest_timing().election_timeout_min)
     }
 
     pub(super) fn set_fit(&mut self, fit: bool, why: String) {
@@ -429,8 +443,13 @@ impl Group {
 
     /// Returns `true` once, when a shutdown no longer needs to wait for the admission.
     pub(super) fn resumes_shutdown(&mut self, now: Time) -> bool {
-        let done = |until: &mut Time| now >= *until || !self.node.is_admitting_disk();
-        self.admission_wait_until.take_if(done).is_some()
+        let Some(until) = self.admission_wait_until else { return false };
+        if now < until && self.node.is_admitting_disk() {
+            return false;
+        }
+
+        self.admission_wait_until = None;
+        true
     }
 
     /// Whether `lease` belongs to the current leadership. It may be revoked already.
@@ -447,6 +466,7 @@ impl Group {
         self.committed
     }
 
+    /// The known leader, unless that is this node.
     pub(super) fn other_leader(&self) -> Option<NodeId> {
         self.node.leader().filter(|leader| **leader != self.node.config().node).cloned()
     }

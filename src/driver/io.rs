@@ -50,6 +50,7 @@ pub(super) struct Io {
     pub(super) out: Output,
 }
 
+/// An incoming request that the core has not answered yet.
 #[derive(Debug)]
 pub(super) struct OpenRequest {
     pub(super) group: usize,
@@ -165,11 +166,13 @@ impl Io {
                 Err(error) => self.warn_of_address(node, error),
             }
         }
+
         if has_changed {
             self.publish_addresses();
         }
     }
 
+    /// Passes the stored addresses to the transport, and forgets those that it refuses.
     pub(super) fn restore_addresses(&mut self) {
         for node in self.addresses.learned() {
             let Some(address) = self.addresses.of(&node) else { continue };
@@ -194,9 +197,11 @@ impl Io {
         self.attach_addresses();
     }
 
+    /// Sets the addresses that outgoing requests carry.
     pub(super) fn attach_addresses(&mut self) {
         let (text, left_out) = self.addresses.encode(|node| self.inbox.admission().is_listed(node));
         self.inbox.set_addresses(text);
+
         if !left_out.is_empty() {
             self.observers.log(move || {
                 tracing::warn!(

@@ -72,21 +72,24 @@ pub(crate) struct MailSender {
 
 /// Sends the notifications of a group's guards as commands.
 #[derive(Debug)]
-struct GuardMail(MailSender, usize);
+struct GuardMail {
+    mail: MailSender,
+    group: usize,
+}
 
 impl Issuer for GuardMail {
     fn end_work(&self, term: Term) {
-        self.0.send(Mail::Command(self.1, Command::WorkEnded { term }));
+        self.mail.send(Mail::Command(self.group, Command::WorkEnded { term }));
     }
 
     fn take_back(&self, guard: Arc<Guard>) {
-        self.0.send(Mail::Command(self.1, Command::Unclaimed { guard }));
+        self.mail.send(Mail::Command(self.group, Command::Unclaimed { guard }));
     }
 }
 
 impl MailSender {
     pub(super) fn issuer(&self, group: usize) -> Arc<dyn Issuer> {
-        Arc::new(GuardMail(self.clone(), group))
+        Arc::new(GuardMail { mail: self.clone(), group })
     }
 
     pub(crate) fn is_same(&self, other: &MailSender) -> bool {
@@ -167,6 +170,7 @@ impl Mailbox {
         if let Ok(input) = arrivals.connections.try_recv() {
             return Some(Mail::Connection(input));
         }
+
         if let Some(mail) = within(&mut quota.commands, || commands.try_recv().ok()) {
             return Some(mail);
         }
@@ -178,9 +182,12 @@ impl Mailbox {
     }
 }
 
+/// Takes one item and charges it to `quota`, unless that is spent.
 fn within<T>(quota: &mut usize, take: impl FnOnce() -> Option<T>) -> Option<T> {
     let rest = quota.checked_sub(1)?;
-    take().inspect(|_| *quota = rest)
+    let item = take()?;
+    *quota = rest;
+    Some(item)
 }
 
 #[cfg(test)]
@@ -198,6 +205,7 @@ mod tests {
         let cluster = ClusterId::new("test").expect("a name");
         let config = Config::new(cluster, node.clone(), vec![node.clone()]);
         let state = HardState::new(DiskId(1), config.timing.promise_max);
+
         let request = Request {
             from: Arc::new(Identity::of(&config, &state, StartId(1))),
             to: node,
@@ -225,8 +233,10 @@ mod tests {
         let connections = mpsc::channel(1).1;
         let arrivals = Arrivals { members: lane(), non_members: lane(), connections };
         let (sender, mut mailbox) = Mailbox::new(arrivals);
+
         let mut quota = Quota::PER_ITERATION;
-        let (mut members, mut non_members) = (0, 0);
+        let mut members = 0;
+        let mut non_members = 0;
         for number in 0..150 {
             sender.send(Mail::Input(0, Input::Persisted(WriteId(number))));
             let first = mailbox.try_next(&mut quota);
@@ -237,6 +247,7 @@ mod tests {
                 other => assert!(other.is_none(), "nothing else was sent"),
             }
         }
+
         assert_eq!(
             (members, non_members),
             (Quota::PER_ITERATION.members, Quota::PER_ITERATION.non_members)

@@ -70,6 +70,7 @@ async fn a_driver_serves_many_groups() {
     for node in members {
         nodes.push(start(&network, node, &groups, &members).await);
     }
+
     for ((a, b), c) in nodes[0].iter().zip(&nodes[1]).zip(&nodes[2]) {
         // A busy machine may cost a leader its lease at once, and the next one comes.
         let leads = async {
@@ -86,6 +87,7 @@ async fn a_driver_serves_many_groups() {
         };
         tokio::time::timeout(TIMEOUT, leads).await.expect("each group has a leader");
     }
+
     for (at, handle) in nodes[0].iter().enumerate() {
         assert!(!handle.ended.is_cancelled(), "it ends with its last group, not with number {at}");
         handle.send(Command::Shutdown);
@@ -145,6 +147,7 @@ async fn waiting_writes_share_one_sync() {
     .await;
     let (writer, _) = started.expect("it starts");
     assert_eq!(saved.recv_timeout(TIMEOUT), Ok(1), "the raised incarnation");
+
     let job = |write| Job {
         group: 0,
         id: GroupId::default(),
@@ -152,6 +155,7 @@ async fn waiting_writes_share_one_sync() {
         state: HardState::new(DiskId(1), Timing::default().promise_max),
         afresh: false,
     };
+
     writer.write(job(1), &mail);
     assert_eq!(saved.recv_timeout(TIMEOUT), Ok(1));
     for write in 2..=4 {
@@ -168,6 +172,7 @@ async fn waiting_writes_share_one_sync() {
         };
         assert_eq!(durable, write);
     }
+
     // Groups that start over are written one by one, unless many do.
     for (groups, expected) in [(2, vec![1, 1]), (9, vec![9])] {
         writer.write(job(4), &mail);
@@ -182,6 +187,7 @@ async fn waiting_writes_share_one_sync() {
             assert!(matches!(next(&mut mailbox).await, Some(Mail::Input(_, Input::Persisted(_)))));
         }
     }
+
     // Without the gate's sender, every save fails.
     drop(open);
     writer.write(job(5), &mail);
@@ -252,6 +258,7 @@ async fn a_failed_check_of_idle_storage_reaches_every_group() {
     let (writer, _) = Writer::start(Box::new(LostStorage(false)), configs, mail.clone(), clock)
         .await
         .expect("it starts");
+
     for group in 0..2 {
         let mail = next(&mut mailbox).await;
         let Some(Mail::Input(failed, Input::PersistFailed(_, error))) = mail else {
@@ -288,6 +295,7 @@ async fn an_expired_heartbeat_is_not_resent() {
         let (mail, mut mailbox) = Mailbox::new(arrivals);
         let transport = Arc::new(HoldingTransport::default());
         let mut calls = Calls::new(transport.clone(), 1, mail.clone(), Clock::default());
+
         let config = config("main", "a", &["a", "b"]);
         let state = HardState::new(DiskId(1), TIMEOUT);
         let from = Arc::new(Identity::of(&config, &state, StartId(1)));
@@ -297,13 +305,16 @@ async fn an_expired_heartbeat_is_not_resent() {
         let id = RequestId(1);
         let request = Request { from, to, id, term: Term(1), body, newer_start: None };
         let timing = Timing { promise, ..Timing::default() };
+
         let route = Arc::new(ReplyRoute { mail, group: 0, gauges });
         calls.send(&route, request, None, crate::clock::now(), &timing);
+
         // Dropping the heartbeat simulates a closed connection.
         transport.0.lock().expect("unpoisoned").clear();
         let Some(Mail::Undelivered { request, until, .. }) = next(&mut mailbox).await else {
             panic!("it comes back")
         };
+
         calls.resend(&route, request, until);
         match next(&mut mailbox).await {
             Some(Mail::Input(0, Input::CallFailed { error, .. })) => assert_eq!(error, expected),

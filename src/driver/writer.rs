@@ -41,6 +41,7 @@ const HANG_MAX: Duration = Duration::from_secs(10);
 /// A shutdown waits this long for a write, and then abandons the thread.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
+/// A request to store one group's hard state.
 #[derive(Debug)]
 pub(super) struct Job {
     pub(super) group: usize,
@@ -60,6 +61,7 @@ struct Queued {
     completion: Completion,
 }
 
+/// Reports a write's result to its core. If it is dropped unanswered, it reports a failure.
 #[derive(Debug)]
 struct Completion {
     group: usize,
@@ -97,18 +99,26 @@ pub(super) struct Writer {
     clock: Clock,
 }
 
+/// The thread's end of the channels of a [`Writer`].
 struct Queue {
     waiting: mpsc::UnboundedReceiver<Queued>,
     drains: mpsc::UnboundedReceiver<DrainChange>,
     wake: Arc<Notify>,
 }
 
+/// The reason why the idle thread wakes.
+enum Wakeup {
+    Job(Queued),
+    /// A drain is queued, or a check of the storage was requested.
+    Verify,
+    /// The [`Writer`] is gone.
+    Closed,
+}
+
 impl Queue {
     fn save_drains(&mut self, storage: &mut dyn Storage, mail: &MailSender) {
         while let Ok(change) = self.drains.try_recv() {
-            let mut is_durable = false;
-            let save = || storage.save_drained(change.drained).map(|kept| is_durable = kept);
-            let saved = catch_error(save).map_or(Ok(is_durable), Err);
+            let saved = catch_error(|| storage.save_drained(change.drained));
             mail.send(Mail::DrainSaved(change, saved));
         }
     }
@@ -126,6 +136,7 @@ impl Writer {
         let wake = Arc::new(Notify::new());
         let (drains, unsaved) = mpsc::unbounded_channel();
         let queue = Queue { waiting, drains: unsaved, wake: wake.clone() };
+
         let (recovered, states) = oneshot::channel();
         let (end, ended) = oneshot::channel();
         let thread_clock = clock.clone();
@@ -138,6 +149,7 @@ impl Writer {
         spawned.map_err(|error| {
             StorageError::Other(format!("cannot start the writer thread: {error}"))
         })?;
+
         let states = states
             .await
             .map_err(|_| StorageError::Other("the storage panicked in recovery".into()))??;
@@ -179,6 +191,7 @@ impl Writer {
     }
 }
 
+/// The thread's body: recovers the states, and then saves batches until the [`Writer`] is gone.
 async fn serve(
     mut storage: Box<dyn Storage>,
     configs: &[Config],
@@ -193,12 +206,14 @@ async fn serve(
     if recovered.send(states).is_err() || failed {
         return;
     }
+
     // The write of the recovery has no id, so 0 stands for it.
     let mut latest = LatestWrites {
         writes: (0..configs.len()).map(|group| (group, WriteId(0))).collect(),
         hang_max: configs.iter().map(|config| config.storage_stall).fold(HANG_MAX, Duration::max),
     };
     latest.check(|| storage.settle(), SETTLE, mail, clock).await;
+
     let mut waiting = next_job(&mut *storage, &mut queue, &latest, mail, clock).await;
     let mut unsettled = 0;
     while let Some(first) = waiting {
@@ -207,16 +222,20 @@ async fn serve(
         let saved = save(&mut *storage, std::iter::once(first).chain(others), clock).await;
         let took = clock.now().since(begun);
         latest.writes.extend(saved.iter().map(|completion| (completion.group, completion.write)));
+
         if saved.len() > SEPARATE_GROUPS_MAX {
             clock.timeout_on_thread(BATCH_DELAY.saturating_sub(took), pending::<()>()).await;
         }
         queue.save_drains(&mut *storage, mail);
+
+        // A write that comes soon goes before the second copy: see `COPY_DELAY_MIN`.
         unsettled += 1;
         waiting = queue.waiting.try_recv().ok();
         if waiting.is_none() {
             let delay = took.max(COPY_DELAY_MIN);
             waiting = clock.timeout_on_thread(delay, queue.waiting.recv()).await.flatten();
         }
+
         if waiting.is_none() || unsettled >= UNSETTLED_MAX {
             latest.check(|| storage.settle(), SETTLE, mail, clock).await;
             unsettled = 0;
@@ -225,11 +244,12 @@ async fn serve(
             }
         }
     }
+
     drop(storage);
     clock.after_blocking_call().await;
 }
 
-/// Waits for something to write, and verifies the storage meanwhile.
+/// Waits for something to write, and verifies the storage meanwhile. Returns `None` at shutdown.
 async fn next_job(
     storage: &mut dyn Storage,
     queue: &mut Queue,
@@ -238,22 +258,23 @@ async fn next_job(
     clock: &Clock,
 ) -> Option<Queued> {
     loop {
-        let job = async {
+        let wakeup = async {
             tokio::select! {
                 biased;
-                () = queue.wake.notified(), if queue.waiting.is_empty() => None,
-                waiting = queue.waiting.recv() => Some(waiting),
+                () = queue.wake.notified(), if queue.waiting.is_empty() => Wakeup::Verify,
+                job = queue.waiting.recv() => job.map_or(Wakeup::Closed, Wakeup::Job),
             }
         };
-        match clock.timeout_on_thread(IDLE_MAX, job).await.flatten() {
-            Some(waiting) => return waiting,
-            None => {
-                queue.save_drains(storage, mail);
-                let began = clock.now();
-                latest.check(|| storage.verify(), VERIFY, mail, clock).await;
-                mail.send(Mail::DiskCheck(DiskCheck::Took(clock.now().since(began))));
-            }
+        match clock.timeout_on_thread(IDLE_MAX, wakeup).await {
+            Some(Wakeup::Job(job)) => return Some(job),
+            Some(Wakeup::Closed) => return None,
+            Some(Wakeup::Verify) | None => {}
         }
+
+        queue.save_drains(storage, mail);
+        let began = clock.now();
+        latest.check(|| storage.verify(), VERIFY, mail, clock).await;
+        mail.send(Mail::DiskCheck(DiskCheck::Took(clock.now().since(began))));
     }
 }
 
@@ -270,15 +291,15 @@ async fn save(
         ..=SEPARATE_GROUPS_MAX => afresh.into_iter().map(|job| vec![job]).collect(),
         _ => vec![afresh],
     };
+
     for batch in afresh.into_iter().chain([together]).filter(|batch| !batch.is_empty()) {
         let afresh = batch.iter().any(|job| job.afresh);
         let (mut completions, states): (Vec<_>, Vec<_>) =
             batch.into_iter().map(|job| (job.completion, (job.id, job.state))).unzip();
-        let error =
-            catch_error(
-                || if afresh { storage.start_over(&states) } else { storage.save(&states) },
-            );
+        let write = || if afresh { storage.start_over(&states) } else { storage.save(&states) };
+        let error = catch_error(write).err();
         clock.after_blocking_call().await;
+
         for completion in &mut completions {
             completion.answer(error.as_deref());
         }
@@ -317,9 +338,10 @@ impl LatestWrites {
             let watched: Weak<RunningCheck> = Arc::downgrade(&running);
             watchdog::watch(watched, clock.now() + self.hang_max, clock);
         }
-        let error = catch_error(call);
+
+        let result = catch_error(call);
         clock.after_blocking_call().await;
-        if let Some(error) = error {
+        if let Err(error) = result {
             for (group, write) in &self.writes {
                 let failed = Input::PersistFailed(*write, format!("{operation}: {error}"));
                 mail.send(Mail::Input(*group, failed));
@@ -352,11 +374,11 @@ impl Drop for RunningCheck {
     }
 }
 
-fn catch_error(operation: impl FnOnce() -> Result<(), StorageError>) -> Option<String> {
+/// Runs a storage operation, and returns its error or its panic as text.
+fn catch_error<T>(operation: impl FnOnce() -> Result<T, StorageError>) -> Result<T, String> {
     match catch_unwind(AssertUnwindSafe(operation)) {
-        Ok(Ok(())) => None,
-        Ok(Err(error)) => Some(error.to_string()),
-        Err(_) => Some("the storage panicked".into()),
+        Ok(result) => result.map_err(|error| error.to_string()),
+        Err(_) => Err("the storage panicked".into()),
     }
 }
 
@@ -377,6 +399,7 @@ mod tests {
             mail: mail.clone(),
             answered: false,
         };
+
         let state = HardState::new(DiskId(1), Duration::ZERO);
         drop(Queued { id: GroupId::default(), state, afresh: false, completion: completion(7) });
         let answer = mailbox.try_next(&mut quota);
@@ -384,6 +407,7 @@ mod tests {
             matches!(answer, Some(Mail::Input(3, Input::PersistFailed(WriteId(7), _)))),
             "{answer:?}"
         );
+
         let mut answered = completion(8);
         answered.answer(None);
         drop(answered);

@@ -12,7 +12,8 @@ use crate::event::{Change, ChangeOutcome, Event, EventKind, RecordCause, Transfe
 use crate::node::{MembershipRefused, TransferRefused};
 use crate::types::{NodeId, Time};
 
-/// Hung disks do not end a leadership, since heartbeats need none. Those heartbeats check this.
+/// The longest wait for a value's commit. A leader may last although the disks hang, because
+/// heartbeats need no disk. This needs no timer: the step of each heartbeat checks it.
 const PROCLAIM_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Waiter {
@@ -61,6 +62,7 @@ impl Waiter {
     }
 }
 
+/// Succeeds once a quorum has acknowledged a heartbeat from `since` or later. `None` until then.
 fn verify_outcome(
     group: &Group,
     lease: &Arc<LeaseCell>,
@@ -70,8 +72,10 @@ fn verify_outcome(
     if let Some(cause) = lease.stop_cause_for(on_handover) {
         return Some(Err(cause));
     }
-    let contact = group.node.quorum_contact().filter(|_| group.holds_lease(lease));
-    contact.is_some_and(|contact| contact >= since).then_some(Ok(()))
+
+    let is_confirmed =
+        group.holds_lease(lease) && group.node.quorum_contact().is_some_and(|at| at >= since);
+    is_confirmed.then_some(Ok(()))
 }
 
 /// Returns `None` while the transfer is in progress. Fails if leadership ends without an outcome.
@@ -84,6 +88,7 @@ fn transfer_outcome(
         EventKind::TransferEnded { to, outcome } => Some((to, outcome)),
         _ => None,
     });
+
     match ended {
         Some((to, TransferOutcome::Completed)) => Some(Ok(TransferDone { to: to.clone() })),
         Some((_, TransferOutcome::CalledOff)) => Some(Err(TransferError::CalledOff)),
@@ -99,6 +104,7 @@ fn transfer_outcome(
     }
 }
 
+/// Returns `None` while the addition or removal of `member` is in progress.
 fn change_outcome(
     group: &Group,
     lease: Option<&Arc<LeaseCell>>,
@@ -112,6 +118,7 @@ fn change_outcome(
         }
         _ => None,
     });
+
     match ended {
         Some(ChangeOutcome::Completed) => Some(Ok(())),
         Some(ChangeOutcome::TimedOut) if wanted == Change::Remove => {
@@ -122,6 +129,7 @@ fn change_outcome(
         }
         Some(ChangeOutcome::LeadershipEnded) => Some(Err(MembershipError::LeadershipEnded)),
         None if group.node.is_changing_members() => None,
+        // The change passed its check, but the core refused it a moment later.
         None if lease.is_some_and(|lease| group.holds_lease(lease)) => {
             let refused = group.node.can_change(wanted, member).err();
             let refused = refused.unwrap_or(MembershipRefused::NotExclusive);
@@ -131,17 +139,24 @@ fn change_outcome(
     }
 }
 
+/// Returns `None` until the entry at `index` is committed or the leadership has ended.
 fn proclaim_outcome(
     group: &Group,
     lease: &Arc<LeaseCell>,
     index: Option<u64>,
 ) -> Option<Result<(), ProclaimError>> {
-    let committed = group.committed().filter(|committed| committed.term == lease.term);
-    if index.zip(committed).is_some_and(|(index, committed)| committed.index >= index) {
+    if let Some(index) = index
+        && let Some(committed) = group.committed()
+        && committed.term == lease.term
+        && committed.index >= index
+    {
         return Some(Ok(()));
     }
-    let cause = || lease.stop_cause().unwrap_or(LossCause::Stopped);
-    (!group.holds_lease(lease)).then(|| Err(ProclaimError::Lost(cause())))
+
+    if group.holds_lease(lease) {
+        return None;
+    }
+    Some(Err(ProclaimError::Lost(lease.stop_cause().unwrap_or(LossCause::Stopped))))
 }
 
 /// The index of the log entry that carries the application's replicated (proclaimed) value.

@@ -26,11 +26,13 @@ impl Group {
     }
 
     fn may_lead(&self, waiter: &Waiter, now: Time) -> bool {
-        let (Waiter::Lead { when, .. }, Some(lease)) = (waiter, &self.lease) else {
+        let Waiter::Lead { when, .. } = waiter else { return false };
+        let Some(lease) = &self.lease else { return false };
+        if now < self.work_starts_at() {
             return false;
-        };
+        }
+
         match when {
-            _ if now < self.work_starts_at() => false,
             StartWhen::Exclusive => lease.has_begun(now) && lease.may_begin(now),
             StartWhen::Elected => lease.may_begin(now),
         }
@@ -65,7 +67,13 @@ impl Group {
     pub(super) fn work_due(&self, now: Time) -> Time {
         let mut due = self.lifecycle.expires_at().min(self.lifecycle.application.changes_at(now));
         let Some(lease) = self.node.lease() else { return due };
-        let mut consider = |at: Time| due = if at > now { due.min(at) } else { due };
+
+        // A time that has passed would wake the loop again and again.
+        let mut consider = |at: Time| {
+            if at > now {
+                due = due.min(at);
+            }
+        };
         if self.waiters.iter().any(|waiter| matches!(waiter, Waiter::Lead { .. })) {
             consider(lease.begin());
             consider(self.work_starts_at());
@@ -81,25 +89,8 @@ impl Group {
 
     /// Gives the term's guard to the calls that may start, once the core has accepted the work.
     pub(in crate::driver) fn deliver_guard(&mut self, now: Time, mail: &MailSender) {
-        let Some(lease) = &self.lease else { return };
-        let guard = match &self.work {
-            Some(work) if !Arc::ptr_eq(&work.lease, lease) => return,
-            Some(work) => match work.guard.upgrade() {
-                Some(guard) => guard,
-                None => return,
-            },
-            None if self.node.working() == Some(lease.term) => {
-                let who = self.node.identity().clone();
-                let running_work = self.heartbeats.gauges().running_work().clone();
-                let guard =
-                    Arc::new(Guard::new(who, lease.clone(), mail.issuer(self.index), running_work));
-                let guard_ref = Arc::downgrade(&guard);
-                self.work =
-                    Some(Work { lease: lease.clone(), guard: guard_ref, overrun_reported: false });
-                guard
-            }
-            None => return,
-        };
+        let Some(guard) = self.current_guard(mail) else { return };
+
         for mut waiter in std::mem::take(&mut self.waiters) {
             let ready = self.may_lead(&waiter, now);
             match &mut waiter {
@@ -109,6 +100,29 @@ impl Group {
         }
     }
 
+    /// Returns the guard of this term's work, and creates it if that work is only starting.
+    /// Returns `None` while work of an earlier term runs, or if the guard has just been dropped.
+    fn current_guard(&mut self, mail: &MailSender) -> Option<Arc<Guard>> {
+        let lease = self.lease.as_ref()?;
+        if let Some(work) = &self.work {
+            return if Arc::ptr_eq(&work.lease, lease) { work.guard.upgrade() } else { None };
+        }
+        if self.node.working() != Some(lease.term) {
+            return None;
+        }
+
+        let who = self.node.identity().clone();
+        let running_work = self.heartbeats.gauges().running_work().clone();
+        let guard = Arc::new(Guard::new(who, lease.clone(), mail.issuer(self.index), running_work));
+        self.work = Some(Work {
+            lease: lease.clone(),
+            guard: Arc::downgrade(&guard),
+            overrun_reported: false,
+        });
+        Some(guard)
+    }
+
+    /// Whether the application wants leadership: work runs, or a call waits to start some.
     pub(in crate::driver) fn is_wanted(&self) -> bool {
         self.work.is_some() || self.waiters.iter().any(Waiter::wants_leadership)
     }
@@ -137,6 +151,7 @@ impl Group {
         if !established || self.is_leaving || self.work.is_some() {
             return None;
         }
+
         match (self.maintenance.standby(), self.lifecycle.end_in(self.node.term())) {
             (Some(standby), _) => Some(NoWork::Standby(standby)),
             (None, Some((WorkEnd::FinishedUntilNextTerm, _))) => Some(NoWork::Finished),
@@ -155,6 +170,7 @@ impl Group {
                 is_wanted: self.is_wanted(),
             },
         };
+
         self.lifecycle.update(now, activity, self.node.leader().map(|_| term));
     }
 }

@@ -81,7 +81,9 @@ impl Delivery {
 
     /// Claims the guard. Never returns `None`, since it consumes the delivery.
     pub(crate) fn accept(mut self) -> Option<Arc<Guard>> {
-        self.0.take().inspect(|guard| guard.claimed.store(true, Ordering::Release))
+        let guard = self.0.take()?;
+        guard.claimed.store(true, Ordering::Release);
+        Some(guard)
     }
 }
 

@@ -26,6 +26,7 @@ use crate::types::{Term, Time, TraceContext, nanos};
 /// which a container's CPU limit can stop the observer thread.
 const ELECTION_CONTEXT_WAIT: Duration = Duration::from_millis(250);
 
+/// The stage of the work under a lease. It only advances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
     /// The lease is valid.
@@ -124,22 +125,23 @@ impl LeaseCell {
             // Revoke first, so that the work's deadline derives from the old end.
             self.revoke(LossCause::LeaseLapsed);
         }
+
         // After a change of timing, a longer lease is requested before it is granted, and a short
         // one extends the old, long one only just before it ends. So the margin follows the actual
         // lease.
         let is_renewed = lease.end != self.end();
         let margin =
             if is_renewed { margin.min(margin_of(lease.end.since(self.now()))) } else { margin };
+
         // A concurrent reader sees the shorter margin, and so does not end the work early.
         self.margin.fetch_min(nanos(margin), Ordering::AcqRel);
         self.end.store(lease.end.0, Ordering::Release);
         if is_renewed {
             self.margin.store(nanos(margin), Ordering::Release);
         }
-        self.begin.store(
-            if lease.committed_at == Time::NEVER { u64::MAX } else { lease.begin().0 },
-            Ordering::Release,
-        );
+
+        let begin = if lease.committed_at == Time::NEVER { u64::MAX } else { lease.begin().0 };
+        self.begin.store(begin, Ordering::Release);
     }
 
     /// Revokes the lease permanently. The first cause and the work's first deadline are kept.
@@ -197,7 +199,7 @@ impl LeaseCell {
         self.advance(Phase::Cancelled);
     }
 
-    /// Why such work must stop, once it must.
+    /// Why work with that response to a handover must stop, once it must.
     pub(crate) fn stop_cause_for(&self, on_handover: OnHandover) -> Option<LossCause> {
         match on_handover {
             OnHandover::Stop => self.stop_cause(),
@@ -224,6 +226,7 @@ impl LeaseCell {
         self.pending_commands.load(Ordering::Acquire) > 0
     }
 
+    /// Records why the work is asked to stop, and sets its deadline. Only the first call counts.
     fn begin_drain(&self, now: Time, cause: LossCause) {
         if self.stop_cause.set(cause).is_ok() {
             if cause == LossCause::LeaseLapsed {
@@ -262,7 +265,8 @@ impl LeaseCell {
         }
     }
 
-    /// When the lease counts as lapsed, unless it is renewed.
+    /// When the lease counts as lapsed, unless it is renewed. That leaves the work one margin to
+    /// stop by itself before [`LeaseCell::expires_at`].
     fn lapses_at(&self) -> Time {
         self.end().before(self.margin() * 2)
     }
@@ -280,7 +284,9 @@ impl LeaseCell {
         match Time(self.revoked_at.load(Ordering::Acquire)) {
             Time::NEVER => Time::NEVER,
             at => {
-                (at + self.drain_limit).max(self.end().min(at + self.drain_limit + self.lease_max))
+                let drained_at = at + self.drain_limit;
+                let lease_end = self.end().min(drained_at + self.lease_max);
+                drained_at.max(lease_end)
             }
         }
     }
@@ -336,6 +342,7 @@ impl LeaseCell {
         if self.has_resigned() {
             return false;
         }
+
         let holds = self.could_hold(now);
         if !holds {
             self.over.store(true, Ordering::Release);
@@ -408,6 +415,7 @@ impl LeaseCell {
         self.phase() == Phase::Expired || self.now() >= self.expires_at()
     }
 
+    /// When the work is dropped: one margin before the lease ends, or at the drain limit.
     fn expires_at(&self) -> Time {
         self.end().before(self.margin()).min(Time(self.drain_until.load(Ordering::Acquire)))
     }

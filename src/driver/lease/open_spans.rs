@@ -21,18 +21,23 @@ pub(crate) struct OpenSpans(Arc<Spans>);
 impl OpenSpans {
     /// Remembers the span until it closes, if a registry keeps it.
     pub(crate) fn add(&self, span: &Span) {
-        span.with_subscriber(|(id, dispatch)| {
-            let span = dispatch.downcast_ref::<Registry>()?.span(id)?;
-            if lock(&self.0).insert(id.clone(), dispatch.downgrade()).is_none() {
-                let mut extensions = span.extensions_mut();
-                let mut entries = extensions.remove::<Vec<Entry>>().unwrap_or_default();
-                // One span may outlast many leaderships.
-                entries.retain(|entry| entry.spans.strong_count() > 0);
-                entries.push(Entry { id: id.clone(), spans: Arc::downgrade(&self.0) });
-                extensions.insert(entries);
-            }
-            Some(())
-        });
+        span.with_subscriber(|(id, dispatch)| self.add_id(id, dispatch));
+    }
+
+    fn add_id(&self, id: &Id, dispatch: &Dispatch) {
+        let Some(registry) = dispatch.downcast_ref::<Registry>() else { return };
+        let Some(span) = registry.span(id) else { return };
+        let was_known = lock(&self.0).insert(id.clone(), dispatch.downgrade()).is_some();
+        if was_known {
+            return;
+        }
+
+        let mut extensions = span.extensions_mut();
+        let mut entries = extensions.remove::<Vec<Entry>>().unwrap_or_default();
+        // One span may outlast many leaderships.
+        entries.retain(|entry| entry.spans.strong_count() > 0);
+        entries.push(Entry { id: id.clone(), spans: Arc::downgrade(&self.0) });
+        extensions.insert(entries);
     }
 
     pub(crate) fn for_each(&self, visit: impl Fn(&Id, &Dispatch)) {
@@ -77,7 +82,8 @@ mod tests {
         // A registry without a layer never closes a span.
         let registry = Registry::default().with(layer::Identity::new());
         let _subscriber = tracing::subscriber::set_default(registry);
-        let (open, span) = (OpenSpans::default(), tracing::info_span!("job"));
+        let open = OpenSpans::default();
+        let span = tracing::info_span!("job");
         open.add(&span);
         open.add(&span);
         assert_eq!(lock(&open.0).len(), 1);

@@ -95,11 +95,11 @@ impl OwnedSession {
         guard: Arc<Guard>,
         timeout: Option<(Duration, OnStall)>,
     ) -> Arc<OwnedSession> {
-        let hold = Arc::new_cyclic(|hold| {
-            OwnedSession(Arc::new(Session::new(handle, guard, timeout, Some(hold.clone()))))
+        let owner = Arc::new_cyclic(|owner| {
+            OwnedSession(Arc::new(Session::new(handle, guard, timeout, Some(owner.clone()))))
         });
-        hold.0.watch();
-        hold
+        owner.0.watch();
+        owner
     }
 
     /// Whether no other call works under the same leadership.
@@ -131,6 +131,7 @@ impl Session {
         owner: Option<Weak<OwnedSession>>,
     ) -> Session {
         guard.lease.takeover.begin_work(guard.lease.now());
+
         Session {
             running_work: guard.running_work.clone(),
             liveness: guard.running_work.begin(guard.lease.now()),
@@ -159,14 +160,12 @@ impl Session {
         }
     }
 
+    /// Registers the session with the watchdog.
     fn watch(self: &Arc<Session>) {
         let watched: Weak<Session> = Arc::downgrade(self);
         let now = self.lease.now();
-        watchdog::watch(
-            watched,
-            self.lease.next_check_at(now).min(self.stalls_at()),
-            self.lease.clock(),
-        );
+        let first_check = self.lease.next_check_at(now).min(self.stalls_at());
+        watchdog::watch(watched, first_check, self.lease.clock());
     }
 
     /// Whether the session is open, the lease valid and no stop requested. `false` is final.
@@ -239,19 +238,22 @@ impl Session {
 
     /// Checks whether the work is stalled, and returns when to check again.
     fn check_liveness(&self, now: Time) -> Time {
-        let Some((limit, on_stall)) = self.timeout.filter(|_| !self.over.load(Ordering::Acquire))
-        else {
+        let Some((limit, on_stall)) = self.timeout else { return Time::NEVER };
+        if self.over.load(Ordering::Acquire) {
             return Time::NEVER;
-        };
+        }
+
         let until = self.stalls_at();
         let stalled = now >= until;
-        if self.running_work.set_stalled(&self.liveness, stalled) {
+        let has_changed = self.running_work.set_stalled(&self.liveness, stalled);
+        if has_changed {
             // Work that was already asked to stop, or was paused past its lease, has not stalled.
             if self.lease.may_begin(now) {
                 self.report_stall(now, stalled, on_stall);
             }
             self.send(Command::Recheck);
         }
+
         if stalled { now + limit.min(STALL_POLL) } else { until }
     }
 
@@ -279,7 +281,8 @@ impl Session {
             return;
         }
 
-        let (who, term) = (self.who.clone(), self.lease.term.0);
+        let who = self.who.clone();
+        let term = self.lease.term.0;
         crate::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::election", group = %who.group, node = %who.node, term,
@@ -306,12 +309,15 @@ impl Session {
         if is_over || is_lost || self.slow_drain_logged.swap(true, Ordering::Relaxed) {
             return;
         }
+
         let waits_for = match &self.owner {
             Some(_) => Some("the leaderships that campaign() returned to be dropped"),
             None => self.was_polled.load(Ordering::Relaxed).then_some("the work to finish"),
         };
-        let (who, term) = (self.who.clone(), self.lease.term.0);
+        let who = self.who.clone();
+        let term = self.lease.term.0;
         let limit = Millis(self.lease.drain_limit());
+
         // A blocked log must not block the watchdog, which also ends other work (E13).
         crate::logging::defer(move || match waits_for {
             Some(what) => tracing::info!(
@@ -345,9 +351,12 @@ impl Session {
     /// Ends the session: it is invalid from now on, and its share of the guard is dropped.
     fn end(&self, cause: LossCause) {
         self.invalidate(cause);
-        if self.running_work.end(&self.liveness) {
+        let was_stalled = self.running_work.end(&self.liveness);
+        if was_stalled {
             self.send(Command::Recheck);
         }
+
+        // The driver must have the run's outcome before the guard's drop tells it of the end.
         let guard = self.guard.lock().unwrap_or_else(PoisonError::into_inner).take();
         if guard.is_some() && self.parent.is_none() {
             self.send(Command::RunEnded(self.ended_run()));
@@ -360,6 +369,7 @@ impl Session {
         let now = self.lease.now();
         self.lease.tick(now);
 
+        // A caller of `campaign` that drops its leadership unasked has finished its work.
         let is_given_back = self.owner.is_some() && self.lease.stop_cause().is_none();
         let unreported = if is_given_back { WorkEnd::Finished } else { WorkEnd::Stopped };
         EndedRun {
@@ -373,7 +383,10 @@ impl Session {
     /// Ends a session whose handles are held beyond the drain limit, and logs how many there are.
     fn abandon(&self, owner: &Weak<OwnedSession>) {
         self.end(LossCause::WorkEnded);
-        let (who, term, handles) = (self.who.clone(), self.lease.term.0, owner.strong_count());
+
+        let who = self.who.clone();
+        let term = self.lease.term.0;
+        let handles = owner.strong_count();
         // A blocked log must not block the watchdog.
         crate::logging::defer(move || {
             tracing::warn!(
@@ -388,17 +401,20 @@ impl Session {
 impl Watched for Session {
     fn check(&self, now: Time) -> Time {
         let stalls_at = self.check_liveness(now);
+
         let was_open = self.lease.phase() == Phase::Open;
         self.lease.tick(now);
         if was_open && self.lease.phase() != Phase::Open {
             // Wake the driver: the core must step down even if late replies renew its lease (E11).
             self.send(Command::Recheck);
         }
-        if let Some(cause) =
-            self.lease.stop_cause().filter(|_| self.lease.revoked_for(now) >= SLOW_DRAIN_LOG_AFTER)
+
+        if let Some(cause) = self.lease.stop_cause()
+            && self.lease.revoked_for(now) >= SLOW_DRAIN_LOG_AFTER
         {
             self.log_slow_drain(cause);
         }
+
         let next = self.lease.next_check_at(now).min(stalls_at);
         match &self.owner {
             Some(owner) if now >= self.lease.abandoned_at() => {

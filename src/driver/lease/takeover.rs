@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use crate::event::{Event, EventKind, LostLeader};
 use crate::types::Time;
 
+/// The leader before this one, as far as this node knows.
 #[derive(Debug)]
 #[cfg_attr(not(feature = "agent"), allow(dead_code, reason = "only tasks read it"))]
 pub(crate) enum Predecessor {
@@ -54,10 +55,12 @@ impl Takeover {
     pub(crate) fn is_first_for(&self, task: impl std::hash::Hash) -> bool {
         // Only tasks from before the leadership get here, unless their age is unknown.
         const TASKS_MAX: usize = 1 << 21;
+
         let mut tasks = self.tasks.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         if tasks.len() >= TASKS_MAX {
             tasks.clear();
         }
+
         let hash = std::hash::BuildHasher::hash_one(tasks.hasher(), task);
         tasks.insert(hash)
     }

@@ -30,18 +30,21 @@ pub(crate) trait Watched: Send + Sync {
 pub(crate) fn watch(watched: Weak<dyn Watched>, first: Time, clock: &Clock) {
     if clock.is_real() {
         Watchdog::global().insert(first, watched);
-    } else {
-        // In a simulation, each watched object gets its own simulated thread.
-        let (mut timer, now) = (clock.timer(), clock.clone());
-        let body = async move {
-            let mut next = first;
-            while next != Time::NEVER {
-                timer.until(next).await;
-                next = watched.upgrade().map_or(Time::NEVER, |watched| watched.check(now.now()));
-            }
-        };
-        let _ = clock.thread("hustings-watch", body);
+        return;
     }
+
+    // In a simulation, each watched object gets its own simulated thread.
+    let mut timer = clock.timer();
+    let thread_clock = clock.clone();
+    let body = async move {
+        let mut next = first;
+        while next != Time::NEVER {
+            timer.until(next).await;
+            let Some(watched) = watched.upgrade() else { break };
+            next = watched.check(thread_clock.now());
+        }
+    };
+    let _ = clock.thread("hustings-watch", body);
 }
 
 /// Sleeps until `at`. The watchdog wakes the task, so this also works on a runtime without timers.
@@ -49,6 +52,7 @@ pub(crate) async fn until(at: Time, clock: &Clock) {
     if !clock.is_real() {
         return clock.sleep(at.since(clock.now())).await;
     }
+
     let sleeper = Arc::new(Sleeper { at, elapsed: CancellationToken::new() });
     let watched: Weak<Sleeper> = Arc::downgrade(&sleeper);
     let _entry = Entry(Watchdog::global().insert(at, watched));
@@ -86,16 +90,19 @@ struct Watchdog {
 
 #[derive(Default)]
 struct Schedule {
+    /// By the time of the check, and a serial number that keeps equal times apart.
     entries: BTreeMap<(Time, u64), Weak<dyn Watched>>,
-    next: u64,
+    last_serial: u64,
 }
 
 impl Watchdog {
     fn global() -> &'static Watchdog {
         static WATCHDOG: OnceLock<Watchdog> = OnceLock::new();
         static THREAD: OnceLock<()> = OnceLock::new();
+
         let watch =
             WATCHDOG.get_or_init(|| Watchdog { schedule: Mutex::default(), alarm: Alarm::new() });
+
         THREAD.get_or_init(|| {
             let thread =
                 std::thread::Builder::new().name("hustings-watch".into()).spawn(|| watch.run());
@@ -123,15 +130,15 @@ impl Watchdog {
             self.alarm.wait();
             while let Some(watched) = self.pop_due() {
                 let Some(watched) = watched.upgrade() else { continue };
+
                 // Wakers are user code. A panic in one must not end this thread or other work.
-                let next = catch_unwind(AssertUnwindSafe(|| watched.check(clock::now())));
-                match next.unwrap_or_else(|_| clock::now() + AFTER_PANIC) {
-                    Time::NEVER => {}
-                    // The alarm is set once nothing is due any more.
-                    next => {
-                        let at = shared_check_at(clock::now(), next);
-                        self.schedule().insert(at, Arc::downgrade(&watched));
-                    }
+                let next = catch_unwind(AssertUnwindSafe(|| watched.check(clock::now())))
+                    .unwrap_or_else(|_| clock::now() + AFTER_PANIC);
+
+                // `pop_due` sets the alarm once nothing is due any more.
+                if next != Time::NEVER {
+                    let at = shared_check_at(clock::now(), next);
+                    self.schedule().insert(at, Arc::downgrade(&watched));
                 }
             }
         }
@@ -155,9 +162,10 @@ impl Watchdog {
 
 impl Schedule {
     fn insert(&mut self, at: Time, watched: Weak<dyn Watched>) -> (Time, u64) {
-        self.next += 1;
-        self.entries.insert((at, self.next), watched);
-        (at, self.next)
+        self.last_serial += 1;
+        let key = (at, self.last_serial);
+        self.entries.insert(key, watched);
+        key
     }
 
     fn first(&self) -> Option<(Time, u64)> {

@@ -52,6 +52,7 @@ impl Session {
     /// Stops a handover's wait for `stuck` attempts, unless other work drains beside them. Returns
     /// whether it has.
     pub(crate) fn abandon_attempts(&self, stuck: usize) -> bool {
+        // The count includes this session, which schedules the attempts.
         if self.lease.stop_cause().is_none() || self.running_work.count() > stuck + 1 {
             return false;
         }

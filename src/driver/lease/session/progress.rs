@@ -40,11 +40,12 @@ impl Session {
         self.run().liveness.reported.before(now)
     }
 
-    pub(super) fn report_silence(&self, now: Time, silent_for: Duration, holds: bool) {
+    /// Reports that a stall of the work has begun or ended.
+    pub(super) fn report_silence(&self, now: Time, silent_for: Duration, is_stalled: bool) {
         self.send(Command::Report(ReportKind::WorkStalled {
             work_term: self.lease.term,
             silent_for,
-            holds,
+            holds: is_stalled,
             progress: self.progress(now),
         }));
     }
