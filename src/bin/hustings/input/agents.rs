@@ -10,7 +10,7 @@ use crate::store::{Client, Range};
 
 /// Names the supported span conventions in errors.
 pub(crate) const CONVENTIONS: &str = "hustings reads OpenTelemetry's GenAI conventions (gen_ai.*), \
-    OpenLLMetry (traceloop.*, llm.*), OpenInference, the Vercel AI SDK and the spans of hustings::agent";
+    OpenLLMetry (traceloop.*, llm.*), OpenInference, the Vercel AI SDK and its own agent spans";
 
 impl Input {
     /// Returns the spans of agents and tasks, and the losses. Fails like [`Input::records`], or
@@ -35,6 +35,8 @@ impl Input {
                  --jaeger or --tempo"
             ));
         }
+
+        // Election records are dropped. The reader keeps the agent spans until they are taken.
         let mut scan = Scan::new(self, reader)?;
         let mut flaws = Flaws::default();
         let mut on_read =
@@ -47,21 +49,23 @@ impl Input {
         }
         let (mut acts, mut notes) = reader.take_acts_and_notes();
         let had_acts = !acts.is_empty();
-        let is_wanted = |act: &Act| trace.is_none_or(|id| matches_trace_id(act, id));
-        if !acts.iter().any(is_wanted) {
+
+        if !has_wanted_act(&acts, trace) {
             acts.clear();
         }
         selection.window = self.window_of_acts(trace)?;
         selection.retain(&mut acts);
         selection.retain_notes(&mut notes);
-        let not_found = (!acts.iter().any(is_wanted)).then(|| match trace.filter(|_| had_acts) {
-            Some(id) => scan.not_found_error(&format!("trace {id:032x}"), "it has other traces"),
-            None => {
-                let others = format!("{} other spans or events", scan.reader.recognised());
-                format!("{}; {CONVENTIONS}", scan.not_found_error("agent spans", &others))
+
+        let not_found = match trace {
+            _ if has_wanted_act(&acts, trace) => None,
+            Some(id) if had_acts => {
+                Some(scan.not_found_error(&format!("trace {id:032x}"), "it has other traces"))
             }
-        });
-        scan.finish(flaws, not_found).map(|()| (acts, notes))
+            _ => Some(no_agent_spans_error(&scan)),
+        };
+        scan.finish(flaws, not_found)?;
+        Ok((acts, notes))
     }
 
     /// Fetches a trace, and the traces that it may have triggered: a backend cannot search by link.
@@ -71,24 +75,40 @@ impl Input {
         reader: &mut Reader,
         each: Each<'_>,
     ) -> Result<(), String> {
-        let (client, mut trace_reader) =
-            (Client::new(&self.stores.header)?, Reader::new().with_acts());
+        let client = Client::new(&self.stores.header)?;
+
+        // `reader` may hold spans from files too, so a second one finds the times of this trace.
+        let mut trace_reader = Reader::new().with_acts();
         for store in self.stores.given_stores() {
             let answer = store.trace(&client, id)?;
             reader.read(store.url(), &answer[..], each);
             trace_reader.read(store.url(), &answer[..], &mut drop);
         }
+
         let acts = trace_reader.take_acts();
         let start = acts.iter().map(|act| act.start).min();
-        let Some((start, end)) = start.zip(acts.iter().map(|act| act.end).max()) else {
-            return Ok(());
-        };
+        let end = acts.iter().map(|act| act.end).max();
+        let Some((start, end)) = start.zip(end) else { return Ok(()) };
+
         let range = Range { from: Moment(start), until: Moment(end).after(TRACE_MARGIN) };
         if let Err(error) = self.stores.read_acts(range, reader, each) {
             warn(&format!("work that this request triggered may be missing: {error}"));
         }
         Ok(())
     }
+}
+
+/// Whether there is an act of `trace`, or without a trace any act.
+fn has_wanted_act(acts: &[Act], trace: Option<u128>) -> bool {
+    match trace {
+        Some(id) => acts.iter().any(|act| matches_trace_id(act, id)),
+        None => !acts.is_empty(),
+    }
+}
+
+fn no_agent_spans_error(scan: &Scan<'_>) -> String {
+    let others = format!("{} other spans or events", scan.reader.recognised());
+    format!("{}; {CONVENTIONS}", scan.not_found_error("agent spans", &others))
 }
 
 /// Whether a span of the call is in trace `id`, or its task's name parses as `id`.
