@@ -25,9 +25,9 @@ const QUERIES_MAX: usize = 4;
 /// The arguments for connecting to members.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct ConnectionArgs {
-    /// How long to wait for a member's answer, in milliseconds [default: 2000]
-    #[arg(long, value_name = "MS", help_heading = "Connection")]
-    timeout: Option<u64>,
+    /// How long to wait for a member; a bare number is ms [default: 2s]
+    #[arg(long, value_name = "DURATION", value_parser = parse_timeout, help_heading = "Connection")]
+    timeout: Option<Duration>,
     /// Connect with mutual TLS, using ca.crt, tls.crt and tls.key in this directory.
     #[cfg(feature = "tls-no-provider")]
     #[arg(long, value_name = "DIR", help_heading = "Connection")]
@@ -36,7 +36,7 @@ pub(crate) struct ConnectionArgs {
 
 impl ConnectionArgs {
     pub(crate) fn timeout(&self) -> Duration {
-        Duration::from_millis(self.timeout.unwrap_or(2_000))
+        self.timeout.unwrap_or(Duration::from_secs(2))
     }
 
     pub(crate) fn given_flag(&self) -> Option<&'static str> {
@@ -56,6 +56,18 @@ impl ConnectionArgs {
         }
         Ok(Security::Insecure)
     }
+}
+
+/// Parses a duration such as `2s`, or a bare number as milliseconds.
+fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
+    if let Ok(milliseconds) = text.parse() {
+        return Ok(Duration::from_millis(milliseconds));
+    }
+
+    let timeout = humantime::parse_duration(text)
+        .map_err(|_| "expected a duration such as 500ms, 2s or 1m30s")?;
+    // Admin commands add to the timeout, which must not overflow.
+    Ok(timeout.min(Duration::from_millis(u64::MAX)))
 }
 
 #[derive(Debug, Default)]
