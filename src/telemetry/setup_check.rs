@@ -115,6 +115,7 @@ impl TelemetryProbe for SetupCheck {
         !is_found
     }
 
+    /// Operators read these texts in `hustings status`, so only the log names Rust functions.
     fn status(&self) -> TelemetryStatus {
         let finding = self.finding();
         if let Some(problem) = exporter_problem(self.origin, finding) {
@@ -122,8 +123,17 @@ impl TelemetryProbe for SetupCheck {
         }
         match finding {
             Finding::NoSpanYet => TelemetryStatus::unknown("no span has been started yet"),
-            Finding::NoProvider => TelemetryStatus::not_exported("no_provider", no_provider()),
-            Finding::NotSampled => TelemetryStatus::not_exported("not_sampled", NOT_SAMPLED),
+            Finding::NoProvider => TelemetryStatus::not_exported(
+                "no_provider",
+                format!(
+                    "no global tracer provider of opentelemetry {OPENTELEMETRY_VERSION} is installed: \
+                     the program must install one of that version, as in docs/telemetry.md"
+                ),
+            ),
+            Finding::NotSampled => TelemetryStatus::not_exported(
+                "not_sampled",
+                "the tracer provider's sampler drops election spans: see docs/telemetry.md#sampling",
+            ),
             Finding::Recorded if self.origin == Origin::Init => {
                 TelemetryStatus::exported("the built-in exporter reports no failure")
             }

@@ -22,7 +22,7 @@ their leaders work at the same time.";
 
 const NEXT_STEPS: &str = "\
 Done. Start this member. Then start each other member with a new data directory
-and --join (`join_existing` in the library), and add it with `hustings add-member`.";
+and --join (the setting `join`), and add it with `hustings add-member`.";
 
 const NEXT_STEPS_WITH_SKIPPED_GROUPS: &str = "\
 Done. Start this member, and add the others to the recovered groups. Keep their

@@ -133,7 +133,7 @@ Members in contact with a leader refuse to vote. To replace a working leader, us
         name: "add-member",
         summary: "Add a member, or change a member's address",
         notes: "\
-Start the new member with --join (`join_existing` in the library), before or after this command.",
+Start the new member with --join (the setting `join`), before or after this command.",
         examples: &[(
             "add-member planner-0:7300 planner-3 planner-3:7300",
             "add planner-3, through the existing member planner-0",
@@ -400,8 +400,9 @@ A scenario is a script for a simulated cluster, with one command per line:
   expect changes = 1
 
 The output shows each command, then the nodes' events on lines that begin with `|`. If the file
-contains such lines, the run must reproduce them; --rewrite writes them for you. All commands are
-listed in the API documentation of `hustings::sim::story::Story::parse`.",
+contains such lines, the run must reproduce them; --rewrite writes them for you. Faults include
+`crash a`, `restart a`, `pause a 500ms`, `cut a - b`, `delay a -> b 20ms` and `fail disk a`.
+All commands are listed in src/sim/story.rs.",
         examples: &[
             ("sim run failover.txt", ""),
             ("sim run --quiet scenarios/*.txt", ""),

@@ -56,7 +56,7 @@ impl Cause {
                  proxy. Meanwhile, `hustings transfer` moves leadership off that link."
             }
             Cause::ShortTimeouts => {
-                "raise the heartbeat interval (`Timing::of`) on all members, or reduce the latency \
+                "raise the heartbeat interval (`heartbeat`) on all members, or reduce the latency \
                  between them: `hustings stats` suggests a value."
             }
             Cause::SlowDisk => {
@@ -90,7 +90,7 @@ impl Cause {
             }
             Cause::WorkFinished => {
                 "to run a command again, use `hustings resign`, or `--restart always` for every \
-                 exit. In Rust, call `while_leader` again."
+                 exit. A program that embeds the member must start its work again."
             }
             Cause::Drained => "run `hustings undrain` on a member that is up and drained: {}.",
             Cause::NoWorker => {
@@ -189,8 +189,8 @@ impl Fault {
                 "read in the application's log why it did not ask for leadership at that time."
             }
             Cause::WorkFinished => {
-                "use `--restart always` if the command should run again after each exit. In \
-                 Rust, call `while_leader` again."
+                "use `--restart always` if the command should run again after each exit. A \
+                 program that embeds the member must start its work again."
             }
             _ => return None,
         };

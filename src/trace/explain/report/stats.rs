@@ -328,7 +328,7 @@ impl Stats {
         if medians.any(|median| heartbeat_ms_for(median.min(trip)) * 3 > timeout_ms) {
             format!(
                 "{measured}: too long for an election timeout of {timeout_ms} ms. \
-                 Use a heartbeat interval of {} ms (`Timing::of`)",
+                 Use a heartbeat interval of {} ms (the setting `heartbeat`)",
                 heartbeat_ms_for(trip)
             )
         } else if trip > timeout * 3 / 4 {

@@ -156,7 +156,7 @@ impl DroppedWork {
             }
             true => {
                 "set `drain_limit` above the longest job, and the platform's grace period above \
-                 that; in Rust, wait between jobs with `lead.sleep` or `lead.ticker`."
+                 that; work that waits between jobs must stop waiting when it is asked to stop."
             }
             false => {
                 "to keep work through pauses and brief network cuts, set `tolerate_pauses` above their length."
