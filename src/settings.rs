@@ -13,6 +13,7 @@ mod filesystem;
 mod keys;
 #[cfg(feature = "grpc")]
 mod network;
+mod run;
 mod timing;
 mod value;
 
@@ -22,6 +23,8 @@ use std::time::Duration;
 
 pub use self::error::{SettingsError, Source};
 pub use self::keys::Key;
+#[doc(hidden)]
+pub use self::run::RunSettings;
 use self::value::Value;
 use crate::elector::StartWhen;
 
@@ -114,6 +117,8 @@ pub struct Settings {
     pub journal_bytes_max: Option<u64>,
     /// One heartbeat round in this many is traced.
     pub heartbeats_per_trace: Option<u32>,
+    #[doc(hidden)]
+    pub run: RunSettings,
     origins: Origins,
     has_default_journal: bool,
 }
@@ -226,7 +231,10 @@ impl Settings {
         Key::named(key).and_then(|key| (key.write)(self)).is_some()
     }
 
-    fn source_of(&self, key: &str) -> Source {
+    /// Returns where the value of `key` came from. Public only for the errors of `hustings run`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn source_of(&self, key: &str) -> Source {
         let value = Key::named(key).and_then(|key| (key.write)(self));
         match self.origins.0.get(key) {
             Some(origin) if origin.value == value => origin.source.clone(),

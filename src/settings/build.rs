@@ -1,6 +1,7 @@
 //! Turns settings into calls of the builder.
 
 use super::check::{Member, STATEFULSET_PORT};
+use super::run::RUN_KEYS;
 use super::value::{Field, Value, unexpanded_specifier, unexpanded_syntax};
 use super::{Key, Settings, SettingsError};
 use crate::elector::{Elector, ElectorBuilder, OnStall};
@@ -24,12 +25,10 @@ impl Settings {
                 self.fence_floor.unwrap_or(0) + 1
             );
         }
-        for key in
-            ["stop_signal", "stop_target", "kill_holder"].into_iter().filter(|key| self.has(key))
-        {
+        for key in RUN_KEYS.into_iter().filter(|key| self.has(key)) {
             tracing::warn!(
                 target: "hustings::election",
-                "{} has no effect in this program: only `hustings run` sends signals", self.cite(key)
+                "{} has no effect in this program: only `hustings run` uses it", self.cite(key)
             );
         }
         for (key, problem) in self.keys_with_unexpanded_syntax() {

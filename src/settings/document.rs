@@ -22,7 +22,8 @@ impl<'de> Deserialize<'de> for Settings {
 /// Writes the keys that are set.
 impl Serialize for Settings {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut paths = [&self.data, &self.tls, &self.journal].into_iter().flatten();
+        let mut paths =
+            [&self.data, &self.tls, &self.journal, &self.run.socket].into_iter().flatten();
         if let Some(path) = paths.find(|path| path.to_str().is_none()) {
             return Err(serde::ser::Error::custom(format!("the path {path:?} is not UTF-8")));
         }

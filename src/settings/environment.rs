@@ -43,6 +43,7 @@ impl Settings {
     /// White space and quotes around a value are removed, and an empty value counts as unset.
     /// Variables that Kubernetes sets for a Service, such as `HUSTINGS_PORT`, are ignored. In a
     /// child of `hustings run`, `HUSTINGS_CLUSTER` and `HUSTINGS_NODE` only fill in unset settings.
+    /// `HUSTINGS_SOCKET` is for the clients of `hustings run`, and does not set `socket`.
     ///
     /// # Errors
     /// A variable is unknown, or has a wrong value.

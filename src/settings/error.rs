@@ -57,6 +57,11 @@ impl SettingsError {
 
     pub(super) fn unknown(name: &str, origin: &Source) -> SettingsError {
         let text = match Key::nearest(name) {
+            _ if matches!(name, "command" | "config") => {
+                "unknown setting; remove it. `hustings run` takes its file and its command only as \
+                 arguments: --config FILE -- COMMAND"
+                    .to_owned()
+            }
             Some(key) if is_boolean(key.example) => {
                 let (name, meaning) = (origin.name_of(key), key.meaning);
                 format!("unknown setting; did you mean {name}? If true, it means: {meaning}")

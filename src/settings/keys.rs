@@ -1,6 +1,7 @@
 //! The table of setting keys, which defines their names in files, variables, flags and the guide.
 
 use super::Settings;
+use super::run::{Restart, ScheduleOrOff, SocketMode};
 use super::value::{BytesOrOff, Field, OrOff, StopSignal, StopTarget, Value};
 
 /// The description of one configuration key of [`Settings`]: name, example, default and meaning.
@@ -19,18 +20,20 @@ pub struct Key {
     pub(super) write: fn(&Settings) -> Option<serde_json::Value>,
 }
 
+/// Builds a `Key` from each `name: example, default, meaning;`. The name is also the path of the
+/// field, which `in run` looks up in `Settings::run`. `as Format` reads it with that `Field`.
 macro_rules! keys {
-    ($($first:ident $(. $second:ident)? $(as $format:ident)?: $example:literal, $default:literal, $meaning:literal;)*) => {
+    ($($first:ident $(. $second:ident)? $(in $part:ident)? $(as $format:ident)?: $example:literal, $default:literal, $meaning:literal;)*) => {
         &[$(Key {
             name: concat!(stringify!($first) $(, ".", stringify!($second))?),
             example: $example,
             default: $default,
             meaning: $meaning,
             read: |settings, value| {
-                settings.$first$(.$second)? = keys!(@read value $($format)?);
+                settings$(.$part)?.$first$(.$second)? = keys!(@read value $($format)?);
                 Ok(())
             },
-            write: |settings| $($format)?(settings.$first$(.$second)?.clone()).write(),
+            write: |settings| $($format)?(settings$(.$part)?.$first$(.$second)?.clone()).write(),
         }),*]
     };
     (@read $value:ident) => { Field::read($value)? };
@@ -71,9 +74,6 @@ static KEYS: &[Key] = keys! {
     start_when: "exclusive", "exclusive", "exclusive: work waits for the former leader's lease; elected: fenced work starts at once";
     drain_limit: "30s", "10s", "How long work may take to end at a handover or shutdown";
     work_timeout as OrOff: "5m", "off", "Stop work that shows no progress for this long, and hand it over";
-    stop_signal as StopSignal: "INT", "TERM", "For hustings run: the signal that asks the command to stop";
-    stop_target as StopTarget: "command", "group", "For hustings run: group signals the command's process group, command only its own process";
-    kill_holder: "true", "false", "For hustings run with a socket: kill a client's process if its work outlasts drain_limit";
     witness: "true", "false", "Vote, but never run work";
     priority: "200", "100", "0 to 255; the member with the higher priority is preferred as successor";
     failback_after: "1m", "never", "Hand leadership back to the highest priority after this stable period";
@@ -83,6 +83,15 @@ static KEYS: &[Key] = keys! {
     journal: "journal.jsonl", "DATA/hustings.journal in hustings run, else none", "Append every event to this file as a JSON line";
     journal_bytes_max as BytesOrOff: "134217728", "16777216 for the default journal, else 134217728", "The size limit of all files of the journal together, or off for no journal";
     heartbeats_per_trace: "100", "100", "Trace one heartbeat round in this many";
+    restart in run as Restart: "always", "on-failure", "After the command exits with 0, always runs it again with backoff; on-failure waits until leadership changes";
+    schedule in run as ScheduleOrOff: "@daily", "off", "Run the command at these times: cron such as '30 2 * * *' or '@daily Europe/Berlin', or a period such as 15m";
+    attempts in run: "3", "3", "Start a failed or interrupted scheduled run this often in all; 1 is at most once";
+    standby in run: "true", "false", "Run the command on every member; it asks for leadership on the socket $HUSTINGS_SOCKET";
+    socket in run: "/run/planner/socket", "none", "Serve leadership on this Unix socket; without a command, as a sidecar";
+    socket_mode in run as SocketMode: "660", "600", "The socket's permissions, such as 660 to admit its group";
+    stop_signal as StopSignal: "INT", "TERM", "The signal that asks the command to stop";
+    stop_target as StopTarget: "command", "group", "group signals the command's process group, command only its own process";
+    kill_holder: "true", "false", "Kill a socket client's process if its work outlasts drain_limit";
 };
 
 /// Other names that are accepted: those of the builder and of `Timing`.
@@ -107,6 +116,8 @@ const GUESSES: &[(&str, &[&str])] = &[
     ("single", &["standalone"]),
     ("tls", &["secure"]),
     ("journal_bytes_max", &["no_journal", "journal_size"]),
+    ("schedule", &["cron", "every"]),
+    ("attempts", &["retries", "max_attempts"]),
     ("stop_signal", &["kill_signal", "stopsignal"]),
     ("stop_target", &["kill_mode", "stopasgroup"]),
     ("tolerate_pauses", &["tolerance", "pause_tolerance"]),

@@ -237,7 +237,11 @@ impl Field for StopTarget {
 }
 
 /// One of `names`, written in any case, with or without `prefix`.
-fn one_of(value: &Value, names: &[&str], prefix: &str) -> Result<Option<String>, String> {
+pub(super) fn one_of(
+    value: &Value,
+    names: &[&str],
+    prefix: &str,
+) -> Result<Option<String>, String> {
     let Some(text) = Option::<String>::read(value)? else { return Ok(None) };
     let is_meant = |name: &&&str| {
         text.eq_ignore_ascii_case(name) || text.eq_ignore_ascii_case(&format!("{prefix}{name}"))

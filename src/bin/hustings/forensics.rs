@@ -60,7 +60,7 @@ pub(crate) struct Explain {
 
 #[derive(Debug, Args)]
 pub(crate) struct State {
-    /// The time, in UTC: 2026-12-20T08:18:37Z, or 08:18:37. Default: the end of the evidence.
+    /// The time, in UTC: 2026-12-20T08:18:37Z, or 08:18:37 [default: end of input]
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
     /// Show only what differs at this second time.

@@ -20,6 +20,15 @@ Exit status:
 
 `hustings COMMAND --help` shows a command's flags, examples and exact exit codes.";
 
+/// The end of `run -h`, which has to fit a screen of 24 lines.
+const RUN_SUMMARY: &str = "\
+Examples:
+  hustings run --single -- python3 worker.py
+  hustings run --id a --listen 127.0.0.1:7301 --data data/a \\
+    --peer b=127.0.0.1:7302 --peer c=127.0.0.1:7303 -- python3 worker.py
+
+`hustings run --help` shows all flags, the command's variables and the exit codes.";
+
 struct Entry {
     /// The command's path without `hustings`, such as `sim run`. A subcommand follows its parent.
     name: &'static str,
@@ -40,9 +49,17 @@ pub(crate) fn apply(root: Command) -> Command {
             let _ = writeln!(template, "  {:<15}{}", entry.name, entry.summary);
         }
     }
+
     let root = root.help_template(template + "\nOptions:\n{options}{after-help}");
     let root = entries().fold(root.after_help(FOOTER), |root, entry| add(root, entry.name, entry));
+    let root = root.mut_subcommand("run", with_run_summary);
     AGENTS.iter().fold(root, |root, entry| root.mut_subcommand(entry.name, without_members))
+}
+
+/// Leaves the notes and exit codes of `run` to `--help`.
+fn with_run_summary(run: Command) -> Command {
+    let full = run.get_after_help().cloned().unwrap_or_default();
+    run.after_long_help(full).after_help(RUN_SUMMARY)
 }
 
 /// Hides the flags for querying running members, which serve no agent spans.

@@ -42,7 +42,7 @@ struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run a member, and run a program only while that member leads.
-    Run(Box<run::Arguments>),
+    Run(Box<run::CommandLine>),
     /// Show the leader, each member's health, and any problems with their remedies.
     Status(status::StatusArgs),
     /// Print the current leader and member states, then each change as it happens.

@@ -15,6 +15,8 @@ mod activation;
 #[cfg(unix)]
 mod alive_file;
 #[cfg(unix)]
+mod arguments;
+#[cfg(unix)]
 mod attempt;
 #[cfg(unix)]
 mod channel;
@@ -45,71 +47,42 @@ mod supervisor;
 
 use std::ffi::OsString;
 use std::io::Write;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use hustings::logging::{self, StderrLine};
 
+#[cfg(unix)]
+use self::arguments::{Arguments, Restart};
 use crate::output::Escaped;
 use crate::settings::Flags;
 
 #[derive(Debug, clap::Args)]
 #[cfg_attr(not(unix), allow(dead_code, reason = "the command is refused"))]
-pub(crate) struct Arguments {
+pub(crate) struct CommandLine {
     #[command(flatten)]
     settings: Flags,
-    /// When to run the command again.
-    #[arg(long, value_enum, value_name = "WHEN", default_value_t = Restart::OnFailure)]
-    restart: Restart,
-    /// Run the command at these times: cron such as '30 2 * * *' or '@daily Europe/Berlin', or a period such as 15m.
-    #[arg(long, value_name = "WHEN")]
-    schedule: Option<String>,
-    /// Start a failed or interrupted scheduled run this often in all; 1 is at most once [default: 3]
-    #[arg(long, value_name = "N", requires = "schedule")]
-    attempts: Option<u32>,
-    /// Run the command on every member; it asks for leadership on the socket $HUSTINGS_SOCKET.
-    #[arg(long)]
-    standby: bool,
-    /// Serve leadership on this Unix socket; without a command, as a sidecar [env, for a sidecar only: HUSTINGS_SOCKET]
-    #[arg(long, value_name = "PATH")]
-    socket: Option<PathBuf>,
-    /// The socket's permissions, such as 660 to admit its group [default: 600]
-    #[arg(long, value_name = "MODE", value_parser = mode)]
-    socket_mode: Option<u32>,
     /// The program and its arguments, run without a shell; optional for a witness or a sidecar.
-    #[arg(last = true, value_name = "COMMAND")]
+    #[arg(last = true, value_name = "COMMAND", hide_short_help = true)]
     command: Vec<OsString>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Restart {
-    /// After exit 0, keep leadership and run nothing until leadership changes.
-    OnFailure,
-    /// After exit 0, keep leadership and run the command again, with backoff.
-    Always,
+pub(crate) fn run(command_line: &CommandLine) -> ExitCode {
+    supervise(command_line).unwrap_or_else(|reason| fail(2, &reason))
 }
 
-fn mode(text: &str) -> Result<u32, &'static str> {
-    let mode = u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o777 && mode & 0o200 != 0);
-    mode.ok_or("expected octal permissions that let the owner write, such as 660")
-}
-
-pub(crate) fn run(arguments: &Arguments) -> ExitCode {
-    supervise(arguments).unwrap_or_else(|reason| fail(2, &reason))
-}
-
+/// Runs this process as the supervisor. An error means that the member did not start.
 #[cfg(unix)]
-fn supervise(arguments: &Arguments) -> Result<ExitCode, String> {
+fn supervise(command_line: &CommandLine) -> Result<ExitCode, String> {
     signals::unblock_all();
-    let code = block_on(member::run(arguments))?;
+    let code = block_on(member::run(command_line))?;
     logging::flush();
     code
 }
 
 #[cfg(not(unix))]
-fn supervise(_: &Arguments) -> Result<ExitCode, String> {
+fn supervise(_: &CommandLine) -> Result<ExitCode, String> {
     Err("`hustings run` works only on Unix, because it needs process groups and signals. Run it \
-         in WSL or a Linux container, or use the library's `Elector` in your program"
+         in WSL or a Linux container"
         .to_owned())
 }
 
@@ -118,21 +91,31 @@ fn supervise(_: &Arguments) -> Result<ExitCode, String> {
 pub(crate) fn helper_process() -> Option<ExitCode> {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
     let (role, arguments) = arguments.split_first()?;
+
     match role.to_str()? {
-        guard::ROLE => Some(match block_on(guard::run(arguments)) {
-            Ok(Ok(())) => ExitCode::SUCCESS,
-            Ok(Err(error)) => fail(1, &format!("the guard process failed: {error}")),
-            Err(reason) => fail(1, &reason),
-        }),
+        guard::ROLE => Some(run_guard(arguments)),
+        // `exec` returns only if the command did not start.
         command::ROLE => Some(fail(127, &command::exec(arguments))),
         _ => None,
     }
 }
 
 #[cfg(unix)]
+fn run_guard(arguments: &[OsString]) -> ExitCode {
+    match block_on(guard::run(arguments)) {
+        Ok(Ok(())) => ExitCode::SUCCESS,
+        Ok(Err(error)) => fail(1, &format!("the guard process failed: {error}")),
+        Err(reason) => fail(1, &reason),
+    }
+}
+
+#[cfg(unix)]
 fn block_on<T>(future: impl Future<Output = T>) -> Result<T, String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    Ok(runtime.map_err(|error| format!("cannot start a runtime: {error}"))?.block_on(future))
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| format!("cannot start a runtime: {error}"))?;
+    Ok(runtime.block_on(future))
 }
 
 /// One line of the standard error stream. Writing it never blocks.

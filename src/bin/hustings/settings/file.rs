@@ -1,0 +1,86 @@
+//! Reads the TOML file of `--config`, with a line number in each error.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use hustings::Settings;
+use toml::de::{DeTable, DeValue};
+
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+pub(super) fn read(path: &Path) -> Result<Settings, String> {
+    let text = read_text(path).map_err(|problem| {
+        format!(
+            "--config {}: {problem}. Name a TOML file with lines such as single = true",
+            path.display()
+        )
+    })?;
+    let line = |offset: usize| text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
+    let place = |offset: usize| format!("{}:{}", path.display(), line(offset));
+    let start = |error: &toml::de::Error| error.span().map_or(0, |span| span.start);
+
+    if let Some(offset) = text.find([char::REPLACEMENT_CHARACTER, '\0']) {
+        return Err(format!(
+            "{}: the text is not valid UTF-8. Save the file as UTF-8",
+            place(offset)
+        ));
+    }
+
+    let table = DeTable::parse(&text).map_err(|error| {
+        let written = text.lines().nth(line(start(&error)) - 1).unwrap_or_default();
+        let written: String = written.trim().chars().take(100).collect();
+        format!(
+            "{}: invalid TOML in {written:?}: {}. Write each key once, with text in straight quotes: heartbeat = \"500ms\"",
+            place(start(&error)),
+            error.message()
+        )
+    })?;
+    if let Some(offset) = offset_of_prefixed_mode(table.get_ref()) {
+        return Err(format!(
+            "{}: socket_mode: write the octal digits without a prefix, as in socket_mode = \"660\"",
+            place(offset)
+        ));
+    }
+
+    let settings: Settings = toml::from_str(&text)
+        .map_err(|error| format!("{}: {}", place(start(&error)), error.message()))?;
+    Ok(settings.in_file(path, |key| offset_of(table.get_ref(), key).map(line)))
+}
+
+/// Reads the file as UTF-8, or as UTF-16 with a byte order mark.
+fn read_text(path: &Path) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let read =
+        File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| error.to_string())? as u64 > FILE_BYTES_MAX {
+        return Err("the file is larger than 1 MiB".to_owned());
+    }
+
+    let mut decoded = Vec::new();
+    let mut decoder = DecodeReaderBytesBuilder::new().strip_bom(true).build(&*bytes);
+    decoder.read_to_end(&mut decoded).map_err(|error| error.to_string())?;
+    Ok(String::from_utf8_lossy(&decoded).replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+/// Finds a mode such as `0o400`. serde passes it on as 256, which would be read as octal digits.
+fn offset_of_prefixed_mode(table: &DeTable<'_>) -> Option<usize> {
+    let (name, value) =
+        table.iter().find(|(name, _)| name.get_ref().replace(['-', '.'], "_") == "socket_mode")?;
+    match value.get_ref() {
+        DeValue::Integer(number) if number.radix() != 10 => Some(name.span().start),
+        _ => None,
+    }
+}
+
+/// Returns the byte offset of a key such as `timing.promise` in the file.
+fn offset_of(table: &DeTable<'_>, key: &str) -> Option<usize> {
+    table.iter().find_map(|(name, value)| {
+        match (key.strip_prefix(&**name.get_ref())?, value.get_ref()) {
+            ("", _) => Some(name.span().start),
+            (rest, DeValue::Table(inner)) => offset_of(inner, rest.strip_prefix('.')?),
+            _ => None,
+        }
+    })
+}

@@ -1,0 +1,83 @@
+//! The settings that say when and where `hustings run` runs its command.
+
+use std::path::PathBuf;
+
+use serde_json::{Value as Json, json};
+
+use super::value::{Field, Value, one_of, quoted};
+
+/// The keys that only `hustings run` acts on. An embedded member warns of them.
+pub(super) const RUN_KEYS: [&str; 9] = [
+    "restart",
+    "schedule",
+    "attempts",
+    "standby",
+    "socket",
+    "socket_mode",
+    "stop_signal",
+    "stop_target",
+    "kill_holder",
+];
+
+/// The values of the keys with these names, for the `hustings` program. Not part of the API.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RunSettings {
+    pub restart: Option<String>,
+    pub schedule: Option<String>,
+    pub attempts: Option<u32>,
+    pub standby: bool,
+    pub socket: Option<PathBuf>,
+    pub socket_mode: Option<u32>,
+}
+
+/// The restart policy: `on-failure` or `always`.
+pub(super) struct Restart(pub(super) Option<String>);
+
+impl Field for Restart {
+    fn read(value: &Value) -> Result<Self, String> {
+        one_of(value, &["on-failure", "always"], "").map(Restart)
+    }
+
+    fn write(&self) -> Option<Json> {
+        self.0.write()
+    }
+}
+
+/// The text of a schedule, or `None` for `off`, with which a flag overrides a file.
+pub(super) struct ScheduleOrOff(pub(super) Option<String>);
+
+impl Field for ScheduleOrOff {
+    fn read(value: &Value) -> Result<Self, String> {
+        let text = String::read(value)?;
+        // Unlike elsewhere, 0 is not `off`: a mistyped period must not start the command at once.
+        if text.eq_ignore_ascii_case("off") {
+            return Ok(ScheduleOrOff(None));
+        }
+        Ok(ScheduleOrOff(Some(text)))
+    }
+
+    fn write(&self) -> Option<Json> {
+        self.0.write()
+    }
+}
+
+/// The permissions of a socket, written in octal as for `chmod`.
+pub(super) struct SocketMode(pub(super) Option<u32>);
+
+impl Field for SocketMode {
+    fn read(value: &Value) -> Result<Self, String> {
+        const OWNER_WRITE: u32 = 0o200;
+
+        let text = String::read(value)?;
+        match u32::from_str_radix(&text, 8) {
+            Ok(mode) if mode <= 0o777 && mode & OWNER_WRITE != 0 => Ok(SocketMode(Some(mode))),
+            _ => Err(format!("{} is not an octal mode that lets the owner write", quoted(&text))),
+        }
+    }
+
+    fn write(&self) -> Option<Json> {
+        self.0.map(|mode| json!(format!("{mode:o}")))
+    }
+}
