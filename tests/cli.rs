@@ -3,6 +3,7 @@
 mod support;
 
 mod cli {
+    mod advice;
     mod agents;
     mod commands;
     mod drain;

@@ -83,7 +83,7 @@ async fn two_replicas_and_a_witness_are_drained_restarted_and_undrained() {
     })
     .await;
     for _ in 0..2 {
-        assert_eq!(done(&["undrain", n0]), "n0 is not drained\n");
+        assert_eq!(done(&["undrain", n0]), "n0 may run work again\n");
     }
     works(&all[0]).await;
     assert!(!site.disk(0).join("drained").exists());

@@ -10,10 +10,28 @@ pub(super) fn listed(help: &str) -> Vec<&str> {
     lines.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help").collect()
 }
 
+/// The shortest help of a command that has all its flags.
+pub(super) fn complete(command: &[&str]) -> String {
+    let flag = if command == ["run"] { "--help" } else { "-h" };
+    let (status, help, err) = run(&[command, &[flag]].concat());
+    assert_eq!(status, 0, "{command:?}: {err}");
+    help
+}
+
+/// Whether a line of help begins a flag's entry. Descriptions and examples have other indentations.
+pub(super) fn declares_flag(line: &str) -> bool {
+    line.starts_with("  -") || line.starts_with("      --")
+}
+
+/// The long flags in a help text.
+pub(super) fn flags(help: &str) -> Vec<&str> {
+    let lines = help.lines().filter(|line| declares_flag(line));
+    lines.filter_map(|line| line.split([' ', '[']).find(|word| word.starts_with("--"))).collect()
+}
+
 /// This command and each command below it, with its help.
 pub(super) fn all(command: &[&str]) -> Vec<(String, String)> {
-    let (status, help, err) = run(&[command, &["-h"]].concat());
-    assert_eq!(status, 0, "{command:?}: {err}");
+    let help = complete(command);
     let below = listed(&help).into_iter().flat_map(|name| all(&[command, &[name]].concat()));
     below.chain([(command.join(" "), help.clone())]).collect()
 }
@@ -35,6 +53,61 @@ fn every_command_shows_an_example_and_its_exit_codes() {
         assert!(help.contains(&format!("Examples:\n  hustings {name}")), "{help}");
         assert_eq!(help.matches("Exit status:\n  0  ").count(), 1, "{help}");
         assert!(help.contains("\n  2  "), "{help}");
+    }
+}
+
+#[test]
+fn the_summary_of_run_fits_a_screen() {
+    let (_, help, _) = run(&["run", "-h"]);
+
+    assert!(help.lines().count() <= 24 && flags(&help).len() <= 12, "{help}");
+    assert!(help.lines().all(|line| line.len() <= 100), "{help}");
+    assert!(help.contains("hustings run --help"), "{help}");
+}
+
+#[test]
+fn the_help_of_run_groups_its_flags_within_100_columns() {
+    let help = complete(&["run"]);
+
+    assert_eq!(help.lines().find(|line| line.len() > 100), None);
+    for section in help.split(":\n") {
+        assert!(flags(section).len() <= 12, "{section}");
+    }
+    for table_text in ["For hustings run", "in hustings run", "default: required", "derived]"] {
+        assert!(!help.contains(table_text), "{table_text}: {help}");
+    }
+}
+
+/// `settings.rs` has the durations of `run`, which clap does not parse.
+#[test]
+fn every_duration_flag_takes_a_unit() {
+    let mut tried = 0;
+    for (name, help) in all(&[]).iter().filter(|(name, _)| name != "run") {
+        let lines = help.lines().filter(|it| it.contains("<DURATION>") || it.contains("<MS>"));
+        for flag in lines.flat_map(flags) {
+            // clap parses the value when it reaches `-h`.
+            let arguments: Vec<&str> = name.split(' ').chain([flag, "2s", "-h"]).collect();
+            let (status, _, err) = run(&arguments);
+            assert_eq!(status, 0, "{arguments:?}: {err}");
+            tried += 1;
+        }
+    }
+    assert!(tried > 10, "{tried}");
+
+    let (status, _, err) = run(&["status", "--timeout", "1.5", "-h"]);
+    assert!(status == 2 && err.contains("such as 500ms"), "{err}");
+}
+
+#[test]
+fn a_timeout_without_a_unit_is_in_milliseconds() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let address = silent.local_addr().expect("bound").to_string();
+
+    for timeout in ["200", "0.2s"] {
+        let began = std::time::Instant::now();
+        let (status, _, err) = run(&["status", &address, "--timeout", timeout]);
+        assert_eq!(status, 1, "{err}");
+        assert!((200..60_000).contains(&began.elapsed().as_millis()), "{timeout}");
     }
 }
 

@@ -67,6 +67,7 @@ async fn status_says_for_each_member_why_its_elections_are_not_exported() {
         (status == 0).then_some(out)
     })
     .await;
-    assert!(out.contains("of n0 are not exported: telemetry is off: remove .without"), "{out}");
+    assert!(out.contains("of n0 are not exported: telemetry is off: set OTEL_"), "{out}");
     assert!(out.contains("of n1, n2 are not exported: no global tracer provider"), "{out}");
+    super::advice::assert_no_rust(&out);
 }

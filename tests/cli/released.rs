@@ -20,6 +20,14 @@ type Names = BTreeSet<String>;
 fn commands_flags_and_their_values_are_kept() {
     let mut names = Names::new();
     add_flags(&[], &mut names);
+
+    // A hidden flag is still parsed.
+    assert_eq!(run(&["run", "--trust-connection-refused=false", "-h"]).0, 0);
+    names.insert("hustings run --trust-connection-refused[=<BOOL>]".to_owned());
+    // This switch was released without its optional value.
+    if names.contains("hustings run --standby[=<BOOL>]") {
+        names.insert("hustings run --standby".to_owned());
+    }
     assert_kept("flags.txt", &names);
 }
 
@@ -148,14 +156,19 @@ fn assert_kept(list: &str, current: &Names) {
     );
 }
 
-/// Adds what `-h` lists for this command and all its subcommands.
+/// Adds what the help lists for this command and all its subcommands.
 fn add_flags(command: &[&str], names: &mut Names) {
-    let (status, help, err) = run(&[command, &["-h"]].concat());
-    assert_eq!(status, 0, "{command:?}: {err}");
+    let help = super::help::complete(command);
     let prefix = [&["hustings"], command].concat().join(" ");
-    for line in help.lines().map(str::trim) {
-        let words = line.split([' ', ',']).filter(|word| !word.is_empty());
-        for flag in words.take_while(|word| word.starts_with('-')) {
+
+    // A flag's values stand on its line or on a later one.
+    let mut flags = Vec::new();
+    for line in help.lines() {
+        if super::help::declares_flag(line) {
+            let words = line.split([' ', ',']).filter(|word| !word.is_empty());
+            flags = words.take_while(|word| word.starts_with('-')).collect();
+        }
+        for flag in &flags {
             names.insert(format!("{prefix} {flag}"));
             if let Some((_, values)) = line.split_once("[possible values: ") {
                 let values = values.trim_end_matches(']').split(", ");
@@ -163,6 +176,7 @@ fn add_flags(command: &[&str], names: &mut Names) {
             }
         }
     }
+
     for name in super::help::listed(&help) {
         add_flags(&[command, &[name]].concat(), names);
     }

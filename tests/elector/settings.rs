@@ -52,11 +52,9 @@ async fn fence(elector: &Elector) -> u64 {
 
 #[test]
 fn the_guide_lists_every_key() {
-    let row = |key: &Key| {
-        format!("| `{}` | `{}` | {} | {} |", key.name, key.flag(), key.default, key.meaning)
-    };
+    let row = |key: &Key| format!("| `{}` | {} | {} |", key.name, key.default, key.meaning);
     let rows: Vec<String> = Key::all().iter().map(row).collect();
-    let listed: Vec<&str> = GUIDE.lines().filter(|line| line.contains("` | `--")).collect();
+    let listed: Vec<&str> = GUIDE.lines().filter(|line| line.starts_with("| `")).collect();
     assert_eq!(listed, rows);
     let error =
         Settings::default().with_variables(variables("DRAIN_LIMIT=30")).expect_err("no unit");
