@@ -6,7 +6,6 @@ use hustings::config::Timing;
 use hustings::types::Millis;
 
 const README: &str = include_str!("../../README.md");
-const EMBEDDING: &str = include_str!("../../docs/embedding.md");
 const TIMING: &str = include_str!("../../docs/timing.md");
 const CRATE_PAGE: &str = include_str!("../../src/lib.rs");
 const MANIFEST: &str = include_str!("../../Cargo.toml");
@@ -85,7 +84,6 @@ fn every_default_feature_is_listed_as_one() {
     for name in names.map(|line| line.split(" = ").next().unwrap_or_default()) {
         let is_default = if default.contains(&format!("\"{name}\"")) { "yes" } else { "no" };
         let row = format!("| `{name}` | {is_default} |");
-        assert!(EMBEDDING.contains(&row), "docs/embedding.md should have the row: {row}");
         assert!(CRATE_PAGE.contains(&row), "the crate's page should have the row: {row}");
     }
 }

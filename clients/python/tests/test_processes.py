@@ -8,6 +8,10 @@ import sys
 import pytest
 from support import Process, copy_blocks, free_port, http_json, wait_for
 
+SERVICE = "docs/guide/3-python-service.md"
+JOBS = "docs/guide/4-jobs.md"
+FENCING = "docs/guide/5-fencing.md"
+
 WSGI = """
 import os, hustings
 
@@ -103,7 +107,7 @@ def test_under_gunicorn_with_preload_only_the_master_leads(start_standby, folder
 
 
 def test_under_gunicorn_the_work_moves_between_workers(start_standby, folder):
-    copy_blocks("docs/python.md", folder)
+    copy_blocks(JOBS, folder)
     (folder / "scheduler.py").write_text(WSGI + "jobs = [hustings.Job('work', work)]")
     member = start_standby(*gunicorn(free_port(), "--preload", "scheduler:app"))
 
@@ -125,24 +129,27 @@ def test_under_gunicorn_the_work_moves_between_workers(start_standby, folder):
 
 
 @pytest.mark.parametrize(
-    ("page", "command"),
+    ("pages", "command"),
     [
-        ("README.md", "uvicorn app:app --port 0"),
-        ("docs/python.md", "uvicorn app:app --port 0"),
-        ("docs/python.md", "python scheduler.py"),
-        ("clients/python/README.md", "python main.py"),
+        (["README.md"], "uvicorn app:app --port 0"),
+        ([SERVICE], "uvicorn app:app --port 0"),
+        ([JOBS], "uvicorn app:app --port 0"),
+        ([JOBS], "python scheduler.py"),
+        ([JOBS, FENCING], "uvicorn app:app --port 0"),
+        (["clients/python/README.md"], "python main.py"),
     ],
 )
-def test_the_documented_program_works(start_standby, folder, page, command):
-    copy_blocks(page, folder)
+def test_the_documented_program_works(start_standby, folder, pages, command):
+    for page in pages:
+        copy_blocks(page, folder)
     member = start_standby("--standby", "--", *command.split())
     member.wait_for(r"a works with fenc(e|ing token) \d+")
     assert_clean_exit(member)
 
 
-def test_the_documented_test_passes(folder):
-    copy_blocks("docs/python.md", folder)
-    with Process(
-        [sys.executable, "-m", "pytest", "test_app.py", "test_fenced.py"], folder / "pytest.log"
-    ) as pytest_:
+@pytest.mark.parametrize("pages", [[JOBS], [JOBS, FENCING]])
+def test_the_documented_tests_pass(folder, pages):
+    for page in pages:
+        copy_blocks(page, folder)
+    with Process([sys.executable, "-m", "pytest"], folder / "pytest.log") as pytest_:
         assert pytest_.child.wait() == 0
