@@ -3,6 +3,8 @@
 mod support;
 
 mod docs {
+    #[cfg(feature = "cli")]
+    mod outputs;
     mod properties;
     mod readme;
     mod tidy;

@@ -14,7 +14,7 @@ from test_jobs import COMMANDS, RELAY, REPORT
 from test_kill_holder import connect_from_process
 from test_member import IDLE
 
-MANUAL = Path(__file__).parents[2] / "docs/operations.md"
+MANUAL = Path(__file__).parents[2] / "docs/guide/8-releases.md"
 
 
 def conditions(member):

@@ -18,7 +18,7 @@ scrape_configs:
   - job_name: hustings
     scrape_interval: 10s
     static_configs:
-      # The members' own ports in the quick start of docs/run.md, then the replicas of examples/scrape.rs.
+      # The members' own ports in docs/guide, then the replicas of examples/scrape.rs.
       - targets: ["127.0.0.1:7301", "127.0.0.1:7302", "127.0.0.1:7303", "127.0.0.1:7320", "127.0.0.1:7321", "127.0.0.1:7322"]
 
 otlp:

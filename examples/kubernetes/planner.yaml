@@ -1,5 +1,5 @@
 # Three pods, of which the leader runs the program `planner`. It passes the `restricted` Pod Security
-# profile. Build the image from Dockerfile and apply issuer.yaml first: see docs/kubernetes.md.
+# profile. Build the image from Dockerfile and apply issuer.yaml first: see docs/guide/7-deploy.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -33,13 +33,13 @@ metadata:
   name: planner
 spec:
   serviceName: planner
-  # 3 to 6. Before you lower it, read "Scaling" in the guide.
+  # 3 to 6. Before you lower it, read "Scaling" in docs/kubernetes.md.
   replicas: 3
   # OrderedReady would wait forever for the first pod, which is not ready without the others.
   # With Parallel, a rollout may go on while a pod is unready. rollout-guard.yaml prevents that.
   podManagementPolicy: Parallel
   # A version that fails the readiness probe within this time stops the rollout at its first pod.
-  # Without --standby only the leader starts the program: see "Stop a bad release" in the guide.
+  # Without --standby only the leader starts the program: see "Stop a bad release" in docs/kubernetes.md.
   minReadySeconds: 10
   selector:
     matchLabels: {app: planner}

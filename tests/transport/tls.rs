@@ -455,7 +455,7 @@ async fn a_cluster_in_plaintext_gets_to_tls_by_rolling_restarts() {
 #[ignore = "needs openssl"]
 async fn the_commands_of_the_guide_make_certificates_that_work() {
     process::find("openssl");
-    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/security.md");
+    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guide/7-deploy.md");
     let guide = std::fs::read_to_string(guide).expect("the guide");
     let (_, commands) = guide.split_once("```sh\n").expect("commands");
     let (commands, _) = commands.split_once("```").expect("their end");
@@ -463,7 +463,7 @@ async fn the_commands_of_the_guide_make_certificates_that_work() {
     let run = Command::new("sh").args(["-e", "-c", commands]).current_dir(made.path()).output();
     let run = run.expect("a shell");
     assert!(run.status.success(), "{}", String::from_utf8_lossy(&run.stderr));
-    for node in ["planner-0", "planner-1", "planner-2"] {
+    for node in ["n1", "n2", "n3"] {
         let tls = Tls::from_directory(made.path().join(node)).expect("its files");
         let alone = Elector::builder().cluster("planner").node(node).listen("127.0.0.1:0");
         let alone = alone.peers([(node, "127.0.0.1:1")]).volatile().tls(tls);

@@ -1,4 +1,4 @@
-"""Three replicas of a service, and the operator's steps from docs/operations.md."""
+"""Three replicas of a service, and the operator's steps from docs/guide/8-releases.md."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from releases import HERE, Service
 NODES = "abc"
 DRAIN_LIMIT = 3
 SHUTDOWN_LIMIT = DRAIN_LIMIT + 20
-MANUAL = HERE.parents[2] / "docs/operations.md"
+MANUAL = HERE.parents[2] / "docs/guide/8-releases.md"
 
 
 class Safeguards(NamedTuple):
