@@ -227,7 +227,7 @@ pub enum TransportError {
     },
     /// A plaintext address is not on loopback, and insecure mode is off.
     #[error(
-        "{address} is not a loopback address, and anyone who reaches it can vote: give certificates with .tls(..) (feature `tls`), or write .insecure() where only members reach it"
+        "{address} is not a loopback address, and anyone who reaches it can vote: give certificates with `tls`, or set `insecure` where only members reach it"
     )]
     Insecure {
         /// The rejected address.

@@ -61,9 +61,10 @@ pub(super) async fn execute(
         Order::Drain { force, .. } => drain(elector, all, *force).await,
         Order::Undrain { .. } => {
             elector.undrain().await.map_err(|error| error.to_string())?;
-            let witness =
-                if elector.is_witness() { ", but is a witness and runs no work" } else { "" };
-            Ok(format!("{me} is not drained{witness}"))
+            if elector.is_witness() {
+                return Ok(format!("{me} is undrained; as a witness, it still runs no work"));
+            }
+            Ok(format!("{me} may run work again"))
         }
     }
 }

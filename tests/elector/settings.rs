@@ -94,7 +94,10 @@ fn the_example_file_parses_as_a_nested_table_for_every_replica() {
 #[test]
 fn every_key_has_a_variable_and_survives_a_round_trip() {
     let all = Key::all().iter().map(|key| (key.variable(), key.example));
-    let settings = Settings::default().with_variables(all).expect("the examples");
+    let mut settings = Settings::default().with_variables(all).expect("the examples");
+    // HUSTINGS_SOCKET is the client's variable.
+    assert_eq!(from_variables("SOCKET=s"), Settings::default());
+    settings.set("socket", "s", Source::Code).expect("a path");
     let document = serde_json::to_value(&settings).expect("serializable");
     for key in Key::all() {
         assert!(document.pointer(&format!("/{}", key.name.replace('.', "/"))).is_some(), "{key:?}");

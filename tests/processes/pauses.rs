@@ -82,8 +82,8 @@ fn a_lease_lost_to_a_stall_logs_a_sufficient_tolerance() {
         let line = line_with(&cluster, &leader, "the lease was lost");
         let cause = if is_own { "this process stalled for" } else { "no quorum answered for" };
         assert!(line.contains("WARN") && line.contains(cause), "{line}");
-        let advised = line.split("from_millis(").nth(1).and_then(|rest| rest.split(')').next());
+        let advised = line.split("_pauses` to ").nth(1).and_then(|rest| rest.split('s').next());
         let advised: u64 = advised.expect("advice").parse().expect("a number");
-        assert!((1500..10_000).contains(&advised), "{line}");
+        assert!((2..10).contains(&advised), "{line}");
     }
 }

@@ -37,7 +37,7 @@ async fn the_log_why_and_stats_advise_the_same_tolerance_and_it_suffices() {
             assert!((at_least..at_least * 2).contains(&seconds), "{all}");
             assert_eq!(advised_seconds(&why), Some(seconds), "{all}");
             assert_eq!(advised_seconds(&stats), Some(seconds), "{all}");
-            assert!(!all.contains("Timing::of") && !all.contains("long enough"), "{all}");
+            assert!(!all.contains("`heartbeat`") && !all.contains("long enough"), "{all}");
 
             let (logged, history) = pause_members(Some(seconds * SECOND), who, pause).await;
             assert_eq!(history.eras().len(), 1, "{logged}");
@@ -57,15 +57,15 @@ async fn late_replies_call_for_a_longer_heartbeat_only_without_a_stall() {
 
     cluster.network().shape_all(|link| link.delay = 100 * MS..101 * MS);
     sleep(10 * SECOND).await;
-    assert!(too_far().contains("Timing::of"), "{}", too_far());
+    assert!(too_far().contains("`heartbeat`"), "{}", too_far());
 
     cluster.pause(&member, SECOND);
     sleep(3 * SECOND).await;
     assert_eq!(advised_seconds(&too_far()), Some(2));
-    assert!(!too_far().contains("Timing::of"), "{}", too_far());
+    assert!(!too_far().contains("`heartbeat`"), "{}", too_far());
 
     sleep(65 * SECOND).await;
-    assert!(too_far().contains("Timing::of"), "{}", too_far());
+    assert!(too_far().contains("`heartbeat`"), "{}", too_far());
 }
 
 #[tokio::test(start_paused = true)]

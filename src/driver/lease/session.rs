@@ -311,7 +311,7 @@ impl Session {
         }
 
         let waits_for = match &self.owner {
-            Some(_) => Some("the leaderships that campaign() returned to be dropped"),
+            Some(_) => Some("the work to release its leadership"),
             None => self.was_polled.load(Ordering::Relaxed).then_some("the work to finish"),
         };
         let who = self.who.clone();
@@ -391,7 +391,7 @@ impl Session {
         crate::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::election", group = %who.group, term, handles,
-                "leaderships that campaign() returned are still held after the drain limit: they are now invalid, \
+                "the work still holds its leadership after the drain_limit: that leadership is now invalid, \
                  and this node may lead again"
             );
         });

@@ -88,10 +88,8 @@ pub(super) fn remedy(pause: Duration) -> String {
         return "no value of `tolerate_pauses` covers such a pause".to_owned();
     };
     format!(
-        "to keep the leader through such a pause, set `tolerate_pauses` to {}s on all members, \
-         in Rust with .tolerate_pauses(Duration::from_millis({}))",
-        tolerance.as_secs(),
-        tolerance.as_millis()
+        "to keep the leader through such a pause, set `tolerate_pauses` to {}s on all members",
+        tolerance.as_secs()
     )
 }
 

@@ -93,7 +93,7 @@ impl GroupMut<'_> {
             tracing::warn!(
                 target: "hustings::election", group = %who.group, node = %who.node,
                 "the work keeps ending within a second, and each run costs an election: it now waits up to \
-                 {RETRY_MAX:?} before it starts. Loop inside the work, and wait between jobs with `lead.sleep`"
+                 {RETRY_MAX:?} before it starts. Loop inside the work, or run it on a schedule"
             );
         });
     }

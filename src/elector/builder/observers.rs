@@ -137,7 +137,7 @@ impl ElectorBuilder {
         } else {
             TelemetryStatus::not_exported(
                 "off",
-                "telemetry is off: remove .without_telemetry(), or for `hustings run` set OTEL_EXPORTER_OTLP_ENDPOINT",
+                "telemetry is off: set OTEL_EXPORTER_OTLP_ENDPOINT for `hustings run`, or enable it in the program that embeds the member",
             )
         };
 

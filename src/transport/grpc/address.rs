@@ -21,7 +21,7 @@ impl Address {
         };
 
         if text.starts_with("https://") {
-            return Err(invalid("write host:port; .tls(..) encrypts all connections or none"));
+            return Err(invalid("write host:port; `tls` encrypts all connections or none"));
         }
         if text.contains(char::is_whitespace) {
             return Err(invalid(&format!("remove the white space from {text:?}")));

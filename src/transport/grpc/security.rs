@@ -151,7 +151,7 @@ impl Security {
             (Security::Tls(tls), Caller::Certified(names)) => match tls.operator(names) {
                 Some(operator) => Rights::Admin(operator.into()),
                 None => Rights::Read(
-                    "this certificate is not authorized for admin commands: list its name in Tls::operators",
+                    "this certificate is not authorized for admin commands: list its name in the member's `operators`",
                 ),
             },
             #[cfg(feature = "tls-no-provider")]

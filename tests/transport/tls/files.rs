@@ -86,7 +86,7 @@ async fn a_wrong_name_is_refused_with_the_right_one() {
     for (names, remedy) in [
         (&["*.demo.svc"][..], "DNS:a (a wildcard names no member)"),
         (&[], "DNS:a (the common name and IP addresses do not count)"),
-        (&["a.demo.svc"], "DNS:a, or set Tls::domain(\"demo.svc\")"),
+        (&["a.demo.svc"], "DNS:a, or set `tls_domain` to \"demo.svc\""),
         (&["spiffe://demo/planner/A"], "DNS:a"),
         (&["x://\u{1b}[2J"], "it names x://\\u{1b}[2J"),
     ] {

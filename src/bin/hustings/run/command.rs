@@ -21,6 +21,20 @@ use super::deadline::Timestamp;
 /// The first argument of the launcher.
 pub(super) const ROLE: &str = "__exec";
 
+/// The variables that the command does not inherit. A nested `hustings run` would apply them to its
+/// own command, and a command that embeds release 0.1.1 would refuse them as unknown.
+const NOT_INHERITED: [&str; 8] = [
+    "HUSTINGS_RESTART",
+    "HUSTINGS_SCHEDULE",
+    "HUSTINGS_ATTEMPTS",
+    "HUSTINGS_STANDBY",
+    "HUSTINGS_SOCKET_MODE",
+    "HUSTINGS_KILL_HOLDER",
+    // These describe a run of an outer member. A scheduled command gets its own.
+    "HUSTINGS_DUE",
+    "HUSTINGS_ATTEMPT",
+];
+
 /// Returns a `Command` that runs this executable as the guard or the launcher.
 pub(super) fn this_program(role: &str) -> io::Result<Command> {
     // This path names the running program even after an upgrade has replaced its file.
@@ -48,6 +62,9 @@ pub(super) fn spawn(
     if launch.environment.iter().any(|(name, _)| name == super::socket::ENV_VAR) {
         // A standby command reports its progress on the socket instead.
         launcher.env_remove(super::alive_file::ENV_VAR);
+    }
+    for name in NOT_INHERITED {
+        launcher.env_remove(name);
     }
     activation::pass_on(&mut launcher);
     launcher.envs(launch.environment).process_group(0);

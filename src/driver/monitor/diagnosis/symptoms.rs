@@ -289,7 +289,7 @@ fn distance(node: &Node, peers: &Peers, has_stalled: bool) -> Option<Finding> {
         let heartbeat = Timing::heartbeat_for(round_trip).as_millis();
         format!(
             "if those members stall, set `tolerate_pauses` as `hustings why` advises; if the network \
-             is that slow, all members need .timing(Timing::of(Duration::from_millis({heartbeat})))"
+             is that slow, all members need a `heartbeat` of {heartbeat}ms"
         )
     };
     Some(Finding::new(ConditionKind::TooFar).about(far).with_detail(advice))

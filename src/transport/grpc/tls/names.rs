@@ -41,7 +41,7 @@ impl Member {
         let hint = match labels.find(|(label, _)| *label == "*" || label.eq_ignore_ascii_case(node))
         {
             Some(("*", _)) => " (a wildcard names no member)".to_owned(),
-            Some((_, domain)) => format!(", or set Tls::domain({domain:?}) on every member"),
+            Some((_, domain)) => format!(", or set `tls_domain` to {domain:?} on every member"),
             None => " (the common name and IP addresses do not count)".to_owned(),
         };
 

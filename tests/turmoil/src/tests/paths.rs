@@ -73,8 +73,8 @@ fn members_too_far_apart_name_a_timing_that_works() {
             let far = conditions.iter().find(|condition| condition.kind == ConditionKind::TooFar);
             let far = far.unwrap_or_else(|| panic!("{round_trip} ms, {at}: {conditions:#?}"));
             println!("{far}");
-            let (_, advice) = far.detail.split_once("from_millis(").expect("a timing");
-            let heartbeat = advice.trim_end_matches(')').parse().expect("a number");
+            let (_, advice) = far.detail.split_once("`heartbeat` of ").expect("a timing");
+            let heartbeat = advice.trim_end_matches("ms").parse().expect("a number");
             advised.insert(heartbeat);
         }
         let timing = Timing::of(ms(*advised.last().expect("three advise")));
