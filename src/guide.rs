@@ -1,4 +1,5 @@
-//! The manual. Each module is a page of `docs/`.
+//! The manual. Begin with the guide, [`getting_started`]. Each other module is a page of the
+//! reference or of the internals.
 //!
 //! Two more pages are reference: [what each `WARN` line means][conditions], and
 //! [the protocol's rules][properties] by letter and number.
@@ -8,8 +9,17 @@
 
 // A page's own link definitions lead to files, for a git host. `links.md` leads the same labels to
 // modules, and comes first because the first definition wins.
+#[cfg_attr(doctest, cfg(all(unix, feature = "_test-deps", feature = "_sqlite")))]
 #[doc = include_str!("guide/links.md")]
 #[doc = include_str!("../docs/guide/1-first-election.md")]
+#[doc = include_str!("../docs/guide/2-rust-service.md")]
+#[doc = include_str!("../docs/guide/3-python-service.md")]
+#[doc = include_str!("../docs/guide/4-jobs.md")]
+#[doc = include_str!("../docs/guide/5-fencing.md")]
+#[doc = include_str!("../docs/guide/6-tracing.md")]
+#[doc = include_str!("../docs/guide/7-deploy.md")]
+#[doc = include_str!("../docs/guide/8-releases.md")]
+#[doc = include_str!("../docs/guide/9-incidents.md")]
 pub mod getting_started {}
 
 #[doc = include_str!("guide/links.md")]
@@ -20,8 +30,7 @@ pub mod service {}
 #[doc = include_str!("../docs/transports.md")]
 pub mod transports {}
 
-#[doc = include_str!("guide/links.md")]
-#[doc = include_str!("../docs/long-jobs.md")]
+/// Long jobs are covered in [`work`], and scheduled jobs in [`schedules`].
 pub mod jobs {}
 
 #[doc = include_str!("guide/links.md")]
