@@ -61,7 +61,7 @@ impl Connections {
             return;
         }
 
-        self.non_members.retain(|entry| !entry.client.is_member() && !entry.task.is_finished());
+        self.prune();
         if self.non_members.len() >= self.non_members_max {
             self.evict_one();
         }
@@ -70,8 +70,15 @@ impl Connections {
         self.non_members.push(NonMember { client, activity, task });
     }
 
+    /// Stops counting connections that have ended, or have turned out to be a member's.
+    fn prune(&mut self) {
+        self.non_members.retain(|entry| !entry.client.is_member() && !entry.task.is_finished());
+    }
+
     /// Closes the oldest of the least active non-member connections of the busiest network.
     pub(super) fn evict_one(&mut self) {
+        self.prune();
+
         let mut per_network = BTreeMap::<_, usize>::new();
         for entry in &self.non_members {
             *per_network.entry(entry.network()).or_default() += 1;
@@ -181,5 +188,17 @@ mod tests {
         fixture.connect(2);
         assert!(!fixture.has(&active));
         fixture.0.tasks.join_next().await.expect("a task").expect_err("one was closed");
+    }
+
+    #[tokio::test]
+    async fn a_failed_accept_evicts_no_member() {
+        let mut fixture =
+            Fixture(Connections::new(), Arc::new(ServerState::new(Arc::new(Peers::none()))));
+        let (member, _) = fixture.connect(1);
+        member.set_member(true);
+
+        fixture.0.evict_one();
+
+        assert!(fixture.0.logged_at.is_none(), "a connection was evicted");
     }
 }
