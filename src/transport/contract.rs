@@ -3,8 +3,10 @@
 //! Each check panics if the transport breaks the contract of [`Transport`]. The checks run in real
 //! time, and wait at most [`PATIENCE`] for each condition.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
@@ -82,12 +84,8 @@ pub async fn a_call_is_answered<C: Cluster>(cluster: &mut C) {
     let b = Peer::start(cluster, "b").await;
     a.wait_for(&b).await;
 
-    let in_flight: Vec<_> = (100..132).map(|id| Box::pin(a.call(&b, id))).collect();
-    for (call, id) in in_flight.into_iter().zip(100..) {
-        let reply = call.await.expect("a live peer answers");
-        assert_eq!(reply.id, RequestId(id), "a call got the reply of another");
-        assert_eq!(reply.from.node, b.node, "somebody else answered");
-    }
+    let calls = (100..132).map(|id| Box::pin(expect_reply(&a, &b, id))).collect();
+    run_concurrently(calls).await;
 
     stop([a, b]).await;
 }
@@ -210,15 +208,12 @@ pub async fn a_dead_peer_delays_no_live_one<C: Cluster>(cluster: &mut C) {
     a.wait_for(&c).await;
 
     b.hold(true);
-    let silent = async {
-        let calls = (0..8).map(|id| {
-            a.transport.call(request(&a.node, &b.node, id), TraceContext::NONE, PATIENCE)
-        });
-        let mut calls: Vec<_> = calls.map(Box::pin).collect();
-        for call in &mut calls {
-            drop(call.await);
-        }
-    };
+    let mut calls = Vec::new();
+    for id in 0..8 {
+        let request = request(&a.node, &b.node, id);
+        calls.push(Box::pin(a.transport.call(request, TraceContext::NONE, PATIENCE)));
+    }
+    let silent = run_concurrently(calls);
     let live = async {
         for id in 20..40 {
             a.call(&c, id).await.expect("a live peer answers, whatever another one does");
@@ -370,14 +365,30 @@ impl<T: Transport> Peer<T> {
                 let found = is_expected(&event);
                 events.push(event);
                 if found {
-                    return;
+                    return true;
                 }
             }
+            false
         };
 
         let found = tokio::time::timeout(PATIENCE, search).await;
-        assert!(found.is_ok(), "the inbox did not hear {what}, but {events:?}");
+        assert!(found == Ok(true), "the inbox did not hear {what}, but {events:?}");
     }
+}
+
+async fn expect_reply<T: Transport>(from: &Peer<T>, to: &Peer<T>, id: u64) {
+    let reply = from.call(to, id).await.expect("a live peer answers");
+    assert_eq!(reply.id, RequestId(id), "a call got the reply of another");
+    assert_eq!(reply.from.node, to.node, "somebody else answered");
+}
+
+/// Polls all calls until each has ended. Awaiting them in turn would send only one at a time.
+async fn run_concurrently<F: Future>(mut calls: Vec<Pin<Box<F>>>) {
+    std::future::poll_fn(|context| {
+        calls.retain_mut(|call| call.as_mut().poll(context).is_pending());
+        if calls.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
 }
 
 async fn stop<T: Transport, const N: usize>(peers: [Peer<T>; N]) {
