@@ -59,12 +59,14 @@ fn submit(db: &Connection, id: &str) -> Result<usize, BoxError> {
 async fn work(lead: &Leadership, db: &Connection) -> Result<(), BoxError> {
     write(db, lead, SAVE, (Null, Null))?; // changes no task, but enters the fence before any read
     let save = async |task: Task| write(db, lead, SAVE, (to_string(&task)?, task.id()));
+
     while lead.sleep(Duration::from_millis(100)).await.is_ok() {
         let open: Vec<_> = db.prepare(OPEN)?.query_map((), |row| row.try_into())?.collect();
         'tasks: for row in open {
             let (task, done): (String, u8) = row?;
             let task: Task = from_str(&task)?;
             task.take_over(lead);
+
             for name in &STEPS[done.into()..] {
                 let step = async |step: Step| {
                     write(db, lead, ANSWER, (step.key(), task.id(), ask_model(&step).await?))
@@ -79,19 +81,24 @@ async fn work(lead: &Leadership, db: &Connection) -> Result<(), BoxError> {
                 }
                 continue 'tasks;
             }
+
             lead.link(&task.report("done"));
         }
     }
     Ok(())
 }
 
+/// Runs one statement in a fenced transaction.
 fn write(db: &Connection, lead: &Leadership, sql: &str, row: impl Params) -> Result<(), BoxError> {
-    let (write, fence) = (db.unchecked_transaction()?, lead.fence());
-    let entered = write.execute(Fence::BIND_SQL, ("tasks", fence.group_key()))? == 1
-        && write.execute(Fence::ENTER_SQL, ("tasks", fence.as_i64()))? == 1;
-    entered.then_some(()).ok_or(StepError::FenceRefused)?;
-    write.execute(sql, row)?;
-    Ok(write.commit()?)
+    let transaction = db.unchecked_transaction()?;
+    let entered = transaction.execute(Fence::BIND_SQL, ("tasks", lead.fence().group_key()))? == 1
+        && transaction.execute(Fence::ENTER_SQL, ("tasks", lead.fence().as_i64()))? == 1;
+    if !entered {
+        return Err(StepError::FenceRefused.into());
+    }
+
+    transaction.execute(sql, row)?;
+    Ok(transaction.commit()?)
 }
 
 /// Stands in for a paid call to a model. A real call would send `step.headers()`.

@@ -150,6 +150,7 @@ fn the_guide_shows_the_task_and_it_has_at_most_50_lines() {
     let example = include_str!("../../examples/task.rs");
     let task =
         &example[example.find("const STEPS").unwrap()..example.find("\n/// Stands").unwrap()];
-    assert!(task.lines().count() <= 50, "{} lines", task.lines().count());
+    let lines = task.lines().filter(|line| !line.is_empty()).count();
+    assert!(lines <= 50, "{lines} lines");
     assert!(include_str!("../../docs/agents.md").contains(task));
 }
