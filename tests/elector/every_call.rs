@@ -187,8 +187,8 @@ async fn returns_in_time(phase: Phase, name: &str, limit: Limit) {
     assert!(returned.is_ok(), "{name} did not return within {allowed:?} in {phase:?}");
 }
 
-#[test]
-fn every_call_returns_in_time_in_every_phase() {
+/// Makes one call in `stride` in each phase. The first call differs from phase to phase.
+fn check_calls(stride: usize) {
     let phases = [
         Phase::Follower,
         Phase::PreCandidate,
@@ -204,10 +204,25 @@ fn every_call_returns_in_time_in_every_phase() {
         Phase::StoppingFollower,
         Phase::Stopped,
     ];
-    for phase in phases.into_iter().chain(Stop::ALL.map(Phase::WorkStopping)) {
-        for (name, limit) in CALLS {
+    let phases = phases.into_iter().chain(Stop::ALL.map(Phase::WorkStopping));
+
+    for (at, phase) in phases.enumerate() {
+        for (name, limit) in CALLS.into_iter().skip(at % stride).step_by(stride) {
             run_case(returns_in_time(phase, name, limit));
         }
+    }
+}
+
+#[test]
+fn every_call_returns_in_time_in_sampled_phases() {
+    check_calls(10);
+}
+
+mod long {
+    #[test]
+    #[ignore = "slow: .ci/full runs it"]
+    fn every_call_returns_in_time_in_every_phase() {
+        super::check_calls(1);
     }
 }
 

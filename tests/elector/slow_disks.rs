@@ -41,7 +41,8 @@ async fn fail_over(members: &[Member], sync: u64, loss: Loss) {
     assert!(next.lead.is_valid(), "{case}: the job was interrupted");
 }
 
-fn fail_over_with_syncs_of(sync: u64) {
+/// Loses the leader of each kind of cluster in each way, and runs one such case in `stride`.
+fn fail_over_with_syncs_of(sync: u64, stride: usize) {
     let fast = Worker(1);
     let slow = Worker(sync);
     let clusters: [&[Member]; 9] = [
@@ -55,26 +56,27 @@ fn fail_over_with_syncs_of(sync: u64) {
         &[fast, fast, fast, slow, slow],
         &[fast, slow, Witness(1), Witness(1), Witness(1)],
     ];
-    for members in clusters {
-        for loss in [Loss::Crash, Loss::Silence, Loss::SilenceDuringWrite] {
-            run_case(fail_over(members, sync, loss));
-        }
+    let losses = [Loss::Crash, Loss::Silence, Loss::SilenceDuringWrite];
+
+    let cases = clusters.into_iter().flat_map(|members| losses.map(|loss| (members, loss)));
+    for (members, loss) in cases.step_by(stride) {
+        run_case(fail_over(members, sync, loss));
     }
 }
 
 #[test]
-fn work_resumes_with_syncs_of_one_second() {
-    fail_over_with_syncs_of(1_000);
+fn work_resumes_with_slow_syncs_in_sampled_clusters() {
+    fail_over_with_syncs_of(3_000, 4);
 }
 
-#[test]
-fn work_resumes_with_syncs_of_three_seconds() {
-    fail_over_with_syncs_of(3_000);
-}
-
-#[test]
-fn work_resumes_with_syncs_of_eight_seconds() {
-    fail_over_with_syncs_of(8_000);
+mod long {
+    #[test]
+    #[ignore = "slow: .ci/full runs it"]
+    fn work_resumes_with_syncs_of_up_to_eight_seconds() {
+        for sync in [1_000, 3_000, 8_000] {
+            super::fail_over_with_syncs_of(sync, 1);
+        }
+    }
 }
 
 #[test]

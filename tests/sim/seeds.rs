@@ -35,6 +35,11 @@ fn shared_run_with_operator(seed: u64) -> &'static (Report, stack::Actions) {
     RUNS[seed as usize].get_or_init(|| stack::operate(seed, Detail::Hash))
 }
 
+/// The number of seeds for a slow simulator: few here, and many in the optimized `tests/mutants`.
+fn few_or_many(few: u64, many: u64) -> u64 {
+    if DOSES == 1 { few } else { many }
+}
+
 fn side_by_side(seeds: u64, run: fn(Range<u64>)) {
     let each = seeds / THREADS;
     thread::scope(|scope| {
@@ -46,7 +51,7 @@ fn side_by_side(seeds: u64, run: fn(Range<u64>)) {
 
 #[test]
 fn random_faults_on_nodes_violate_no_property() {
-    side_by_side(80 * DOSES, |seeds| {
+    side_by_side(few_or_many(32, 1280), |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive, mut commits, mut wipes) = (0, 0, 0, 0);
         for seed in seeds {
@@ -90,7 +95,7 @@ fn adversarial_schedules_violate_no_property() {
 
 #[test]
 fn random_faults_on_electors_violate_no_property() {
-    side_by_side(12 * DOSES, |seeds| {
+    side_by_side(few_or_many(6, 192), |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive) = (0, 0);
         for seed in seeds {
@@ -127,7 +132,7 @@ fn the_same_seed_gives_the_same_run_of_electors() {
 
 #[test]
 fn random_operator_actions_violate_no_property() {
-    side_by_side(24 * DOSES, |seeds| {
+    side_by_side(few_or_many(8, 384), |seeds| {
         let runs = seeds.end - seeds.start;
         let mut actions = stack::Actions::default();
         for seed in seeds {
