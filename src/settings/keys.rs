@@ -47,7 +47,7 @@ static KEYS: &[Key] = keys! {
     listen: "127.0.0.1:7300", "its address in peers", "The HOST:PORT to listen on";
     peers: "b=127.0.0.1:7302,c=127.0.0.1:7303", "required", "The members as ID=HOST:PORT, with or without this one";
     data: "/var/lib/planner", "required", "The directory for this member's term and vote; created if missing";
-    volatile: "true", "false", "Keep term and vote in memory instead; a restart forgets them";
+    volatile: "true", "false", "Keep term and vote in memory only; a restart forgets them";
     single: "true", "false", "Run as the only member; needs no other setting";
     expect_members: "3", "no check", "Refuse to start unless the member list has this many members";
     join: "true", "false", "Never bootstrap a cluster; wait for hustings add-member";
@@ -83,7 +83,7 @@ static KEYS: &[Key] = keys! {
     journal: "journal.jsonl", "DATA/hustings.journal in hustings run, else none", "Append every event to this file as a JSON line";
     journal_bytes_max as BytesOrOff: "134217728", "16777216 for the default journal, else 134217728", "The size limit of all files of the journal together, or off for no journal";
     heartbeats_per_trace: "100", "100", "Trace one heartbeat round in this many";
-    restart in run as Restart: "always", "on-failure", "After the command exits with 0, always runs it again with backoff; on-failure waits until leadership changes";
+    restart in run as Restart: "always", "on-failure", "After exit 0, run the command again with backoff (always), or wait until leadership changes (on-failure)";
     schedule in run as ScheduleOrOff: "@daily", "off", "Run the command at these times: cron such as '30 2 * * *' or '@daily Europe/Berlin', or a period such as 15m";
     attempts in run: "3", "3", "Start a failed or interrupted scheduled run this often in all; 1 is at most once";
     standby in run: "true", "false", "Run the command on every member; it asks for leadership on the socket $HUSTINGS_SOCKET";
