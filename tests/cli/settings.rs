@@ -262,3 +262,17 @@ fn a_wrong_or_incomplete_setting_of_the_command_is_refused_with_its_line() {
         assert!(said.contains(words), "{words}: {said}");
     }
 }
+
+#[test]
+fn a_sidecar_warns_if_its_file_overrules_a_variable() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut command = command(directory.path(), b"single = true\ncluster = 'file'\n", "", "");
+    command.env("HUSTINGS_SOCKET", "s").env("HUSTINGS_CLUSTER", "variable");
+    let mut member = command.stderr(Stdio::piped()).spawn().expect("it runs");
+
+    let log = BufReader::new(member.stderr.take().expect("piped")).lines().map_while(Result::ok);
+    let warnings: Vec<String> = log.take_while(|line| !line.contains("INFO")).collect();
+    member.kill().and_then(|()| member.wait()).expect("it ends");
+
+    assert!(warnings.concat().contains("HUSTINGS_CLUSTER has no effect"), "{warnings:?}");
+}

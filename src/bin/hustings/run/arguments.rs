@@ -154,6 +154,11 @@ impl Arguments {
     }
 
     fn warn_of_settings(&self, settings: &Settings) {
+        if self.command.is_empty() {
+            warn_if_overruled(settings, "cluster", settings.cluster.as_deref(), "HUSTINGS_CLUSTER");
+            warn_if_overruled(settings, "id", settings.id.as_deref(), "HUSTINGS_NODE");
+        }
+
         if settings.kill_holder && !self.has_clients() && !settings.witness {
             warn!(
                 "kill_holder has no effect without --standby or --socket: a command that outlasts \
@@ -200,6 +205,15 @@ fn socket_path(command: &[OsString], settings: &Settings) -> Option<PathBuf> {
         Some(_) => {}
     }
     configured
+}
+
+/// A sidecar with `HUSTINGS_SOCKET` looks like the command of another member, so its file overrules
+/// the variables that such a command inherits.
+fn warn_if_overruled(settings: &Settings, key: &str, in_force: Option<&str>, name: &str) {
+    let is_from_file = matches!(settings.source_of(key), Source::File { .. });
+    if is_from_file && variable(name).is_some_and(|value| value.to_str() != in_force) {
+        warn!("{name} has no effect beside HUSTINGS_SOCKET: remove it, or {}", cite(settings, key));
+    }
 }
 
 /// Reads an environment variable. An empty one counts as unset.
