@@ -179,7 +179,7 @@ until `hustings undrain`. It is safe to repeat this command.",
 const INCIDENTS: &[Entry] = &[
     Entry {
         name: "why",
-        summary: "Summarize a group's state and its latest incident",
+        summary: "Summarize a group's state and its worst recent incident",
         notes: ALL_MEMBERS,
         examples: &[
             ("why planner-0:7300", "fetch the journals of all members through this one"),
