@@ -212,3 +212,10 @@ fn the_handover_of_a_leader_whose_application_is_down_is_not_planned() {
     let text = review.brief();
     assert!(text.contains("NO WORKER") && !text.contains("PLANNED"), "{text}");
 }
+
+/// The job failed in a trial at 03:09:05, wrote its reports until 03:09:55, and then failed everywhere.
+#[test]
+fn work_that_ran_between_two_failures_is_absent_only_since_the_second() {
+    let (_, review) = whole("bad_release_twice.journal");
+    assert!(review.brief().contains("no work is running, since 03:10:0"), "{review}");
+}
