@@ -121,6 +121,7 @@ impl Calls {
         let transport = self.transport.clone();
         let clock = self.clock.clone();
         self.clock.spawn(async move {
+            // These count the call as in flight, until the core has been sent its outcome.
             let held = (token, resignation_guard);
 
             let mut context = TraceContext::NONE;
@@ -132,6 +133,8 @@ impl Calls {
                 }
             }
 
+            // Only a pre-vote has a timer. It stays open past its deadline, to measure a late
+            // reply.
             let limit = if timer.is_some() { deadline * LATE_REPLY_FACTOR } else { deadline };
             let mut call = pin!(transport.call(request, context, limit));
             let result = clock.timeout(deadline + GRACE, call.as_mut()).await;
@@ -283,6 +286,7 @@ fn deadline(body: &RequestBody, timing: &Timing) -> Duration {
 
 /// A group's vote requests or probes. They count as unanswered until one voter replies or all calls
 /// end, so that one silent member delays no campaign.
+/// While unanswered, the field holds a clone of `Calls::unanswered`.
 #[derive(Default)]
 struct Poll(Mutex<Option<Arc<()>>>);
 

@@ -63,7 +63,9 @@ struct Work {
 /// The results of the last full step, while only heartbeats have followed: see `step/steady.rs`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Steady {
+    /// When a full step is due again: at `policy_deadline`, or at the next check of the jobs.
     pub(super) until: Time,
+    /// The first of the group's deadlines that no heartbeat moves.
     pub(super) policy_deadline: Time,
     /// The core changes this without an event, as at the end of a quarantine.
     pub(super) willingness: Willingness,
@@ -93,7 +95,9 @@ pub(super) struct Group {
     pub(super) diagnosis: Diagnosis,
     pub(super) advertisement: Advertisement,
     pub(super) applicants: Applicants,
+    /// The state of planned handovers: requested transfers, drains and failback.
     pub(super) maintenance: Maintenance,
+    /// The work's state, failures and backoff.
     pub(super) lifecycle: Lifecycle,
     pub(super) handovers: Handovers,
     pub(super) pace: Option<Pace>,
@@ -188,7 +192,8 @@ impl Group {
         &self.published
     }
 
-    /// Publishes a step's outcome to guards and users. Call before sending its messages (E5).
+    /// Publishes a step's outcome to guards and users. Call before sending its messages, so that
+    /// work loses its lease before a peer can learn of a step-down (E5).
     pub(super) fn publish(&mut self, events: &[Event]) {
         self.publish_lease(events);
         let advertised = self.advertisement.of_leader(&self.node);
@@ -361,7 +366,8 @@ impl Group {
         }
     }
 
-    /// Why the lease has lapsed, if the core does not know it yet (E11).
+    /// Why the lease has ended for the work, if the core does not know it yet. The core must then
+    /// end the leadership (E11).
     pub(super) fn lapsed(&self) -> Option<Revocation> {
         let lease = self.lease.as_ref().filter(|lease| lease.is_over())?;
         if self.node.lease()?.revoked {
@@ -396,6 +402,7 @@ impl Group {
         self.members.set_standby(standby);
     }
 
+    /// Returns the input that updates the core's willingness to lead, if that has changed.
     pub(super) fn willingness_input(&mut self, now: Time) -> Option<Input> {
         let wanted = self.is_wanted();
         self.willingness.has_failed = self.lifecycle.has_failed_recently();

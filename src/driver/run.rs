@@ -456,6 +456,7 @@ impl Driver {
         }
     }
 
+    /// Releases the transport and the threads, once all groups have stopped.
     async fn finish(self) {
         let Driver { mailbox, transport, groups, reconnect, io, .. } = self;
         let Io { clock, calls, writer, open_requests, observers, .. } = io;

@@ -49,6 +49,7 @@ impl GroupMut<'_> {
         self.drive_work()
     }
 
+    /// Steps the core and executes its output, without the policies that `receive` applies.
     fn step(&mut self, input: Input) -> Result<(), HasLeft> {
         self.revoke_lapsed()?;
         self.step_once(input)
@@ -278,6 +279,7 @@ impl GroupMut<'_> {
         }
     }
 
+    /// Sets the time at which the loop next serves this group.
     fn schedule(&mut self, now: Time) {
         let bootstrap = self.io.bootstrap.deadline(now, &self.group.node);
         self.schedule_at(now, self.group.deadline(now).min(bootstrap));

@@ -215,6 +215,7 @@ async fn serve(
     latest.check(|| storage.settle(), SETTLE, mail, clock).await;
 
     let mut waiting = next_job(&mut *storage, &mut queue, &latest, mail, clock).await;
+    // The number of batches saved since the second copy was last written.
     let mut unsettled = 0;
     while let Some(first) = waiting {
         let others = std::iter::from_fn(|| queue.waiting.try_recv().ok());
@@ -223,6 +224,7 @@ async fn serve(
         let took = clock.now().since(begun);
         latest.writes.extend(saved.iter().map(|completion| (completion.group, completion.write)));
 
+        // Sleep after a large batch, so that more writes gather and share the next sync.
         if saved.len() > SEPARATE_GROUPS_MAX {
             clock.timeout_on_thread(BATCH_DELAY.saturating_sub(took), pending::<()>()).await;
         }

@@ -25,6 +25,7 @@ impl Group {
             && self.waiters.iter().any(|waiter| self.may_lead(waiter, now))
     }
 
+    /// Whether `waiter` is a call that waits to lead, and the backoff and the lease let it start.
     fn may_lead(&self, waiter: &Waiter, now: Time) -> bool {
         let Waiter::Lead { when, .. } = waiter else { return false };
         let Some(lease) = &self.lease else { return false };
@@ -159,6 +160,7 @@ impl Group {
         }
     }
 
+    /// Tells the lifecycle what the work is doing now, from which it publishes the work's state.
     pub(in crate::driver) fn update_lifecycle(&mut self, now: Time) {
         let term = self.node.term();
         let activity = match &self.work {

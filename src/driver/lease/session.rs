@@ -415,6 +415,8 @@ impl Watched for Session {
             self.log_slow_drain(cause);
         }
 
+        // Only a session of `campaign` has an owner. The user may never drop its handles, so it is
+        // ended here once they have outlasted the drain limit.
         let next = self.lease.next_check_at(now).min(stalls_at);
         match &self.owner {
             Some(owner) if now >= self.lease.abandoned_at() => {

@@ -60,6 +60,7 @@ pub(crate) async fn until(at: Time, clock: &Clock) {
 }
 
 /// Removes its entry from the schedule on drop, so that cancelled long sleeps do not pile up.
+/// The field is its key in `Schedule::entries`.
 struct Entry((Time, u64));
 
 impl Drop for Entry {

@@ -82,6 +82,7 @@ impl ClockReading {
     }
 }
 
+/// Returns the length above which a silence between heartbeats counts as a gap.
 pub(crate) fn gap_min(node: &Node) -> Duration {
     node.timing().heartbeat * GAP
 }
@@ -146,6 +147,8 @@ impl HeartbeatSampler {
         None
     }
 
+    /// Samples the reply if its request was sampled. Returns the follower's clock offset, if the
+    /// reply carries its wall clock and the round trip is known.
     fn record_reply(
         &mut self,
         now: Time,
@@ -313,6 +316,7 @@ impl HeartbeatSampler {
         std::mem::take(&mut self.samples).into_iter()
     }
 
+    /// If the request was sampled, forgets it and returns when it was sent.
     fn take_sampled(&mut self, id: RequestId) -> Option<Time> {
         let at = self.sampled.iter().position(|(sampled, _)| *sampled == id)?;
         Some(self.sampled.swap_remove(at).1)

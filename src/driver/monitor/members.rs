@@ -227,6 +227,7 @@ impl MemberMonitor {
         }
     }
 
+    /// Returns one member's state. Its lag is measured against `newest`, this node's latest record.
     fn member(
         &self,
         now: Time,

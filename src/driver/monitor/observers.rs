@@ -246,6 +246,7 @@ impl Observers {
             EventKind::ElectionStarted { .. } => {
                 let next = self.tracing(group).next_election;
                 if let Some(election) = self.elections.get_mut(group) {
+                    // Ids that were reserved before the previous election began are outdated.
                     election.reserved = next.filter(|next| next.after == election.started);
                     election.started = event.sequence;
                 }
@@ -315,6 +316,7 @@ impl Observers {
         }
     }
 
+    /// Queues an item, unless the backlog is full.
     fn push(&mut self, item: impl FnOnce() -> Item) {
         if self.waiting() < EVENTS_WAITING_MAX {
             self.items.push(item());
@@ -323,6 +325,7 @@ impl Observers {
         }
     }
 
+    /// Queues an item of less importance, which a smaller backlog already drops.
     fn push_sample(&mut self, item: impl FnOnce() -> Item) {
         if self.waiting() < SAMPLES_WAITING_MAX {
             self.items.push(item());
@@ -331,6 +334,7 @@ impl Observers {
         }
     }
 
+    /// The backlog: the number of items that the observers have not handled yet.
     fn waiting(&self) -> usize {
         self.driver_gauges.observers().waiting() + self.items.len()
     }

@@ -34,7 +34,8 @@ struct Kept {
 }
 
 impl RoutineSteps {
-    /// Takes the events of one step, and returns their announcement if all are routine.
+    /// Takes the events of one step. If all are routine, returns the marker that tells observers
+    /// so.
     pub(super) fn classify(&mut self, node: &Node, events: &[Event]) -> Option<RoutineEvents> {
         let last = events.last()?;
         let record = node.hard_state().record.as_ref()?;
@@ -44,10 +45,10 @@ impl RoutineSteps {
             self.kept.record = Some(record.id);
         }
 
-        let is_steady = Some(record.id) > self.kept.record
+        let is_only_table_update = Some(record.id) > self.kept.record
             && record.id.term == node.term()
             && !node.is_changing_members();
-        if is_steady && events.iter().all(|event| self.is_routine(node, event)) {
+        if is_only_table_update && events.iter().all(|event| self.is_routine(node, event)) {
             return Some(RoutineEvents { who: last.who.clone(), last: last.sequence });
         }
 

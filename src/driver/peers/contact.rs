@@ -25,6 +25,7 @@ pub(super) struct Contact {
 /// The round trips of the last two pre-votes. A single one may have met a busy machine.
 #[derive(Debug, Clone, Copy)]
 struct Distance {
+    /// The older one first.
     round_trips: [Duration; 2],
     permitted: Duration,
     measured_at: Time,

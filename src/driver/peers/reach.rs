@@ -17,6 +17,7 @@ pub(crate) const ROUND_TRIPS_MAX: u32 = 9;
 const LOSSES_BURST: u32 = 10;
 const LOSSES_EVERY: Duration = Duration::from_secs(10);
 
+/// The reachability of one other member.
 #[derive(Debug, Default)]
 pub(super) struct Reach {
     votes: bool,
@@ -45,6 +46,7 @@ enum ReportedLoss {
 }
 
 impl Peers {
+    /// Records the outcome of a call, and asks for a `review` if the peer may be lost or regained.
     pub(super) fn record_reach(&mut self, now: Time, name: &NodeId, cause: &PeerCause) {
         let Some(reach) = self.reach_mut(name) else { return };
         self.needs_review |= match cause {

@@ -9,6 +9,7 @@ use crate::types::{NodeId, StartId, Term};
 
 #[derive(Debug, Default)]
 pub(crate) struct Advertisement {
+    /// The value that this node advertises while it leads.
     own: Option<Arc<str>>,
     /// The value last received from a leader.
     received: Option<Announcement>,

@@ -35,6 +35,7 @@ pub(crate) struct Lifecycle {
     short_runs: u32,
     pub(crate) short_terms: ShortTerms,
     pub(crate) application: Application,
+    /// The last verdict on the application, kept to detect a change.
     verdict: Option<Verdict>,
 }
 
@@ -110,18 +111,20 @@ impl Lifecycle {
     }
 
     /// Returns the verdict on the application if it has changed. Call [`Lifecycle::update`] first.
+    /// `is_wanted`: work runs or waits to lead. `is_on_standby`: the member is drained or a
+    /// witness.
     pub(crate) fn judge_application(
         &mut self,
         now: Time,
         is_wanted: bool,
-        is_excused: bool,
+        is_on_standby: bool,
     ) -> Option<Verdict> {
         let demand = match self.summary.state {
             _ if is_wanted => Demand::Present,
             WorkState::Finished => Demand::Finished,
             _ => Demand::Absent,
         };
-        let verdict = self.application.update(now, demand, is_excused);
+        let verdict = self.application.update(now, demand, is_on_standby);
         if self.verdict.as_ref() == Some(&verdict) {
             return None;
         }

@@ -23,6 +23,7 @@ const DELAY_FACTOR: u32 = 5;
 
 #[derive(Debug)]
 pub(crate) struct Pace {
+    /// The shortest interval that the user permits.
     fastest: Duration,
     stable_period: StablePeriod,
     stable_since: Time,
@@ -100,8 +101,9 @@ impl Pace {
     }
 
     fn begin_to_lead(&mut self, now: Time) {
-        let succeeds = self.shortened_at.is_some_and(|at| now.since(at) < SUCCESSOR_STABLE_PERIOD);
-        self.stable_since = if succeeds && !self.stable_period.is_extended() {
+        let follows_fast_leader =
+            self.shortened_at.is_some_and(|at| now.since(at) < SUCCESSOR_STABLE_PERIOD);
+        self.stable_since = if follows_fast_leader && !self.stable_period.is_extended() {
             // Backdated, so that only the successor's period remains.
             now.before(STABLE_PERIOD_MIN - SUCCESSOR_STABLE_PERIOD)
         } else {

@@ -13,20 +13,28 @@ use crate::types::NodeId;
 /// Why a member is no target for a planned move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Obstacle {
+    /// It is drained or a witness.
     Standby(Standby),
+    /// Its application does not ask to lead.
     Idle,
+    /// Its application reports that it is not healthy enough to lead.
     Unfit,
+    /// Its work has failed recently.
     Failed,
     /// It may not vote yet: it is in its restart quarantine, or its disk is new.
     Starting,
     Stopping,
+    /// Its disk has stalled or failed.
     Storage,
+    /// It still runs work from an earlier term.
     WorkRunning,
+    /// It is not in contact, or has not reported its willingness yet.
     Silent,
 }
 
 impl Obstacle {
-    /// Applies the rule to a member of the leader's `state`.
+    /// Returns why leadership must not move to `member`, or `None` if it may. This is the member's
+    /// obstacle to running work, with two exceptions. `state` is the leader's view of all members.
     pub(crate) fn of(state: &CollectiveState, member: &MemberState) -> Option<Obstacle> {
         let obstacle = Obstacle::to_work(member)?;
 
@@ -43,7 +51,8 @@ impl Obstacle {
         Some(obstacle)
     }
 
-    /// Returns what keeps a member from running work, whether or not the cluster has any.
+    /// Returns the member's obstacle to running work, or `None` if it could run work now. Unlike
+    /// `of`, this looks at the member alone, and makes no exception for the state of the cluster.
     pub(crate) fn to_work(member: &MemberState) -> Option<Obstacle> {
         if let Some(standby) = Standby::of(member) {
             return Some(Obstacle::Standby(standby));
@@ -55,6 +64,7 @@ impl Obstacle {
             return Some(Obstacle::Stopping);
         }
 
+        // A disk problem overrides the member's own report. An amnesiac disk is not yet admitted.
         match (member.disk, member.willingness) {
             (DiskState::Failed, _) => Some(Obstacle::Storage),
             (DiskState::Amnesiac, _) => Some(Obstacle::Starting),

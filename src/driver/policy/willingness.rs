@@ -10,10 +10,12 @@ use crate::types::Time;
 
 #[derive(Debug)]
 pub(crate) struct WillingnessTracker {
+    /// The value that the core was last given.
     reported: Willingness,
     /// The reason, while the application is unfit.
     unfit: Option<String>,
     standby: Option<Standby>,
+    /// This member's work has failed recently.
     pub(crate) has_failed: bool,
     /// When `Idle` is reported. The delay hides a short gap between two calls.
     idle_at: Time,

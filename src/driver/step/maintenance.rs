@@ -84,6 +84,7 @@ impl GroupMut<'_> {
         let term = node.term();
         let works = node.working().is_some();
 
+        // A second transfer in one term waits for the work to end, and for `RETRY_AFTER`.
         let may_try = match self.group.maintenance.handed_over {
             Some((tried_in, at)) if tried_in == term => {
                 !works && now.since(at) >= node.timing().election_timeout_max * RETRY_AFTER
@@ -108,8 +109,10 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Returns a successor if a voter is unreachable, since this leader's followers refuse that
-    /// voter their votes. Prefers the member that has seen a campaign, even if it is on standby.
+    /// Returns a successor, which may be on standby too, for a leader that reaches no member that
+    /// can work. An unreachable voter might work, but cannot be elected while this leader's
+    /// followers refuse it their votes. Another leader may reach it, so this prefers the member
+    /// that has reported its campaign (the `notifier`).
     fn next_on_standby(&mut self) -> Option<NodeId> {
         let Group { node, peers, maintenance, .. } = &mut *self.group;
         if all_are_reachable(node) || node.is_changing_members() {

@@ -72,6 +72,7 @@ impl GroupMut<'_> {
         advertisement.record_reply(reply);
     }
 
+    /// Stores in the peer table what the reply shows of its sender, such as a refusal.
     fn record_reply_outcome(&mut self, now: Time, reply: &Reply) {
         let Group { node, peers, diagnosis, .. } = &mut *self.group;
         let Some(cause) = diagnosis.check_reply(now, node, reply) else { return };
@@ -208,7 +209,7 @@ impl GroupMut<'_> {
         self.group.peers.record_distance(self.io.clock.now(), to, round_trip, permitted);
     }
 
-    /// Records that `who` replied to a request for `asked`.
+    /// Records a *stray* reply: `who` answered a request that was meant for `asked`.
     pub(in crate::driver) fn receive_stray(&mut self, asked: &NodeId, who: &Identity) {
         let now = self.io.clock.now();
         let Group { node, peers, diagnosis, .. } = &mut *self.group;

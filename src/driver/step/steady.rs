@@ -1,6 +1,13 @@
-//! A shorter step for the heartbeats of an idle group. The core, the lease, the peer table and the
-//! metrics get every heartbeat. The view, the waiting calls, the work's state and the diagnosis are
-//! skipped while the group is *steady*: none of their inputs has changed since the last full step.
+//! A fast path for heartbeats while nothing else happens in a group.
+//!
+//! A *full step* (`process_output` in `step.rs`) updates everything that depends on the core. The
+//! *short step* here updates only the lease, the peer table and the metrics, and sends messages. It
+//! skips the view (the leader and role that the application sees), the waiting API calls, the
+//! work's state and the diagnosis (readiness and conditions).
+//!
+//! A group is *at rest* if no API call, transfer or shutdown waits for something that a heartbeat
+//! may bring. Its work may be running. It becomes *steady* when the full step of a heartbeat leaves
+//! it at rest and ready. It then takes short steps until an input of the skipped parts changes:
 //!
 //! | a change of | ends the steady state by |
 //! |---|---|
@@ -28,6 +35,7 @@ impl GroupMut<'_> {
         let only_core_is_due = self.group.steady.is_some_and(|steady| now < steady.until)
             && self.group.node_deadline() <= now
             && now < self.group.lease_deadline();
+        // Only a leader has a lease. Its tick sends heartbeats, while a follower's may campaign.
         if only_core_is_due && self.group.node.lease().is_some() {
             return self.receive_heartbeat(Input::Tick);
         }
@@ -36,6 +44,8 @@ impl GroupMut<'_> {
         self.drive_deadline()
     }
 
+    /// Steps the core with a heartbeat, its reply, or the input that sends a round of them. Takes
+    /// the short step if the group is still steady, and otherwise a full one.
     fn receive_heartbeat(&mut self, input: Input) -> Result<(), HasLeft> {
         let is_tick = matches!(input, Input::Tick);
         self.revoke_lapsed()?;
@@ -46,27 +56,37 @@ impl GroupMut<'_> {
             _ => {
                 self.process_output(now)?;
                 if self.group.node.lease().is_some() && self.group.is_at_rest() {
-                    // A leader does this at each deadline, but not while it is steady.
+                    // A leader updates its willingness to lead in `drive_deadline`, which a steady
+                    // leader skips. This one may be about to become steady, so update it now.
                     self.drive_willingness()?;
                 }
                 self.group.steady = self.steady_state(now);
             }
         }
 
-        // Any step that these take ends the steady state. The pace follows replies, not ticks.
+        // The policies of `receive` follow, each only if it can have something to do. One that
+        // steps the core takes a full step, which ends the steady state. First the adaptive
+        // heartbeat interval: it is reviewed after replies, and not on ticks.
         if !is_tick {
             self.change_pace()?;
         }
+
+        // Maintenance starts automatic handovers, such as failback. Even a steady leader needs it,
+        // because a plain reply can show that a successor is ready.
         if self.group.node.lease().is_some() || self.group.steady.is_none() {
             self.drive_maintenance()?;
         }
+
+        // No work can start in a steady group: its leader has no waiting call, and a follower has
+        // no lease.
         if self.group.steady.is_none() {
             self.drive_work()?;
         }
         Ok(())
     }
 
-    /// Call right after a full step.
+    /// Returns the values that short steps rely on, or `None` if the group cannot be steady. Call
+    /// right after a full step.
     fn steady_state(&self, now: Time) -> Option<Steady> {
         let group = &*self.group;
         if !group.is_at_rest() || group.diagnosis.may_change_readiness() {
@@ -78,6 +98,7 @@ impl GroupMut<'_> {
         Some(Steady { until, policy_deadline, willingness: group.node.willingness() })
     }
 
+    /// Whether the group is still steady after the core's step, whose output is in `io.out`.
     fn is_unchanged(&self, now: Time, steady: Steady) -> bool {
         now < steady.until
             && self.io.out.events.is_empty()
@@ -85,7 +106,8 @@ impl GroupMut<'_> {
             && self.group.node.willingness() == steady.willingness
     }
 
-    /// The parts of [`GroupMut::process_output`] that an output of only messages needs.
+    /// The short step: the parts of [`GroupMut::process_output`] that an output of only messages
+    /// needs.
     fn process_heartbeats(&mut self, now: Time, steady: Steady) {
         let mut out = std::mem::take(&mut self.io.out);
         self.group.publish_lease(&[]);
@@ -105,7 +127,9 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Records those inputs of the diagnosis that come with no event and no command.
+    /// Returns whether the diagnosis must run after all: a certificate or the contact with a peer
+    /// has changed, or the loop is over a heartbeat late. No event or command announces these, so
+    /// they are polled and recorded here.
     fn needs_diagnosis(&mut self, now: Time) -> bool {
         let Group { index, node, peers, diagnosis, .. } = &mut *self.group;
         let lag = now.since(self.io.deadlines.get(*index));

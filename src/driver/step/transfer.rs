@@ -56,6 +56,7 @@ impl GroupMut<'_> {
         }
     }
 
+    /// Whether the decision should wait for a member's reply to the round of heartbeats.
     fn awaits_reply(&self, requested: &RequestedTransfer) -> bool {
         let RequestedTransfer { transfer, asked_after, deadline } = requested;
         let now = self.io.clock.now();

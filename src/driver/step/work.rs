@@ -1,5 +1,13 @@
-//! Handles the end of work (the leader-only user code): records the outcome, and keeps or gives up
-//! the leadership. Each API call that leads is one *run*. All runs of a term share one *guard*.
+//! Handles news of the work (the leader-only user code): its end, the health of the application
+//! that runs it, and the reason for each handover, which goes to the observers and the peers.
+//!
+//! A *call* is an API call that waits to lead and then runs work. The work of one call is a *run*.
+//! All runs of a term share one *guard*, a reference-counted token. So work ends in two stages:
+//!
+//! 1. `end_run`, for each run, stores its outcome in the group's `lifecycle`, which tracks the
+//!    work's state, failures and backoff.
+//! 2. `end_work`, when the last run has dropped the guard, keeps or gives up the leadership,
+//!    depending on the last outcome.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,12 +26,15 @@ use crate::observer::{ApplicationFault, HandoverNote, HandoverReason, ReportKind
 use crate::types::{Millis, NodeId, Term, Time};
 
 impl GroupMut<'_> {
-    /// Records the end of one call's work. The leadership lasts until the last call's work ends.
+    /// Stores the outcome of one run, and reports it if it is a failure. Other runs may still hold
+    /// the guard, so `end_work` decides later what the outcome means for the leadership.
     pub(super) fn end_run(&mut self, run: EndedRun) -> Result<(), HasLeft> {
-        // Work may ask for a transfer and return, without waiting for the outcome.
+        // Work may ask for a transfer and return at once. Decide that transfer while this member
+        // still leads.
         self.decide_transfer_now()?;
         self.back_off_if_short(&run);
 
+        // The backoff grows with the failures of the whole group, not only of this member.
         let others_failed = self.count_others_failed();
         let failure = match &run.end {
             WorkEnd::Failed(failure) => Some(failure.clone()),
@@ -46,6 +57,8 @@ impl GroupMut<'_> {
         u32::try_from(failed.count()).unwrap_or(0)
     }
 
+    /// Records news of an application in another process, such as a crash. The tick publishes its
+    /// effect on readiness and conditions.
     pub(super) fn record_application(&mut self, event: ApplicationEvent) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         let term = self.group.node.term();
@@ -55,26 +68,33 @@ impl GroupMut<'_> {
         self.receive(Input::Tick)
     }
 
-    /// Updates the state of the work, and publishes a changed verdict on the application.
+    /// Updates the work's published state (waiting, running, failed, ...). Then checks whether the
+    /// application is there to run work. If that verdict has changed, passes it to the probe
+    /// `/ready/work`, the member's status text and its conditions.
     pub(super) fn update_lifecycle(&mut self, now: Time) {
         self.group.update_lifecycle(now);
 
+        // Leadership is wanted if work runs or a call waits. A member on standby (drained or a
+        // witness) runs no work, so an absent application is no fault there.
         let is_wanted = self.group.is_wanted();
-        let is_excused = self.group.maintenance.standby().is_some();
-        let Some(verdict) = self.group.lifecycle.judge_application(now, is_wanted, is_excused)
+        let is_on_standby = self.group.maintenance.standby().is_some();
+        let Some(verdict) = self.group.lifecycle.judge_application(now, is_wanted, is_on_standby)
         else {
             return;
         };
         self.io.inbox.condition().set_work_unready(self.group.index, verdict.unready);
 
-        // Heartbeat replies have no field for conditions. The leader learns of this one by a mark,
-        // as of `[drained]`, for an operator who can reach only the leader.
+        // An operator may be able to reach only the leader. Heartbeat replies carry no conditions,
+        // but they do carry the status text, so the fault goes there: `[command_failing] exit
+        // status 1`. This applies only if the work comes from socket clients.
         if self.group.lifecycle.application.has_clients() {
             self.set_status(verdict.fault.as_ref().map(ApplicationFault::status_text), None);
         }
         self.group.diagnosis.record_application(verdict.fault);
     }
 
+    /// Delays the next run if this one gave up the leadership by itself soon after it began, since
+    /// each such run costs an election. Warns once if that keeps happening.
     fn back_off_if_short(&mut self, run: &EndedRun) {
         let was_asked_to_stop =
             self.group.lease_in(Some(run.term)).is_none_or(|lease| lease.stop_cause().is_some());
@@ -110,8 +130,9 @@ impl GroupMut<'_> {
         });
     }
 
-    /// Handles the end of all work of that term, when its guard is dropped.
+    /// Keeps or gives up the leadership once all runs of `term` have ended and dropped the guard.
     pub(super) fn end_work(&mut self, term: Term) -> Result<(), HasLeft> {
+        // The group forgets its running work. If it had none in that term, nothing has ended.
         if !self.group.end_work(term) {
             return Ok(());
         }
@@ -119,7 +140,9 @@ impl GroupMut<'_> {
         self.group.members.clear_work_status();
         self.io.observers.push_status(self.io.clock.now(), &mut self.group.observed());
 
+        // The outcome of the term's last run decides, as `end_run` has stored it.
         match self.group.lifecycle.end_in(term) {
+            // These two keep the leadership.
             Some((WorkEnd::FinishedUntilNextTerm | WorkEnd::FinishedToRepeat, ran)) => {
                 self.report_finished(term, ran);
             }
@@ -127,7 +150,8 @@ impl GroupMut<'_> {
                 self.report_finished(term, ran);
                 self.revoke_after_work(term);
             }
-            // `drive_maintenance` ends the leadership, unless a stall has revoked it already.
+            // Only the successor is chosen here. `step_work_ended` below starts the handover,
+            // unless the work stalled and has lost its lease already.
             Some((WorkEnd::Failed(_), _)) => {
                 let successor = self.successor_after_failure();
                 self.group.node.set_successor_after_failure(successor);
@@ -136,7 +160,7 @@ impl GroupMut<'_> {
         }
 
         self.note_panic();
-        self.give_up_work()
+        self.step_work_ended()
     }
 
     fn report_finished(&mut self, term: Term, ran: Duration) {
@@ -164,22 +188,27 @@ impl GroupMut<'_> {
         });
     }
 
-    /// Offers an unclaimed guard to the next waiting call. If there is none, no work has run, so
-    /// the leadership is kept until a call comes or a willing member takes over (E12).
+    /// Handles a guard that came back because its call was cancelled before it accepted the guard.
+    /// Offers it to the other waiting calls. If no call has ever accepted it, no work has run, so
+    /// the member does not resign: it leads until a call comes or a willing member takes over.
     pub(super) fn redeliver_guard(&mut self, guard: Arc<Guard>) -> Result<(), HasLeft> {
         self.drive_work()?;
 
-        // If another call has got the guard, this is not its last reference.
+        // `into_inner` fails if another call holds the guard now, and `take_back` is false if one
+        // has held it before. In both cases the guard's last drop leads to `end_work` as usual.
         let term = guard.lease.term;
         let is_unclaimed = Arc::into_inner(guard).is_some_and(Guard::take_back);
+
+        // The core was told that work had started when the guard was made, so undo that.
         if is_unclaimed && self.group.decline_work(term, self.io.clock.now()) {
-            return self.give_up_work();
+            return self.step_work_ended();
         }
         Ok(())
     }
 
-    /// Tells the core that the work has ended, and restarts it if a call waits.
-    fn give_up_work(&mut self) -> Result<(), HasLeft> {
+    /// Tells the core that the work has ended. Then starts any handover that is due, updates this
+    /// member's willingness to lead, and starts new work if a call waits and may run.
+    fn step_work_ended(&mut self) -> Result<(), HasLeft> {
         self.step(Input::WorkEnded)?;
         self.drive_maintenance()?;
         self.drive_willingness()?;
@@ -211,6 +240,7 @@ impl GroupMut<'_> {
             _ => false,
         };
 
+        // The transport attaches the note to the requests that announce the end of this leadership.
         let note = HandoverNote { reason, has_stalled };
         self.io.inbox.set_handover(self.group.id.clone(), term, note);
     }
@@ -245,6 +275,7 @@ impl GroupMut<'_> {
     ) {
         let node = &self.group.node;
         let sender = &request.from;
+        // `peer` is the sender's authenticated name, if the transport knows one.
         if let Some((leader, term)) = request.ended_leadership()
             && (node.leader(), node.term()) == (Some(leader), term)
             && sender.cluster_hash == node.identity().cluster_hash

@@ -49,8 +49,9 @@ impl Session {
         self.invalidate(LossCause::WorkEnded);
     }
 
-    /// Stops a handover's wait for `stuck` attempts, unless other work drains beside them. Returns
-    /// whether it has.
+    /// Lets a handover proceed without waiting for the attempts that are stuck, whose number is
+    /// `stuck`. Returns `false`, and does nothing, if no stop was requested or other work still
+    /// runs.
     pub(crate) fn abandon_attempts(&self, stuck: usize) -> bool {
         // The count includes this session, which schedules the attempts.
         if self.lease.stop_cause().is_none() || self.running_work.count() > stuck + 1 {

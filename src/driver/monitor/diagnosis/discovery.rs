@@ -70,6 +70,7 @@ impl Discovery {
         true
     }
 
+    /// When `probes` next has nodes to return. Never, outside the two cases that it describes.
     pub(super) fn next_probe_at(&self, node: &Node, peers: &Peers) -> Time {
         let wants_probe = match &node.hard_state().record {
             None => !node.config().join_existing && peers.unlisted(node).next().is_some(),

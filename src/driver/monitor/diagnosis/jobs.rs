@@ -195,7 +195,8 @@ impl Jobs {
             return entry.failures >= 2;
         }
 
-        // The first attempt of a run does not show how many runs the failures belong to.
+        // More failures than this run has ended attempts means that an earlier run failed too.
+        // Until this run's first attempt has ended, the previous finding stands.
         let known = self.summary.problem(ConditionKind::JobFailing);
         let was_failing = known.is_some_and(|problem| problem.jobs.contains(name));
         let is_running = entry.outcome == Some(Outcome::Running);
@@ -215,7 +216,7 @@ impl Jobs {
 
         let mut late = Vec::new();
         let mut first_deadline = WallTime::MAX;
-        let mut is_certain = false;
+        let mut skips_confirmation = false;
         for (name, entry) in self.summary.declared() {
             let Some(next) = entry.next else { continue };
             // A time in the future is from a wrong clock.
@@ -238,11 +239,12 @@ impl Jobs {
 
             let deadline = expected + (grace(entry) - CONFIRMATION);
 
-            // Neither a retry nor a new leader restarts the wait of the run behind it.
+            // A run that keeps failing blocks the next one. Each retry or new leader moves
+            // `deadline`, so the blocked run is judged by its own due time.
             let has_failed = entry.attempt > 1 || entry.outcome == Some(Outcome::TimedOut);
             let is_retried = has_failed && entry.unfinished().is_some() && entry.error.is_some();
             let blocked_at = if is_retried { next + grace(entry) } else { WallTime::MAX };
-            is_certain |= date >= blocked_at;
+            skips_confirmation |= date >= blocked_at;
 
             first_deadline = first_deadline.min(deadline).min(blocked_at);
             if date >= deadline {
@@ -252,9 +254,10 @@ impl Jobs {
             }
         }
 
+        // Late jobs are reported only once some job has been late for `CONFIRMATION`.
         let late_since = self.late_since.unwrap_or(now);
         self.late_since = (!late.is_empty()).then_some(late_since);
-        if now.since(late_since) < CONFIRMATION && !is_certain {
+        if now.since(late_since) < CONFIRMATION && !skips_confirmation {
             late.clear();
         }
         (late, first_deadline)

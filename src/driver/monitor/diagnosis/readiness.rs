@@ -14,10 +14,12 @@ use crate::types::{NodeId, Time};
 pub(super) struct Readiness {
     /// Since the start, this node has led, or followed a leader with the same timing.
     leader_seen: bool,
+    /// Since the start, this node has led, or has had replies from enough voters for a quorum.
     quorum_reached: bool,
     is_ready: bool,
     /// The disk holds records of other groups, and held none of this one at the start.
     is_new: bool,
+    /// The group waits for members that do not run it yet: see `update_rollout`.
     awaits_rollout: bool,
     /// The end of the restart quarantine, if only that prevents readiness.
     votes_at: Option<Time>,
@@ -90,8 +92,9 @@ impl Readiness {
             Some(record) => {
                 let running =
                     record.members.iter().filter(|one| one.voter && !lacks_group(&one.node));
-                let is_named = record.has_voter(&config.node, node.identity().disk);
-                running.count() < quorum(record.voters()) || (self.awaits_rollout && is_named)
+                let is_admitted_voter = record.has_voter(&config.node, node.identity().disk);
+                running.count() < quorum(record.voters())
+                    || (self.awaits_rollout && is_admitted_voter)
             }
         };
     }

@@ -25,6 +25,7 @@ pub(crate) struct Application {
     /// The work comes from clients of the socket. An embedding program may have no work at all.
     has_clients: bool,
     is_socket_lost: bool,
+    /// When this member killed a client whose work hung. The command may exit as a result.
     holder_killed_at: Option<Time>,
     presence: Presence,
     /// Since when work has been absent, apart from brief returns.
@@ -136,6 +137,8 @@ impl Application {
         }
     }
 
+    /// Records the crash of a waiting client that had been connected for `lasted`. Ignores one that
+    /// had started properly, or whose command exited meanwhile: `record_exit` counts that.
     fn record_client_crash(&mut self, now: Time, lasted: Duration) {
         let last_exit = self.command.as_ref().and_then(|command| command.last_exit.as_ref());
         let ended_with_command = last_exit.is_some_and(|exit| now.since(exit.at) < lasted);
@@ -164,6 +167,7 @@ impl Application {
         self.client_crash = Some(crash);
     }
 
+    /// Records an exit of the command, and how long its next run must last to count as healthy.
     fn record_exit(&mut self, now: Time, term: Term, exit: WorkFailure) -> ReportKind {
         // The command's own record covers the clients that end with it.
         self.client_crash = None;
@@ -182,6 +186,7 @@ impl Application {
             // The next run must outlast this one, or the probe would pass between two crashes.
             CommandRecord::Failing { must_last: STABLE_PERIOD + ran * 3 / 2, exit: exit.clone() }
         } else if ran < STABLE_PERIOD {
+            // It did not start properly, so the next run must get further than this one.
             CommandRecord::ExitedOnce { must_last: RECONNECT_TIME + ran }
         } else {
             CommandRecord::ExitedOnce { must_last: RECONNECT_TIME }
@@ -199,8 +204,8 @@ impl Application {
     }
 
     /// Returns the verdict as of `now`.
-    /// `is_excused`: the member is drained or a witness, so it needs no work.
-    pub(super) fn update(&mut self, now: Time, demand: Demand, is_excused: bool) -> Verdict {
+    /// `is_on_standby`: the member is drained or a witness, so it needs no work.
+    pub(super) fn update(&mut self, now: Time, demand: Demand, is_on_standby: bool) -> Verdict {
         // A client that has finished and does not ask again looks the same as one that has died.
         let is_present =
             demand == Demand::Present || (demand == Demand::Finished && !self.has_clients);
@@ -212,7 +217,7 @@ impl Application {
         let client_crash = self.client_crash.filter(|crash| now < crash.recovers_at);
         let fault = match &self.record {
             CommandRecord::Failing { exit, .. } => Some(ApplicationFault::CrashLoop(exit.clone())),
-            _ if is_excused => None,
+            _ if is_on_standby => None,
             CommandRecord::Finished => Some(ApplicationFault::CommandFinished),
             _ if client_crash.is_some_and(|it| it.is_repeated) => {
                 Some(ApplicationFault::ClientsCrash)
@@ -222,7 +227,7 @@ impl Application {
         };
 
         let unready = match self.record {
-            _ if is_excused => None,
+            _ if is_on_standby => None,
             CommandRecord::Good if self.absent_since.is_some() => Some(Unready::WorkAbsent),
             CommandRecord::Good if client_crash.is_none() => None,
             _ => Some(Unready::CommandExited),
