@@ -347,6 +347,7 @@ impl TestCluster {
         output
     }
 
+    /// Raises the first panic of any member again, in the test.
     #[track_caller]
     fn check(&self) {
         if let Some(panic) = self.host.panic.get() {

@@ -108,6 +108,7 @@ impl Adversary {
             unreachable!("the names are valid");
         };
         cluster.record_triggers();
+
         let high = timing.promise.mul_f64([0.002, 0.01, 0.05, 0.15][rng.index(4)]);
         let sometimes = |rng: &mut Rng, probability: f64, max: f64| {
             if rng.chance(probability) { rng.fraction() * max } else { 0.0 }
@@ -145,6 +146,7 @@ impl Adversary {
         adversary
     }
 
+    /// Picks the faults of processes, and each host's disk, application and clock.
     fn set_up(&mut self) {
         let promise = self.promise;
         let write = promise.mul_f64([0.002, 0.02, 0.1][self.rng.index(3)]);
@@ -191,6 +193,7 @@ impl Adversary {
             self.cluster
                 .run_until(limit, |cluster| is_led(cluster) || cluster.steps() >= STEPS_MAX);
         }
+
         let length = self.promise * (6 + u32::try_from(self.rng.below(14)).unwrap_or(0));
         let end = self.cluster.now() + length;
         self.schedule_task(self.cluster.now(), Task::Random);
@@ -215,13 +218,13 @@ impl Adversary {
     fn react_to_triggers(&mut self) {
         let mut events = std::mem::take(&mut self.events);
         self.cluster.take_triggers(&mut events);
-        for one in events.drain(..) {
-            self.count_chains(one);
+        for event in events.drain(..) {
+            self.count_chains(event);
             for at in 0..self.reactions.len() {
                 let reaction = self.reactions[at];
-                let may = reaction.trigger == one.trigger && self.reacted < REACTIONS_MAX;
-                if may && self.rng.chance(reaction.probability) {
-                    self.react(&reaction, one.at);
+                let applies = reaction.trigger == event.trigger && self.reacted < REACTIONS_MAX;
+                if applies && self.rng.chance(reaction.probability) {
+                    self.react(&reaction, event.at);
                 }
             }
         }
@@ -311,6 +314,7 @@ impl Adversary {
         self.cluster.start(at);
     }
 
+    /// Runs a random reaction without its trigger, and schedules the next such call.
     fn act_at_random(&mut self) {
         if !self.reactions.is_empty() {
             let reaction = self.reactions[self.rng.index(self.reactions.len())];

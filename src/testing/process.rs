@@ -122,6 +122,7 @@ impl State {
         (until != Time::ZERO && self.host.now() < until).then_some(until)
     }
 
+    /// Polls the future. A panic is recorded on the host, and gives `Ready(None)`.
     fn poll<F: Future + ?Sized>(
         &self,
         future: Pin<&mut F>,
@@ -162,6 +163,7 @@ impl Simulated for Process {
             if state.is_dead.load(Ordering::Acquire) {
                 return Poll::Ready(());
             }
+            // While paused, poll only a timer. `pause` keeps it alive, so that it wakes the task.
             while let Some(until) = state.resumes_at() {
                 if pause.insert(state.host.until(until)).as_mut().poll(context).is_pending() {
                     return Poll::Pending;
@@ -169,6 +171,8 @@ impl Simulated for Process {
             }
             state.poll(task.as_mut(), context).map(drop)
         }));
+
+        // Checked under the lock, so that a concurrent `kill` cannot miss this task.
         let mut tasks = lock(&self.tasks);
         if self.state.is_dead.load(Ordering::Acquire) {
             return task.abort();

@@ -40,6 +40,7 @@ pub(super) struct Service {
 }
 
 impl Service {
+    /// Spawns the main loop. A panic on any member of the cluster kills this one, too.
     pub(super) fn run(
         process: Arc<Process>,
         elector: Elector,

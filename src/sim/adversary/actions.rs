@@ -1,5 +1,7 @@
 //! The faults and commands that the adversary (the fault injector that targets leases) applies to a
 //! node. A *lease grant* (`promise`) is a voter's pledge to elect no other leader for a time.
+//!
+//! `at` is the index of a host. Rule ids refer to `src/properties.md`.
 
 use std::time::Duration;
 
@@ -137,6 +139,7 @@ impl Adversary {
         }
     }
 
+    /// Pauses the node, toggles its slow disk, or takes it down and schedules its restart.
     fn inject_host_fault(&mut self, action: Action, at: usize) {
         match action {
             Action::Pause => {
@@ -155,6 +158,7 @@ impl Adversary {
             Action::Vanish => self.cluster.crash(at, Death::Vanished),
             _ => self.cluster.crash(at, Death::Killed),
         }
+
         self.counter.record_fault(self.cluster.now());
         let downtime =
             if action == Action::Restart { Duration::ZERO } else { self.random_duration(1.5) };
@@ -259,6 +263,7 @@ impl Adversary {
             Action::Campaign => Input::Campaign,
             Action::Resign => Input::Resign,
             Action::Transfer => {
+                // Half of the draws are out of range, and leave the choice to the leader.
                 let to = self.rng.index(2 * self.cluster.len());
                 Input::Transfer((to < self.cluster.len()).then(|| self.cluster.name(to).clone()))
             }

@@ -171,8 +171,10 @@ pub(super) fn draw(rng: &mut Rng) -> Vec<Reaction> {
         });
         drawn.extend(reactions);
     }
+
     for _ in 0..rng.below(6) {
         let trigger = TRIGGERS[rng.index(TRIGGERS.len())];
+        // This trigger fires at every heartbeat, far more often than the others.
         let rarity = if trigger == Trigger::PromiseGiven { 0.1 } else { 1.0 };
         drawn.push(Reaction {
             trigger,

@@ -69,6 +69,7 @@ impl Leadership {
 pub(crate) struct Claims {
     names: Vec<NodeId>,
     timing: Timing,
+    /// The current claims of each host.
     claims: Vec<Vec<Claim>>,
     leaderships: Vec<Leadership>,
     /// The term and the host of each exclusive leadership, in order of their start.
@@ -82,10 +83,12 @@ impl Claims {
         Claims { names, timing, claims, leaderships, exclusive_terms: Vec::new() }
     }
 
+    /// The number of leaderships that became exclusive.
     pub(crate) fn total(&self) -> usize {
         self.exclusive_terms.len()
     }
 
+    /// Forgets the claims and the lease of a host whose process has ended.
     pub(crate) fn ended(&mut self, at: usize) {
         self.claims[at].clear();
         self.leaderships[at] = Leadership::default();
@@ -105,6 +108,7 @@ impl Claims {
             };
             self.claim(true_time, at, claim);
         }
+
         if let Some(work) = host.user.work.as_ref().filter(|work| work.exclusive) {
             let claim = Claim {
                 term: work.term,
@@ -117,6 +121,7 @@ impl Claims {
         Ok(())
     }
 
+    /// Records the claim, unless it is empty or already over.
     fn claim(&mut self, true_time: Time, at: usize, claim: Claim) {
         if claim.begin.max(true_time) < claim.end {
             self.claims[at].push(claim);
@@ -140,6 +145,8 @@ impl Claims {
                 found.extend(self.check_order(at, claim, begin).err().map(|e| ("F1", e)));
             }
         }
+
+        // Record the leaderships that became exclusive, for later checks of the order.
         let claims = self
             .claims
             .iter()
@@ -168,6 +175,8 @@ impl Claims {
         }
     }
 
+    /// E1: no other host has a claim that overlaps `claim` between `begin` and `to`. Only hosts
+    /// after `at` are compared, so that each pair is checked once.
     fn check_overlap(
         &self,
         at: usize,
@@ -193,6 +202,7 @@ impl Claims {
         Ok(())
     }
 
+    /// Tracks a leader's heartbeats and the grants in their replies, and checks its lease.
     pub(crate) fn step(&mut self, step: &Step<'_>) -> CheckResult {
         let leadership = &mut self.leaderships[step.host];
         if step.entered(Role::Leader) {
@@ -202,12 +212,14 @@ impl Claims {
                 ..Leadership::default()
             };
         }
+
         if let Input::Reply(reply) = step.input
             && let ReplyBody::Append { promised, .. } = reply.body
             && let Some(sent) = leadership.sent_at(reply.id)
         {
             leadership.record_grant(&reply.from.node, lease_end(&self.timing, sent, promised));
         }
+
         if step.node.role() == Role::Leader {
             for request in &step.out.requests {
                 if matches!(request.body, RequestBody::AppendEntries { .. }) {
@@ -217,6 +229,7 @@ impl Claims {
             let superfluous = leadership.sent.len().saturating_sub(SENT_MAX);
             leadership.sent.drain(..superfluous);
         }
+
         check_guard_stays_invalid(step, leadership)?;
         check_lease_is_granted(step, leadership)?;
         check_established(step, leadership)
@@ -235,6 +248,7 @@ impl Claims {
             "{name} releases {term} by {} while its work is running",
             request.body.kind()
         );
+
         let guarded = host.process.as_ref().is_some_and(|process| {
             process.node.term() == term && process.node.lease().is_some_and(|lease| !lease.revoked)
         });
@@ -244,9 +258,12 @@ impl Claims {
             "{name} releases {term} by {} while its guard is valid",
             request.body.kind()
         );
-        let shown = self.claims[at].iter().any(|claim| !claim.work && claim.term == term);
+
+        // The revocation must also have been published to the work.
+        let is_still_published =
+            self.claims[at].iter().any(|claim| !claim.work && claim.term == term);
         hold!(
-            !shown,
+            !is_still_published,
             "E5",
             "{name} releases {term} by {} before its guard is revoked",
             request.body.kind()
@@ -263,15 +280,16 @@ fn check_guard_stays_invalid(step: &Step<'_>, leadership: &mut Leadership) -> Ch
     }
     if let Some(before) = step.before.lease.as_ref().filter(|_| step.before.state.term == term) {
         let lapsed = before.was_exclusive(now) && now >= before.end;
-        let stays = step.node.lease().is_some_and(|lease| !lease.revoked);
+        let keeps_lease = step.node.lease().is_some_and(|lease| !lease.revoked);
         hold!(
-            !(lapsed && stays),
+            !(lapsed && keeps_lease),
             "E6",
             "still leads {term} at {now}, but its lease lapsed at {}",
             before.end
         );
         leadership.was_revoked |= before.revoked;
     }
+
     let exclusive = step.node.lease().is_some_and(|lease| lease.is_exclusive(now));
     hold!(!(leadership.was_revoked && exclusive), "E4", "is exclusive again in {term}");
     leadership.was_exclusive |= exclusive;
@@ -309,18 +327,20 @@ fn check_established(step: &Step<'_>, leadership: &Leadership) -> CheckResult {
     if step.node.role() != Role::Leader || leadership.term != step.node.term() {
         return Ok(());
     }
+
     let committed = step.node.committed().is_some_and(|record| record.id.term == leadership.term);
     let longest = step.node.config().timing.election_timeout_min * ESTABLISH_TIMEOUTS_MAX;
     let late = step.now > leadership.elected_at + longest.max(ESTABLISH_TIME_MAX);
-    let stays = step.node.lease().is_some_and(|lease| !lease.revoked);
+    let keeps_lease = step.node.lease().is_some_and(|lease| !lease.revoked);
     let ticked = matches!(step.input, Input::Tick);
     hold!(
-        committed || !late || !stays || !ticked,
+        committed || !late || !keeps_lease || !ticked,
         "E8",
         "has led {} since {} without committing its no-op",
         leadership.term,
         leadership.elected_at
     );
+
     let exclusive = step.node.lease().is_some_and(|lease| lease.is_exclusive(step.now));
     hold!(
         committed || !exclusive,

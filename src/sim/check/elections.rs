@@ -37,7 +37,9 @@ struct Campaign {
 
 #[derive(Debug)]
 pub(crate) struct Elections {
+    /// The candidate for which each disk voted in each term.
     votes: BTreeMap<(NodeId, DiskId, Term), NodeId>,
+    /// The process that led each term.
     led: BTreeMap<Term, Instance>,
     /// The highest term in which a disk voted or led.
     floors: BTreeMap<(NodeId, DiskId), Term>,
@@ -54,15 +56,18 @@ impl Elections {
         }
     }
 
+    /// Forgets the votes of a disk that was restored from a backup.
     pub(crate) fn forget(&mut self, name: &NodeId, disk: DiskId) {
         self.votes.retain(|(node, on, _), _| node != name || *on != disk);
         self.floors.remove(&(name.clone(), disk));
     }
 
+    /// The number of terms that had a leader.
     pub(crate) fn total(&self) -> usize {
         self.led.len()
     }
 
+    /// S4: a process starts in no lower term than one in which its disk voted or led.
     pub(crate) fn started(&mut self, at: usize, name: &NodeId, state: &HardState) -> CheckResult {
         self.campaigns[at] = Campaign::default();
         let floor = self.floors.get(&(name.clone(), state.disk)).copied().unwrap_or_default();
@@ -126,6 +131,7 @@ impl Elections {
         if is_transfer {
             return Ok(());
         }
+
         let Some(record) = &step.before.state.record else {
             return Err(("S10", format!("campaigns in {term} without a membership record")));
         };
@@ -147,16 +153,22 @@ impl Elections {
     /// S1, S3 and S7. E1: the new leader's barrier covers the lease grants that voters reported.
     fn check_new_leader(&mut self, step: &Step<'_>, disk: &Disk, grants: &Grants) -> CheckResult {
         let (term, own) = (step.node.term(), step.instance());
+
+        // S1: a term has at most one leader.
         if let Some(other) = self.led.insert(term, own.clone()) {
             hold!(other == own, "S1", "{own} leads in {term}, which {other} also led");
         }
         self.record_vote(&own.node, own.disk, term, &own.node)?;
+
+        // S3: the leader's vote for itself is on its disk.
         let durable = disk.durable().is_some_and(|state| {
             state.term == term
                 && state.voted_for.as_ref() == Some(&own.node)
                 && state.disk == own.disk
         });
         hold!(durable, "S3", "leads in {term}, but its own vote is not durable");
+
+        // S7: a quorum of voters has voted for it.
         let Some(record) = &step.before.state.record else {
             return Err(("S7", format!("leads in {term} without a membership record")));
         };
@@ -166,16 +178,19 @@ impl Elections {
         let mut ends: Vec<Time> =
             voters.filter_map(|m| granted(&m.node, m.disk).copied()).collect();
         let needed = majority(record.voters());
-        let others = needed - usize::from(record.has_voter(&own.node, own.disk));
+        let votes_needed = needed - usize::from(record.has_voter(&own.node, own.disk));
         hold!(
-            campaign.term == term && ends.len() >= others,
+            campaign.term == term && ends.len() >= votes_needed,
             "S7",
-            "leads in {term} with the votes of {} others, but needs {others}",
+            "leads in {term} with the votes of {} others, but needs {votes_needed}",
             ends.len()
         );
+
+        // E1: any quorum will do, so take the voters whose grants end first. The leader's own
+        // grants to other nodes count too.
         ends.sort_unstable();
         let grants_end = ends
-            .get(others.saturating_sub(1))
+            .get(votes_needed.saturating_sub(1))
             .copied()
             .unwrap_or_default()
             .max(grants.granted_until(step.now, &own));
@@ -235,6 +250,7 @@ impl Elections {
         Ok(())
     }
 
+    /// S3: request ids increase, so that a reply cannot be taken for one of another round.
     pub(crate) fn on_request_sent(&mut self, at: usize, request: &Request) -> CheckResult {
         let last = &mut self.campaigns[at].last_request;
         let name = &request.from.node;
@@ -249,6 +265,7 @@ impl Elections {
         if reply.kind != RequestKind::RequestVote || !reply.verdict.is_granted() {
             return Ok(());
         }
+
         let term = outgoing.asked;
         let Some(disk) = outgoing.durable else {
             return Err(("S3", format!("a vote in {term} is sent from an empty disk")));
@@ -262,6 +279,8 @@ impl Elections {
             disk.voted_for,
             disk.term
         );
+
+        // D2: only an admitted disk votes, and only above the term stored at its admission.
         let floor = disk.votes_above;
         hold!(
             floor.is_some_and(|floor| term > floor),
@@ -287,6 +306,7 @@ fn check_terms_and_votes(step: &Step<'_>) -> CheckResult {
     if after.term == before.term && after.voted_for == before.voted_for {
         return Ok(());
     }
+
     let changed = after.term == before.term && before.voted_for.is_some();
     hold!(
         !changed,
@@ -296,6 +316,7 @@ fn check_terms_and_votes(step: &Step<'_>) -> CheckResult {
         before.voted_for,
         after.voted_for
     );
+
     let Some(candidate) =
         after.voted_for.as_ref().filter(|candidate| **candidate != step.node.config().node)
     else {
@@ -331,6 +352,7 @@ fn check_rejected_requests(step: &Step<'_>) -> CheckResult {
     let wrong_cluster =
         request.from.cluster != config.cluster || request.from.group != config.group;
     let unknown = !is_known(step, request) || request.to != config.node;
+    // A node without a record has yet to learn the cluster's term, so it accepts a larger jump.
     let limit = if step.before.state.record.is_some() { TERM_JUMP_MAX } else { 1 << 48 };
     let implausible = request.term.0.saturating_sub(step.before.state.term.0) > limit;
     if wrong_cluster || unknown || implausible {
@@ -359,14 +381,14 @@ fn check_pre_vote_is_pure(step: &Step<'_>) -> CheckResult {
             check_unchanged(step, "S9")?;
         }
         Input::Reply(reply) if reply.kind == RequestKind::PreVote => {
-            let waits = [
+            let temporary_refusals = [
                 Verdict::Refused(Reason::LeaderAlive),
                 Verdict::Refused(Reason::RestartQuarantine),
             ];
             let raised =
                 step.node.term() > step.before.state.term && step.node.role() != Role::Candidate;
             hold!(
-                !(waits.contains(&reply.verdict) && raised),
+                !(temporary_refusals.contains(&reply.verdict) && raised),
                 "S9",
                 "the pre-vote reply {:?} raises the term",
                 reply.verdict
@@ -377,6 +399,8 @@ fn check_pre_vote_is_pure(step: &Step<'_>) -> CheckResult {
     Ok(())
 }
 
+/// Reports `property` if the step changed the node's hard state, role or leader, or moved a
+/// deadline that was not due yet.
 fn check_unchanged(step: &Step<'_>, property: &'static str) -> CheckResult {
     let (before, node) = (&step.before, step.node);
     let Snapshot { role, leader, deadline, state, .. } = before;

@@ -1,6 +1,10 @@
 //! Checks *lease grants* (`promise`), the pledges of a voter to elect no other leader for a time:
 //! rules E2, E3, E5 and E7 of `src/properties.md`. After a start a node does not vote during its
 //! *quarantine*, because a grant from before the start may still be in force.
+//!
+//! A leader *releases* the grants of its term by resigning or handing over. Two more rules are
+//! checked here: a node neither votes nor grants a lease from a disk that is not admitted (D2), or
+//! after a failed write (E8).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,6 +35,7 @@ pub(crate) struct Grants {
     current: Option<Grant>,
     /// The grants to leaders before the current one.
     earlier: Vec<Grant>,
+    /// The leaders that have released their grants, with the term.
     released: Vec<(Instance, Term)>,
     /// The peers whose connection closed. `lost` holds those to which a reconnect then failed.
     closed: Vec<NodeId>,
@@ -41,11 +46,13 @@ pub(crate) struct Grants {
     storage_failed: bool,
 }
 
+/// A request that the node has not answered yet.
 #[derive(Debug)]
 struct Call {
     received: Time,
     from: Instance,
     term: Term,
+    /// The lease grant that a heartbeat requests; zero for other requests.
     promise: Duration,
 }
 
@@ -83,6 +90,7 @@ impl Grants {
         last.max(self.quarantine_until).max(now)
     }
 
+    /// The term of an unanswered request.
     pub(crate) fn asked(&self, call: CallId) -> Term {
         self.calls.get(&call).map(|call| call.term).unwrap_or_default()
     }
@@ -95,6 +103,7 @@ impl Grants {
             self.is_first_start = false;
             self.quarantine_until = Time::ZERO;
         }
+
         match step.input {
             Input::Request { call, request, .. } => self.receive(step, *call, request)?,
             Input::PeerClosed(peer) => self.closed.push(peer.clone()),
@@ -108,6 +117,8 @@ impl Grants {
             Input::Persisted(..) => self.storage_failed = false,
             _ => {}
         }
+
+        // No new vote, even for itself, in quarantine (E3) or after a failed write (E8).
         let own_candidacy = step.entered(Role::Candidate);
         if own_candidacy
             || (after.voted_for.is_some()
@@ -126,12 +137,14 @@ impl Grants {
         Ok(())
     }
 
+    /// Records a request, with any release or change of leader, and checks the node's reaction.
     fn receive(&mut self, step: &Step<'_>, call: CallId, request: &Request) -> CheckResult {
         let from = request.from.instance();
         let promise = match &request.body {
             RequestBody::AppendEntries { promise, .. } => *promise,
             _ => Duration::ZERO,
         };
+
         match &request.body {
             RequestBody::Resign | RequestBody::TimeoutNow => {
                 self.release(from.clone(), request.term);
@@ -141,6 +154,7 @@ impl Grants {
             }
             _ => {}
         }
+
         let heartbeat = matches!(request.body, RequestBody::AppendEntries { .. });
         if heartbeat && step.node.term() == request.term && step.node.leader() == Some(&from.node) {
             self.follow(step.now, &from, request.term);
@@ -149,9 +163,10 @@ impl Grants {
             call,
             Call { received: step.now, from: from.clone(), term: request.term, promise },
         );
-        let votes = matches!(request.body, RequestBody::RequestVote { .. });
+
+        let is_vote_request = matches!(request.body, RequestBody::RequestVote { .. });
         let after = step.node.hard_state();
-        if votes
+        if is_vote_request
             && after.voted_for.as_ref() == Some(&from.node)
             && after.term != step.before.state.term
         {
@@ -175,6 +190,7 @@ impl Grants {
         Ok(())
     }
 
+    /// Checks the vote, pre-vote or lease grant that a reply carries.
     pub(crate) fn on_reply_sent(&mut self, outgoing: &OutgoingReply<'_>) -> CheckResult {
         let reply = outgoing.reply;
         let Some(call) = self.calls.remove(&outgoing.call) else {
@@ -212,6 +228,7 @@ impl Grants {
         call: &Call,
         remainder: Duration,
     ) -> CheckResult {
+        // A former leader whose work still runs must also report the rest of its own lease.
         let own =
             outgoing.work.filter(|work| work.exclusive).map(|work| work.until.since(outgoing.now));
         let own = outgoing.now + owed(&self.timing, own.unwrap_or_default());
@@ -226,6 +243,8 @@ impl Grants {
         Ok(())
     }
 
+    /// Checks and records a lease grant. E3: it is no longer than requested, and the stored
+    /// `promise_max` covers it, so that the quarantine after a restart does too.
     fn promise(
         &mut self,
         outgoing: &OutgoingReply<'_>,
@@ -247,6 +266,7 @@ impl Grants {
             "grants a lease of {promised:?} although it has lost its stored votes"
         );
         hold!(!self.storage_failed, "E8", "grants a lease of {promised:?} after a failed write");
+
         if self.dead.iter().any(|(peer, at)| *peer == call.from.node && *at >= call.received) {
             return Ok(());
         }
@@ -307,7 +327,7 @@ impl Grants {
 
 /// E7: a leader that has not resigned refuses every candidate.
 fn check_leadership_is_kept(step: &Step<'_>, request: &Request) -> CheckResult {
-    let asks =
+    let is_from_candidate =
         matches!(request.body, RequestBody::PreVote { .. } | RequestBody::RequestVote { .. });
     let Some(lease) =
         step.before.lease.as_ref().filter(|lease| !lease.revoked && step.now < lease.end)
@@ -316,7 +336,7 @@ fn check_leadership_is_kept(step: &Step<'_>, request: &Request) -> CheckResult {
     };
     let kept = step.node.role() == Role::Leader && step.node.term() == step.before.state.term;
     hold!(
-        !asks || kept || step.now >= step.before.deadline,
+        !is_from_candidate || kept || step.now >= step.before.deadline,
         "E7",
         "gives up its leadership of {} until {} for {}",
         step.before.state.term,

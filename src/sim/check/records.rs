@@ -38,6 +38,7 @@ pub(crate) struct Records {
 }
 
 impl Records {
+    /// The number of committed records.
     pub(crate) fn total(&self) -> usize {
         self.committed.len()
     }
@@ -69,12 +70,14 @@ impl Records {
         {
             self.check_content(record)?;
         }
+
         if let Input::Reply(reply) = step.input {
             self.record_non_voter(step, reply);
         }
         let (last, next) = (before.state.last(), after.last());
         hold!(next >= last, "L2", "its record goes back from {last:?} to {next:?}");
         self.check_admission(step, disk)?;
+
         for event in &step.out.events {
             match &event.kind {
                 EventKind::RecordAdopted { id, .. } => self.adopt(step, *id)?,
@@ -87,6 +90,7 @@ impl Records {
         if step.entered(Role::Leader) {
             self.check_leader_completeness(step)?;
         }
+
         let committed = step.node.committed().map(|record| record.id);
         if committed != before.committed
             && let Some(id) = committed
@@ -148,6 +152,8 @@ impl Records {
         Ok(())
     }
 
+    /// Checks and records that the node now treats `id` as committed. A follower may do so only
+    /// after a leader has.
     fn commit(&mut self, step: &Step<'_>, id: RecordId) -> CheckResult {
         let newest = self.committed.last().copied();
         // A leader may commit its last record and step down in one step.
@@ -158,6 +164,8 @@ impl Records {
             self.committed.insert(id);
             return Ok(());
         }
+
+        // A leader commits only in its own term (L4), and all commits form one chain (L3).
         let term = step.node.term();
         hold!(id.term == term || id == FIRST, "L4", "commits {id} as leader of {term}");
         hold!(
@@ -168,6 +176,8 @@ impl Records {
         if id != FIRST {
             self.check_durable_on_quorum(id)?;
         }
+
+        // L3: every leader of a later term must have been elected with this record.
         let lost = self
             .elected_with
             .iter()
@@ -189,7 +199,7 @@ impl Records {
         let holds = |node: &NodeId, disk: DiskId| {
             let held = self.held.get(&(node.clone(), disk));
             held.is_some_and(|held| {
-                held.iter().any(|(one, votes)| *votes && self.contains(*one, id))
+                held.iter().any(|(one, admitted)| *admitted && self.contains(*one, id))
             })
         };
         let voters = record.members.iter().filter(|member| member.voter);
@@ -218,6 +228,7 @@ impl Records {
             "record {id} is not the successor of {parent}"
         );
         hold!(id.term == step.node.term(), "L4", "appends {id} in {}", step.node.term());
+
         let old = self.contents.get(&parent).map(|record| &record.members[..]);
         let Some(old) = old else {
             return Err(("L1", format!("{id} replaces {parent}, which is unknown")));
@@ -231,6 +242,8 @@ impl Records {
         if matches!(cause, RecordCause::NoOp | RecordCause::Proclaim) {
             return Ok(());
         }
+
+        // The remaining rules apply only to changes of members.
         let exclusive = step.node.lease().is_some_and(|lease| lease.is_exclusive(step.now));
         let committed = step.before.committed.max(step.node.committed().map(|record| record.id));
         hold!(exclusive, "L6", "changes a member in {id}, but is not exclusive");
@@ -267,6 +280,7 @@ impl Records {
             "{} becomes a voter in {id}, but acknowledged no heartbeat as a non-voter",
             voter.node
         );
+
         let held = self.held.get(&(voter.node.clone(), voter.disk));
         let parent = step.before.state.last();
         let ready = held.is_some_and(|held| {
@@ -276,6 +290,7 @@ impl Records {
         Ok(())
     }
 
+    /// Records that a listed non-voter has accepted a heartbeat and granted a lease.
     fn record_non_voter(&mut self, step: &Step<'_>, reply: &Reply) {
         let promises =
             matches!(reply.body, ReplyBody::Append { promised, .. } if !promised.is_zero());
@@ -371,6 +386,8 @@ impl Records {
         if before.votes_above == Some(floor) {
             return Ok(());
         }
+
+        // The disk was admitted in this step.
         let (name, last) = (&step.node.config().node, term_of(after.last()));
         hold!(
             before.votes_above.is_none(),
@@ -379,14 +396,20 @@ impl Records {
             before.votes_above
         );
         hold!(floor >= last, "D2", "may vote above {floor}, but holds a record of {last}");
-        let lists = |record: &Arc<Record>| {
+        let lists_disk = |record: &Arc<Record>| {
             record.members.iter().any(|m| m.node == *name && m.disk == after.disk)
         };
-        let names = after.record.as_ref().is_some_and(lists);
-        hold!(names, "D2", "considers itself listed, but its membership record does not list it");
+        let is_listed = after.record.as_ref().is_some_and(lists_disk);
+        hold!(
+            is_listed,
+            "D2",
+            "considers itself listed, but its membership record does not list it"
+        );
         if after.last() == Some(FIRST) {
             return Ok(());
         }
+
+        // After bootstrap, the admission must be durable here, and committed.
         let held = disk.durable().and_then(HardState::last);
         hold!(
             held >= after.last(),
@@ -396,7 +419,7 @@ impl Records {
         );
         let is_committed = self.committed.iter().any(|id| {
             let record = self.contents.get(id);
-            record.is_some_and(lists)
+            record.is_some_and(lists_disk)
         });
         hold!(is_committed, "D2", "is admitted, but no committed record lists its disk");
         Ok(())
@@ -420,18 +443,18 @@ fn check_single_change(
 ) -> Result<Voters, (&'static str, String)> {
     let removed: Vec<&Member> = old.iter().filter(|member| !new.contains(member)).collect();
     let added: Vec<&Member> = new.iter().filter(|member| !old.contains(member)).collect();
-    let same = |voter: bool, other: bool| {
+    let replaces_one = |was_voter: bool, is_voter: bool| {
         removed.len() == 1
             && added.len() == 1
             && removed[0].node == added[0].node
-            && removed[0].voter == voter
-            && added[0].voter == other
+            && removed[0].voter == was_voter
+            && added[0].voter == is_voter
     };
     let fits = match cause {
         RecordCause::NoOp | RecordCause::Proclaim => removed.is_empty() && added.is_empty(),
-        RecordCause::DiskAdmission => same(true, true) || same(false, false),
+        RecordCause::DiskAdmission => replaces_one(true, true) || replaces_one(false, false),
         RecordCause::AddNonVoter => removed.is_empty() && added.len() == 1 && !added[0].voter,
-        RecordCause::AddVoter => same(false, true) && removed[0].disk == added[0].disk,
+        RecordCause::AddVoter => replaces_one(false, true) && removed[0].disk == added[0].disk,
         RecordCause::Remove => removed.len() == 1 && added.is_empty(),
     };
     hold!(fits, "L6", "{id} ({cause}) changes {removed:?} into {added:?}");

@@ -27,6 +27,7 @@ impl Starts {
         Starts { incarnations: BTreeMap::new(), tokens: BTreeSet::new(), contacts }
     }
 
+    /// Forgets the incarnation of a disk that was restored from a backup.
     pub(crate) fn forget(&mut self, name: &NodeId, disk: DiskId) {
         self.incarnations.remove(&(name.clone(), disk));
     }
@@ -57,6 +58,7 @@ impl Starts {
         Ok(())
     }
 
+    /// F1: no two leaderships share a fencing token. Also records contacts with leaders.
     pub(crate) fn step(&mut self, step: &Step<'_>) -> CheckResult {
         if step.entered(Role::Leader) {
             let term = step.node.term();

@@ -23,6 +23,7 @@ struct Image {
     durable: HardState,
 }
 
+/// The number of backups that are kept.
 const IMAGES: usize = 4;
 
 #[derive(Debug)]
@@ -33,6 +34,7 @@ pub(crate) struct Disk {
     /// The index of the slot with the newest state. If `copied`, the other slot equals it.
     newest: usize,
     copied: bool,
+    /// The number of the last write, by which a start finds the newer slot.
     sequence: u64,
     /// The state that a restart finds; `None` on an empty disk.
     durable: Option<HardState>,
@@ -131,6 +133,7 @@ impl Disk {
         if self.rng.chance(self.options.full) {
             return Some(Err("no space left on device"));
         }
+
         if !self.rng.chance(self.options.fail) {
             self.store(persist.state);
             if persist.afresh {
@@ -232,6 +235,7 @@ impl Disk {
         }
     }
 
+    /// Bit rot: may flip one bit of one slot, but only while the other holds a copy.
     fn rot(&mut self) {
         if self.copied && self.rng.chance(self.options.rot) {
             let which = self.rng.index(2);

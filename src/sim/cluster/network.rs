@@ -41,6 +41,7 @@ impl Network {
         &mut self.connected[from * self.nodes + to]
     }
 
+    /// Whether the link delivers messages in this direction.
     pub(crate) fn passes(&self, from: usize, to: usize) -> bool {
         let link = self.link(from, to);
         !link.cut && !link.stalled

@@ -35,6 +35,7 @@ pub(crate) enum SimEvent {
         from: usize,
         start_id: StartId,
         to: usize,
+        /// Whether this is the immediate attempt after a connection ended.
         first: bool,
     },
     /// A process learns that its connection ended.
@@ -89,6 +90,7 @@ impl Schedule {
         self.queue.push(Reverse((at, self.sequence, slot)));
     }
 
+    /// Schedules the timeout of a call. One that would be out of order goes to the heap.
     pub(crate) fn push_deadline(&mut self, at: Time, caller: Caller) {
         if self.deadlines.back().is_some_and(|(newest, _, _)| *newest > at) {
             return self.push(at, SimEvent::CallFails(caller, CallError::Timeout));

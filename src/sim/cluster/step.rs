@@ -1,5 +1,8 @@
 //! The event loop of a [`Cluster`]: advances *true time* (the simulator's clock), feeds inputs to
 //! nodes and applies their outputs. A *guard* is an application's handle to its node's lease.
+//!
+//! `at: usize` is the index of a host. A `start_id` names one process, so that its events do not
+//! reach the next. A *trigger* is an event to which the *adversary*, a fault injector, reacts.
 
 use super::Cluster;
 use super::host::{Death, StartId};
@@ -54,6 +57,7 @@ impl Cluster {
     fn tick(&mut self, at: usize, start_id: StartId) {
         let now = self.now;
         let Some(process) = &mut self.hosts[at].process else { return };
+        // A tick stays in the queue when the deadline moves, so skip one that is out of date.
         if process.start_id != start_id || process.tick != now || process.paused.is_some() {
             return;
         }
@@ -75,6 +79,7 @@ impl Cluster {
         self.input(at, input);
     }
 
+    /// Ends a pause: tells the node by how much it missed its deadline, and delivers queued inputs.
     pub(super) fn resume(&mut self, at: usize, start_id: StartId) {
         let local = self.hosts[at].local(self.now);
         let Some(process) =
@@ -99,6 +104,7 @@ impl Cluster {
 
 // ---- one step ----
 impl Cluster {
+    /// Feeds one input to a node, checks the step, and applies its output.
     pub(super) fn step(&mut self, at: usize, input: Input) {
         if self.checker.violation().is_some() {
             return;
@@ -110,11 +116,13 @@ impl Cluster {
         if matches!(input, Input::WorkEnded) {
             host.user.work = None;
         }
+
         let before = Snapshot::of(&process.node);
         let mut out = std::mem::take(&mut self.spare_output);
         self.log.input(self.now, &host.name, &input);
         let copy = input.clone();
         process.node.step(local, input, &mut out);
+
         let node = &process.node;
         let step = Step {
             host: at,
@@ -141,11 +149,12 @@ impl Cluster {
         if let Some(triggers) = &mut self.triggers {
             triggers.record(at, &out);
         }
+
         let dies =
             self.crashes.chance(self.faults.crash_in_step) && self.hosts[at].process.is_some();
         // Before a crash: 0 does nothing, 1 begins the write, 2 adds replies and half the requests.
-        let survives = if dies { self.crashes.index(3) } else { usize::MAX };
-        if let Some(persist) = out.persist.take().filter(|_| survives > 0)
+        let stages_done = if dies { self.crashes.index(3) } else { usize::MAX };
+        if let Some(persist) = out.persist.take().filter(|_| stages_done > 0)
             && let Some(process) = &self.hosts[at].process
         {
             let (start_id, write) = (process.start_id, persist.write);
@@ -159,21 +168,23 @@ impl Cluster {
             let duration = self.hosts[at].disk.begin(persist);
             self.schedule.push(self.now + duration, SimEvent::WriteEnds(at, start_id, write));
         }
+
         let sent = if dies {
-            survives.saturating_sub(1) * out.requests.len() / 2
+            stages_done.saturating_sub(1) * out.requests.len() / 2
         } else {
             out.requests.len()
         };
         for request in out.requests.drain(..).take(sent) {
             self.send_request(at, request);
         }
-        let sent = if survives > 1 { out.replies.len() } else { 0 };
+        let sent = if stages_done > 1 { out.replies.len() } else { 0 };
         for (call, reply) in out.replies.drain(..).take(sent) {
             self.send_reply(at, call, reply);
         }
         self.drop_calls(at, &out.dropped);
         out.clear();
         self.spare_output = out;
+
         if dies {
             self.crash(at, Death::Killed);
             let downtime = self.crashes.between(self.faults.downtime);

@@ -43,6 +43,7 @@ impl Telemetry {
         }
     }
 
+    /// Stores a request's trace context for its receiver. A heartbeat also gets the election's.
     pub(super) fn send(&mut self, at: usize, group: &GroupId, request: &mut Request) {
         let Some(tracer) = self.tracers.get_mut(&at) else { return };
         let context = tracer.request(group, request.id);
@@ -53,6 +54,7 @@ impl Telemetry {
         }
     }
 
+    /// Attaches the election's trace context to a reply to `TimeoutNow`.
     pub(super) fn answer(&mut self, at: usize, group: &GroupId, reply: &mut Reply) {
         let Some(tracer) = self.tracers.get_mut(&at) else { return };
         if let ReplyBody::TimeoutNow { election } = &mut reply.body {

@@ -80,6 +80,7 @@ impl User {
         Some(Intent::End(now + linger))
     }
 
+    /// Plans the start of work, once the leader's no-op is committed.
     fn plan(&mut self, now: Time, term: Term, lease: &Lease) -> Option<Intent> {
         let when = self.options.start?;
         if self.planned == Some(term) || lease.revoked || lease.committed_at == Time::NEVER {

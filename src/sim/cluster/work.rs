@@ -43,8 +43,11 @@ impl Cluster {
         if !host.user.may_start(local, term, led) || process.paused.is_some() {
             return;
         }
+
         let length = host.user.start(term, self.now, until);
         self.step(at, Input::WorkStarted);
+
+        // The process may have crashed in that step, or the node may not have accepted the work.
         let host = &mut self.hosts[at];
         let Some(process) = host.process.as_ref().filter(|process| process.start_id == start_id)
         else {
@@ -54,6 +57,7 @@ impl Cluster {
             host.user.work = None;
             return;
         }
+
         self.schedule.push(self.now, SimEvent::WorkWatched(at, start_id));
         if let Some(length) = length {
             self.schedule.push(self.now + length, SimEvent::WorkEnds(at, start_id, term));

@@ -97,6 +97,7 @@ impl Graph {
         (0..self.nodes).any(|at| self.is_quorum_connected(at))
     }
 
+    /// The graph that has the link `pairs[i]` for each bit `i` that is set in `code`.
     fn of(nodes: usize, pairs: &[(usize, usize, bool)], code: u64) -> Graph {
         let mut graph = Graph::empty(nodes);
         for (at, (from, to, both)) in pairs.iter().enumerate().filter(|(at, _)| code & 1 << at != 0)
@@ -107,6 +108,7 @@ impl Graph {
         graph
     }
 
+    /// The inverse of `of`.
     fn code(&self, pairs: &[(usize, usize, bool)]) -> usize {
         let bits = pairs.iter().enumerate().filter(|(_, (from, to, _))| self.has(*from, *to));
         bits.fold(0, |code, (at, _)| code | 1 << at)

@@ -18,6 +18,7 @@ pub(super) fn without_node(
         return None;
     }
     setting.founders = (founders < setting.nodes.len()).then_some(founders);
+
     let removal = NodeRemoval { at, name };
     setting.priorities = setting
         .priorities
@@ -73,6 +74,7 @@ impl NodeRemoval {
         })
     }
 
+    /// The node's new index, or `None` for the removed node.
     fn node(&self, node: usize) -> Option<usize> {
         match node.cmp(&self.at) {
             std::cmp::Ordering::Less => Some(node),

@@ -141,13 +141,20 @@ impl Checker {
             self.idle[at] = None;
             return;
         };
+
+        // Count the time in this state, but not while the leader is stalled. Unless it drains, also
+        // leave out the time in which no successor could be elected.
         let waiting = match self.idle[at] {
-            Some((same, drained, waiting)) if (same, drained) == (term, drains) => waiting,
+            Some((last_term, was_draining, waiting))
+                if (last_term, was_draining) == (term, drains) =>
+            {
+                waiting
+            }
             _ => Duration::ZERO,
         };
-        let could = statuses[at].as_ref().is_some_and(|status| status.unstalled)
+        let time_counts = statuses[at].as_ref().is_some_and(|status| status.unstalled)
             && (drains || snapshot.could_elect(statuses));
-        let waiting = waiting + if could { interval } else { Duration::ZERO };
+        let waiting = waiting + if time_counts { interval } else { Duration::ZERO };
         self.idle[at] = Some((term, drains, waiting));
         // A new leader may have to wait a whole lease grant before its work can start.
         let bound = snapshot.timing.election_timeout_min * 2 + snapshot.timing.promise_max;
@@ -155,6 +162,8 @@ impl Checker {
         let backs_off =
             snapshot.watches_progress || snapshot.history.with(|entries| entries.has_failed[at]);
         let backoff = if backs_off { RETRY_MAX } else { snapshot.history.short_work_backoff(at) };
+
+        // E11 bounds the wait for cancelled work, and E12 the time without any work.
         if drains && waiting > bound + snapshot.drain_limit {
             let calls: Vec<&str> = snapshot.history.with(|entries| {
                 entries.calls.values().filter(|call| call.at == at).map(|call| call.what).collect()
@@ -213,6 +222,7 @@ impl Status {
     }
 }
 
+/// The state of the whole simulation, as the checks see it.
 #[derive(Debug)]
 pub(super) struct Snapshot<'a> {
     pub(super) executor: &'a Executor,
@@ -295,7 +305,7 @@ impl Snapshot<'_> {
                 }
                 drains = true;
             }
-            let follows = |(other, status): (usize, &Option<Status>)| {
+            let is_waiting_follower = |(other, status): (usize, &Option<Status>)| {
                 let Some(Status {
                     reported: Some((theirs, Health::Serving)), unstalled: true, ..
                 }) = status
@@ -303,14 +313,14 @@ impl Snapshot<'_> {
                     return false;
                 };
                 // The leader learns of a waiting follower only from its next reply.
-                let steady =
+                let has_waited =
                     contends[other] > self.timing.election_timeout_min + self.timing.heartbeat;
-                steady && theirs.leader == view.leader && theirs.term == view.term
+                has_waited && theirs.leader == view.leader && theirs.term == view.term
             };
             self.members
                 .iter()
                 .map(|at| (*at, &statuses[*at]))
-                .any(follows)
+                .any(is_waiting_follower)
                 .then_some((view.term, drains))
         })
     }

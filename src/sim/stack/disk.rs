@@ -44,6 +44,7 @@ struct Content {
     /// Whether it stores addresses, which is optional for a `Storage`.
     stores_addresses: bool,
     addresses: Option<String>,
+    /// Whether a process has the disk open, and so holds its lock.
     held: bool,
     /// The end of a slow release of the lock.
     locked_until: Time,
@@ -104,6 +105,7 @@ impl Disk {
         }
     }
 
+    /// Empties the disk. The history in `records` stays, for the checker.
     pub(super) fn replace(&self) {
         let mut content = lock(&self.0);
         (content.before, content.addresses) = (None, None);
@@ -160,6 +162,7 @@ impl Disk {
 }
 
 impl Content {
+    /// Applies a write at once. A kill before `until`, when the write ends, may undo it.
     fn store(&mut self, until: Time, states: &[(GroupId, HardState)]) {
         self.before = Some((until, self.states.clone()));
         self.states.extend(states.iter().cloned());

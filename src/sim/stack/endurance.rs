@@ -76,6 +76,7 @@ pub fn endure(
     let endurance = Endurance {
         elections: simulation.history.elections().saturating_sub(1),
         interruptions: simulation.history.with(|entries| entries.exclusive).saturating_sub(1),
+        // The leader sends to two followers.
         heartbeat: length * 2 / u32::try_from(heartbeats).unwrap_or(u32::MAX).max(1),
         violation: simulation.history.violation(),
     };

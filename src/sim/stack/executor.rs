@@ -57,6 +57,7 @@ struct Core {
     due: Vec<Waker>,
     order: Rng,
     tasks: BTreeMap<TaskId, Task>,
+    /// By due time, and a unique number that breaks ties.
     timers: BTreeMap<(Time, u64), Waker>,
     lanes: Vec<Lane>,
     /// The last number that was given to a task or a timer.
@@ -135,6 +136,7 @@ impl Executor {
         self.core().polls
     }
 
+    /// Creates a lane.
     pub(super) fn lane(&self, name: &'static str) -> LaneId {
         let mut core = self.core();
         let now = core.now;
@@ -180,8 +182,8 @@ impl Executor {
     pub(super) fn stall(&self, lane: LaneId, wait: Duration) {
         let mut core = self.core();
         let until = core.now + wait;
-        let is_stalled = &mut core.lanes[lane.0].stalled_until;
-        *is_stalled = until.max(*is_stalled);
+        let stalled_until = &mut core.lanes[lane.0].stalled_until;
+        *stalled_until = until.max(*stalled_until);
     }
 
     pub(super) fn resume(&self, lane: LaneId) {
@@ -222,6 +224,7 @@ impl Executor {
         )
     }
 
+    /// The number of unfinished tasks on the lane.
     pub(super) fn tasks(&self, lane: LaneId) -> usize {
         self.core().tasks.values().filter(|task| task.lane == lane).count()
     }
@@ -258,8 +261,9 @@ impl Executor {
         let mut context = Context::from_waker(&waker);
         let outcome =
             catch_unwind(AssertUnwindSafe(|| Pin::as_mut(&mut future).poll(&mut context)));
-        let over = !matches!(outcome, Ok(Poll::Pending));
-        if over {
+
+        let has_ended = !matches!(outcome, Ok(Poll::Pending));
+        if has_ended {
             let _ = catch_unwind(AssertUnwindSafe(|| drop(future)));
             let is_body = self.core().tasks.remove(&id).is_some_and(|task| task.is_body);
             if is_body {
@@ -268,6 +272,7 @@ impl Executor {
         } else {
             self.put_back(id, future);
         }
+
         let mut core = self.core();
         core.running = None;
         let (now, lane) = (core.now, &mut core.lanes[lane.0]);
@@ -275,6 +280,7 @@ impl Executor {
         Step::Polled
     }
 
+    /// Picks a random woken task whose lane is free, and takes its future out to be polled.
     fn choose(&self) -> Option<(TaskId, LaneId, BoxedTask, Waker)> {
         let core = &mut *self.core();
         let mut woken = lock(&self.0.woken);
@@ -307,6 +313,7 @@ impl Executor {
         }
     }
 
+    /// The earliest time at which a timer is due, or the lane of a woken task is free.
     fn next_event(&self) -> Time {
         let core = self.core();
         let timer = core.timers.keys().next().map_or(Time::NEVER, |(at, _)| *at);

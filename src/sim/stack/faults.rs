@@ -105,6 +105,8 @@ pub(super) fn draw(seed: u64, options: &Options, timing: &Timing) -> (Vec<Fault>
             Source::draw(seed, "departs", if options.spare { 1.0 } else { 0.0 }, 0.3),
         ),
     ];
+
+    // In each round, every source may add a fault. Rounds are a random time apart.
     let (mut faults, mut at) = (Vec::new(), Duration::ZERO);
     while at < length {
         for (kind, source) in &mut sources {

@@ -41,6 +41,7 @@ pub(super) struct Entries {
     pub(super) exclusive: usize,
     violation: Option<Violation>,
     log: Log,
+    /// The last key that was used in `works` or `calls`.
     next: u64,
 }
 
@@ -222,6 +223,7 @@ impl History {
                 format!("member {at} has work of term {fence} while that of {} runs", old.fence);
             entries.report(now, "F2", text);
         }
+
         let (old, until) = entries.orphan;
         if exclusive && now < until {
             let text =
@@ -235,6 +237,7 @@ impl History {
             );
             entries.report(now, "F1", text);
         }
+
         entries.next += 1;
         let number = entries.next;
         entries
@@ -291,6 +294,7 @@ impl History {
         entries.next += 1;
         let number = entries.next;
         entries.calls.insert(number, Call { at, what, left: bound });
+        // In place of a fence, the log has 0 for the start of a call and 1 for its end.
         entries.log.user_action(now, at, 0, what);
         Entry { history: self.clone(), what: Kind::Call(number) }
     }

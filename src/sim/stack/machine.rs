@@ -46,6 +46,7 @@ impl Machine {
         self.threads().into_iter().rev().find(|lane| self.executor.name(*lane) == name)
     }
 
+    /// The library's threads, except the driver, the writer and the watchdog.
     pub(super) fn others(&self) -> Vec<LaneId> {
         let known = [DRIVER, WRITER, WATCH];
         self.threads()

@@ -51,6 +51,7 @@ pub(super) struct BlockingObserver {
     pub(super) share: f64,
     /// The longest extra block. One occurs at an event with probability `share`.
     pub(super) most: Duration,
+    /// Cleared when the faults end, which turns all blocking off.
     pub(super) blocks: Arc<AtomicBool>,
 }
 

@@ -90,6 +90,7 @@ pub(super) struct Usage {
 }
 
 impl Usage {
+    /// Picks a user. Unless `varied`, it has work that runs until it is cancelled.
     fn draw(rng: &mut Rng, varied: bool) -> Usage {
         let kind = match varied {
             true if rng.chance(0.03) => WorkKind::Leaves,
@@ -245,11 +246,13 @@ impl Options {
         }
     }
 
+    /// The options of most seeds: each fault is turned on independently.
     fn mixed(seed: u64) -> Options {
         let mut rng = Rng::stream(seed, "stack mix");
         let members = [3, 3, 3, 5, 2][rng.index(5)];
         let varied = rng.chance(0.6);
         let usage = (0..=members).map(|_| Usage::draw(&mut rng, varied)).collect();
+        // A probability below `most` in a `share` of the seeds, and zero in the others.
         let mut rare = |share: f64, most: f64| {
             if rng.chance(share) { rng.fraction() * most } else { 0.0 }
         };

@@ -129,10 +129,12 @@ impl Simulation {
             link.delay = options.delay.0..options.delay.1;
             (link.loss, link.duplication) = (options.loss, options.duplicates);
         });
+
         let names = plan.names();
         let count = names.len();
         let operator =
             plan.schedule.as_ref().map(|schedule| Operator::new(schedule, options.members, &names));
+
         let mut rates = Rng::stream(seed, "clock rates");
         let drift = i64::from(timing.drift_ppm);
         let clocks = (0..count).map(|_| {
@@ -146,6 +148,7 @@ impl Simulation {
                 i32::try_from(ppm).unwrap_or(0),
             )
         });
+
         let disk_options = DiskOptions {
             hangs: options.disk_hangs,
             hang: if seed.is_multiple_of(4) { WRITE_MAX } else { timing.election_timeout_min * 8 },
@@ -158,6 +161,7 @@ impl Simulation {
             disk.set_options(disk_options.clone());
             disk
         };
+
         Simulation {
             history: History::new(&executor, count, detail),
             starts: 0,
@@ -183,10 +187,12 @@ impl Simulation {
         }
     }
 
+    /// The length of `count` minimum election timeouts.
     fn timeouts(&self, count: u32) -> Duration {
         self.timing.election_timeout_min * count
     }
 
+    /// Runs the plan: start, faults, recovery and shutdown. A violation is left in `history`.
     pub(super) fn simulate(&mut self) {
         if let Some(schedule) = self.plan.schedule.clone() {
             return self.simulate_with_operator(&schedule);
@@ -194,10 +200,12 @@ impl Simulation {
         if self.plan.options.changes_timing {
             return self.simulate_restarts();
         }
+
         for at in 0..self.names.len() {
             self.start(at);
         }
         self.run(self.timeouts(8) + self.plan.options.warm_up);
+
         let begin = self.executor.now();
         for fault in std::mem::take(&mut self.plan.faults) {
             self.run_until(begin + fault.at);
@@ -207,6 +215,7 @@ impl Simulation {
             self.inject(&fault);
         }
         self.run_until(begin + self.plan.length);
+
         self.end_faults();
         self.run(self.timeouts(20));
         self.check_good_work_runs();
@@ -231,23 +240,28 @@ impl Simulation {
             }
             self.run(self.timing.promise);
         }
-        let (given, works) = self.history.with(|entries| {
+
+        let (leaderships, works) = self.history.with(|entries| {
             (
                 entries.exclusive,
                 entries.works.values().any(|work| work.acts && !work.token.is_cancelled()),
             )
         });
-        if given != 1 || !works {
-            self.history
-                .report("V5", format!("{given} leaderships without any fault; work runs: {works}"));
+        if leaderships != 1 || !works {
+            self.history.report(
+                "V5",
+                format!("{leaderships} leaderships without any fault; work runs: {works}"),
+            );
         }
     }
 
+    /// Starts a process with its elector and user, unless the host's disk is still locked.
     fn start(&mut self, at: usize) {
         let Some(disk) = self.disks[at].open(&self.executor) else { return };
         self.starts += 1;
         self.history.forget(at);
         lock(&self.traffic).contacted.remove(&self.names[at]);
+
         let (start_id, options) = (self.starts, &self.plan.options);
         let rng = |what: &str| Rng::stream(self.seed, &format!("{what} of life {start_id}"));
         let machine = Machine::new(&self.executor, self.clocks[at].clone(), rng("chance"));
@@ -272,6 +286,7 @@ impl Simulation {
         };
         let operator = self.operator.as_ref();
         let process = process.with_groups(operator.map(|it| it.groups_of(at)).unwrap_or_default());
+
         let transport = RecordingTransport {
             inner: self.network.transport(&self.names[at]),
             responders: process.responders.clone(),
@@ -280,6 +295,7 @@ impl Simulation {
             panics: options.transport_panics,
             addresses: operator.and_then(|operator| operator.address_book(at, &self.names)),
         };
+
         let builder = Elector::builder()
             .cluster("sim")
             .node(self.names[at].as_str())
@@ -302,6 +318,7 @@ impl Simulation {
             None => builder,
         };
         let builder = self.with_observers(builder, &process, &rng);
+
         self.executor
             .spawn(machine.user, Box::pin(process.clone().start(builder, options.poll_time)));
         self.history.note(&self.names[at], "starts");
@@ -326,6 +343,7 @@ impl Simulation {
         }
     }
 
+    /// Adds the observer that feeds each group's history, and those that the options ask for.
     fn with_observers(
         &self,
         builder: ElectorBuilder,
@@ -346,6 +364,7 @@ impl Simulation {
             main_history.log_event(event);
             own.event(event);
         });
+
         let mut panicking = rng("fragile");
         if options.observer_panics {
             builder = builder.observer(PanickingObserver(panicking.below(200)));
@@ -384,6 +403,7 @@ impl Simulation {
         self.disks[at].kill(self.executor.now());
     }
 
+    /// Heals links and disks, resumes all threads, and restarts the members that are down.
     fn end_faults(&mut self) {
         self.cuts.clear();
         self.network.heal_all();
@@ -423,6 +443,7 @@ impl Simulation {
         if self.history.violation().is_some() {
             return;
         }
+
         for process in self.processes.iter().flatten() {
             if process.abandoned.load(Ordering::Relaxed)
                 && self.network.listens(&self.names[process.at])

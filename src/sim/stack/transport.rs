@@ -35,6 +35,7 @@ impl AddressBook {
         AddressBook { listed, learned: Mutex::default(), directory }
     }
 
+    /// Whether the address that this process has for `node` is its current one.
     fn finds(&self, node: &NodeId) -> bool {
         lock(&self.learned).get(node).or(self.listed.get(node)) == lock(&self.directory).get(node)
     }
@@ -47,6 +48,7 @@ pub(super) struct Traffic {
     pub(super) contacted: BTreeSet<NodeId>,
     /// Every membership record that was sent, without consecutive duplicates.
     pub(super) records: Vec<Arc<Record>>,
+    /// The most recent requests, newest first.
     pub(super) copies: VecDeque<Request>,
     /// The number of `AppendEntries` requests sent, with or without a record.
     pub(super) heartbeats: u64,

@@ -27,6 +27,7 @@ use crate::types::{GroupId, NodeId};
 
 #[derive(Debug, Clone)]
 pub(super) struct Process {
+    /// The index of its host.
     pub(super) at: usize,
     pub(super) executor: Executor,
     pub(super) machine: Arc<Machine>,
@@ -112,6 +113,8 @@ impl Process {
         lock(&self.rng).index(len)
     }
 
+    /// Starts the elector of each group, and then the tasks that use it. `poll_time` is the virtual
+    /// time that each poll of the driver takes.
     pub(super) async fn start(self, builder: ElectorBuilder, poll_time: Duration) {
         let start = async {
             if self.others.is_empty() {
@@ -163,6 +166,7 @@ impl Process {
         });
     }
 
+    /// Runs the work under `while_leader`, repeatedly if `usage.again` is set.
     async fn contend(self) {
         let Some(kind) = self.usage.work else { return };
         loop {
@@ -178,6 +182,7 @@ impl Process {
         }
     }
 
+    /// The work of one leadership. The history counts it as running until it ends or is dropped.
     async fn work(self, kind: WorkKind, lead: Leadership) -> Result<(), BoxError> {
         let _runs = self.history.begin(self.at, self.machine.user, &lead);
         let token = lead.token();
@@ -196,6 +201,7 @@ impl Process {
                         () = self.sleep(pace) => {}
                     }
                 }
+                // The clean-up after the cancellation.
                 self.sleep(self.random_duration(1) / 4).await;
             }
             WorkKind::Children => self.wait_for_children(&lead).await,
@@ -257,6 +263,7 @@ impl Process {
         }
     }
 
+    /// Spawns tasks that act while the leadership is valid, and waits until they have ended.
     async fn wait_for_children(&self, lead: &Leadership) {
         let mut children = Vec::new();
         for _ in 0..1 + self.pick(2) {
@@ -276,6 +283,7 @@ impl Process {
         }
     }
 
+    /// Resigns, shuts down or transfers from inside the work.
     async fn give_up_inside(&self, kind: WorkKind, lead: &Leadership) {
         let Some(elector) = self.elector() else { return };
         // The call would wait for the work that awaits it, so it must return at once instead. A
@@ -325,6 +333,7 @@ impl Process {
         }
     }
 
+    /// Makes random calls, and ignores their results. `ghost` is a node that does not exist.
     async fn send_commands(self) {
         loop {
             self.sleep(self.random_duration(8)).await;
@@ -413,6 +422,7 @@ impl Process {
         }
     }
 
+    /// Spawns a call that adds `node` if `joins`, or else removes it.
     pub(super) fn change(&self, node: &NodeId, joins: bool) {
         let (own, node) = (self.clone(), node.clone());
         let bound = self.drain_limit + self.timeout * 40;
@@ -457,18 +467,18 @@ impl Process {
     /// that poll, or just before it, when its result may already be waiting.
     async fn or_cancel<T>(&self, future: impl Future<Output = T>) -> Option<T> {
         let most = if self.chance(0.3) { 200 } else { 4 };
-        let mut polls =
+        let mut polls_left =
             if self.chance(self.cancellation) { 1 + self.pick(most) } else { usize::MAX };
-        let before = self.chance(0.5);
+        let drops_before_poll = self.chance(0.5);
         let mut future = pin!(future);
         poll_fn(|context| {
-            polls -= 1;
-            if polls == 0 && before {
+            polls_left -= 1;
+            if polls_left == 0 && drops_before_poll {
                 return Poll::Ready(None);
             }
             match future.as_mut().poll(context) {
                 Poll::Ready(done) => Poll::Ready(Some(done)),
-                Poll::Pending if polls == 0 => Poll::Ready(None),
+                Poll::Pending if polls_left == 0 => Poll::Ready(None),
                 Poll::Pending => Poll::Pending,
             }
         })

@@ -21,7 +21,9 @@ pub(crate) struct Setting {
     pub(crate) founders: Option<usize>,
     pub(crate) seed: u64,
     pub(crate) timing: Timing,
+    /// Pairs of a host's index and its election priority.
     pub(crate) priorities: Vec<(usize, u8)>,
+    /// Whether a refused connection proves that the peer has crashed.
     pub(crate) trust_refused: bool,
     /// Whether storage is empty after a restart.
     pub(crate) volatile: bool,
@@ -82,7 +84,9 @@ pub(crate) enum Command {
     Wipe(usize),
     /// Wipes the disk, unless too few admitted disks would remain to admit a new one (D2, D4).
     Lose(usize),
+    /// Kills the process, and restores a backup of its disk.
     Restore(usize),
+    /// Sets the timing of all later starts.
     Retime(Timing),
     Pause(usize, Duration),
     Input(usize, Input),
@@ -91,11 +95,13 @@ pub(crate) enum Command {
     /// Closes the connection and refuses the reconnect: evidence of a crash, which may be false.
     Refuse(Vec<Edge>),
     Disk(Vec<usize>, DiskChange),
+    /// Sets a clock's drift, in parts per million.
     Clock(usize, i32),
     /// Sets the clock reading and the drift (ppm) of a host that is down.
     Boot(usize, Time, i32),
     Work(Vec<usize>, UserOptions),
     Faults(FaultOptions),
+    /// Sets the protocol version that the host's messages claim.
     Version(usize, u16),
     /// Ends all faults except cut and stalled links.
     Calm,
@@ -204,19 +210,30 @@ pub(crate) struct Expectation {
 /// A condition on the state of the cluster or on its events.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Fact {
+    /// This node leads; with `None`, any node.
     Leader(Option<usize>),
     NoLeader,
+    /// This node is exclusive; with `None`, no node is.
     Exclusive(Option<usize>),
+    /// The term of this node, or the highest of all.
     Term(Option<usize>, Compare),
     Role(usize, Role),
+    /// The first node follows the second.
     Follows(usize, usize),
+    /// A peer has told the first node that the second leads.
     Hears(usize, usize),
+    /// The first node has voted for the second.
     Voted(usize, usize),
+    /// The node's disk is not admitted.
     Amnesiac(usize),
+    /// The voters in the node's committed record.
     Members(usize, Vec<usize>),
     Working(usize),
+    /// The proclaimed value in the node's committed record.
     Holds(usize, String),
+    /// The number of elections that this node, or any node, has started.
     Elections(Option<usize>, Compare),
+    /// The number of leaders elected.
     Changes(Compare),
     Refused(usize, Reason),
     Event(EventText),

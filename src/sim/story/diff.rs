@@ -20,11 +20,12 @@ impl Told {
 
 fn diff(old: &str, new: &str) -> Vec<String> {
     let (old, new): (Vec<&str>, Vec<&str>) = (old.lines().collect(), new.lines().collect());
-    let same = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
-    let (old_rest, new_rest) = (&old[same..], &new[same..]);
-    let ends = old_rest.iter().rev().zip(new_rest.iter().rev()).take_while(|(a, b)| a == b).count();
-    let (a, b) = (&old_rest[..old_rest.len() - ends], &new_rest[..new_rest.len() - ends]);
-    let mut lines = aligned(a, b, same + 1);
+    let prefix = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
+    let (old_rest, new_rest) = (&old[prefix..], &new[prefix..]);
+    let suffix =
+        old_rest.iter().rev().zip(new_rest.iter().rev()).take_while(|(a, b)| a == b).count();
+    let (a, b) = (&old_rest[..old_rest.len() - suffix], &new_rest[..new_rest.len() - suffix]);
+    let mut lines = aligned(a, b, prefix + 1);
     lines.truncate(LINES_MAX);
     lines
 }
@@ -32,6 +33,8 @@ fn diff(old: &str, new: &str) -> Vec<String> {
 /// The removed and added lines in order, by the longest common subsequence. `first` is the line
 /// number of `old[0]`.
 fn aligned(old: &[&str], new: &[&str], first: usize) -> Vec<String> {
+    // `common[a * width + b]` is the length of the longest common subsequence of `old[a..]` and
+    // `new[b..]`. A width of 0 means that the table would be too large.
     let width = if old.len().saturating_mul(new.len()) > PAIRS_MAX { 0 } else { new.len() + 1 };
     let mut common = vec![0_u32; width * (old.len() + 1)];
     for a in (0..old.len()).rev().filter(|_| width > 0) {
@@ -43,6 +46,7 @@ fn aligned(old: &[&str], new: &[&str], first: usize) -> Vec<String> {
             };
         }
     }
+
     let (mut a, mut b, mut lines) = (0, 0, Vec::new());
     while a < old.len() || b < new.len() {
         if a < old.len() && b < new.len() && old[a] == new[b] {

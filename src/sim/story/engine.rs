@@ -31,6 +31,7 @@ pub(crate) struct Engine {
     pub(crate) losses: usize,
     /// The hosts on which a backup was restored, with its disk id.
     pub(super) restored: BTreeMap<usize, DiskId>,
+    /// The number of forged requests so far.
     injected: u64,
     leaving: BTreeSet<usize>,
     /// Whether the disks of all bootstrap members have been admitted.
@@ -210,10 +211,13 @@ impl Engine {
                 };
             }
             *cluster.disk(at) = DiskOptions::steady(self.et.mul_f64(0.02));
+
+            // Work no longer ends by itself, and stops soon when it is cancelled.
             let user = cluster.user(at);
             user.length = None;
             user.linger = (Duration::ZERO, user.linger.1.min(self.et / 20));
             cluster.set_version(at, None);
+
             if cluster.disk_failed(at) || self.leaving.contains(&at) {
                 cluster.crash(at, Death::Killed);
             }
@@ -222,6 +226,9 @@ impl Engine {
             if needed.contains(&at) {
                 cluster.start(at);
             }
+
+            // Undo any `ask` command, which changes the length of the leases that a leader
+            // requests.
             let ask = cluster.config(at).timing.promise;
             cluster.input(at, Input::AskPromise(ask));
         }
@@ -238,6 +245,7 @@ impl Engine {
         let cluster = inject.cluster.as_ref().and_then(|name| ClusterId::new(name).ok());
         identity.cluster = cluster.unwrap_or(identity.cluster);
         identity.incarnation = inject.incarnation.map_or(identity.incarnation, Incarnation);
+
         let newest = self
             .cluster
             .durable(from)
@@ -260,6 +268,7 @@ impl Engine {
         self.cluster.inject(from, to, request, peer);
     }
 
+    /// The identity of the host's process, or one made up from its disk if it is down.
     fn identity(&mut self, at: usize) -> Identity {
         if let Some(node) = self.cluster.node(at) {
             return Identity::clone(node.identity());
@@ -294,6 +303,8 @@ fn change_disk(disk: &mut DiskOptions, change: &DiskChange) {
     }
 }
 
+/// Fills in the record fields of a forged request. `newest`, the sender's stored record, is the
+/// default for a vote or pre-vote.
 fn set_record(body: &mut RequestBody, inject: &Inject, newest: Option<RecordId>) {
     match body {
         RequestBody::PreVote { last } | RequestBody::RequestVote { last, .. } => {

@@ -419,6 +419,7 @@ impl Parser {
     }
 }
 
+/// Applies `key=value` pairs to `timing`. `heartbeat=` resets all other values to its defaults.
 fn timing(tokens: &mut Tokens<'_>, mut timing: Timing) -> Parsed<Timing> {
     const KEYS: &str = "heartbeat=, election=MIN..MAX, promise=, promise_max=, round_trip_max= or slot= with a duration, or drift=PPM";
     while !tokens.is_at_end() {
@@ -442,6 +443,8 @@ fn timing(tokens: &mut Tokens<'_>, mut timing: Timing) -> Parsed<Timing> {
         };
         known.ok_or_else(|| tokens.reject_last(KEYS))?;
     }
+
+    // Validate the timing as part of a dummy configuration.
     let name = |text| NodeId::new(text).expect("a valid name");
     let mut config =
         Config::new(ClusterId::new("sim").expect("a valid name"), name("a"), vec![name("a")]);

@@ -34,21 +34,21 @@ impl Engine {
     pub(super) fn is_calm_except_for_slow_disks(&mut self) -> bool {
         let (tenth, drift) = (self.et / 10, self.cluster.timing.drift_ppm);
         let cluster = &mut self.cluster;
-        let quiet = *cluster.faults() == FaultOptions::default();
-        quiet
+        let no_global_faults = *cluster.faults() == FaultOptions::default();
+        no_global_faults
             && (0..cluster.len()).all(|at| {
-                let links = (0..cluster.len()).all(|to| {
+                let links_ok = (0..cluster.len()).all(|to| {
                     let link = cluster.network.link(at, to);
                     link.delay.1 <= tenth && link.loss + link.duplicate + link.tail == 0.0
                 });
                 let host = &cluster.hosts[at];
                 let disk = &host.disk.options;
-                let writes = disk.fail + disk.full == 0.0;
+                let writes_succeed = disk.fail + disk.full == 0.0;
                 let clock_ok = host.clock.ppm().unsigned_abs() <= drift;
                 let disk_ok = !host.failed || host.process.is_none();
                 let healthy =
                     disk_ok && host.version.is_none() && host.user.options.length.is_none();
-                links && writes && clock_ok && healthy && !cluster.is_paused(at)
+                links_ok && writes_succeed && clock_ok && healthy && !cluster.is_paused(at)
             })
     }
 
@@ -85,6 +85,7 @@ impl Engine {
             })
     }
 
+    /// Whether `at` can get the vote of `voter`. `open` says if two hosts have a two-way link.
     fn reaches(&self, at: usize, voter: &NodeId, open: &dyn Fn(usize, usize) -> bool) -> bool {
         let Some(to) = self.cluster.find(voter.as_str()) else { return false };
         self.may_vote(to) && (to == at || open(at, to))
@@ -97,12 +98,13 @@ impl Engine {
     /// The voter set of every record that a process or a disk holds.
     pub(super) fn memberships(&self) -> BTreeSet<BTreeSet<NodeId>> {
         let machines = 0..self.cluster.len();
-        let kept = machines.clone().filter_map(|at| self.cluster.durable(at)?.record.as_ref());
-        let decided = machines.filter_map(|at| self.cluster.node(at)?.hard_state().record.as_ref());
+        let on_disk = machines.clone().filter_map(|at| self.cluster.durable(at)?.record.as_ref());
+        let in_memory =
+            machines.filter_map(|at| self.cluster.node(at)?.hard_state().record.as_ref());
         let voters = |record: &Arc<Record>| {
             record.members.iter().filter(|m| m.voter).map(|m| m.node.clone()).collect()
         };
-        kept.chain(decided).map(voters).collect()
+        on_disk.chain(in_memory).map(voters).collect()
     }
 
     /// V4 and V5: whether no node has reached a majority for so long that all must have noticed.
@@ -120,6 +122,8 @@ impl Engine {
         if self.memberships().iter().any(has_quorum) || !self.is_calm() {
             return false;
         }
+
+        // Delayed messages must have arrived, and any leader must have had time to step down.
         let now = self.cluster.now();
         let noticed = self.notices_within(0.04);
         let long_calm = self

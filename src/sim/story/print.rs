@@ -168,6 +168,8 @@ impl Printer<'_> {
             let from: Vec<usize> = edges.iter().map(|(from, _)| *from).collect();
             return vec![format!("{} -> {}", self.nodes(&from), self.names[b])];
         }
+
+        // `a - b c`: the edges are exactly the two-way links between `a` and some other nodes.
         let others: Vec<usize> =
             (0..self.names.len()).filter(|at| edges.contains(&(a, *at))).collect();
         let both = |at: &usize| edges.contains(&(*at, a));
@@ -229,6 +231,7 @@ fn input_command(name: &str, input: &Input) -> Option<String> {
     })
 }
 
+/// The command's verb, and the arguments that follow its edges.
 fn link(change: &LinkChange) -> (&'static str, String) {
     match change {
         LinkChange::Cut => ("cut", String::new()),
@@ -313,10 +316,10 @@ fn duration(duration: Duration) -> String {
     if micros > 0 && micros.is_multiple_of(1_000_000) {
         return format!("{}s", micros / 1_000_000);
     }
-    let (whole, rest) = (micros / 1000, micros % 1000);
+    let (millis, rest) = (micros / 1000, micros % 1000);
     if rest == 0 {
-        format!("{whole}ms")
+        format!("{millis}ms")
     } else {
-        format!("{whole}.{}ms", format!("{rest:03}").trim_end_matches('0'))
+        format!("{millis}.{}ms", format!("{rest:03}").trim_end_matches('0'))
     }
 }

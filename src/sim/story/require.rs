@@ -2,6 +2,10 @@
 //! if its premises are met. Premises depend on the state of the cluster, not on earlier commands,
 //! so that a shrunk script keeps its meaning. A leader is *exclusive* once no other can act as
 //! leader, and the *record* is the single log entry, which holds the membership.
+//!
+//! In each check, `applies` says whether the premises are met. The cluster is `settled` if a leader
+//! was confirmed and no command has disturbed it since. `marked` holds the leaders at the last
+//! `mark` command, and `figures` the measurements for the run's report.
 
 use std::time::Duration;
 
@@ -60,6 +64,8 @@ impl Engine {
         let applies =
             self.can_elect() && self.is_calm_except_for_slow_disks() && write <= WRITE_MAX;
         let longest = if applies { limit + write * WRITES_PER_ELECTION } else { limit };
+
+        // At least `limit` passes, even if a leader emerges sooner or the rule does not apply.
         let since = self.cluster.now();
         let is_led = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
         let found = self.cluster.run_until(longest, is_led);
@@ -83,6 +89,7 @@ impl Engine {
         if !self.settled {
             return;
         }
+
         let figure = Some(self.in_timeouts(took));
         if property == "V11" {
             self.figures.healed = self.figures.healed.or(figure);
@@ -157,15 +164,16 @@ impl Engine {
         if !self.settled {
             return;
         }
+
         let name = self.cluster.name(leader).clone();
-        let member = |at: usize| {
+        let is_voter = |at: usize| {
             let record = self.cluster.node(leader).and_then(Node::committed);
             let held = self.cluster.node(at).and_then(|node| node.hard_state().record.as_deref());
             let own = self.cluster.name(at);
             record.is_some_and(|record| votes(record, own))
                 && held.is_some_and(|record| votes(record, own))
         };
-        let knows = |at: usize| {
+        let follows_leader = |at: usize| {
             self.cluster.node(at).is_some_and(|n| n.leader() == Some(&name) && n.term() == term)
         };
         let has_hint = |at: usize| {
@@ -178,12 +186,14 @@ impl Engine {
         };
         let reaches_informed = |at: &usize| {
             let informs = |other: &usize| {
-                knows(*other) && asks(*at, *other) && self.cluster.is_open(*at, *other)
+                follows_leader(*other) && asks(*at, *other) && self.cluster.is_open(*at, *other)
             };
             nodes.clone().any(|other| informs(&other))
         };
-        let uninformed =
-            |at: &usize| member(*at) && self.may_vote(*at) && !knows(*at) && !has_hint(*at);
+
+        let uninformed = |at: &usize| {
+            is_voter(*at) && self.may_vote(*at) && !follows_leader(*at) && !has_hint(*at)
+        };
         if let Some(at) = nodes.clone().find(|at| uninformed(at) && reaches_informed(at)) {
             let text =
                 format!("{} does not know of {name}: {}", self.cluster.name(at), self.roles());
@@ -197,8 +207,9 @@ impl Engine {
         else {
             return self.cluster.run_for(limit);
         };
+
         let since = self.cluster.now();
-        let next = self.cluster.run_until(limit, |cluster| {
+        let has_successor = self.cluster.run_until(limit, |cluster| {
             (0..cluster.len()).any(|at| {
                 cluster.node(at).is_some_and(|n| n.term() > term) && cluster.is_exclusive(at)
             })
@@ -208,9 +219,11 @@ impl Engine {
             return;
         }
         self.cluster.run_for(limit.saturating_sub(took));
-        if next {
+        if has_successor {
             self.figures.handed_over = self.figures.handed_over.or(Some(self.in_timeouts(took)));
         }
+
+        // Whether the transfer completed or was cancelled, some node must hold a lease again.
         let applies = self.is_calm() && self.is_fully_connected();
         let leads = |at: usize| {
             self.cluster.node(at).and_then(Node::lease).is_some_and(|lease| !lease.revoked)
@@ -282,24 +295,24 @@ impl Engine {
     fn require_admitted(&mut self, limit: Duration) {
         let applies = self.settled && self.is_fully_connected();
         let restored = self.restored.clone();
-        let missing = |cluster: &Cluster| {
+        let unadmitted_voter = |cluster: &Cluster| {
             let committed = (0..cluster.len()).filter(|at| cluster.is_exclusive(*at));
             let record = committed.filter_map(|at| cluster.node(at)?.committed()).next()?;
             let unadmitted = |at: &usize| {
                 cluster.durable(*at).is_none_or(|state| {
-                    let old = restored.get(at) == Some(&state.disk);
-                    old || state.votes_above.is_none()
+                    let is_backup = restored.get(at) == Some(&state.disk);
+                    is_backup || state.votes_above.is_none()
                 })
             };
             (0..cluster.len()).filter(|at| votes(record, cluster.name(*at))).find(unadmitted)
         };
         if !applies
-            || self.cluster.run_until(limit, |cluster| missing(cluster).is_none())
+            || self.cluster.run_until(limit, |cluster| unadmitted_voter(cluster).is_none())
             || self.has_violation()
         {
             return;
         }
-        if let Some(at) = missing(&self.cluster) {
+        if let Some(at) = unadmitted_voter(&self.cluster) {
             let text = format!("the disk of {} is still not admitted", self.cluster.name(at));
             self.report("D2", text);
         }
@@ -309,6 +322,7 @@ impl Engine {
         (0..self.cluster.len()).map(|at| self.cluster.node(at).map(Node::term)).collect()
     }
 
+    /// Describes each node: role, term, record, and for each host `>` if messages reach it or `.`.
     fn roles(&self) -> String {
         let mut text = String::new();
         for at in 0..self.cluster.len() {

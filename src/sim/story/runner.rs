@@ -63,6 +63,7 @@ pub(super) fn run(story: &Story) -> Outcome {
 
 struct Runner {
     engine: Engine,
+    /// The length of the longest node name, to align the output.
     width: usize,
     show: Show,
     texts: Texts,
@@ -130,6 +131,7 @@ impl Runner {
         &self.engine.cluster
     }
 
+    /// Runs until the expectation is met. After `limit`, stops the story and returns the failure.
     fn run_until(&mut self, expectation: &Expectation, limit: Duration) -> Option<String> {
         let from = if expectation.since_mark { self.mark } else { self.cluster().events().len() };
         let texts = &mut self.texts;
@@ -175,6 +177,7 @@ impl Runner {
         });
         let line = |event| notation::Line { event, origin: Time(1), width: self.width }.to_string();
         let lines: Vec<String> = shown.map(line).chain(self.extra.drain(..)).collect();
+
         let cut = lines.len() > LINES_MAX && self.show != Show::All;
         for (at, line) in lines.iter().enumerate() {
             if cut && at == HEAD {

@@ -23,20 +23,29 @@ use crate::types::{NodeId, Term, Time};
 pub(super) enum Action {
     Crash,
     CrashAndReturn,
+    /// Powers the host off, without closing its connections.
     Vanish,
+    /// Starts all hosts that are down, some with a new clock as after a reboot.
     Start,
+    /// Wipes the disk, if a quorum remains.
     Lose,
     Pause,
+    /// Gives the host another random application.
     Work,
     CutOneWay,
     Cut,
     Isolate,
+    /// Ends all cuts and stalls.
     Open,
+    /// Replaces all cuts with random ones.
     Graph,
+    /// Cuts and opens one link repeatedly.
     Flap,
+    /// Drops messages, but keeps connections open.
     Stall,
     Reset,
     ResetAndCut,
+    /// Refuses connections to the host: evidence of a crash, which may be false.
     Refuse,
     Drift,
     SlowDisk,
@@ -48,8 +57,11 @@ pub(super) enum Action {
     Remove,
     Proclaim,
     Shutdown,
+    /// Changes the lease length that the node requests, or with `Bias::Pace` its heartbeat
+    /// interval.
     AskPromise,
     Forge,
+    /// Makes the node claim another protocol version for a while.
     Version,
 }
 
@@ -127,6 +139,7 @@ pub(super) struct Chaos {
 
 impl Chaos {
     fn schedule(&mut self, at: Time, command: Command) {
+        // The number orders commands that are due at the same time.
         let number = self.scheduled.len() as u64;
         let number =
             self.scheduled.last_key_value().map_or(number, |((_, last), _)| number.max(*last + 1));
@@ -173,6 +186,7 @@ impl Swarm {
                 self.execute(command)?;
             }
             self.run_for(until.since(self.engine.cluster.now()))?;
+
             let Some(action) = self.chaos.draw_action() else { continue };
             let at = self.any_or_leader();
             for command in self.commands(action, at) {
@@ -236,6 +250,7 @@ impl Swarm {
                 vec![Command::Pause(at, self.chaos.duration(length))]
             }
             Action::Work => vec![Command::Work(vec![at], user(et, self.chaos.bias, rng))],
+            // `Action::Start`.
             _ => {
                 let down = (0..self.engine.cluster.len())
                     .filter(|at| self.engine.cluster.node(*at).is_none());
@@ -328,12 +343,14 @@ impl Swarm {
             Action::ResetAndCut => {
                 vec![Command::Links(edges_of(at, nodes), LinkChange::Cut), Command::Reset(to_all)]
             }
+            // `Action::Refuse`. Where a refusal proves a crash, a false one is not allowed.
             _ if self.setting.trust_refused => Vec::new(),
             _ if self.chaos.rng.chance(0.5) => vec![Command::Refuse(to_all)],
             _ => vec![Command::Refuse(vec![(other, at)])],
         }
     }
 
+    /// A random host other than `at`.
     fn other(&mut self, at: usize) -> usize {
         let nodes = self.engine.cluster.len();
         (at + 1 + self.chaos.rng.index(nodes - 1)) % nodes
@@ -419,6 +436,8 @@ impl Swarm {
         };
         let body = bodies[rng.index(bodies.len())].clone();
         let mut inject = Inject { last, ..Inject::new((from, at), body, Term(node.term().0 + 1)) };
+
+        // Make it invalid: another cluster, an unknown sender, an implausible term, or its record.
         let stranger = "stranger";
         match rng.below(5) {
             0 => inject.cluster = Some("elsewhere".to_owned()),

@@ -31,6 +31,9 @@ pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
     let et = setting.timing.election_timeout_min;
     let nodes = setting.founders();
     let disk = disk(et, bias, &mut rng);
+
+    // Half of the actions get a weight of 0, which disables them. Starting hosts and opening links
+    // are always enabled, so that the cluster can recover.
     let drawn =
         ACTIONS.iter().filter(|action| action.suits(bias)).map(|action| (*action, rng.below(10)));
     let mut weights: Vec<(Action, u64)> =
@@ -39,6 +42,7 @@ pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
     weights.push((Action::Open, 2));
     let interval = et.mul_f64([0.05, 0.2, 0.5, 1.0, 2.0][rng.index(5)]);
     let length = et * (15 + u32::try_from(rng.below(20)).unwrap_or(0));
+
     let mut setup = vec![
         Command::Links(all_edges(setting.names().len()), LinkChange::Options(link(et, &mut rng))),
         Command::Disk((0..setting.names().len()).collect(), DiskChange::Options(disk.clone())),
@@ -50,6 +54,7 @@ pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
         let ppm = if drifts { rate(setting.timing.drift_ppm, &mut rng) } else { 0 };
         setup.push(Command::Boot(at, reading(&mut rng), ppm));
     }
+
     let (rng, scheduled) = (Rng::stream(seed, "chaos"), BTreeMap::new());
     let chaos = Chaos { bias, disk, weights, interval, length, rng, scheduled };
     Mix { setting, setup, chaos }
@@ -63,6 +68,7 @@ fn setting(seed: u64, bias: Bias, rng: &mut Rng) -> Setting {
     if rng.chance(0.3) {
         timing.drift_ppm = [1_000, 50_000][rng.index(2)];
     }
+
     let nodes = NAMES[..[3, 3, 3, 5, 5, 2, 4, 7, 6][rng.index(9)]]
         .iter()
         .map(ToString::to_string)
@@ -72,6 +78,8 @@ fn setting(seed: u64, bias: Bias, rng: &mut Rng) -> Setting {
         (0..setting.nodes.len()).map(|at| (at, 50 + (rng.below(100) & 0x7f) as u8)).collect();
     setting.trust_refused = rng.chance(0.15);
     setting.volatile = bias == Bias::Volatile;
+
+    // A third of the spares are misconfigured, with another cluster name or a slower timing.
     let spares = if bias == Bias::None { [0, 0, 0, 1, 1, 2][rng.index(6)] } else { 0 };
     if spares > 0 {
         setting.founders = Some(setting.nodes.len());

@@ -107,6 +107,7 @@ impl Swarm {
                 self.engine.is_quorum_connected(leader, &|a, b| a != other && b != other);
             self.execute(Command::Mark)?;
             match self.chaos.rng.below(8) {
+                // A follower restarts.
                 0 if keeps_quorum => {
                     self.execute(Command::Kill(vec![other], Death::Killed))?;
                     let downtime = micros(self.chaos.rng.between((Duration::ZERO, et * 2)));
@@ -114,6 +115,7 @@ impl Swarm {
                     self.execute(Command::Start(vec![other]))?;
                     self.require_same_leader(3)?;
                 }
+                // A follower is isolated, and returns.
                 1 if keeps_quorum => {
                     let edges = edges_of(other, self.engine.cluster.len());
                     self.execute(Command::Links(edges.clone(), LinkChange::Cut))?;
@@ -127,6 +129,7 @@ impl Swarm {
                     self.execute(stale)?;
                     self.require_same_leader(2)?;
                 }
+                // A follower loses its disk.
                 3 if keeps_quorum => {
                     self.execute(Command::Lose(other))?;
                     self.execute(Command::Start(vec![other]))?;
@@ -134,6 +137,7 @@ impl Swarm {
                 }
                 4 => self.hand_over(leader, other)?,
                 5 => self.fail_disk(leader)?,
+                // The first host that is not a bootstrap member starts.
                 6 if nodes < self.engine.cluster.len() => {
                     self.execute(Command::Start(vec![nodes]))?;
                     self.require_same_leader(3)?;
@@ -160,6 +164,7 @@ impl Swarm {
             return Ok(());
         }
         self.execute(Command::Mark)?;
+        // Each `Restore` goes back by one more start.
         for _ in 0..=rng.below(3) {
             self.execute(Command::Restore(other))?;
         }

@@ -51,6 +51,7 @@ impl ReportChecker {
         ReportChecker { members: vec![Member::default(); members], steady: None }
     }
 
+    /// Checks each member's reports over an `interval` in which no task is ready to run.
     pub(super) fn on_idle(
         &mut self,
         snapshot: &Snapshot<'_>,
@@ -68,17 +69,18 @@ impl ReportChecker {
                 let started_with = snapshot.disks[at].record().map(|(_, record)| record.id);
                 *member = Member { start_id: process.start_id, started_with, ..Member::default() };
             }
+
             let Some((view, _)) = &status.reported else { continue };
-            let knows = view.leader.is_some();
+            let knows_leader = view.leader.is_some();
             member.check_readiness(snapshot, at);
-            (member.led, member.leaderless) = match knows {
+            (member.led, member.leaderless) = match knows_leader {
                 _ if !status.unstalled => (Duration::ZERO, Duration::ZERO),
                 true => (member.led + interval, Duration::ZERO),
                 false => (Duration::ZERO, member.leaderless + interval),
             };
             member.check_reports_condition(snapshot, at, interval);
             // V6: a member that can reach the leader follows it.
-            let misses = leader.is_some_and(|(leader, term)| {
+            let fails_to_follow = leader.is_some_and(|(leader, term)| {
                 let follows =
                     view.leader.as_ref() == Some(&snapshot.names[leader]) && view.term == term;
                 snapshot.members.contains(&at)
@@ -89,7 +91,7 @@ impl ReportChecker {
                     && !follows
             });
             member.not_following =
-                if misses { member.not_following + interval } else { Duration::ZERO };
+                if fails_to_follow { member.not_following + interval } else { Duration::ZERO };
             if member.not_following > snapshot.timing.election_timeout_min * 4 {
                 let text = format!(
                     "member {at} has not followed the reachable leader for {:?}",
@@ -174,6 +176,7 @@ impl ReportChecker {
 }
 
 impl Member {
+    /// Verifies the first report of readiness by this process.
     fn check_readiness(&mut self, snapshot: &Snapshot<'_>, at: usize) {
         if self.ready {
             return;
@@ -193,6 +196,7 @@ impl Member {
     /// A member without a leader reports a condition after a while.
     fn check_reports_condition(&mut self, snapshot: &Snapshot<'_>, at: usize, interval: Duration) {
         let bound = snapshot.timing.election_timeout_max * 12;
+        // Check only once, in the interval that crosses the bound.
         if self.leaderless <= bound || self.leaderless > bound + interval {
             return;
         }
@@ -221,6 +225,8 @@ fn why_unready(
     if !alone && !lock(snapshot.traffic).contacted.contains(me) {
         return Some("no leader has contacted it since it started".into());
     }
+
+    // A quorum of disks must have listed this member's disk as a voter.
     let Some((disk, _)) = snapshot.disks[at].record() else {
         return Some("its disk holds no record".into());
     };
@@ -231,23 +237,25 @@ fn why_unready(
     else {
         return Some("no stored membership record lists it as a voter".into());
     };
-    let knew = |voter: &NodeId| {
+    let has_listed_me = |voter: &NodeId| {
         let disk_of_voter =
             snapshot.names.iter().zip(snapshot.disks).find(|(name, _)| *name == voter);
         disk_of_voter.is_some_and(|(_, at)| at.knew(me, disk))
     };
-    let (known, needed) = (voters_that(&record, knew), quorum(record.voters()));
+    let (known, needed) = (voters_that(&record, has_listed_me), quorum(record.voters()));
     // The newest record may be a change of members that is not committed yet.
-    let is_known = |record: &Record| voters_that(record, knew) >= quorum(record.voters());
-    let by_former = snapshot.disks[at]
-        .records()
-        .iter()
-        .any(|former| former.id == record.parent && former.has_voter(me, disk) && is_known(former));
-    if known < needed && !by_former {
+    let is_listed_by_quorum =
+        |record: &Record| voters_that(record, has_listed_me) >= quorum(record.voters());
+    let admitted_by_parent = snapshot.disks[at].records().iter().any(|former| {
+        former.id == record.parent && former.has_voter(me, disk) && is_listed_by_quorum(former)
+    });
+    if known < needed && !admitted_by_parent {
         return Some(format!(
             "only {known} disks have ever listed it as a voter; a quorum is {needed}"
         ));
     }
+
+    // A quorum must have answered this process.
     // Voters may change during its start, so accept a quorum of any record that it may have seen.
     let mut known = snapshot.disks[at].records();
     known.extend(lock(snapshot.traffic).records.iter().cloned());

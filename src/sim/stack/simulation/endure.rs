@@ -22,14 +22,15 @@ impl Simulation {
         }
         let begin = self.executor.now();
         let mut rng = Rng::stream(self.seed, "surroundings");
-        let mut spike = Duration::ZERO;
+        let mut spike_left = Duration::ZERO;
         while self.executor.now().since(begin) < length && self.history.violation().is_none() {
             let present = surroundings.after(self.executor.now().since(begin));
-            spike = spike.saturating_sub(PERIOD);
-            if spike.is_zero() && rng.chance(PERIOD.as_secs_f64() / 20.0) {
-                spike = SPIKE.0;
+            spike_left = spike_left.saturating_sub(PERIOD);
+            // A spike begins about every 20 seconds.
+            if spike_left.is_zero() && rng.chance(PERIOD.as_secs_f64() / 20.0) {
+                spike_left = SPIKE.0;
             }
-            self.shape(present, !spike.is_zero());
+            self.shape(present, !spike_left.is_zero());
             if present == Surroundings::Throttled {
                 self.throttle(&mut rng);
             }
@@ -38,18 +39,20 @@ impl Simulation {
         lock(&self.traffic).heartbeats
     }
 
+    /// Sets the one-way delay and the loss of all links.
     fn shape(&self, surroundings: Surroundings, is_spike: bool) {
-        let (least, most, loss) = match surroundings {
+        let (micros_min, micros_max, loss) = match surroundings {
             Surroundings::Region => (7500, 12_500, 0.01),
             Surroundings::Continent => (38_000, 42_000, 0.03),
             _ => (50, 100, 0.0),
         };
-        let more = match surroundings {
+        let extra = match surroundings {
             Surroundings::Continent if is_spike => SPIKE.1,
             _ => Duration::ZERO,
         };
         self.network.shape_all(|link| {
-            link.delay = Duration::from_micros(least) + more..Duration::from_micros(most) + more;
+            link.delay = Duration::from_micros(micros_min) + extra
+                ..Duration::from_micros(micros_max) + extra;
             link.loss = loss;
         });
     }

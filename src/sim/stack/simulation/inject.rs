@@ -17,6 +17,7 @@ use crate::sim::stack::user::Process;
 use crate::types::{Time, TraceContext};
 
 impl Simulation {
+    /// Runs until `until` or a violation, and restarts hosts and heals links when they are due.
     pub(super) fn run_until(&mut self, until: Time) {
         while self.executor.now() < until && self.history.violation().is_none() {
             let due = self
@@ -175,6 +176,7 @@ impl Simulation {
             std::mem::take(&mut self.cuts).into_iter().partition(|cut| cut.0 <= now);
         self.cuts = cuts;
         for (_, from, to) in due {
+            // An overlapping cut of the same link keeps it down.
             if !self.cuts.iter().any(|(_, a, b)| (*a, *b) == (from, to)) {
                 self.network.heal(&self.names[from], &self.names[to]);
             }

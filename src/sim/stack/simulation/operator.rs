@@ -40,6 +40,7 @@ type Outcome<T = ()> = Result<T, Failed>;
 struct Host {
     /// Its list of peers: each host's index, and its address when the list was written.
     peers: Vec<(usize, String)>,
+    /// Whether it starts with `join_existing`.
     joins: bool,
     /// Its groups beside `main`.
     groups: Vec<GroupId>,
@@ -58,6 +59,7 @@ pub(super) struct Operator {
     groups: Vec<GroupId>,
     /// The history of every group that has existed besides `main`.
     histories: Vec<(GroupId, History)>,
+    /// The highest fence before the last new bootstrap, which later fences must exceed.
     fence_floor: u64,
     /// The pending faults. Their clock, `fault_time`, advances only while `disturbed`.
     faults: VecDeque<Fault>,
@@ -162,6 +164,7 @@ impl Simulation {
 }
 
 impl Session<'_> {
+    /// Bootstraps the cluster, and performs each action once the one before has settled.
     fn run(&mut self, schedule: &Schedule) -> Outcome {
         self.operator().faults = std::mem::take(&mut self.simulation.plan.faults).into();
         if schedule.two_groups {
@@ -172,6 +175,7 @@ impl Session<'_> {
             self.simulation.start(at);
         }
         self.settle()?;
+
         for step in &schedule.steps {
             self.rng = Rng::stream(step.seed, "action");
             self.operator().disturbed = true;
@@ -264,6 +268,8 @@ impl Session<'_> {
         }
         let simulation = &mut *self.simulation;
         simulation.run_until(simulation.executor.now() + POLL_INTERVAL);
+
+        // Only the history of `main` ends the run, so copy another group's violation to it.
         let of_group = self.operator().histories.iter().find_map(|(group, history)| {
             history.violation().map(|violation| (group.clone(), violation))
         });
@@ -422,6 +428,7 @@ impl Session<'_> {
     }
 }
 
+/// Whether the change is in effect, perhaps from an earlier attempt.
 fn is_done(answer: &Result<(), MembershipError>) -> bool {
     use MembershipRefused::{AlreadyMember, NotAMember};
     matches!(answer, Ok(()) | Err(MembershipError::Refused(AlreadyMember | NotAMember)))

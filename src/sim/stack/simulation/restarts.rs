@@ -26,6 +26,8 @@ impl Simulation {
         }
     }
 
+    /// The timing of a new process. If timings change, `self.timing` is the long one and the
+    /// default is the short one.
     pub(super) fn timing_of_start(&self, rng: &mut Rng) -> Timing {
         let is_short = self.plan.options.changes_timing && rng.chance(0.6);
         if is_short { Timing::default() } else { self.timing.clone() }
@@ -47,6 +49,8 @@ impl Simulation {
                 (0..members).filter(|_| rng.chance(0.7)).for_each(|at| self.start(at));
             }
             self.run(rng.between((Duration::ZERO, short * LONG * 2)));
+
+            // Kill all members, and restart all but one while earlier leases may still run.
             let running: Vec<usize> =
                 (0..members).filter(|at| self.processes[*at].is_some()).collect();
             running.into_iter().for_each(|at| self.kill(at));

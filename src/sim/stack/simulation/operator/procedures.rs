@@ -18,6 +18,7 @@ const WIPED_FOR: Duration = Duration::from_millis(800);
 const PODS_WIPED_FOR: Duration = Duration::from_millis(2800);
 
 impl Session<'_> {
+    /// Performs a random one of the possible actions.
     pub(super) fn act(&mut self) -> Outcome {
         let possible = self.possible();
         let action = possible[self.rng.index(possible.len())];
@@ -46,21 +47,22 @@ impl Session<'_> {
 
     /// The actions that are possible now. One that is listed twice is picked twice as often.
     fn possible(&mut self) -> Vec<Action> {
-        let (size, grows, shrinks) = (self.members().len(), self.room() > 0, self.surplus() > 0);
+        let (size, can_grow, can_shrink) =
+            (self.members().len(), self.room() > 0, self.surplus() > 0);
         let operator = self.operator();
-        let listed = operator.deployment != Deployment::Pods;
+        let uses_peer_lists = operator.deployment != Deployment::Pods;
         let actions = [
-            (Action::ScaleUp, grows),
-            (Action::ScaleUp, !listed && size == operator.first_members),
-            (Action::ScaleUp, !listed && size == operator.first_members),
-            (Action::ScaleDown, shrinks),
-            (Action::Replace, listed),
-            (Action::Replace, listed),
+            (Action::ScaleUp, can_grow),
+            (Action::ScaleUp, !uses_peer_lists && size == operator.first_members),
+            (Action::ScaleUp, !uses_peer_lists && size == operator.first_members),
+            (Action::ScaleDown, can_shrink),
+            (Action::Replace, uses_peer_lists),
+            (Action::Replace, uses_peer_lists),
             (Action::Move, operator.deployment == Deployment::Addresses),
-            (Action::RemoveAfterCrash, listed && size >= 3),
+            (Action::RemoveAfterCrash, uses_peer_lists && size >= 3),
             (Action::WipeMinority, size >= 3),
             (Action::WipeMajority, true),
-            (Action::WipeMajority, !listed && size > operator.first_members),
+            (Action::WipeMajority, !uses_peer_lists && size > operator.first_members),
             (Action::AddGroup, operator.groups.len() < 2),
             (Action::RemoveGroup, !operator.groups.is_empty()),
             (Action::RollingRestart, true),
@@ -89,6 +91,7 @@ impl Session<'_> {
         size.saturating_sub(least)
     }
 
+    /// The host indices of the members, in random order.
     fn shuffled(&mut self) -> Vec<usize> {
         let mut members = self.members();
         for last in (1..members.len()).rev() {
@@ -182,6 +185,7 @@ impl Session<'_> {
         self.wait("the answer to the removal", |_| {
             answer.try_recv().map(|answer| removed = answer.is_ok()).is_ok()
         })?;
+
         self.pause(self.simulation.timing.election_timeout_max)?;
         self.wait("work to go on without the crashed member", |session| session.works(&main))?;
         self.simulation.start(crashed);
@@ -233,11 +237,15 @@ impl Session<'_> {
             members.sort_unstable();
             count = first;
         }
+
+        // Run the wiped members beside the others: they must not form a second cluster.
         let (wiped, kept) = members.split_at(count);
         if !kept.is_empty() {
             self.restart_wiped(wiped);
             self.pause(if are_pods { PODS_WIPED_FOR } else { WIPED_FOR })?;
         }
+
+        // Stop all members, and recover from the newest disk or from none.
         members.iter().for_each(|at| self.kill(*at));
         self.operator().disturbed = true;
         let newest = |at: &usize| self.simulation.disks[*at].freshness();
@@ -247,6 +255,7 @@ impl Session<'_> {
         }
     }
 
+    /// Makes the survivor a cluster of one, and adds the other members back with empty disks.
     fn recover_alone(&mut self, survivor: usize) -> Outcome {
         self.begin(Action::RecoverAlone);
         let floor = if self.rng.chance(0.5) { self.highest_fence() } else { 0 };
@@ -257,6 +266,7 @@ impl Session<'_> {
                 self.simulation.history.report("recovery", error.to_string());
             }
         }
+
         let others = std::mem::replace(&mut self.simulation.members, vec![survivor]);
         (0..self.simulation.names.len()).filter(|at| *at != survivor).for_each(|at| self.wipe(at));
         self.simulation.start(survivor);
@@ -270,6 +280,7 @@ impl Session<'_> {
         Ok(())
     }
 
+    /// Wipes all disks, and bootstraps a cluster whose fencing tokens exceed all earlier ones.
     fn bootstrap_again(&mut self) -> Outcome {
         self.begin(Action::BootstrapAgain);
         self.operator().fence_floor = self.highest_fence();
