@@ -179,6 +179,7 @@ impl Act {
     }
 }
 
+/// Looks up the acts that enclose an act.
 pub(super) struct Ancestors<'a> {
     acts: &'a [Act],
     /// Built on first use, because most acts have the answer themselves.
@@ -190,6 +191,7 @@ impl<'a> Ancestors<'a> {
         Ancestors { acts, by_key: OnceCell::new() }
     }
 
+    /// Returns the first value that `select` gives for `act` or, going upwards, an ancestor.
     pub(super) fn find<T>(&self, act: &'a Act, select: impl Fn(&'a Act) -> Option<T>) -> Option<T> {
         select(act).or_else(|| self.chain(act).skip(1).find_map(select))
     }

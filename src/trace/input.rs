@@ -136,6 +136,8 @@ impl Reader {
             Ok(_) => self.read_lines(&mut place, from, each),
             Err(error) => Err(error),
         };
+
+        // Flush the unfinished lines of a container's log.
         (0..2).for_each(|stream| self.append_log_part(&place, stream, b"", true, each));
         self.processes.end(each);
         if let Err(error) = read {
@@ -165,6 +167,7 @@ impl Reader {
                 from.consume(end + 1);
                 continue;
             }
+
             bytes.clear();
             let read = (&mut from).take(LINE_KEPT_MAX as u64).read_until(b'\n', &mut bytes)?;
             if read == 0 {
@@ -189,6 +192,7 @@ impl Reader {
         if let Some((stream, is_last, part)) = parse_cri(line).filter(|_| !self.is_unwrapped) {
             return self.append_log_part(place, stream, part, is_last, each);
         }
+
         let line = line.trim_ascii();
         let line = line.strip_suffix(b"\x1b[0m").unwrap_or(line);
         let json = match json_in(line) {
@@ -196,10 +200,12 @@ impl Reader {
             None if line.is_empty() => return,
             None => return self.skip_foreign(place),
         };
+
         let is_journal = json.starts_with(b"{\"v\":");
         if is_journal && self.read_journal(place, json, each).is_ok() {
             return;
         }
+
         // Validating UTF-8 once per line is much faster than once per string.
         let text = std::str::from_utf8(json).map_err(|_| place.flaw("is not UTF-8 text"));
         let read = text.map(Deserializer::from_str).and_then(|json| {
@@ -219,6 +225,7 @@ impl Reader {
         self.journal.read_line(names, processes, place, line, each).map(|()| self.recognised += 1)
     }
 
+    /// Reads JSON documents until one of them ends its line.
     fn read_documents<'de>(
         &mut self,
         place: &Place,
@@ -232,6 +239,8 @@ impl Reader {
                 self.read_found(place, found, each);
             };
             Spans { each: &mut take, within: Within::Nothing }.deserialize(&mut json)?;
+
+            // Look for a further document on this line only.
             let has_more_lines = bounds.has_more_lines.replace(false);
             if json.end().is_ok() {
                 return Ok(());
@@ -252,6 +261,8 @@ impl Reader {
                 return self.span_reader.read(names, processes, place, span, each);
             }
         };
+
+        // Any other object may be a journal line, a bare span, or a log entry that wraps a line.
         let text = |name: &str| serde_json::from_str::<String>(fields.get(name)?.get()).ok();
         let line = || serde_json::to_string(&fields).unwrap_or_default().replace(['\r', '\n'], "");
         let logged = || text("log").or_else(|| text("MESSAGE"));
@@ -331,6 +342,7 @@ fn json_in(line: &[u8]) -> Option<&[u8]> {
     starts.map(|at| &line[at..]).find(begins)
 }
 
+/// Returns the line's JSON if it appears to open a document of several lines.
 fn document_start(line: &[u8]) -> Option<&[u8]> {
     line.trim_ascii_end().last().filter(|last| b"{[,".contains(last))?;
     let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii_start();
@@ -358,7 +370,9 @@ impl Flaw {
 /// The limits of a [`LineReader`], in cells because they change while serde holds the reader.
 #[derive(Default)]
 struct ReadLimits {
+    /// Whether reading may continue past the end of the current line.
     has_more_lines: Cell<bool>,
+    /// The bytes read since the last span.
     since_span: Cell<u64>,
 }
 

@@ -28,6 +28,7 @@ pub(super) struct Journal {
 
 /// The fields that all events have, except `who`.
 struct Event<'a> {
+    /// The monotonic time, in nanoseconds.
     at: u64,
     wall: Option<u64>,
     sequence: u64,
@@ -76,6 +77,7 @@ impl Journal {
 }
 
 impl LineParser<'_> {
+    /// Reads an `event`, `run`, `repeated` or `dropped` line; `None` if it is malformed or unknown.
     fn line(&mut self, line: &Fields<'_>) -> Option<()> {
         let (part, wall) = (|key| line.get(key)?.fields(), line.number("wall_unix_ns"));
         let record = if let Some(fields) = part("event") {
@@ -93,6 +95,8 @@ impl LineParser<'_> {
         } else if let Some(run) = part("run") {
             let (wall, at) = (run.number("wall_unix_ns")?, run.number("at")?);
             self.select(run, Some(i128::from(wall) - i128::from(at)))?;
+
+            // Further fields beside `run` make the line a summary, a marker, a status or a report.
             if let Some(term) = line.number("jobs_term") {
                 return self.summary(line, term, wall, at);
             }
@@ -160,7 +164,7 @@ impl LineParser<'_> {
         Some(())
     }
 
-    /// Reads a line that stands for a thinned range.
+    /// Reads a line that stands for a thinned range: repeated lines that the journal has dropped.
     fn marker(&mut self, line: &Fields<'_>, wall: u64, at: u64) -> Option<()> {
         let range = |key| match line.list(key) {
             [first, last] => {

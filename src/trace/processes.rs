@@ -27,9 +27,11 @@ pub(super) struct Processes {
     /// The raw `who` JSON of the selected process. The next line nearly always repeats it.
     pub(super) raw_who: Option<Box<str>>,
     clusters: HashMap<(Name, Name), Vec<Cluster>>,
+    /// The start ids and bootstrap hashes seen, for `canonical_id`.
     ids: BTreeSet<u64>,
     /// The number of records that all processes have buffered.
     waiting: usize,
+    /// The warnings already given, so that each appears once.
     reported: Vec<&'static str>,
 }
 
@@ -63,16 +65,20 @@ impl Processes {
             self.end(each);
             *self = Processes::default();
         }
+
         // An earlier release writes 0 for "none".
         who.start = who.start.filter(|start| *start != 0).map(|start| self.canonical_id(start));
         let (hash, (instance, environment)) = (self.canonical_id(hash), resource);
         let instance = instance.filter(|_| who.start.is_none());
+
         let at = *self.known.entry((who, instance)).or_insert_with_key(|(who, _)| {
             let (who, offset, pending) = (Arc::new(who.clone()), None, VecDeque::new());
             let (bootstraps, waiting) = (Vec::new(), Vec::new());
             self.processes.push(Process { who, offset, pending, environment, bootstraps, waiting });
             self.processes.len() - 1
         });
+
+        // A hash that is new for this process assigns it to a cluster.
         let mut bootstrap = self.processes[at].bootstraps.iter().position(|known| known.0 == hash);
         if bootstrap.is_none() && hash != 0 {
             let who = self.in_cluster(at, hash);
@@ -101,6 +107,9 @@ impl Processes {
                 .iter()
                 .position(|one| one.hash == hash && (hash != 0 || fits(&one.environment)))
         };
+
+        // Without a hash, take the only cluster whose environment fits. Otherwise take the one with
+        // this hash, or one whose hash is still unknown (0), or add a cluster.
         let mut fitting = clusters.iter().enumerate().filter(|(_, one)| fits(&one.environment));
         let only = fitting.next().filter(|_| hash == 0 && fitting.next().is_none());
         let at = only.map(|(at, _)| at).or(find(hash)).or(find(0)).unwrap_or_else(|| {
@@ -139,6 +148,8 @@ impl Processes {
             && let Some(wall) = record.wall.filter(|_| is_timed)
         {
             (*first, *last) = (wall.min(*first), wall.max(*last));
+
+            // Spans without a start id may be of several processes, so their buffer has to wait.
             if !process.waiting.is_empty()
                 && (record.source.span.is_none() || process.who.start.is_some())
             {
@@ -146,10 +157,12 @@ impl Processes {
             }
             return each(Ok(record));
         }
+
         // A count of dropped events has no time of its own.
         if bootstrap.is_some() && is_timed && process.waiting.is_empty() {
             return each(Ok(record));
         }
+
         process.waiting.push(record);
         self.waiting += 1;
         if self.waiting >= KEPT_MAX {
@@ -162,6 +175,8 @@ impl Processes {
         self.reported.clear();
     }
 
+    /// Emits the buffered records of process `at`. Those without a cluster get the identity `who`
+    /// or, if that is `None`, the one that fits best.
     fn release(&mut self, at: usize, who: Option<&Arc<Who>>, each: Each<'_>) {
         let mut guess_cluster = None;
         for mut record in std::mem::take(&mut self.processes[at].waiting) {
@@ -228,6 +243,8 @@ impl Process {
     }
 }
 
+/// A received vote request, kept until its response: the call id, and the candidate's incarnation
+/// and last log entry.
 #[derive(Debug, Clone)]
 pub(super) struct PendingVote {
     pub(super) call: u64,

@@ -100,6 +100,7 @@ pub enum Nothing {
     },
 }
 
+/// The drawable data of one election group.
 #[derive(Debug)]
 struct GroupChart {
     name: String,
@@ -166,6 +167,7 @@ impl Timeline {
         if histories.is_empty() && !acts.is_empty() {
             histories.push(History::empty());
         }
+
         let mut nothing = if has_untimed { Nothing::Untimed } else { Nothing::Empty };
         let (mut requests, is_only_group) =
             (tasks::corrected(acts, &histories), histories.len() == 1);
@@ -178,6 +180,7 @@ impl Timeline {
                 Err(reason) => nothing = reason,
             }
         }
+
         remarks.extend(groups.iter().flat_map(GroupChart::remarks));
         if !requests.is_empty() && !groups.is_empty() {
             remarks.push(format!(
@@ -210,6 +213,7 @@ impl GroupChart {
         let mut nodes = BTreeSet::from_iter([history.nodes(), history.silent()].concat());
         nodes.extend(history.eras().iter().map(|era| era.leader.clone()));
         let nodes: Vec<Name> = nodes.into_iter().take(NODES_MAX).collect();
+
         let shown = match part {
             Part::All => time,
             Part::Term(term) => {
@@ -257,6 +261,7 @@ impl GroupChart {
         })
     }
 
+    /// Returns the index of a node, which is also that of its lane.
     fn node(&self, name: &Name) -> Option<usize> {
         self.nodes.binary_search(name).ok()
     }
@@ -306,6 +311,8 @@ impl GroupChart {
 
     fn remarks(&self) -> Vec<String> {
         let GroupChart { name, history, .. } = self;
+
+        // Find each node's largest clock correction, if it is at least 1 ms.
         let mut clocks: BTreeMap<&Name, (u64, &str)> = BTreeMap::new();
         for event in &history.events {
             let wall = event.record.wall.unwrap_or(event.at.0);
@@ -319,6 +326,7 @@ impl GroupChart {
             format!("{name}: the clock of {node} was {} {way}; its times are corrected", length(by))
         });
         let mut remarks: Vec<String> = corrected.collect();
+
         if let count @ 1.. = history.left_out {
             remarks
                 .push(format!("{name}: {count} records are left out: too old, or without a time"));

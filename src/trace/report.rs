@@ -19,6 +19,7 @@ pub(super) fn state(line: &Fields<'_>, node: &Name, names: &mut Names) -> Option
     Some(State { role, leader, voted_for })
 }
 
+/// Parses a report line, whose keys show its kind.
 pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Option<Fact> {
     let millis = |key| line.number(key).map(duration_of_millis);
     let mut name = |key| Some(names.get(line.text(key)?));
@@ -57,6 +58,8 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
     } else if let Some(code) = name("condition") {
         return condition(code, line.flag("holds")?, line.text("peers"), line.text("text"), names);
     }
+
+    // Any other line is a sign of life. A leader that it does not list counts as in contact.
     let mut peers = peers(line.text("peers")?, names);
     let leads = state.role == Role::Leader;
     if let Some(node) = state.leader.clone().filter(|_| !leads)

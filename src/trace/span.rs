@@ -89,6 +89,8 @@ impl<'de> Visitor<'de> for Spans<'_> {
                 entries.next_value::<IgnoredAny>()?;
             }
         }
+
+        // A resource applies only within its object.
         resource.inspect(|_| each(Found::Resource(&Fields::default())));
         // A line of a JSON log may have `spans` or `data`, too.
         if is_outermost && (!wraps || other.contains_key("level")) {
@@ -292,6 +294,7 @@ impl<'a> Attributes<'a> {
         Some(LogId { term: part("last_term")?, index: part("last_index")? })
     }
 
+    /// Reads a list of names from an array, a JSON array in a string, or space-separated words.
     pub(super) fn names(&self, key: &str, names: &mut Names) -> Box<[Name]> {
         let Some(value) = self.get(key) else { return Box::default() };
         if let Some(text) = value.text() {

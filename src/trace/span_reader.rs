@@ -44,6 +44,8 @@ impl SpanReader {
         }
         let Some((who, hash)) = who(names, &span) else { return };
         processes.select(who, hash, self.resource.clone(), each);
+
+        // A span has the monotonic time of its start. Later ones follow from the wall time elapsed.
         let source = place.source(Some((span.trace, span.id)));
         let monotonic = span.attributes.seconds("raft.clock.monotonic").map(super::time::nanos);
         let mut emit = |wall: u64, sequence: Option<u64>, term: Option<u64>, fact: Fact| {
@@ -52,10 +54,14 @@ impl SpanReader {
                 monotonic.and_then(|start| start.checked_add(wall)?.checked_sub(span.start));
             processes.emit(Record { local, sequence, term, ..record }, each);
         };
+
+        // A report, such as a sign of life or a job's attempt, is a single fact.
         if let Some(report) = report::of_span(&span, names) {
             let at = if span.name == "raft.job" { span.end } else { span.start };
             return emit(at, None, span.attributes.number(TERM), report);
         }
+
+        // The span's start.
         let sequence = span.attributes.number(SEQUENCE);
         if let Some(start_fact) = FactReader::of(&span, &span.attributes, names).start_fact() {
             // On other spans the term may be a requested one, and not the node's own.
@@ -63,6 +69,9 @@ impl SpanReader {
             let term = span.attributes.number(TERM).filter(|_| is_write);
             emit(span.start, sequence, term, start_fact);
         }
+
+        // Its events. `raft.vote.cast` only supplies the sequence number and term for the span's
+        // end.
         let mut answered = None;
         for event in &span.events {
             let sequence = event.attributes.number(SEQUENCE);
@@ -76,6 +85,8 @@ impl SpanReader {
                 emit(event.at, sequence, term, fact);
             }
         }
+
+        // Its end.
         let mut reader = FactReader::of(&span, &span.attributes, names);
         for end_fact in [reader.established(), reader.end_fact()].into_iter().flatten() {
             let (sequence, term) = answered.unwrap_or_default();
@@ -115,6 +126,7 @@ struct FactReader<'t> {
     names: &'t mut Names,
 }
 
+/// Strips the outcome from a span name such as `raft.election.won`.
 fn base_name(name: &str) -> &str {
     const NAMED_BY_OUTCOME: [&str; 4] =
         ["raft.election", "raft.leaderless", "raft.leadership", "raft.transfer"];

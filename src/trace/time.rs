@@ -69,15 +69,17 @@ impl FromStr for When {
 impl When {
     /// Whether `wall` is within [`NEAR`] of this time.
     pub(super) fn is_near(self, wall: u64) -> bool {
-        let apart = |from: u64, wall: u64| {
+        let is_close = |from: u64, wall: u64| {
             wall.saturating_add(NEAR) >= from && wall.saturating_sub(self.len + NEAR) <= from
         };
         if self.origin != Origin::Midnight {
-            return self.origin == Origin::End || apart(self.from, wall);
+            return self.origin == Origin::End || is_close(self.from, wall);
         }
         // Shortly before midnight is near to shortly after it.
         let wall = wall % DAY;
-        apart(self.from, wall) || apart(self.from + DAY, wall) || apart(self.from, wall + DAY)
+        is_close(self.from, wall)
+            || is_close(self.from + DAY, wall)
+            || is_close(self.from, wall + DAY)
     }
 
     /// Returns the start of the range. Without a date, uses the day nearest to `wall`.
@@ -91,6 +93,7 @@ impl When {
         }
     }
 
+    /// Resolves this time to a range that overlaps `trace`, if there is one.
     pub(super) fn within(self, trace: Band) -> Option<Band> {
         let from = self.nearest(trace.to);
         let days = if self.origin == Origin::Midnight { 2 } else { 1 };
@@ -176,10 +179,12 @@ impl Band {
         (self.from..=self.to).contains(&at)
     }
 
+    /// Returns the smallest range that contains both.
     pub(super) fn with(self, other: Band) -> Band {
         Band { from: self.from.min(other.from), to: self.to.max(other.to) }
     }
 
+    /// Adds a margin for display on each side.
     pub(super) fn widened(self) -> Band {
         let room = (self.len() / 16).max(100_000);
         Band { from: self.from.saturating_sub(room), to: self.to.saturating_add(room) }

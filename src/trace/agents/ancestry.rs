@@ -1,4 +1,6 @@
 //! Follows the parents and links of all spans, to find each act's election, leader and job.
+//! An *act* is an agent's operation, read from a span. A *mark* is a derived fact stored on an act,
+//! and an *orphan* an act with an ancestor span that was not exported.
 
 use std::collections::{HashMap, HashSet};
 use std::iter::successors;
@@ -179,6 +181,7 @@ impl Ancestry {
         found
     }
 
+    /// Returns the span `key` and its exported ancestors, the nearest first.
     fn chain(&self, key: Key) -> impl Iterator<Item = &Entry> {
         let trace = self.traces.binary_search_by_key(&key.0, |(trace, _)| *trace);
         let spans = &self.spans[trace.map_or(0..0, |at| self.traces[at].1.clone())];

@@ -34,7 +34,9 @@ struct ErrorOrigin {
     count: u64,
     first: Moment,
     error: Option<Name>,
+    /// The model or tool whose call failed within the first error.
     source: Option<Name>,
+    /// The calling agents that failed as a result.
     reached: BTreeSet<Name>,
 }
 
@@ -103,6 +105,9 @@ fn error_origins(acts: &[Act], above: &Ancestors<'_>) -> Vec<ErrorOrigin> {
     let mut failed: Vec<&Act> = acts.iter().filter(|act| act.has_own_error()).collect();
     failed.sort_by_key(|act| act.end);
     let callers = |act| above.chain(act).skip(1).take_while(|act| act.error.is_some());
+
+    // `passed_on` has the callers that failed along with an agent below them, `sources` the failed
+    // model or tool below each span, and `workers` the agents that recorded their own failure.
     let (mut passed_on, mut sources, mut workers) =
         (HashSet::new(), HashMap::new(), HashSet::new());
     for act in &failed {
@@ -115,6 +120,8 @@ fn error_origins(acts: &[Act], above: &Ancestors<'_>) -> Vec<ErrorOrigin> {
             sources.insert((act.trace, act.parent), &act.about);
         }
     }
+
+    // The other failed agents are origins. A failed call is skipped if its worker has the error.
     let mut origins: BTreeMap<(Name, bool), ErrorOrigin> = BTreeMap::new();
     for act in failed.into_iter().filter(is_agent).filter(|act| !passed_on.contains(&act.key())) {
         let is_confirmed = act.kind == Kind::Worked;
@@ -139,6 +146,7 @@ fn error_origins(acts: &[Act], above: &Ancestors<'_>) -> Vec<ErrorOrigin> {
 }
 
 fn slowdowns(acts: &[Act], above: &Ancestors<'_>) -> Vec<Slowdown> {
+    // The intervals that each agent's span spent waiting or calling other agents.
     let mut away: HashMap<(u128, u64), Vec<(u64, u64)>> = HashMap::new();
     for act in acts.iter().filter(|it| matches!(it.kind, Kind::Worked | Kind::Asked | Kind::Waited))
     {
@@ -147,6 +155,8 @@ fn slowdowns(acts: &[Act], above: &Ancestors<'_>) -> Vec<Slowdown> {
             away.entry(caller.key()).or_default().push(within);
         }
     }
+
+    // The start and own time of each span, by agent.
     let mut own: BTreeMap<Name, Vec<(u64, Duration)>> = BTreeMap::new();
     for act in acts.iter().filter(|act| act.kind == Kind::Worked) {
         let away = Duration::from_nanos(away.get_mut(&act.key()).map_or(0, |away| covered(away)));

@@ -88,6 +88,7 @@ impl Collector {
         warning
     }
 
+    /// Returns the finished acts and notes (agents' events), and resets the collector.
     pub(in crate::trace) fn take(&mut self) -> (Vec<Act>, Notes) {
         let Collector {
             mut acts,
@@ -100,6 +101,8 @@ impl Collector {
             ..
         } = take(self);
         self.notes = notes.is_some().then(Notes::default);
+
+        // Drop spans that were read twice. `places` maps a span to its index in `acts`.
         let mut places = HashMap::with_capacity(acts.len());
         acts.retain(|act| {
             let next = places.len();
@@ -108,6 +111,7 @@ impl Collector {
         ancestry.sort();
         add_unfinished(unfinished, &ancestry, &mut acts, &mut places);
 
+        // Build the tree of acts, skipping the spans between them that are no acts.
         let nearest = |trace: u128, span: u64| {
             let place = |id| places.get(&(trace, id)).copied();
             match span {
@@ -117,6 +121,8 @@ impl Collector {
         };
         let mut tree = Tree(acts.iter().map(|act| nearest(act.trace, act.parent)).collect());
         ancestry.attribute(&mut acts, &tree.0);
+
+        // Several instrumentations may record one call. Reduce their spans to one act.
         tree.nest_duplicates(&acts);
         let repeats = tree.repeats(&acts);
         tree.count_usage_once(&mut acts, &repeats);
@@ -124,6 +130,7 @@ impl Collector {
         tree.connect(&mut acts, &is_merged);
         name_leaders(&mut acts, &tree);
 
+        // Attach each note to the nearest act that remains.
         let mut notes = notes.unwrap_or_default();
         notes.events.sort_unstable();
         notes.events.dedup();
@@ -216,6 +223,8 @@ impl Tree {
         let mut models: Vec<usize> = (0..acts.len()).filter(is_model).collect();
         models.sort_by_cached_key(|at| (result(*at), acts[*at].start, Reverse(acts[*at].end)));
 
+        // Sweep in that order. `open` has the running calls with the same result, which may wrap
+        // the next one.
         let recorded = Tree(self.0.clone());
         let mut open: Vec<usize> = Vec::new();
         for at in models {
@@ -276,10 +285,12 @@ impl Tree {
 
     /// Whether each act repeats its parent's call. Another model with other usage does not.
     fn repeats(&self, acts: &[Act]) -> Vec<bool> {
+        // `sums` has the input tokens of the model calls directly below each act.
         let (mut sums, mut repeats) = (vec![0_u64; acts.len()], vec![false; acts.len()]);
         for (inner, outer) in self.pairs().filter(|(inner, _)| acts[*inner].kind == Kind::Model) {
             sums[outer] = sums[outer].saturating_add(acts[inner].tokens[0]);
         }
+
         for (at, parent) in self.pairs().filter(|(at, up)| acts[*at].kind == acts[*up].kind) {
             let (inner, outer) = (&acts[at], &acts[parent]);
             let agrees = [0, inner.tokens[0], sums[parent]].contains(&outer.tokens[0]);
@@ -298,6 +309,8 @@ impl Tree {
     fn count_usage_once(&self, acts: &mut [Act], repeats: &[bool]) {
         for at in 0..acts.len() {
             let (tokens, has_cost) = (acts[at].tokens, acts[at].cost.is_some());
+
+            // Whether all spans from `at` up to the current ancestor record the same call.
             let mut is_same = repeats[at];
             for above in self.above(at).take_while(|_| tokens != [0, 0] || has_cost) {
                 let outer = &mut acts[above];
@@ -311,7 +324,8 @@ impl Tree {
         }
     }
 
-    /// Merges each call's last attempt into its enclosing span, and returns the merged acts.
+    /// Merges each call's last attempt into its enclosing span. Returns whether each act was merged
+    /// away.
     fn merge(&self, acts: &mut [Act], repeats: &[bool]) -> Vec<bool> {
         for (inner, outer) in self.pairs() {
             // ADK 1 leaves a model's span open while the tools run that the model asked for.
@@ -319,6 +333,8 @@ impl Tree {
                 acts[outer].end = acts[outer].end.min(acts[inner].start).max(acts[outer].start);
             }
         }
+
+        // The deepest first, and of siblings the last to end. Each parent absorbs at most one.
         let mut pairs: Vec<_> = self.pairs().filter(|(inner, _)| repeats[*inner]).collect();
         let order = |at: usize| Reverse((self.above(at).count(), acts[at].end, acts[at].id));
         pairs.sort_by_cached_key(|(inner, _)| order(*inner));
@@ -330,6 +346,7 @@ impl Tree {
             if replace(&mut is_done[parent], true) || went_on {
                 continue;
             }
+
             is_merged[at] = true;
             if outer.kind == Kind::Model {
                 (outer.about, outer.start, outer.end) = (inner.about, inner.start, inner.end);
@@ -371,6 +388,7 @@ impl Tree {
                 moved.insert((act.trace, around), act.id);
             }
         }
+
         for link in acts.iter_mut().flat_map(|act| &mut act.links) {
             link.id = moved.get(&(link.trace, link.id)).copied().unwrap_or(link.id);
         }

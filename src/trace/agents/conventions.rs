@@ -37,6 +37,8 @@ const VERCEL_TOKENS: [[&str; 2]; 3] = [
     ["ai.usage.tokens", "ai.usage.outputTokens"],
 ];
 const DOLLARS: &[&str] = &["operation.cost", "llm.cost.total", "gen_ai.usage.cost"];
+/// Each link type, and the span attribute that repeats the target's trace id. The attribute
+/// identifies a link that has no type of its own.
 const RELATIONS: [(&str, &str); 4] = [
     ("triggered_by", "agent.link.triggered_by"),
     ("resumed_from", "agent.link.resumed_from"),
@@ -50,9 +52,12 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
     let text = |keys: &[&str]| first(attributes, keys);
     let (operation, subject) = span.name.split_once(' ').unwrap_or((span.name, span.name));
     let (kind, subject) = (kind(span, operation)?, subject.trim_matches(['[', ']']));
+
     // OpenInference has the requested model only among the parameters.
     let parameters = (kind == Kind::Model).then(|| text(&["llm.invocation_parameters"])).flatten();
     let parameters = parameters.and_then(|json| serde_json::from_str::<Fields<'_>>(json).ok());
+
+    // `about` is the subject of the act, and `by` is who performed it.
     let about = match kind {
         Kind::Announced | Kind::Resumed => text(&["agent.task.id"]),
         Kind::Awarded => text(&["agent.task.worker"]),
@@ -75,6 +80,7 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
         _ => text(&["gen_ai.agent.name", "raft.node.id"]),
     };
     let step = text(&["agent.task.step", "agent.task.resumed_from"]);
+
     // Only hustings writes task spans, so other conventions need no lookup.
     let is_task = !matches!(kind, Kind::Worked | Kind::Asked | Kind::Model | Kind::Tool);
     let (counts, prices) = if is_task { (&TOKENS[..1], &[][..]) } else { (&TOKENS[..], DOLLARS) };
@@ -82,6 +88,7 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
     let own =
         || Some((attributes.float("agent.cost.amount")?, attributes.text("agent.cost.currency")?));
     let vercel = || (kind == Kind::Model).then(|| tokens(attributes, &VERCEL_TOKENS)).flatten();
+
     let mut name = |text: Option<&str>| text.map(|text| names.get(text));
     Some(Act {
         kind,
@@ -144,6 +151,7 @@ fn tokens(attributes: &Attributes<'_>, keys: &[[&str; 2]]) -> Option<[u64; 2]> {
     })
 }
 
+/// Classifies a span. `named` is the first word of its name.
 fn kind(span: &Span<'_>, named: &str) -> Option<Kind> {
     let has = |keys: &[&str]| first(&span.attributes, keys).is_some();
     Some(match (named, first(&span.attributes, OPERATION).unwrap_or(named)) {

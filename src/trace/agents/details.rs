@@ -70,6 +70,7 @@ impl<'a> RequestDetails<'a> {
         let triggered = reached.iter().map(|at| &requests[*at]).collect();
         let mut details = RequestDetails { request, events, triggered, remarks: Vec::new() };
 
+        // Remark on what triggered the request.
         let causes = request.acts.iter().flat_map(|act| owners.causes(act));
         let causes: BTreeSet<_> = causes.filter(|cause| *cause != Ok(at)).collect();
         details.remark(causes.iter().map(|cause| match cause {
@@ -80,6 +81,8 @@ impl<'a> RequestDetails<'a> {
         }));
         details
             .remark(has_cycle.then(|| "The links form a cycle; each request counts once".into()));
+
+        // Remark on repeated submissions of its task.
         let has_id = |at: &usize| request.task.is_some() && requests[*at].task == request.task;
         let of_id: Vec<usize> = (0..requests.len()).filter(has_id).collect();
         let is_repeat = |act: &&Act| {
@@ -92,6 +95,8 @@ impl<'a> RequestDetails<'a> {
         details.remark(acts.iter().filter(is_repeat).map(|act| {
             format!("Also submitted at {} in trace {:032x}", Moment(act.start), act.trace)
         }));
+
+        // Remark on other requests with its task id or in its trace.
         let is_listed =
             |other| other == at || reached.contains(&other) || causes.contains(&Ok(other));
         let others =

@@ -91,9 +91,13 @@ impl Graph {
                 Kind::Worked => caller_of_agent(act, &above, &leaders),
                 _ => continue,
             };
+
             let node = graph.nodes.entry(to.clone()).or_default();
             node.is_asked |= matches!(act.kind, Kind::Model | Kind::Tool);
             node.requests += usize::from(seen.insert((&act.about, request)));
+
+            // Draw one edge from each trigger and from the caller. A direct call outranks a
+            // trigger.
             let triggers = act.causes().filter_map(|link| causes.get(&(link.trace, link.id)));
             let triggers = triggers.map(|from| ((*from).clone(), 1));
             let others: BTreeMap<Name, u64> = triggers.chain(from.map(|from| (from, 0))).collect();
@@ -211,6 +215,7 @@ impl Graph {
     }
 }
 
+/// Returns the caller of an agent's work; `None` if no edge is to be drawn for it.
 fn caller_of_agent(
     act: &Act,
     above: &Ancestors<'_>,

@@ -1,5 +1,7 @@
 //! Groups acts (agent operations, read from spans) into requests: one per task, and one for the
 //! rest of each trace. A task is announced, its steps are awarded, and its outcome is reported.
+//! An *award* assigns a step to a worker: `by` is the leader, and `about` the worker. An *orphan*
+//! is an act with an ancestor span that was not exported.
 
 use std::collections::{BTreeMap, HashSet};
 use std::iter::successors;
@@ -30,6 +32,7 @@ pub(super) fn group_some(acts: &[Act], mut order: Vec<usize>) -> Vec<Vec<usize>>
             }
         }
     }
+
     parts.sort_by_key(|part| (part.task, part.start));
     for of_task in parts.chunk_by_mut(|one, next| one.task == next.task) {
         requests.extend(join(of_task));
@@ -37,11 +40,13 @@ pub(super) fn group_some(acts: &[Act], mut order: Vec<usize>) -> Vec<Vec<usize>>
     requests
 }
 
+/// Divides the acts of one trace by task. `trace` has their positions, sorted by span id.
 fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> {
     let parent = |act: &&Act| {
         let found = trace.binary_search_by_key(&act.parent, |at| acts[*at].id).ok();
         found.map(|at| &acts[trace[at]])
     };
+
     // Finds an act's task. `Err` means that it has none, and holds its topmost act.
     let owner = |act: &'a Act| {
         let (mut key, mut top): (Key<'a>, _) = (None, act);
@@ -57,6 +62,7 @@ fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> 
         key.ok_or(top)
     };
     let owners: Vec<_> = trace.iter().map(|at| owner(&acts[*at])).collect();
+
     // The announcement's span may be lost, but a worker's span and a leader's still name it.
     let by_span: BTreeMap<u64, &Name> =
         owners.iter().flatten().map(|(task, span)| (*span, *task)).collect();
@@ -97,6 +103,7 @@ struct LostStep<'a> {
     until: u64,
 }
 
+/// Returns the lost attempts among a task's acts `own`, each with the time by which it was over.
 fn lost_steps<'a>(acts: &'a [Act], task: Key<'a>, own: &[usize]) -> Vec<LostStep<'a>> {
     let step = |at: usize| {
         let award = &acts[at];
@@ -158,6 +165,8 @@ fn join(parts: &mut [Part<'_>]) -> Vec<Vec<usize>> {
         return vec![std::mem::take(&mut parts[0].positions)];
     }
     let mut tasks: Vec<Vec<usize>> = Vec::new();
+
+    // The tasks without a report so far: their group, and their index in `tasks`.
     let mut open: Vec<(Option<&str>, usize)> = Vec::new();
     for part in parts.iter_mut().filter(|part| part.has_work) {
         let fits = |group: Option<&str>| group.zip(part.group).is_none_or(|(own, new)| own == new);

@@ -79,6 +79,7 @@ impl Losses {
             return Vec::new();
         }
 
+        // Find the groups whose leaders ran agents, and those that did so outside scheduled jobs.
         let led = acts.iter().filter_map(|act| Some((act.election.as_ref()?, act.job())));
         let mut groups = HashSet::new();
         let mut always_working = HashSet::new();
@@ -102,6 +103,7 @@ impl Losses {
             successors.extend(leadership.elected.map(|at| (group, at)));
         }
 
+        // An attempt without an outcome is attributed to the leader before the one that found it.
         for loss in &self.unknown {
             let election = loss.election.as_ref().and_then(|finder| self.before(finder));
             self.found.insert(Loss { election, ..loss.clone() });

@@ -1,4 +1,8 @@
 //! Finds the attempts at a task's steps whose spans are missing.
+//! An *act* is an agent's operation, read from a span. An attempt has up to three: the *award*, in
+//! which the leader (`by`) assigns the step (`detail`) to a worker (`about`), the leader's span of
+//! the step, and the worker's own span. An *orphan* is an act with an ancestor span that was not
+//! exported.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -141,6 +145,8 @@ pub(super) fn lost_awards(acts: &[Act], task: &[usize], traced: &HashSet<Name>) 
             .replace(award)
             .is_some_and(|next| next.election == award.election && next.detail != award.detail);
         let is_answered = step.map_or(went_on, |step| step.error.is_none());
+
+        // A step that the leader runs itself has no worker's span.
         if award.by == award.about {
             return step.is_none() && !went_on;
         }
@@ -153,6 +159,7 @@ pub(super) fn lost_awards(acts: &[Act], task: &[usize], traced: &HashSet<Name>) 
     awards
 }
 
+/// Removes and returns the newest span that may be of the same leadership as `award`.
 fn take_last<'a>(spans: &mut Vec<&'a Act>, award: &Act) -> Option<&'a Act> {
     let fits = |span: &&Act| span.election.is_none() || span.election == award.election;
     spans.iter().rposition(fits).map(|at| spans.remove(at))

@@ -30,7 +30,10 @@ impl Request {
     /// retried, in the order of the retries.
     #[must_use]
     pub fn repeated_steps(&self) -> Vec<RepeatedStep> {
+        // The latest attempt at each step: its assignment, and the step's span if there is one.
         let mut attempts: HashMap<&Name, (&Act, Option<&Act>)> = HashMap::new();
+
+        // The wait for a leader before a resumption begins when the former leader was last heard.
         let (mut last_heard, mut wait) = (HashMap::new(), None);
         let mut repeated = Vec::new();
         for act in &self.acts {

@@ -143,6 +143,7 @@ pub(super) fn takeovers(acts: &[Act]) -> impl Iterator<Item = (&[Act], &Act)> {
         .map(move |(at, act)| (&acts[std::mem::replace(&mut from, at)..at], act))
 }
 
+/// Returns the usage of `acts` as a suffix such as `, at least 1910 tokens`.
 pub(super) fn spent<'a>(acts: impl IntoIterator<Item = &'a Act> + Clone) -> String {
     let is_lower_bound = acts.clone().into_iter().any(|act| act.lacks_usage() || act.shows_loss());
     usage(&Cost::of(acts), is_lower_bound)
@@ -228,6 +229,9 @@ impl Request {
             1 => writeln!(f, ", resumed by another leader")?,
             times => writeln!(f, ", resumed by {times} other leaders")?,
         }
+
+        // A compensation (undo step) is appended to its act's line. Other notes get their own
+        // lines.
         let (marks, events): (Vec<_>, _) = notes.iter().partition(|it| it.kind == "compensation");
         let marks: HashMap<_, _> = marks.into_iter().map(|it| ((it.trace, it.span), it)).collect();
         let line = |act: &Act| {

@@ -39,6 +39,8 @@ impl Request {
         let of = |wanted: fn(&Act) -> bool| {
             self.acts.iter().filter(|act| wanted(act)).map(|act| (act.start, act.end)).collect()
         };
+
+        // `add` returns only the time that no earlier call covered, so the order sets the priority.
         let (mut all, mut counted) = (Vec::new(), 0);
         let mut add = |intervals: Vec<Interval>| {
             all.extend(intervals.into_iter().map(|(start, end)| (start.max(from), end.min(until))));
@@ -66,10 +68,13 @@ impl Request {
             && queueing(&self.acts).last().is_some_and(|(_, end)| *end == u64::MAX)
     }
 
-    /// Excludes waits, and a step's time after its leader was lost: a paused leader ends it late.
+    /// Returns the intervals of work. Excludes waits, and a step's time after its leader was lost:
+    /// a paused leader ends it late.
     fn work(&self) -> Vec<Interval> {
         let is_work = |act: &&Act| matches!(act.kind, Kind::Worked | Kind::Model | Kind::Tool);
         let works = self.acts.iter().filter(is_work);
+
+        // The times at which the leader was lost or replaced.
         let mut elections = HashSet::new();
         let changes = self.acts.iter().filter(|act| {
             let is_new = act.election.as_ref().is_some_and(|election| elections.insert(election));
@@ -80,11 +85,14 @@ impl Request {
         if changes.is_empty() && waits.clone().next().is_none() {
             return works.map(|act| (act.start, act.end)).collect();
         }
+
+        // A wait is a hole in the work of every act above it.
         let above = Ancestors::of(&self.acts);
         let mut holes: HashMap<(u128, u64), Vec<&Act>> = HashMap::new();
         for wait in waits {
             above.chain(wait).for_each(|act| holes.entry(act.key()).or_default().push(wait));
         }
+
         let mut intervals = Vec::new();
         for act in works {
             let step = above.find(act, |act| act.is_local_step().then_some(act.start));
@@ -106,6 +114,8 @@ impl Request {
 fn queueing(acts: &[Act]) -> Vec<Interval> {
     let unknown = takeovers(acts).filter(|(before, _)| !before.iter().any(Act::is_stall));
     let unknown: HashSet<_> = unknown.map(|(_, act)| act.key()).collect();
+
+    // `since` is the time from which the task has been ready for its next step.
     let (mut intervals, mut since) = (Vec::new(), None::<u64>);
     for act in acts {
         match act.kind {

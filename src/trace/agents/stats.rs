@@ -67,11 +67,14 @@ impl TaskStats {
             let outcome = task.outcome().cloned().unwrap_or_else(by_status);
             *stats.outcomes.entry(outcome).or_default() += 1;
         }
-        let whole = || over.iter().filter(|task| !are_named || task.is_announced());
-        stats.duration = whole().map(|task| task.lasted).collect();
-        stats.overhead = whole().map(|task| task.overhead()).collect();
+
+        // Without its announcement, a task's start is unknown.
+        let fully_recorded = || over.iter().filter(|task| !are_named || task.is_announced());
+        stats.duration = fully_recorded().map(|task| task.lasted).collect();
+        stats.overhead = fully_recorded().map(|task| task.overhead()).collect();
         stats.time_to_resume = tasks.iter().flat_map(|task| task.resumptions()).collect();
         stats.add_costs(&over);
+
         // A task that kills its leaders may never end, but has a cost.
         let is_costed = |task: &&&Request| {
             is_over(task) || task.resumed > 0 && task.acts.iter().any(Act::shows_loss)
@@ -145,6 +148,7 @@ impl TaskStats {
         self.tokens.1.iter().flat_map(|bounds| &bounds.usage).any(|(_, is_partial)| *is_partial)
     }
 
+    /// Counts each task without an outcome as `stuck` or `untold`.
     fn count_open(&mut self, tasks: &[&Request], history: Option<&History>) {
         let longest = self.duration.percentile(100).unwrap_or_default();
         // The latest activity under each leader, and under any (`None`).
@@ -155,6 +159,7 @@ impl TaskStats {
                 *known = act.end.max(*known);
             }
         }
+
         for task in tasks.iter().filter(|task| task.outcome().is_none()) {
             let leader = task.acts.iter().rev().find_map(|act| act.election.as_ref());
             let term = leader.and_then(|id| id.rsplit('/').next()?.parse::<u64>().ok());
@@ -220,6 +225,7 @@ impl Request {
         if lasted > 0.0 { (1.0 - self.worked.as_secs_f64() / lasted).max(0.0) } else { 0.0 }
     }
 
+    /// Returns how long the task stalled at each change of leader, where that is known.
     fn resumptions(&self) -> impl Iterator<Item = Duration> {
         takeovers(&self.acts).filter_map(|(before, act)| {
             let wait = before.iter().rev().find(|act| act.is_stall()).map(|wait| wait.start);

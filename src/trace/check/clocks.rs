@@ -41,6 +41,7 @@ struct Projection {
 }
 
 impl Clocks {
+    /// Pairs each vote that a voter recorded in `terms` with the candidate's request and response.
     pub(super) fn of(group: &Group, terms: [u64; 2]) -> Clocks {
         let mut exchanges = Vec::new();
         for (number, term) in terms.iter().filter_map(|term| group.terms.get_key_value(term)) {
@@ -51,6 +52,7 @@ impl Clocks {
                         let incarnation = group.who(it.process).incarnation;
                         cast.candidate_incarnation.is_none_or(|named| named == incarnation)
                     });
+
                 // If either node restarted in this term, requests and responses are ambiguous.
                 let (Some(candidacy), None) = (asked_by.next(), asked_by.next()) else { continue };
                 let is_other_start = |other: &Cast| {
@@ -63,6 +65,7 @@ impl Clocks {
                 if group.thinned.covers(&cast.candidate, *number) {
                     continue;
                 }
+
                 let sent = candidacy.asked.iter().find(|(asked, _)| asked == voter);
                 // A late duplicate request may get a different response, which is never received.
                 let same =
@@ -86,18 +89,26 @@ impl Clocks {
         let (Some(firsts), Some(seconds)) = (projections(first), projections(second)) else {
             return false;
         };
+
+        // The two moments can be compared on every clock onto which both are projected.
         let pairs = || {
             let beside = |first: Projection| {
                 seconds.iter().filter(move |second| second.process == first.process)
             };
             firsts.iter().flat_map(move |first| beside(*first).map(move |second| (first, second)))
         };
+
+        // Collect the clocks on which `first` is later, and pair those of different processes.
         let agree = pairs().filter(|(first, second)| first.earliest > second.latest + TOLERANCE_NS);
         let agree: Vec<(&Projection, &Projection)> = agree.collect();
-        let apart = (0..agree.len()).flat_map(|at| repeat(&agree[at]).zip(&agree[..at]));
-        let mut apart = apart.filter(|(one, other)| one.0.process != other.0.process).peekable();
+        let clock_pairs = (0..agree.len()).flat_map(|at| repeat(&agree[at]).zip(&agree[..at]));
+        let mut clock_pairs =
+            clock_pairs.filter(|(one, other)| one.0.process != other.0.process).peekable();
         let is_proven = match is_wall {
-            true => apart.peek().is_some() && apart.all(|(one, other)| is_steady(one, other)),
+            true => {
+                clock_pairs.peek().is_some()
+                    && clock_pairs.all(|(one, other)| is_steady(one, other))
+            }
             false => !agree.is_empty(),
         };
         is_proven && !pairs().any(|(first, second)| first.latest < second.earliest)

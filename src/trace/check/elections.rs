@@ -119,6 +119,7 @@ impl Term {
 
 impl Group {
     pub(super) fn judge_elections(&self, findings: &mut Findings) {
+        // A term that does not record the number of voters inherits the last known one.
         let mut voters = None;
         for (number, term) in &self.terms {
             voters = term.candidacies.iter().find_map(|candidacy| candidacy.voters).or(voters);
@@ -129,11 +130,13 @@ impl Group {
             for candidacy in term.candidacies.iter().filter(|c| !c.elected.is_empty()) {
                 self.check_counted_quorum(*number, candidacy, findings);
             }
+
             if let [(one, first), (other, second), ..] = leaders.iter().collect::<Vec<_>>()[..] {
                 let says = format!("{one} and {other} both led T{number}");
                 findings.violate("S1", says, [*first, *second]);
                 continue;
             }
+
             let Some((leader, _)) = leaders.first_key_value() else { continue };
             let Some(needed) = voters.map(majority) else {
                 findings.lack("S1", "the number of voters".to_owned(), *number);
@@ -155,6 +158,7 @@ impl Group {
             let says = format!("{who} treated {quorum} of {voters} votes as a quorum in T{term}");
             return findings.violate("S7", says, candidacy.source());
         }
+
         let is_complete = candidacy.is_complete(&self.processes, elected.at);
         let granted = candidacy.grants().filter(|answer| answer.at.time <= elected.at.time);
         let granted = granted.count() as u64 + 1;
@@ -181,6 +185,8 @@ impl Group {
             return findings.lack("S1", what, number);
         }
         findings.prove("S7");
+
+        // Only a voter with complete records is known not to have voted twice.
         let (certain, doubtful): (Vec<_>, Vec<_>) = votes
             .iter()
             .partition(|(voter, (confirmed, _))| *confirmed && self.has_all_events(voter, number));
@@ -198,6 +204,7 @@ impl Group {
         let voters = before.into_iter().find_map(|candidacy| candidacy.voters);
         let claimed: Vec<Name> = term.leaders(&self.processes).into_keys().cloned().collect();
         let candidates = term.granted_votes(self).into_iter().map(|given| given.candidate.clone());
+
         let (mut votes, mut elected) = (Vec::new(), Vec::new());
         for candidate in candidates.chain(claimed.iter().cloned()).collect::<BTreeSet<_>>() {
             let given = term.votes_for(self, &candidate);

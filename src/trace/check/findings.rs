@@ -95,6 +95,7 @@ impl Findings {
         self.0.entry(rule).or_default()
     }
 
+    /// Counts one case in which `rule` held.
     pub(super) fn prove(&mut self, rule: &'static str) {
         self.tally(rule).proven += 1;
     }
@@ -114,6 +115,7 @@ impl Findings {
         }
     }
 
+    /// Notes that `rule` cannot be checked in `term`, because the evidence `what` is missing.
     pub(super) fn lack(&mut self, rule: &'static str, what: String, term: u64) {
         self.tally(rule).missing.entry(what).or_default().insert(term);
     }

@@ -1,5 +1,7 @@
 //! Collects one group's votes, candidacies and commits by term, and runs all checks. Rule ids such
 //! as S8 are stated in `findings::RULES`. A `usize` process or voter indexes `Group::processes`.
+//! A *process* is one run of a node. A term is *thinned* if a journal dropped repeated events in
+//! it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +36,9 @@ pub(super) struct Group {
 pub(super) struct Term {
     pub(super) casts: Vec<Cast>,
     pub(super) candidacies: Vec<Candidacy>,
+    /// The leaders that nodes recognized in this term.
     pub(super) followed: Vec<(Name, Source)>,
+    /// The newest entry of this term that is known to be committed.
     pub(super) committed: Option<(LogId, Source)>,
 }
 
@@ -48,6 +52,7 @@ pub(super) struct Cast {
     pub(super) at: When,
     pub(super) asked_at: Option<u64>,
     pub(super) candidate_last: Option<LogId>,
+    /// The voter's last log entry.
     pub(super) last: Option<LogId>,
     pub(super) source: Source,
 }
@@ -62,6 +67,7 @@ pub(super) struct Candidacy {
     pub(super) began: Option<(When, Source)>,
     pub(super) voters: Option<u64>,
     pub(super) quorum: Option<u64>,
+    /// The last log entry that it had in each round.
     logs: Vec<(Round, LogId)>,
     won: Option<Round>,
     /// Responses to lower request numbers belong to an earlier round.
@@ -78,10 +84,12 @@ pub(super) struct Candidacy {
     revoked: bool,
 }
 
+/// A vote response, as the candidate recorded it.
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) voter: Name,
     pub(super) granted: bool,
+    /// The time left of the voter's lease grant to a former leader.
     pub(super) remaining: Option<Duration>,
     pub(super) request: Option<u64>,
     pub(super) at: When,
@@ -101,6 +109,7 @@ pub(super) struct Elected {
 #[derive(Debug)]
 pub(super) struct Exclusive {
     pub(super) at: When,
+    /// The time since the election.
     pub(super) after: Duration,
     pub(super) source: Source,
 }
@@ -111,17 +120,20 @@ impl Candidacy {
         self.logs.iter().map(|(_, last)| *last).max()
     }
 
+    /// Returns its last log entry in the round that it won.
     pub(super) fn elected_with(&self) -> Option<LogId> {
         let won = self.won?;
         self.logs.iter().find(|(round, _)| *round == won).map(|(_, last)| *last)
     }
 
-    /// In a thinned term, the event that revoked the lease may be missing.
+    /// Returns the last evidence that its lease held. `ended` does not count in a thinned term,
+    /// where the event that revoked the lease may be missing.
     pub(super) fn held(&self, is_thinned: bool) -> Option<&(When, Source)> {
         let ended = self.ended.as_ref().filter(|_| !self.revoked && !is_thinned);
         self.held.iter().chain(ended).max_by_key(|(at, _)| at.time)
     }
 
+    /// Whether no event is missing from the start of its last round to `until`.
     pub(super) fn is_complete(&self, processes: &[Process], until: When) -> bool {
         matches!(self.began, Some((began, _)) if processes[self.process].has_all_between(began, until))
     }
@@ -236,6 +248,7 @@ impl Group {
             last: *last,
             source: record.source.clone(),
         };
+
         let casts = &mut self.terms.entry(*term).or_default().casts;
         // A candidate that asks again gets the same vote. The first answer is what counts.
         let same = |known: &&mut Cast| known.voter == voter && known.candidate == *candidate;
@@ -303,8 +316,10 @@ impl Group {
         let (at, source) = (When::of(record), record.source.clone());
         let with_votes = source.span.is_some() && self.processes[process].election == source.span;
         let candidacy = self.candidacy(term, process);
+
         match &record.fact {
             Fact::Elected { barrier } => {
+                // Two are enough to prove that it was elected twice in one term.
                 let known = candidacy.elected.iter().any(|known| known.at.sequence == at.sequence);
                 if !known && candidacy.elected.len() < 2 {
                     candidacy.elected.push(Elected { at, barrier: *barrier, with_votes, source });
@@ -329,6 +344,9 @@ impl Group {
             }
             _ => {}
         }
+
+        // Becoming exclusive, starting work and revoking the guard show that the lease held until
+        // now.
         if candidacy.held.as_ref().is_none_or(|(held, _)| held.time < at.time) {
             candidacy.held = Some((at, source));
         }
@@ -344,7 +362,8 @@ impl Group {
         self.findings.violate("S8", says, [&record.source]);
     }
 
-    /// Checks L4 for a leader's commit, and notes the term's newest committed entry.
+    /// Checks L4 (a leader commits only entries of its own term), and notes the term's newest
+    /// committed entry.
     fn add_commit(&mut self, record: &Record, entry: LogId) {
         let leads = record.state.as_ref().is_some_and(|state| state.role == Role::Leader);
         if let Some(term) = record.term.filter(|_| leads && entry != FIRST) {
@@ -367,6 +386,7 @@ impl Group {
         for process in &mut self.processes {
             self.gaps.entry(process.who.node.clone()).or_default().extend(process.find_gaps());
         }
+
         self.judge_votes(&mut findings);
         self.judge_elections(&mut findings);
         self.judge_leases(&mut findings);
@@ -374,6 +394,7 @@ impl Group {
         self.judge_starts(&mut findings);
         self.report_gaps(&mut findings);
         self.thinned.report(&mut findings);
+
         let ends = [self.terms.keys().next(), self.terms.keys().next_back()];
         let [first, last] = ends.map(|term| term.copied().unwrap_or_default());
         let led =
@@ -391,7 +412,7 @@ impl Group {
 
     /// A missing event may be the one that breaks a rule.
     fn report_gaps(&self, findings: &mut Findings) {
-        // S1 and S2 know which events they need.
+        // S1 (one leader) and S2 (one vote) know which events they need.
         const RULES: [&str; 11] =
             ["S3", "S4", "S5", "S6", "S7", "S8", "L3", "L4", "E1", "E8", "F1"];
         for (node, gaps) in &self.gaps {
@@ -407,7 +428,8 @@ impl Group {
             && !self.thinned.covers(node, term)
     }
 
-    /// Checks D1 (unique incarnations), and counts the processes for which S4 and S5 held.
+    /// Checks D1 (unique incarnations), and counts the processes for which S4 (the term never
+    /// decreases) and S5 (a vote does not change) held.
     fn judge_starts(&self, findings: &mut Findings) {
         let mut starts: BTreeMap<(&Name, u128, u64), &Process> = BTreeMap::new();
         for process in &self.processes {

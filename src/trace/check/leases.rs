@@ -52,6 +52,8 @@ impl Group {
         let (Some(elected), Some(quorum)) = (candidacy.elected.first(), candidacy.quorum) else {
             return lack(findings, format!("the election of {}", who.node));
         };
+
+        // The leader must wait out the barrier: the time that it knew earlier grants to last.
         if exclusive.after.saturating_add(ROUNDING_ERROR) < elected.barrier {
             let says = format!(
                 "{who} was exclusive in T{term} after {:?}, but knew of lease grants to others for {:?}",
@@ -59,6 +61,7 @@ impl Group {
             );
             return findings.violate("E1", says, [&exclusive.source]);
         }
+
         // When each voter's earlier grant expired, counted from the election.
         let free_after = |remaining: Duration, at: Option<u64>| {
             let before = Duration::from_nanos(elected.at.time?.saturating_sub(at?));
@@ -68,6 +71,8 @@ impl Group {
         let mut free: Vec<Duration> = candidacy.grants().filter_map(free_after).collect();
         let all_known = free.len() == candidacy.grants().count();
         free.sort_unstable();
+
+        // Find when enough other voters were free to form a quorum with the leader.
         let others = usize::try_from(quorum).unwrap_or(usize::MAX).saturating_sub(1);
         let last = others.checked_sub(1).map_or(Some(Duration::ZERO), |at| free.get(at).copied());
         let is_complete = candidacy.is_complete(&self.processes, elected.at);
@@ -104,6 +109,7 @@ impl Group {
             process: leader.candidacy.process,
             at,
         };
+
         let began = moment(later, later.exclusive.at);
         if clocks.is_later(moment(former, former.exclusive.at), began) {
             let says = format!(
@@ -112,6 +118,7 @@ impl Group {
             );
             findings.violate("F1", says, [&later.exclusive.source, &former.exclusive.source]);
         }
+
         let is_thinned = self.thinned.covers(&one.node, former.term);
         let Some((held, source)) = former.candidacy.held(is_thinned) else { return };
         if clocks.is_later(moment(former, *held), began) {

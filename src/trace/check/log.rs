@@ -12,6 +12,7 @@ impl Group {
     pub(super) fn judge_log(&self, findings: &mut Findings) {
         let mut committed: Option<(LogId, &Source)> = None;
         for (number, term) in &self.terms {
+            // L3: compare each winner's log with the newest entry committed in earlier terms.
             for candidacy in term.candidacies.iter().filter(|c| !c.elected.is_empty()) {
                 let who = self.who(candidacy.process);
                 match (candidacy.elected_with(), committed) {
@@ -29,6 +30,8 @@ impl Group {
                     }
                 }
             }
+
+            // E8: an established or exclusive leader needs a commit in its own term.
             for candidacy in &term.candidacies {
                 let works = candidacy.exclusive.as_ref().map(|exclusive| &exclusive.source);
                 let Some(source) = candidacy.established.as_ref().or(works) else { continue };
@@ -44,6 +47,7 @@ impl Group {
                     findings.lack("E8", format!("the first commit of {}", who.node), *number);
                 }
             }
+
             let newer = term.committed.as_ref().map(|(entry, source)| (*entry, source));
             committed = newer.or(committed);
         }
@@ -51,12 +55,14 @@ impl Group {
 
     /// Checks that a restart keeps the highest term voted in (S4), and that term's vote (S3).
     pub(super) fn judge_restarts(&self, findings: &mut Findings) {
+        // The newest counted vote of each process.
         let mut voted: BTreeMap<usize, Vote<'_>> = BTreeMap::new();
         for (number, term) in &self.terms {
             for given in term.granted_votes(self).iter().filter(|given| given.is_counted) {
                 voted.insert(given.voter, (*number, self.who(given.voter), given.source));
             }
         }
+
         // Processes by disk and incarnation. A journal and spans may cover the same process.
         let mut disks: BTreeMap<_, BTreeMap<u64, Vec<usize>>> = BTreeMap::new();
         for (at, Process { who, .. }) in self.processes.iter().enumerate() {
@@ -65,6 +71,8 @@ impl Group {
                 starts.entry(who.incarnation).or_default().push(at);
             }
         }
+
+        // Each start must recover the newest vote of all earlier starts on its disk.
         for starts in disks.values() {
             let mut newest = None;
             for processes in starts.values() {
@@ -80,6 +88,7 @@ impl Group {
     }
 }
 
+/// A vote's term, the process that cast it, and its position in the input.
 type Vote<'g> = (u64, &'g Who, Option<&'g Source>);
 
 fn check_recovered_vote(

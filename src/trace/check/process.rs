@@ -1,5 +1,7 @@
 //! Tracks the terms, votes and disk writes of one process (one run of a node). Checks that its term
 //! never decreases (rule S4), and that its vote does not change within a term (S5).
+//! It also answers whether a vote was on disk before it counted (S3), and in which terms events are
+//! missing.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -24,6 +26,7 @@ pub(super) struct Process {
     is_journal: bool,
     terms_seen: Vec<TermState>,
     writes: VecDeque<Write>,
+    /// The log entries that it took over from voters as a candidate.
     pub(super) adopted: BTreeSet<LogId>,
     /// The number of `Started` records.
     pub(super) starts: u64,
@@ -61,6 +64,7 @@ struct Write {
 enum Part {
     /// The term whose vote it holds, if any.
     Started(Option<u64>),
+    /// When the write became durable; `None` if it failed.
     Ended(Option<When>),
 }
 
@@ -131,6 +135,7 @@ impl Process {
                 self.note_term(record, term, sequence, findings);
             }
         }
+
         match &record.fact {
             Fact::Started { .. } => self.starts += 1,
             Fact::Repeated { events, .. } => self.repeated.extend(record.local.zip(Some(*events))),
@@ -139,12 +144,14 @@ impl Process {
                 self.adopted.insert(*entry);
             }
             Fact::PersistStarted { write, causes } => {
-                let first = causes.iter().any(|cause| *cause == "vote" || *cause == "own_vote");
+                let is_new_vote =
+                    causes.iter().any(|cause| *cause == "vote" || *cause == "own_vote");
                 // A storage restart rewrites all state. Spans would not show the earlier write.
-                let again = self.is_journal && causes.iter().any(|it| *it == "storage_restart");
-                let term = record.term.filter(|_| first || again);
+                let is_rewrite =
+                    self.is_journal && causes.iter().any(|it| *it == "storage_restart");
+                let term = record.term.filter(|_| is_new_vote || is_rewrite);
                 let is_vote_term = |entry: &&mut TermState| Some(entry.term) == term;
-                if first && let Some(entry) = self.terms_seen.iter_mut().rfind(is_vote_term) {
+                if is_new_vote && let Some(entry) = self.terms_seen.iter_mut().rfind(is_vote_term) {
                     entry.vote_write = entry.vote_write.into_iter().chain(record.sequence).min();
                 }
                 self.write(*write, When::of(record).trace, Part::Started(term));
@@ -162,6 +169,8 @@ impl Process {
         let begins = matches!(record.fact, Fact::Started { .. } | Fact::TermAdvanced { .. });
         let vote = record.state.as_ref().map(|state| state.voted_for.as_ref());
         let is_unvoted = vote == Some(None);
+
+        // Find or insert the term's entry. Records may come in any order.
         let at = match self.terms_seen.last() {
             Some(last) if last.term == term => self.terms_seen.len() - 1,
             _ => self.terms_seen.partition_point(|entry| entry.term < term),
@@ -169,6 +178,8 @@ impl Process {
         if self.terms_seen.get(at).is_none_or(|entry| entry.term != term) {
             self.terms_seen.insert(at, TermState { term, first: sequence, ..TermState::default() });
         }
+
+        // S4 is broken by a later event in a lower term, or an earlier event in a higher term.
         let who = &self.who;
         let former = at.checked_sub(1).and_then(|at| self.terms_seen.get(at));
         let fallen =
@@ -188,6 +199,8 @@ impl Process {
             );
             findings.violate("S4", says, [&record.source]);
         }
+
+        // Extend the term's range of events, and compare its vote (S5).
         let entry = &mut self.terms_seen[at];
         if sequence <= entry.first {
             (entry.first, entry.from_start, entry.is_unvoted) = (sequence, begins, is_unvoted);
@@ -219,6 +232,7 @@ impl Process {
                 return self.writes.push_back(Write { number, trace, part });
             }
         };
+
         known.and_then(|at| self.writes.remove(at));
         let (Some(term), Some(durable)) = (term, durable) else { return };
         let entry = self.terms_seen.iter_mut().rev().find(|entry| entry.term == term);
@@ -234,23 +248,28 @@ impl Process {
     /// also counts, since it voids earlier votes.
     pub(super) fn has_durable_vote(&self, term: u64, at: When) -> Option<bool> {
         let from = self.terms_seen.partition_point(|entry| entry.term < term);
-        let mut is_proven = false;
+        let mut is_proven_late = false;
         for entry in &self.terms_seen[from..] {
             for durable in &entry.durable {
                 match durable.is_before(at) {
                     Some(true) => return Some(true),
                     // Times prove it within one trace; sequence numbers only if none is missing.
-                    Some(false) => is_proven |= entry.term == term && durable.sequence.is_none(),
+                    Some(false) => {
+                        is_proven_late |= entry.term == term && durable.sequence.is_none();
+                    }
                     None => {}
                 }
             }
         }
+
+        // No write is known to have ended in time. That is a violation if the write began after
+        // `at`, or if no event of the term up to `at` is missing.
         let entry = self.terms_seen.get(from).filter(|entry| entry.term == term);
         let written = entry.and_then(|entry| entry.vote_write);
-        is_proven |= written.zip(at.sequence).is_some_and(|(written, at)| written > at);
-        let whole =
+        is_proven_late |= written.zip(at.sequence).is_some_and(|(written, at)| written > at);
+        let has_all_events =
             |(entry, at): (&TermState, u64)| entry.from_start && self.seen.cover(entry.first, at);
-        (is_proven || entry.zip(at.sequence).is_some_and(whole)).then_some(false)
+        (is_proven_late || entry.zip(at.sequence).is_some_and(has_all_events)).then_some(false)
     }
 
     /// Whether the journal has every event of `term`. Always false for spans.
@@ -258,6 +277,8 @@ impl Process {
         let at = self.terms_seen.partition_point(|entry| entry.term < term);
         let entry = self.terms_seen.get(at).filter(|entry| entry.term == term && self.is_journal);
         let Some(entry) = entry else { return self.is_journal };
+
+        // A gap directly before or after the term's known events may hide more of them.
         let begins = entry.from_start
             || entry.first <= 1
             || self.accounted.cover(entry.first - 1, entry.first);

@@ -32,7 +32,8 @@ impl Ranges {
         });
     }
 
-    /// Closes the gaps that `repeated` lines explain exactly. `counts` is keyed by end time.
+    /// Closes the gaps that the journal's `repeated` lines, which count omitted events, explain
+    /// exactly. `counts` has each line's count, keyed by its end time.
     pub(super) fn bridged(&self, counts: &BTreeMap<u64, u64>) -> Ranges {
         let (mut bridged, mut counts) = (self.0.clone(), counts.iter().peekable());
         bridged.dedup_by(|(first, last), (_, before)| {
@@ -47,6 +48,7 @@ impl Ranges {
         Ranges(bridged)
     }
 
+    /// Whether every sequence number from `first` to `last` is in the set.
     pub(super) fn cover(&self, first: u64, last: u64) -> bool {
         let begun = &self.0[..self.0.partition_point(|(start, _)| start.0 <= first)];
         begun.last().is_some_and(|(_, end)| first.max(last) <= end.0)

@@ -70,6 +70,7 @@ impl Group {
         for given in term.granted_votes(self) {
             by_node.entry(&self.who(given.voter).node).or_default().push(given);
         }
+
         // A voter that did not record this vote may have granted others.
         for candidacy in &term.candidacies {
             let candidate = &self.who(candidacy.process).node;
@@ -80,6 +81,8 @@ impl Group {
                 }
             }
         }
+
+        // Votes for two candidates break the rule only if they came from the same disk.
         for (node, votes) in &by_node {
             let both_count = |one: &GrantedVote<'_>, other: &GrantedVote<'_>| {
                 one.voter == other.voter || (one.is_counted && other.is_counted)

@@ -1,4 +1,6 @@
 //! A measured difference between the clocks of two processes.
+//! A *step* is a jump of a wall clock, a *segment* the time between two steps, and *steady time*
+//! the wall time without the steps.
 
 use super::steps::Point;
 use super::{MILLISECOND, Nanos};

@@ -1,5 +1,7 @@
 //! Compares clocks by the messages of elections. A message arrives after it was sent, so a request
 //! and its response bound the difference from both sides.
+//! Such a pair is an *exchange*. *Steady time* is wall time without the jumps of a clock that was
+//! set. *Thinning* drops terms to bound memory.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +36,7 @@ pub(super) struct Messages {
 
 #[derive(Debug, Default)]
 struct Term {
+    /// The number of the `PERIOD` in which the term was first seen.
     period: u64,
     /// The term's first entry, if this process appended it as leader.
     appended: Option<(Stamp, LogId)>,
@@ -190,6 +193,7 @@ fn keep_first(first: &mut Option<Stamp>, at: Stamp) {
 
 /// Pairs the messages of all processes.
 pub(super) fn compare(processes: &Processes, tracks: &[Track]) -> Vec<Comparison> {
+    // Collect both sides' records by term, kind of request and sender.
     let mut rounds: BTreeMap<_, (Vec<Half<'_>>, Vec<Half<'_>>)> = BTreeMap::new();
     for (index, process) in processes.all.iter().enumerate() {
         for (number, term) in &process.messages.terms {
@@ -203,6 +207,7 @@ pub(super) fn compare(processes: &Processes, tracks: &[Track]) -> Vec<Comparison
         }
     }
 
+    // Collect the exchanges of each pair of processes, so that they can confirm each other.
     let mut pairs: BTreeMap<_, Vec<Exchange>> = BTreeMap::new();
     let mut add = |exchange: Exchange| {
         let Comparison { own, peer, quality, .. } = exchange.comparison;
@@ -229,6 +234,7 @@ pub(super) fn compare(processes: &Processes, tracks: &[Track]) -> Vec<Comparison
     pairs.values().flat_map(|all| (0..all.len()).filter_map(|at| confirmed(all, at))).collect()
 }
 
+/// Returns the item if there is exactly one.
 pub(super) fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
     let first = items.next()?;
     items.next().is_none().then_some(first)
@@ -299,6 +305,8 @@ fn broadcast(
 /// Narrows an exchange by its neighbours. Returns `None` if it proves nothing.
 fn confirmed(all: &[Exchange], index: usize) -> Option<Comparison> {
     let Exchange { mut comparison, mut is_certain } = all[index];
+
+    // An uncertain exchange counts if it shows no skew, or a compatible neighbour shows skew too.
     is_certain |= !comparison.shows_skew();
     let around = index.saturating_sub(NEIGHBOURS)..all.len().min(index + NEIGHBOURS + 1);
     for other in around.filter(|other| *other != index).map(|other| &all[other]) {

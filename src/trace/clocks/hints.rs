@@ -1,5 +1,7 @@
 //! Compares clocks between elections: by the offsets that a leader reports in `clocks_differ`, and
 //! by the moment at which a follower returns to its leader.
+//! A *step* is a jump of a wall clock, a *segment* the time between two steps, and *steady time*
+//! the wall time without the steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,9 +34,11 @@ pub(super) struct Hints {
     returns: Vec<Return>,
     /// When it first knew a leader, with the term and that leader.
     joined: Option<(Stamp, u64, Name)>,
+    /// When the process resumed after each pause.
     wakings: Vec<Stamp>,
 }
 
+/// A leader's measurement of how far a peer's clock is ahead of its own.
 #[derive(Debug)]
 struct Report {
     at: Stamp,
@@ -52,6 +56,7 @@ struct Return {
     silence: Option<Nanos>,
 }
 
+/// Pairs one process's hint with the same moment in another process.
 struct Matcher<'a> {
     processes: &'a Processes,
     tracks: &'a [Track],
@@ -207,6 +212,7 @@ impl Matcher<'_> {
             Some(Comparison::simultaneous(*term, *own, peer, AGREEMENT))
         };
 
+        // The best evidence is an offset that the leader reported at the return, and that fits it.
         for (own, seen) in returns.clone() {
             let mut reports = self.processes.all[own.process].hints.reports.iter();
             let reported = reports.find(|report| {
@@ -228,6 +234,7 @@ impl Matcher<'_> {
             return None;
         }
 
+        // A return at the same wall time shows that the clocks agree.
         let agrees = |own: &Side| (peer.point.wall() - own.point.wall()).abs() < STEP_MIN;
         if let Some((own, _)) = returns.clone().find(|(own, _)| agrees(own)) {
             return compare(own, 0);

@@ -1,5 +1,6 @@
 //! Decides which clocks are right. Comparisons give only differences, which leaves one constant
 //! open for each island (a set of processes whose clocks were compared).
+//! A *step* is a jump of a wall clock, and a *segment* the time between two steps.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,8 +16,10 @@ const RESTART_MAX: Nanos = 600 * SECOND;
 
 pub(super) struct Reference<'a> {
     processes: &'a Processes,
+    /// For each process, the one that its node ran before it. `successors` is the inverse.
     predecessors: Vec<Option<usize>>,
     successors: Vec<Option<usize>>,
+    /// For each process, whether the constant of its island is decided.
     is_settled: Vec<bool>,
     /// The pairs of a reporting leader and the peer that it named in `clocks_differ`.
     accusations: BTreeSet<(&'a Name, &'a Name)>,
@@ -70,6 +73,7 @@ impl<'a> Reference<'a> {
 
     /// Returns the constant to add to the island's offsets. Later islands may inherit from it.
     pub(super) fn settle(&mut self, island: &[usize], tracks: &mut [Track]) -> Nanos {
+        // A clock continues across a restart, so each settled neighbour proposes a constant.
         let mut inherited = Vec::new();
         for &process in island {
             for neighbour in self.neighbours(process).filter(|it| self.is_settled[*it]) {
@@ -103,6 +107,7 @@ impl<'a> Reference<'a> {
         let end = island.iter().map(|it| tracks[*it].correct(tracks[*it].steps.last())).max();
         let fitting = others_end.zip(end).map(|(others, own)| others - own);
 
+        // A party is a set of clocks that agree. The one with the most nodes wins.
         let parties = votes
             .chunk_by(|one, next| next.ahead - one.ahead <= AGREEMENT + one.error + next.error);
         let winner = parties.min_by_key(|party| {

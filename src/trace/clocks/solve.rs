@@ -1,5 +1,6 @@
 //! Carries offsets from process to process along the comparisons. A *meeting* is one process's
 //! comparisons with its peers at one time. An *island* is a set of processes that meetings connect.
+//! A *fix* is a process's known offset at one moment, and a *track* all of its fixes.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -19,8 +20,10 @@ struct Meeting {
 #[derive(Clone, Copy)]
 struct Clock {
     side: Side,
+    /// The middle of the measured range, which extends by `error` to each side.
     ahead: Nanos,
     error: Nanos,
+    /// The likeliest value in that range.
     likely: Nanos,
 }
 
@@ -73,6 +76,7 @@ pub(super) fn tracks(processes: &Processes) -> Vec<Track> {
     solver.tracks
 }
 
+/// Groups comparisons into meetings, keeping the most precise one for each peer.
 fn meetings(mut comparisons: Vec<Comparison>) -> Vec<Meeting> {
     let key = |it: &Comparison| {
         (it.quality, it.error() > AGREEMENT, it.term, it.own.process, it.own.point.segment)
@@ -166,6 +170,7 @@ impl Meeting {
             let fitting = simple.into_iter().flatten().find(|it| (it - measured).abs() <= error);
             let ahead = fitting.unwrap_or(anchor_ahead + clock.likely - anchor.likely);
 
+            // If an earlier fix predicted this offset, its error bounds the new one.
             let mut error = if ahead == 0 { error } else { error + (ahead - measured).abs() };
             if let Some(fix) = known.filter(|_| predicted == Some(ahead)) {
                 let carried = fix.error + drift(point.steady - fix.point.steady);
@@ -184,6 +189,7 @@ impl Meeting {
         let known: Vec<(Clock, &Fix)> = known.collect();
 
         // A clock may have jumped unnoticed, so prefer one whose prediction others share.
+        // `base` is the offset of the meeting's first clock that a fix implies.
         let base = |clock: &Clock, fix: &Fix| fix.predict(clock.side.point) - clock.likely;
         let (best, fix) = known.iter().min_by_key(|(clock, fix)| {
             let others = known.iter().map(|(other, fix)| base(other, fix));

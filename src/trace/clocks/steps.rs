@@ -1,5 +1,6 @@
 //! Finds the steps of one process's wall clock. The *origin* is wall time minus monotonic time,
 //! which changes when the wall clock is set. A *segment* is the time between two steps.
+//! *Steady time* is wall time without the steps.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +16,7 @@ const JITTER: Nanos = 20 * MILLISECOND;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stamp {
     pub(super) wall: u64,
+    /// The monotonic time.
     pub(super) local: Option<u64>,
 }
 
@@ -36,6 +38,7 @@ pub(super) struct Readings {
     walls: Option<(u64, u64)>,
     /// The least and the greatest origin, including those of spans that are in no run.
     origins: Option<(Nanos, Nanos)>,
+    /// The last start and sign of life read from a journal, kept to detect `is_ambiguous`.
     started: Option<Stamp>,
     last_sign: Option<Stamp>,
     /// One event has two wall times, as in an edited journal. Monotonic times then prove nothing.
@@ -135,6 +138,7 @@ impl Readings {
         }
     }
 
+    /// Extends the run before the monotonic time `local` if it has this origin, or starts a run.
     fn insert(&mut self, local: Nanos, origin: Nanos) {
         let before = match self.runs.last_entry() {
             Some(newest) if *newest.key() <= local => Some(newest.into_mut()),
@@ -156,6 +160,7 @@ impl Readings {
         self.runs.entry(local).or_insert(Run { first: local, last: local, origin });
     }
 
+    /// Joins the runs into segments, with a step wherever the origin moves by `STEP_MIN` or more.
     pub(super) fn steps(&self) -> Steps {
         if self.runs.is_empty() || self.is_ambiguous {
             let (first, last) = self.walls.unwrap_or_default();
@@ -188,6 +193,7 @@ impl Readings {
 }
 
 impl Steps {
+    /// Returns the segment and the steady time of a stamp.
     pub(super) fn locate(&self, stamp: Stamp) -> Point {
         let wall = Nanos::from(stamp.wall);
         let Some(local) = stamp.local.map(Nanos::from).filter(|_| !self.runs.is_empty()) else {

@@ -1,4 +1,6 @@
 //! The corrections of one process over time. A *fix* is its known offset at one moment.
+//! A *step* is a jump of the wall clock, a *segment* the time between two steps, and *steady time*
+//! the wall time without the steps.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,6 +45,7 @@ impl Track {
         point.wall() - self.ahead(point)
     }
 
+    /// Returns how far the wall clock is ahead of corrected time at `point`.
     pub(super) fn ahead(&self, point: Point) -> Nanos {
         // Spread drift evenly, so that corrected time does not jump. A larger change is no drift.
         if let [Some(before), Some(after)] = self.around(point) {

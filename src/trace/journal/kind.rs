@@ -148,6 +148,7 @@ impl KindReader<'_> {
         })
     }
 
+    /// Converts an event about a request or a reply.
     fn message(&mut self, name: &str) -> Option<Fact> {
         let (fields, method) = (self.fields, self.fields.text("kind")?);
         let ballot = match method {
@@ -226,7 +227,7 @@ impl KindReader<'_> {
     fn vote_counted(&mut self, ballot: Ballot) -> Option<Fact> {
         let fields = self.fields;
         let (granted, reason) = self.verdict()?;
-        let late = fields.flag("late").map(|late| !late);
+        let is_in_time = fields.flag("late").map(|late| !late);
         Some(Fact::VoteCounted {
             ballot,
             voter: self.name("from")?,
@@ -237,7 +238,7 @@ impl KindReader<'_> {
             },
             granted,
             reason,
-            counted: late.or_else(|| Some(fields.text("counted")? == "yes")),
+            counted: is_in_time.or_else(|| Some(fields.text("counted")? == "yes")),
             remaining: fields.duration("remainder"),
             peer_took: fields.duration("processing_time").or_else(|| fields.duration("worked")),
             request: fields.number("id"),
@@ -268,6 +269,7 @@ impl KindReader<'_> {
         if is_pre_vote { Ballot::PreVote } else { Ballot::Vote }
     }
 
+    /// Returns whether the request was granted, and the reason code.
     fn verdict(&mut self) -> Option<(bool, Name)> {
         match self.fields.get("verdict")? {
             Value::Object(refused) => Some((false, self.names.get(refused.text("Refused")?))),

@@ -9,6 +9,7 @@ use super::super::value::{Fields, Value};
 use super::Event;
 
 const DEPTH_MAX: u8 = 8;
+/// The initial capacity for the fields of an outermost object.
 const FIELDS: usize = 12;
 
 /// The bytes at which a text ends, or needs serde: a quote, a backslash, control characters.
@@ -49,6 +50,7 @@ pub(super) fn event<'a>(
     (scanner.0 == "}").then_some((who, event, kind))
 }
 
+/// Parses any JSON object, with serde as the fallback.
 pub(super) fn fields(text: &str) -> serde_json::Result<Fields<'_>> {
     let mut scanner = Scanner(text);
     match scanner.value(DEPTH_MAX) {
@@ -64,6 +66,7 @@ impl<'a> Scanner<'a> {
         Some(())
     }
 
+    /// Reads the literal `before`, and then a number.
     fn field(&mut self, before: &str) -> Option<u64> {
         self.take(before)?;
         self.number()
@@ -100,6 +103,7 @@ impl<'a> Scanner<'a> {
         (len == 1 || (len > 1 && !digits.starts_with('0'))).then_some(number)
     }
 
+    /// Reads a string whose opening quote is already consumed.
     fn text(&mut self) -> Option<&'a str> {
         let end = self.0.bytes().position(|byte| ENDS[usize::from(byte)])?;
         let (text, rest) = self.0.split_at_checked(end)?;
@@ -147,6 +151,8 @@ impl<'a> Scanner<'a> {
         }
     }
 
+    /// Reads an object of two numbers, each after its literal. Consumes nothing if it does not
+    /// match.
     fn pair(&mut self, first: &str, second: &str) -> Option<(u64, u64)> {
         let mut ahead = Scanner(self.0);
         let pair = (ahead.field(first)?, ahead.field(second)?);

@@ -21,6 +21,7 @@ fn role(role: Role) -> String {
     plain(role.code())
 }
 
+/// Returns the CSS class and the text of a voter's answer.
 pub(super) fn answer(answer: &Answer) -> (&'static str, String) {
     match answer {
         Answer::Granted => ("yes", "granted".to_owned()),
@@ -130,6 +131,7 @@ fn outcome(code: &str) -> String {
     }
 }
 
+/// Returns the election's trigger and each candidate's result, the winner first.
 pub(super) fn summary(election: &Election) -> String {
     let mut all: Vec<&Campaign> = election.campaigns.iter().collect();
     all.sort_by_key(|campaign| &campaign.candidate);
@@ -344,6 +346,7 @@ fn after_colon(text: Option<&Name>) -> String {
     clause(": ", text.map(|text| plain(text)))
 }
 
+/// Returns `value` prefixed with `before`, or an empty string without a value.
 fn clause(before: &str, value: Option<impl Display>) -> String {
     value.map(|value| format!("{before}{value}")).unwrap_or_default()
 }

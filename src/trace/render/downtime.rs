@@ -1,4 +1,5 @@
 //! Prepares the times without work for display, and assigns each election to the one it lies in.
+//! A *gap* is the history's record of such a time, and a *review* its diagnosis.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -158,6 +159,7 @@ fn containing_gap(gaps: &[Gap], election: &Election) -> Option<usize> {
     (gaps[last].until.0 >= time.from).then_some(last)
 }
 
+/// Whether the election, with the wait for former leases, explains the whole gap.
 fn accounts_for(election: &Election, gap: &Gap) -> bool {
     let time = election.whole();
     let may_work = election.won.as_ref().and_then(|era| era.exclusive).unwrap_or(Moment(time.to));

@@ -18,8 +18,10 @@ pub(super) struct Election {
     pub(super) incident: Option<Incident>,
     pub(super) time: Band,
     pub(super) campaigns: Vec<Campaign>,
+    /// The leaderships before and after, if this is a leader change.
     pub(super) previous: Option<Era>,
     pub(super) won: Option<Era>,
+    /// The leaderless time of a leader change, and its length as text.
     pub(super) outage: Option<(Band, String)>,
     /// The time without work that this is part of.
     pub(super) downtime: Option<Band>,
@@ -27,25 +29,34 @@ pub(super) struct Election {
     pub(super) is_clean_stop: bool,
 }
 
+/// Returns the elections in time order, with each campaign that had a round assigned to one.
 pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<Election> {
     let incidents = history.incidents();
     let mut all: Vec<Election> = incidents.iter().map(|one| Election::of(history, one)).collect();
-    // A winner may have started while the former leader still led.
+
+    // Date a winner by its election: it may have started while the former leader still led.
     let decisive = |campaign: &Campaign| campaign.elected.unwrap_or(campaign.at);
     campaigns.sort_by_key(decisive);
-    // The next incident, those that go on, and the election of the campaign before.
+
+    // Indexes into `all`, which begins with the incidents: the first incident not yet begun, those
+    // in progress, and the election of the previous campaign.
     let (mut next, mut open, mut last) = (0, Vec::new(), None::<usize>);
     for campaign in campaigns.into_iter().filter(|campaign| !campaign.rounds.is_empty()) {
+        // First choice: an incident in progress, preferably a leader change.
         let now = decisive(&campaign);
         let begun = incidents.partition_point(|incident| incident.from <= now);
         open.extend(std::mem::replace(&mut next, begun)..begun);
         open.retain(|at| incidents[*at].until.is_none_or(|until| now <= until));
         let within = open.iter().copied().max_by_key(|at| all[*at].outage.is_some());
+
+        // Second choice: the previous election or the next incident, if close and of the same term.
         let time = Band::new(campaign.at.0, campaign.end().0);
         let around = Band::new(time.from.saturating_sub(PAUSE), time.to.saturating_add(PAUSE));
         let mut near = last.into_iter().chain(Some(begun).filter(|at| *at < incidents.len()));
         let near =
             near.find(|at| all[*at].term() == campaign.term() && all[*at].time.meets(around));
+
+        // Otherwise the campaign starts an election without an incident.
         let at = within.or(near).unwrap_or_else(|| {
             let (incident, campaigns, previous, won, outage) = Default::default();
             all.push(Election {
@@ -60,6 +71,8 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
             });
             all.len() - 1
         });
+
+        // An election starts with its first campaign, and ends with its incident if it has one.
         let election = &mut all[at];
         if election.campaigns.is_empty() || time.from < election.time.from {
             election.time = Band::new(time.from, election.time.to);
@@ -70,6 +83,7 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
         election.campaigns.push(campaign);
         last = Some(at);
     }
+
     // An orderly shutdown of the whole group is its state, and no outage.
     if history.health().status == Status::Stopped {
         all.retain(|election| !election.is_open() || !election.campaigns.is_empty());
@@ -109,6 +123,7 @@ impl Election {
         self.incident.as_ref().is_some_and(|incident| incident.until.is_none())
     }
 
+    /// Returns the time of the election together with its leaderless time.
     pub(super) fn whole(&self) -> Band {
         self.outage.as_ref().map_or(self.time, |(outage, _)| outage.with(self.time))
     }

@@ -53,21 +53,26 @@ pub(super) const OUTAGES: [Mark; 2] =
 
 pub(super) fn lane(history: &History, node: &Name) -> Lane {
     let (mut lane, (first, last)) = (Lane::new(), history.span());
+
+    // Replay the events of each of the node's processes.
     let mut processes = history.processes().filter(|process| process.node == *node).peekable();
     while let Some(process) = processes.next() {
-        let mut open =
+        let mut builder =
             LaneBuilder { lane: &mut lane, role: None, from: process.first.0, open: Vec::new() };
         let events = history.during(process.first, process.last).iter();
-        events.filter(|event| event.node() == node).for_each(|event| open.apply(event));
-        open.end(process.last.0);
+        events.filter(|event| event.node() == node).for_each(|event| builder.apply(event));
+        builder.end(process.last.0);
         let next = processes.peek().map_or(last, |next| next.first);
         let stopped = process.is_stopped.then_some(Band::new(process.last.0, next.0));
         lane.entry("stopped").or_default().extend(stopped);
     }
+
     // Followers prove a leadership also where the leader has no records.
     let led = history.eras().iter().filter(|era| era.leader == *node);
     let led = led.map(|era| Band::new(era.since.0, era.led_until().0));
     lane.entry("leader").or_default().extend(led);
+
+    // Any time without a known role is drawn as "no record".
     let roles = ROLES.iter().filter_map(|role| lane.get(role.0)).flatten();
     let known = joined(roles.copied().collect());
     let starts = [first.0].into_iter().chain(known.iter().map(|band| band.to));
@@ -75,6 +80,7 @@ pub(super) fn lane(history: &History, node: &Name) -> Lane {
     let gone = starts.zip(ends).filter(|(from, to)| from < to);
     lane.insert("gone", gone.map(|(from, to)| Band::new(from, to)).collect());
     let mut lane: Lane = lane.into_iter().map(|(class, bands)| (class, joined(bands))).collect();
+
     // A lease expires during a pause, but that is recorded only afterwards.
     let pauses = lane.get("pause").cloned().unwrap_or_default();
     for lease in lane.entry("lease").or_default() {
@@ -112,6 +118,7 @@ fn is_unproven(history: &History, run: Band) -> bool {
     history.work.get(at).is_some_and(|stretch| stretch.work == Work::Unproven)
 }
 
+/// Sorts bands, and merges those that touch or overlap.
 pub(super) fn joined(mut bands: Vec<Band>) -> Vec<Band> {
     bands.sort_by_key(|band| band.from);
     bands.dedup_by(|next, last| {
@@ -122,10 +129,13 @@ pub(super) fn joined(mut bands: Vec<Band>) -> Vec<Band> {
     bands
 }
 
+/// Converts the events of one process to bands.
 struct LaneBuilder<'l> {
     lane: &'l mut Lane,
     role: Option<Role>,
+    /// When the current role began.
     from: u64,
+    /// The CSS class and start of each activity in progress.
     open: Vec<(&'static str, u64)>,
 }
 
@@ -163,6 +173,7 @@ impl LaneBuilder<'_> {
             }
             _ => {}
         }
+
         if role.is_some() && self.role.is_some() && role != self.role {
             self.end_role(at);
         }
@@ -173,6 +184,7 @@ impl LaneBuilder<'_> {
         self.lane.entry(class).or_default().push(Band::new(from, to));
     }
 
+    /// Starts or ends a band of `class`, unless it is already in that state.
     fn switch(&mut self, class: &'static str, is_on: bool, at: u64) {
         match (self.open.iter().position(|(open, _)| *open == class), is_on) {
             (None, true) => self.open.push((class, at)),

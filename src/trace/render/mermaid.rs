@@ -68,6 +68,7 @@ impl Diagram<'_> {
                 self.line("end");
             }
         }
+
         let (Some(led), [_, ..]) = (&election.won, &election.campaigns[..]) else { return };
         let after = length(led.since.0.saturating_sub(election.time.from));
         let text = format!("leader of T{}, {after} after the first campaign", led.term);
@@ -80,6 +81,7 @@ impl Diagram<'_> {
             let (arrow, voter) = (vote.handled.map_or("-x", |_| "->>"), self.id(&vote.voter));
             self.line(&format!("{candidate}{arrow}{voter}: {ballot} T{}?", round.term));
         }
+
         let mut votes: Vec<&Vote> = round.votes.iter().collect();
         votes.sort_by_key(|vote| vote.returned.or(vote.handled.map(|(_, answered)| answered)));
         for vote in votes {
@@ -95,8 +97,9 @@ impl Diagram<'_> {
 
 /// Escapes everything that is special in Mermaid or HTML as a numeric entity.
 fn plain(text: &str) -> String {
-    let is_word = text.trim().eq_ignore_ascii_case("end");
-    let escape = |c: char| match !is_word && (c.is_alphanumeric() || " .,-_/()".contains(c)) {
+    // `end` is a Mermaid keyword, so all of its letters are escaped.
+    let is_keyword = text.trim().eq_ignore_ascii_case("end");
+    let escape = |c: char| match !is_keyword && (c.is_alphanumeric() || " .,-_/()".contains(c)) {
         true => c.to_string(),
         false => format!("#{};", u32::from(c)),
     };

@@ -7,6 +7,7 @@ use super::{GroupChart, describe};
 use crate::trace::Fact;
 use crate::trace::explain::{Answer, Moment};
 
+/// An arrow between the lanes with the indexes `from` and `to`.
 #[derive(Debug)]
 pub(super) struct Message {
     pub(super) from: usize,
@@ -25,6 +26,8 @@ pub(super) fn messages(group: &GroupChart, election: &Election) -> Vec<Message> 
         let (arrived, note) = (arrived.map(|at| at.max(sent).0), note.to_owned());
         found.push(Message { from, to, sent: sent.0, arrived, class, note });
     };
+
+    // Vote requests and their responses.
     for round in election.rounds() {
         for vote in &round.votes {
             let (received, (_, why)) =
@@ -40,7 +43,9 @@ pub(super) fn messages(group: &GroupChart, election: &Election) -> Vec<Message> 
             }
         }
     }
+
     // A hand-over, the first call of the new leader, and its acknowledgements.
+    // Remember when each was sent, and draw it at the event that shows its arrival.
     let (mut called, mut acknowledged, mut handed) = (HashMap::new(), HashMap::new(), None);
     for event in group.events(election.whole().widened()) {
         let (me, at) = (event.node(), event.at);

@@ -25,19 +25,24 @@ impl Graph {
 }
 
 fn network(graph: &Graph) -> String {
+    // Keep the nodes that led most often, and then the busiest.
     let mut order: Vec<&Name> = graph.nodes.keys().collect();
     order.sort_by_key(|name| Reverse((graph.nodes[*name].led, graph.nodes[*name].requests)));
     let left_out = order.len().saturating_sub(NODES_MAX);
     order.truncate(NODES_MAX);
     let numbers: BTreeMap<&Name, usize> = order.iter().copied().zip(0..).collect();
+
     let (mut arrows, mut edges) = (Vec::new(), Vec::new());
     for (ends, edge) in &graph.edges {
         let Some((from, to)) = numbers.get(&ends.0).zip(numbers.get(&ends.1)) else { continue };
         arrows.push(Arrow::new(*from, *to, width(&edge.label()) + 14.0));
         edges.push((edge, ends));
     }
-    let boxes = order.iter().map(|name| width(&printable(name)).max(width(&below(graph, name))));
+
+    // Size each box to fit its name and subtitle.
+    let boxes = order.iter().map(|name| width(&printable(name)).max(width(&subtitle(graph, name))));
     let layout = Layout::of(&boxes.map(|text| text + 26.0).collect::<Vec<_>>(), arrows);
+
     let mut picture = Picture {
         graph,
         svg: Svg::default(),
@@ -50,6 +55,8 @@ fn network(graph: &Graph) -> String {
     for (place, name) in layout.places.iter().zip(&order) {
         picture.place(place, name);
     }
+
+    // List the findings below the graph, and grow the image to fit them.
     let (mut wide, mut y) = (layout.width, layout.height + 14.0);
     let more = (left_out > 0).then(|| format!("{left_out} more with fewer requests are not shown"));
     for line in graph.findings().into_iter().chain(more) {
@@ -59,7 +66,7 @@ fn network(graph: &Graph) -> String {
     picture.svg.svg(&format!("Call graph of {} requests", graph.requests), wide, y, STYLE)
 }
 
-fn below(graph: &Graph, name: &Name) -> String {
+fn subtitle(graph: &Graph, name: &Name) -> String {
     let Some(node) = graph.nodes.get(name) else { return String::new() };
     match (node.led, node.requests, graph.leader.as_ref() == Some(name)) {
         (0, 1, _) => "1 request".to_owned(),
@@ -73,7 +80,9 @@ fn below(graph: &Graph, name: &Name) -> String {
 struct Picture<'g> {
     graph: &'g Graph,
     svg: Svg,
+    /// The single points of failure.
     single: BTreeSet<&'g Name>,
+    /// The largest total duration of an edge, in seconds. Arrow widths are relative to it.
     longest: f64,
 }
 
@@ -98,6 +107,7 @@ impl Picture<'_> {
         self.svg.text(class, arrow.label.0, arrow.label.1, f64::MAX, &edge.label());
     }
 
+    /// Draws a node's box.
     fn place(&mut self, place: &Place, name: &Name) {
         let Some(node) = self.graph.nodes.get(name) else { return };
         let class = match () {
@@ -114,6 +124,6 @@ impl Picture<'_> {
         );
         let (middle, half) = (x + width / 2.0, y + height / 2.0);
         self.svg.text("ink name middle", middle, half - 3.0, *width, &printable(name));
-        self.svg.text("soft middle", middle, half + 12.0, *width, &below(self.graph, name));
+        self.svg.text("soft middle", middle, half + 12.0, *width, &subtitle(self.graph, name));
     }
 }

@@ -1,4 +1,9 @@
 //! Renders the HTML page: compact JSON data in a self-contained template.
+//!
+//! A *band* is a time range, a *lane* one node's row of bands, an *era* one leadership, and a
+//! *downtime* a time without work. A *review* is the diagnosis that `hustings why` prints. To keep
+//! the page small, only some elections of a long trace are *detailed*: shown with their rounds,
+//! messages and events.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -45,6 +50,8 @@ pub(super) fn page(chart: &Chart) -> String {
         ("{{data}}", data),
         ("{{tasks}}", TASKS.to_owned()),
     ];
+
+    // Fill the placeholders in one pass, so that inserted text is never taken for a placeholder.
     let (mut page, mut rest) = (String::new(), TEMPLATE);
     for (place, text) in parts {
         let (before, after) = rest.split_once(place).unwrap_or((rest, ""));
@@ -71,14 +78,16 @@ struct GroupData {
     start: u64,
     length: u64,
     state: String,
+    /// Each node's bands (from, to), by CSS class.
     lanes: Vec<BTreeMap<&'static str, Vec<(u64, u64)>>>,
     /// Node, term, from, to.
     leaders: Vec<(Option<usize>, u64, u64, u64)>,
+    /// The leaderless intervals, and the unobserved ones.
     outages: [Vec<(u64, u64)>; 2],
     /// In the order of [`WORK`].
     work: [Vec<(u64, u64)>; 5],
     has_work: bool,
-    /// From, to, text.
+    /// The labels that give the length of each outage: from, to, text.
     figures: Vec<(u64, u64, String)>,
     downtimes: Vec<Value>,
     /// Whether only the election of one term was asked for.
@@ -92,7 +101,7 @@ struct GroupData {
     files: Vec<String>,
 }
 
-/// From, to, sent, arrived, class, note.
+/// Sender, receiver, time sent, time of arrival, CSS class, and the index of the note in `texts`.
 type MessageData = (usize, usize, u64, Option<u64>, &'static str, usize);
 
 /// The visible time range. Converts times to microseconds from its start.
@@ -110,6 +119,7 @@ impl Viewport {
     }
 }
 
+/// A string table, so that a repeated text is stored once.
 #[derive(Default)]
 struct Texts {
     numbers: HashMap<String, usize>,
@@ -117,6 +127,7 @@ struct Texts {
 }
 
 impl Texts {
+    /// Returns the index of `text`, adding it if it is new.
     fn number(&mut self, text: String) -> usize {
         *self.numbers.entry(text).or_insert_with_key(|text| {
             self.all.push(printable(text).into_owned());
@@ -127,68 +138,84 @@ impl Texts {
 
 impl GroupData {
     fn of(group: &GroupChart) -> GroupData {
-        let (history, since) = (&group.history, Viewport(group.shown));
+        let history = &group.history;
+        let view = Viewport(group.shown);
         let (mut texts, mut files) = (Texts::default(), Texts::default());
-        let (mut elections, mut arrows, mut whole) = (Vec::new(), Vec::new(), Vec::new());
+
+        // List every election, and add details and a review to those selected for them.
+        let (mut elections, mut arrows, mut detailed_times) = (Vec::new(), Vec::new(), Vec::new());
         let reviewer = Reviewer::new(&group.history);
-        for (election, (is_whole, is_reviewed)) in group.elections.iter().zip(detailed(group)) {
-            let mut data = listed(group, election, since);
-            if is_whole {
+        for (election, (is_detailed, is_reviewed)) in
+            group.elections.iter().zip(select_detail(group))
+        {
+            let mut data = election_row(group, election, view);
+            if is_detailed {
                 data["rounds"] =
-                    election.rows().iter().map(|row| round(group, row.0, row.1)).collect();
+                    election.rows().iter().map(|row| round_row(group, row.0, row.1)).collect();
                 arrows.extend(messages(group, election));
-                whole.push(election.time.widened());
+                detailed_times.push(election.time.widened());
             }
             if is_reviewed {
-                data["review"] = reviewed(&reviewer, election).into();
+                data["review"] = election_review(&reviewer, election).into();
             }
             elections.push(data);
         }
         arrows.sort_by_key(|message| message.sent);
-        let (whole, is_short) = (joined(whole), group.events(group.shown).len() <= EVENTS_MAX);
-        let is_whole = |at: u64| {
-            let next = whole.get(whole.partition_point(|time| time.to < at));
-            is_short || next.is_some_and(|time| time.has(at))
+
+        // If all events fit, the page has full detail throughout. Otherwise it has that only around
+        // the detailed elections.
+        let detailed_times = joined(detailed_times);
+        let all_events_fit = group.events(group.shown).len() <= EVENTS_MAX;
+        let has_detail_at = |at: u64| {
+            let next = detailed_times.get(detailed_times.partition_point(|time| time.to < at));
+            all_events_fit || next.is_some_and(|time| time.has(at))
         };
         let bands = |(class, all): (&&'static str, &Vec<Band>)| {
-            let is_few = !matches!(*class, "write" | "promise");
-            (*class, since.bands(all.iter().filter(|band| is_few || is_whole(band.from))))
+            // Disk writes and lease grants are too many to draw outside the detailed times.
+            let is_sparse = !matches!(*class, "write" | "promise");
+            (*class, view.bands(all.iter().filter(|band| is_sparse || has_detail_at(band.from))))
         };
+
+        // Build the event list. Rare events come on top of the budget for detailed elections, so
+        // the hard limit is higher.
         let events = group.events(group.shown).iter().filter_map(|event| {
             let Event { at, record } = event;
-            let is_listed = !is_noise(event) && (is_whole(at.0) || is_rare(&record.fact));
+            let is_listed = !is_noise(event) && (has_detail_at(at.0) || is_rare(&record.fact));
             let node = group.node(event.node()).filter(|_| is_listed)?;
             let text = texts.number(record.fact.told(record.term));
             let file = files.number(record.source.file.to_string());
             let trace = record.source.span.map(|(trace, _)| format!("{trace:032x}"));
-            Some((since.at(at.0), node, text, file, record.source.line, trace))
+            Some((view.at(at.0), node, text, file, record.source.line, trace))
         });
         let events = events.take(2 * EVENTS_MAX).collect();
+
+        // Convert messages and leaderships to the tuples that the script reads.
         let arrow = |Message { from, to, sent, arrived, class, note }| {
-            (from, to, since.at(sent), arrived.map(|at| since.at(at)), class, texts.number(note))
+            (from, to, view.at(sent), arrived.map(|at| view.at(at)), class, texts.number(note))
         };
         let leaders = history.eras().iter().filter_map(|era| {
             let led = Band::new(era.since.0, era.led_until().0);
-            let (from, to) = (since.at(led.from), since.at(led.to));
+            let (from, to) = (view.at(led.from), view.at(led.to));
             led.meets(group.shown).then(|| (group.node(&era.leader), era.term, from, to))
         });
+
         GroupData {
             name: group.name.clone(),
             nodes: group.nodes.iter().map(ToString::to_string).collect(),
             start: group.shown.from / 1000,
             length: group.shown.len() / 1000,
-            state: state(group),
+            state: health_text(group),
             lanes: group.lanes.iter().map(|lane| lane.iter().map(bands).collect()).collect(),
             leaders: leaders.collect(),
-            outages: group.outages.each_ref().map(|bands| since.bands(bands.iter())),
-            work: group.work.each_ref().map(|bands| since.bands(bands.iter())),
+            outages: group.outages.each_ref().map(|bands| view.bands(bands.iter())),
+            work: group.work.each_ref().map(|bands| view.bands(bands.iter())),
             has_work: group.has_work,
-            figures: figures(group, since),
-            downtimes: group.downtimes.iter().map(|one| listed_downtime(one, since)).collect(),
+            figures: figures(group, view),
+            downtimes: group.downtimes.iter().map(|one| listed_downtime(one, view)).collect(),
             is_one_term: matches!(group.part, Part::Term(_)),
             elections,
             messages: arrows.into_iter().map(arrow).collect(),
-            tasks: TasksData::of(group, since, &mut texts),
+            tasks: TasksData::of(group, view, &mut texts),
             events,
             texts: texts.all,
             files: without_folder(&files.all),
@@ -196,18 +223,19 @@ impl GroupData {
     }
 }
 
-fn state(group: &GroupChart) -> String {
+fn health_text(group: &GroupChart) -> String {
     if group.history.events.is_empty() {
         return "Agent traces without elections".to_owned();
     }
     printable(&group.history.health().to_string()).into_owned()
 }
 
-fn figures(group: &GroupChart, since: Viewport) -> Vec<(u64, u64, String)> {
+fn figures(group: &GroupChart, view: Viewport) -> Vec<(u64, u64, String)> {
     let figures = group.figures().into_iter();
-    figures.map(|(time, text)| (since.at(time.from), since.at(time.to), text)).collect()
+    figures.map(|(time, text)| (view.at(time.from), view.at(time.to), text)).collect()
 }
 
+/// Strips the directory that all paths share.
 fn without_folder(files: &[String]) -> Vec<String> {
     let folder = |path: &str| path.rfind(['/', '\\']).map_or(0, |at| at + 1);
     let Some(first) = files.first() else { return Vec::new() };
@@ -253,8 +281,9 @@ fn is_noise(event: &Event) -> bool {
     }
 }
 
-/// Selects the elections that get (events, a diagnosis): the newest, then the longest outages.
-fn detailed(group: &GroupChart) -> Vec<(bool, bool)> {
+/// Returns `(is_detailed, is_reviewed)` for each election. The newest has priority, and then those
+/// with the longest outages.
+fn select_detail(group: &GroupChart) -> Vec<(bool, bool)> {
     let mut order: Vec<(usize, &Election)> = group.elections.iter().enumerate().collect();
     let (mut detailed, mut listed) = (vec![(false, false); order.len()], 0);
     order.sort_by_key(|(at, election)| {
@@ -264,6 +293,8 @@ fn detailed(group: &GroupChart) -> Vec<(bool, bool)> {
         let leaderless = election.outage.as_ref().map(|(time, _)| time.len());
         Reverse((at + 1 == detailed.len(), !is_nested, leaderless))
     });
+
+    // Spend the budget of events in that order.
     for (rank, (at, election)) in order.into_iter().enumerate() {
         let events = group.events(election.time.widened()).len();
         let fits = listed + events <= EVENTS_MAX;
@@ -273,7 +304,8 @@ fn detailed(group: &GroupChart) -> Vec<(bool, bool)> {
     detailed
 }
 
-fn listed(group: &GroupChart, election: &Election, since: Viewport) -> Value {
+/// Returns an election's entry in the page's list, without rounds or review.
+fn election_row(group: &GroupChart, election: &Election, view: Viewport) -> Value {
     let incident = election.incident.as_ref();
     let phases = incident.map(|incident| phases(&group.history, incident)).unwrap_or_default();
     let phases: Vec<_> = phases.iter().map(|(name, took)| (name, nanos(*took) / 1000)).collect();
@@ -282,14 +314,14 @@ fn listed(group: &GroupChart, election: &Election, since: Viewport) -> Value {
     json!({
         "term": election.term(),
         "at": began.unwrap_or(Moment(election.time.from)).clock(),
-        "from": since.at(election.time.from),
-        "to": since.at(election.time.to),
+        "from": view.at(election.time.from),
+        "to": view.at(election.time.to),
         "headline": describe::headline(election),
         "summary": describe::summary(election),
         "first": election.won.is_some() && election.previous.is_none(),
         "open": election.is_open(),
         // It may begin before what is shown.
-        "outage": outage.map(|(of, text)| (since.at(of.from), since.at(of.to), of.len() / 1000, text)),
+        "outage": outage.map(|(of, text)| (view.at(of.from), view.at(of.to), of.len() / 1000, text)),
         "downtime": downtime_index(group, election),
         "phases": phases,
     })
@@ -300,7 +332,8 @@ fn downtime_index(group: &GroupChart, election: &Election) -> Option<usize> {
     group.downtimes.binary_search_by_key(&from, |downtime| downtime.time.from).ok()
 }
 
-fn listed_downtime(downtime: &Downtime, since: Viewport) -> Value {
+/// Returns a downtime's length and, unless an election stands for it, its entry in the list.
+fn listed_downtime(downtime: &Downtime, view: Viewport) -> Value {
     let mut data = json!({
         "figure": downtime.figure,
         "lasted": nanos(downtime.lasted) / 1000,
@@ -314,8 +347,8 @@ fn listed_downtime(downtime: &Downtime, since: Viewport) -> Value {
     data["row"] = json!({
         "term": null,
         "at": Moment(downtime.time.from).clock(),
-        "from": since.at(downtime.time.from),
-        "to": since.at(downtime.time.to),
+        "from": view.at(downtime.time.from),
+        "to": view.at(downtime.time.to),
         "headline": printable(&describe::downtime_headline(downtime)),
         "summary": describe::downtime_summary(downtime),
         "first": downtime.is_first && is_routine,
@@ -329,11 +362,12 @@ fn listed_downtime(downtime: &Downtime, since: Viewport) -> Value {
     data
 }
 
-fn reviewed(reviewer: &Reviewer<'_>, election: &Election) -> Option<Value> {
+fn election_review(reviewer: &Reviewer<'_>, election: &Election) -> Option<Value> {
     let review = reviewer.at(election.incident.as_ref()?.from);
     review_lines(&review, review.duration()?)
 }
 
+/// Returns a review as `[label, text]` lines; `None` if it has no explanation.
 fn review_lines(review: &Review, duration: String) -> Option<Value> {
     let explanation = review.explanation.as_ref()?;
     let mut lines = vec![("Cause", explanation.cause.summary())];
@@ -349,7 +383,7 @@ fn review_lines(review: &Review, duration: String) -> Option<Value> {
 }
 
 /// Returns a round's title, candidate, result and votes (voter, class, answer, duration).
-fn round(group: &GroupChart, round: &Round, times: usize) -> Value {
+fn round_row(group: &GroupChart, round: &Round, times: usize) -> Value {
     let vote = |vote: &Vote| {
         let (class, text) = describe::answer(&vote.answer);
         (group.node(&vote.voter), class, text, vote.took().map(|took| nanos(took) / 1000))

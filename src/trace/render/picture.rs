@@ -14,6 +14,7 @@ const RIGHT: f64 = 16.0;
 const LANE: f64 = 56.0;
 const WORK_LANE: f64 = 18.0;
 const ROWS_MAX: usize = 12;
+/// The most outages that are labelled on one axis.
 const NAMED_MAX: usize = 30;
 /// The fraction of its arrow that is drawn for a lost message.
 const STUB: f64 = 0.35;
@@ -31,12 +32,15 @@ pub(super) fn picture(groups: &[GroupChart]) -> String {
 
 struct Picture {
     svg: Svg,
+    /// The top of the free space. Drawing proceeds downwards.
     y: f64,
 }
 
 impl Picture {
     fn group(&mut self, group: &GroupChart) {
         let (elections, rest) = group.first();
+
+        // An overview adds nothing if one election's card covers the same time.
         if !matches!(&elections[..], [one] if one.time.widened() == group.shown) {
             self.heading(&format!("{} · {}", group.name, group.shown));
             self.overview(group);
@@ -109,6 +113,7 @@ impl Picture {
         bottom
     }
 
+    /// Draws the lane that shows whether the group's work ran.
     fn work(&mut self, group: &GroupChart, axis: &Axis, middle: f64) {
         self.svg.text("ink end", LEFT - 8.0, middle + 4.0, LEFT - 12.0, "work");
         for (Mark(class, _, y, height), bands) in WORK.iter().zip(&group.work) {
@@ -138,6 +143,7 @@ impl Picture {
         self.y += 12.0;
     }
 
+    /// Labels outages with their lengths, the longest first, where there is room.
     fn name_outages(&mut self, group: &GroupChart, axis: &Axis, y: f64) {
         let figures = group.figures();
         let visible = figures.iter().filter(|(time, _)| time.meets(axis.time));
@@ -164,11 +170,13 @@ impl Picture {
         self.y = y + 28.0;
     }
 
+    /// Draws the lanes during one election, with its messages as arrows.
     fn card(&mut self, group: &GroupChart, election: &Election) {
         let axis = Axis { time: election.time.widened(), left: LEFT, width: WIDTH - LEFT - RIGHT };
         let top = self.y + 14.0;
         let bottom = self.lanes(group, &axis, top, top + WORK_LANE, LANE);
         let middle = |node: usize| top + WORK_LANE + LANE * (node as f64 + 0.5);
+
         let mut notes = Vec::new();
         let shown = messages(group, election).into_iter().filter(|one| axis.time.has(one.sent));
         for message in shown.take(ARROWS_MAX) {
@@ -187,6 +195,7 @@ impl Picture {
                 notes.push((stub.0 + 8.0, stub.1 + 4.0, message.note));
             }
         }
+
         // Reasons are written where there is room; the table below has them all.
         let mut taken = LabelSpace::default();
         for (x, y, note) in notes {
@@ -197,6 +206,7 @@ impl Picture {
         self.axis(&axis, bottom, Some(election.time.from));
     }
 
+    /// Draws a table of votes, with a row per round and a column per node.
     fn votes(&mut self, group: &GroupChart, election: &Election) {
         const ROUND: f64 = 170.0;
         let rows = election.rows();
@@ -206,6 +216,7 @@ impl Picture {
             self.svg.text("soft", x(name).unwrap_or(0.0), self.y + 10.0, column - 6.0, name);
         }
         self.y += 16.0;
+
         for (round, times) in rows.iter().take(ROWS_MAX) {
             let y = self.y + 13.0;
             self.svg.line("line", (RIGHT, self.y), (WIDTH - RIGHT, self.y));
@@ -220,6 +231,7 @@ impl Picture {
             }
             self.y += 18.0;
         }
+
         let rest: usize = rows.iter().skip(ROWS_MAX).map(|(_, times)| times).sum();
         if rest > 0 {
             self.remark(&format!("and {rest} more rounds"));
@@ -227,6 +239,7 @@ impl Picture {
         self.y += 18.0;
     }
 
+    /// Draws a legend of the marks that the image uses.
     fn legend(&mut self) {
         let mut x = RIGHT;
         for Mark(class, name, _, height) in

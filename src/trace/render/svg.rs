@@ -38,27 +38,28 @@ impl Axis {
     /// Keeps only mostly covered buckets if bands are dense, so brief states do not fill a lane.
     pub(super) fn downsample(&self, bands: &[Band]) -> Vec<Band> {
         const PLACES: u64 = 800;
-        let wide = self.time.len() / PLACES;
-        if bands.len() < PLACES as usize || wide == 0 {
+        let bucket_width = self.time.len() / PLACES;
+        if bands.len() < PLACES as usize || bucket_width == 0 {
             return bands.to_vec();
         }
-        let place = |at: u64| {
-            let from = self.time.from + at * wide;
-            Band { from, to: from + wide }
+        let bucket = |at: u64| {
+            let from = self.time.from + at * bucket_width;
+            Band { from, to: from + bucket_width }
         };
-        let mut taken = vec![0; PLACES as usize];
+        let mut covered = vec![0; PLACES as usize];
         for band in bands.iter().filter(|band| band.meets(self.time)) {
-            let first = band.from.saturating_sub(self.time.from) / wide;
-            for at in (first..PLACES).take_while(|at| place(*at).from < band.to) {
-                let (from, to) = (band.from.max(place(at).from), band.to.min(place(at).to));
-                taken[at as usize] += to.saturating_sub(from);
+            let first = band.from.saturating_sub(self.time.from) / bucket_width;
+            for at in (first..PLACES).take_while(|at| bucket(*at).from < band.to) {
+                let (from, to) = (band.from.max(bucket(at).from), band.to.min(bucket(at).to));
+                covered[at as usize] += to.saturating_sub(from);
             }
         }
-        (0..PLACES).filter(|at| taken[*at as usize] > wide / 2).map(place).collect()
+        (0..PLACES).filter(|at| covered[*at as usize] > bucket_width / 2).map(bucket).collect()
     }
 
     /// Returns up to seven ticks, labelled relative to `origin` or with the time of day.
     pub(super) fn ticks(&self, origin: Option<u64>) -> Vec<(f64, String)> {
+        // Choose a round step: 1, 2 or 5 times a power of ten, or a clock unit from 5 minutes on.
         let steps = (0..19).flat_map(|power| [1, 2, 5].map(|step| step * 10_u64.pow(power)));
         let minutes = [60, 300, 900, 3600, 10_800, 21_600, 43_200, 86_400, 604_800]
             .map(|seconds| seconds * 1_000_000_000);
@@ -69,11 +70,14 @@ impl Axis {
             false => minutes.into_iter().find(fits).or(steps.clone().find(fits)),
         };
         let Some(step) = step else { return Vec::new() };
+
+        // Align the ticks so that one falls on the origin.
         let zero = origin.unwrap_or_default() % step;
         let first = self.time.from.saturating_sub(zero).div_ceil(step).saturating_mul(step);
         let all =
             std::iter::successors(Some(first.saturating_add(zero)), |at| at.checked_add(step));
         let all = all.take_while(|at| *at <= self.time.to);
+
         let name = |at: u64| match origin {
             Some(origin) if at == origin => "0".to_owned(),
             Some(origin) if at < origin => format!("-{}", length(origin - at)),
@@ -137,6 +141,7 @@ impl Svg {
         );
     }
 
+    /// Draws a tick for `yes`, a cross for `no`, and otherwise a dash.
     pub(super) fn verdict(&mut self, class: &str, x: f64, y: f64) {
         let mark = match class {
             "yes" => "m-4 0l3 3l5-6",
@@ -180,6 +185,7 @@ pub(super) fn labels(names: &[Name]) -> Vec<String> {
     names.iter().map(|name| format!("{mark}{}", rest(name))).collect()
 }
 
+/// Estimates the width of normal text in pixels.
 pub(super) fn width(text: &str) -> f64 {
     text.chars().count() as f64 * 11.0 * CHARACTER
 }

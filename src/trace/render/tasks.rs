@@ -13,6 +13,7 @@ const AGENTS_MAX: usize = 12;
 
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
+    /// The busiest agents, each with the time ranges in which it worked.
     pub(super) agents: Vec<(Name, Vec<Band>)>,
     /// The time range of each task. `waits` has the ranges in which a task was stalled.
     pub(super) open: Vec<Band>,
@@ -26,8 +27,11 @@ pub(super) struct Tasks {
 /// Corrects the clocks of the acts as for the elections, and groups them into requests.
 pub(super) fn corrected(mut acts: Vec<Act>, histories: &[History]) -> Vec<Request> {
     const HOUR: u64 = 3_600_000_000_000;
+
+    // Clock offsets are computed once per group and hour.
     let mut hours = HashMap::new();
     for act in &mut acts {
+        // An election id begins with `cluster/group`.
         let mut named = act.election.as_deref().unwrap_or_default().split('/');
         let named = (named.next(), named.next());
         let known = histories.iter().position(|of| named == (Some(&of.cluster), Some(&of.group)));
@@ -51,6 +55,7 @@ impl Tasks {
             request.group().map_or(is_only_group, |name| group.is_none_or(|group| name == group))
         };
         let mut listed: Vec<Request> = requests.extract_if(.., is_of).collect();
+
         let mut worked: BTreeMap<Name, Vec<Band>> = BTreeMap::new();
         let (mut open, mut waits) = (Vec::new(), Vec::new());
         for request in &listed {
@@ -66,11 +71,13 @@ impl Tasks {
                 }
             }
         }
+
         let all = listed.len();
         listed.sort_by_cached_key(|request| {
             Reverse((request.failures() > 0, request.resumed > 0, request.lasted))
         });
         listed.truncate(LISTED_MAX);
+
         let mut agents = Vec::from_iter(worked);
         agents.sort_by_key(|(_, worked)| Reverse(worked.len()));
         agents.truncate(AGENTS_MAX);

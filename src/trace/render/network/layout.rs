@@ -28,6 +28,7 @@ pub(super) struct Place {
     pub(super) width: f64,
     pub(super) height: f64,
     column: usize,
+    /// The indexes of the places from which forward arrows lead here.
     before: Vec<usize>,
 }
 
@@ -37,6 +38,7 @@ pub(super) struct Arrow {
     to: usize,
     /// The width in pixels that is reserved for the label.
     room: f64,
+    /// Whether the arrow closes a cycle. It is then routed below the graph.
     is_back: bool,
     /// The passages that the arrow runs through, as indexes into `Layout::places`.
     over: Vec<usize>,
@@ -52,11 +54,14 @@ impl Arrow {
 }
 
 impl Layout {
+    /// Lays out boxes of the given widths. Arrows refer to them by index.
     pub(super) fn of(boxes: &[f64], mut arrows: Vec<Arrow>) -> Layout {
         let place = |width: &f64| Place { width: *width, height: BOX, ..Place::default() };
         let mut places: Vec<Place> = boxes.iter().map(place).collect();
         mark_back(places.len(), &mut arrows);
         set_columns(&mut places, &arrows);
+
+        // Reserve a passage in each column that an arrow crosses.
         for arrow in arrows.iter_mut().filter(|arrow| !arrow.is_back) {
             let mut last = arrow.from;
             for column in places[arrow.from].column + 1..places[arrow.to].column {
@@ -67,10 +72,13 @@ impl Layout {
             }
             places[arrow.to].before.push(last);
         }
+
+        // Make each box tall enough for its incoming arrows.
         for (at, place) in places.iter_mut().enumerate().take(boxes.len()) {
             let ports = arrows.iter().filter(|arrow| arrow.to == at).count();
             place.height = BOX.max(PORT * ports as f64 + 8.0);
         }
+
         let mut layout = Layout { places, arrows, width: 0.0, height: 0.0 };
         layout.arrange();
         layout.route();
@@ -92,6 +100,8 @@ impl Layout {
                 before.iter().map(middle).sum::<f64>() / before.len().max(1) as f64
             };
             here.sort_by(|one, other| pull(one).total_cmp(&pull(other)));
+
+            // Leave room on the left for the curves and labels of incoming arrows.
             let labels = self.arrows.iter().filter(|arrow| self.places[arrow.to].column == column);
             let labels = labels.map(|arrow| arrow.room).fold(0.0, f64::max);
             x += if labels > 0.0 { labels + BEND } else { 0.0 };
@@ -107,6 +117,8 @@ impl Layout {
             columns.push(here);
         }
         self.width = x + MARGIN;
+
+        // Centre each column vertically.
         for column in columns {
             let end = column.last().map_or(0.0, |at| self.places[*at].y + self.places[*at].height);
             let down = (self.height - GAP - end) / 2.0;
@@ -114,6 +126,8 @@ impl Layout {
         }
     }
 
+    /// Sets each arrow's path, end and label position. Arrows enter a box in the vertical order of
+    /// their sources, so that they do not cross.
     fn route(&mut self) {
         let middle = |place: &Place| place.y + place.height / 2.0;
         for to in 0..self.places.len() {
@@ -137,6 +151,7 @@ impl Layout {
         self.height += if self.arrows.iter().any(|arrow| arrow.is_back) { PORT } else { 0.0 };
     }
 
+    /// Returns the SVG path of an arrow whose tip is at `(x, y)`.
     fn path(&self, arrow: &Arrow, (x, y): (f64, f64)) -> String {
         let (from, start) = (&self.places[arrow.from], x - arrow.room);
         if arrow.is_back {
@@ -145,6 +160,7 @@ impl Layout {
             let (left, end) = (start - 8.0, x - 8.0);
             return format!("M{out:.1} {bottom:.1}V{below:.1}H{left:.1}V{y:.1}H{end:.1}");
         }
+
         let mut at = (from.x + from.width, from.y + from.height / 2.0);
         let mut path = format!("M{:.1} {:.1}", at.0, at.1);
         let mut bend = |(x, y): (f64, f64), on: f64| {
@@ -164,6 +180,7 @@ impl Layout {
 
 /// Marks the back edges of a depth-first search.
 fn mark_back(count: usize, arrows: &mut [Arrow]) {
+    // A box's state is `None` before its visit, `Some(true)` during it, and then `Some(false)`.
     fn visit(at: usize, arrows: &mut [Arrow], state: &mut [Option<bool>]) {
         state[at] = Some(true);
         for number in 0..arrows.len() {
@@ -185,6 +202,7 @@ fn mark_back(count: usize, arrows: &mut [Arrow]) {
     }
 }
 
+/// Moves each box to the right of all boxes with a forward arrow to it.
 fn set_columns(places: &mut [Place], arrows: &[Arrow]) {
     for _ in 0..places.len() {
         for arrow in arrows.iter().filter(|arrow| !arrow.is_back) {

@@ -1,5 +1,7 @@
 //! Converts the tasks of agents and their acts (operations) to data for the HTML timeline. A *lane*
 //! is a row of that timeline, and a *band* a time range in it.
+//! A *link* is an arrow from a cause to an act. Times are microseconds from the start of the view,
+//! and texts are indexes into the page's string table.
 
 use std::collections::HashMap;
 
@@ -21,10 +23,14 @@ const PLACES: usize = 4000;
 #[derive(Serialize)]
 pub(super) struct TasksData {
     agents: Vec<String>,
+    /// When each agent worked, in the order of `agents`.
     works: Vec<Load>,
+    /// When tasks were in progress.
     open: Load,
+    /// When tasks were stalled.
     waits: Load,
     list: Vec<TaskData>,
+    /// The number of tasks, listed or not.
     all: usize,
 }
 
@@ -46,6 +52,7 @@ struct TaskData {
     failures: usize,
     outcome: Option<String>,
     acts: Vec<ActData>,
+    /// The number of acts beyond `ACTS_MAX`, which are left out.
     more: usize,
     links: Vec<LinkData>,
 }
@@ -53,9 +60,11 @@ struct TaskData {
 /// From, to, kind, lane, text, what is written beside it, whether it failed.
 type ActData = (u64, u64, &'static str, usize, usize, String, bool);
 
-/// From a lane at a time to another one, the relation, and the place of the other task in the list.
+/// Source lane and time, target lane and time, the relation, and, for a span link, the list index
+/// of the task that has the cause.
 type LinkData = (usize, u64, usize, u64, &'static str, Option<usize>);
 
+/// Places acts and links on lanes.
 struct Lanes<'s> {
     group: &'s GroupChart,
     since: Viewport,
@@ -87,9 +96,9 @@ impl TasksData {
 
 impl Lanes<'_> {
     fn task(&self, task: &Request, texts: &mut Texts) -> TaskData {
-        let (above, time) = (Ancestors::of(&task.acts), time(task));
+        let (ancestors, time) = (Ancestors::of(&task.acts), time(task));
         let first = task.acts.first().and_then(|act| act.about.clone());
-        let (from, links) = (self.since.at(time.from), self.links(task, &above));
+        let (from, links) = (self.since.at(time.from), self.links(task, &ancestors));
         let causes = links.iter().filter(|link| link.5.is_some()).map(|link| link.1);
         let named = task.task.as_ref().or(first.as_ref()).map(Name::to_string);
         TaskData {
@@ -103,13 +112,18 @@ impl Lanes<'_> {
             resumed: task.resumed,
             failures: task.failures(),
             outcome: task.outcome().map(Name::to_string),
-            acts: task.acts.iter().take(ACTS_MAX).map(|act| self.act(act, &above, texts)).collect(),
+            acts: task
+                .acts
+                .iter()
+                .take(ACTS_MAX)
+                .map(|act| self.act(act, &ancestors, texts))
+                .collect(),
             more: task.acts.len().saturating_sub(ACTS_MAX),
             links,
         }
     }
 
-    fn act(&self, act: &Act, above: &Ancestors<'_>, texts: &mut Texts) -> ActData {
+    fn act(&self, act: &Act, ancestors: &Ancestors<'_>, texts: &mut Texts) -> ActData {
         let (kind, note) = match act.kind {
             Kind::Announced => ("point", None),
             Kind::Awarded => ("point", act.detail.as_ref()),
@@ -122,17 +136,19 @@ impl Lanes<'_> {
         let note = note.map(Name::to_string).unwrap_or_default();
         let (from, to) = (self.since.at(act.start), self.since.at(act.end));
         let text = texts.number(act.sentence());
-        (from, to, kind, self.lane(act, above), text, note, act.error.is_some())
+        (from, to, kind, self.lane(act, ancestors), text, note, act.error.is_some())
     }
 
-    fn lane(&self, act: &Act, above: &Ancestors<'_>) -> usize {
+    /// Returns the lane of the member or agent that acted, or else the tasks' own lane.
+    fn lane(&self, act: &Act, ancestors: &Ancestors<'_>) -> usize {
         let by = match act.kind {
             Kind::Worked => act.about.clone(),
-            _ => above.find(act, |act| act.by.clone()),
+            _ => ancestors.find(act, |act| act.by.clone()),
         };
         by.and_then(|by| self.named(&by)).unwrap_or(self.group.nodes.len())
     }
 
+    /// Returns the lane of the member or agent with this name.
     fn named(&self, name: &Name) -> Option<usize> {
         let agents = &self.group.tasks.agents;
         let agent = || agents.iter().position(|(agent, _)| agent == name);
@@ -140,22 +156,23 @@ impl Lanes<'_> {
         self.group.node(name).or_else(|| agent().map(|at| members + 1 + at))
     }
 
-    fn links(&self, task: &Request, above: &Ancestors<'_>) -> Vec<LinkData> {
+    /// Returns a task's arrows: delegations, resumptions, elections and span links.
+    fn links(&self, task: &Request, ancestors: &Ancestors<'_>) -> Vec<LinkData> {
         let acts = || task.acts.iter().take(ACTS_MAX);
         let mut links: Vec<LinkData> = Vec::new();
         let mut works: Vec<&Act> = acts().filter(|act| act.kind == Kind::Worked).collect();
         for act in acts() {
-            let (lane, at) = (self.lane(act, above), self.since.at(act.start));
+            let (lane, at) = (self.lane(act, ancestors), self.since.at(act.start));
             match act.kind {
                 Kind::Awarded => {
                     // The worker's first work that may result from this assignment.
                     let is_next = |work: &&Act| work.about == act.about && work.end >= act.start;
                     let Some(next) = works.iter().position(is_next) else { continue };
                     let work = works.remove(next);
-                    let (to, begun) = (self.lane(work, above), self.since.at(work.start));
+                    let (to, begun) = (self.lane(work, ancestors), self.since.at(work.start));
                     links.push((lane, at, to, begun, "delegated by", None));
                 }
-                Kind::Resumed => links.extend(self.resumption(task, act, above)),
+                Kind::Resumed => links.extend(self.resumption(task, act, ancestors)),
                 _ => {}
             }
             links.extend(self.election_link(act, lane, at, &links));
@@ -165,13 +182,13 @@ impl Lanes<'_> {
     }
 
     /// Links a resumption to the former leader's last act, or else to the start of the stall.
-    fn resumption(&self, task: &Request, act: &Act, above: &Ancestors<'_>) -> Option<LinkData> {
+    fn resumption(&self, task: &Request, act: &Act, ancestors: &Ancestors<'_>) -> Option<LinkData> {
         let former = Name::from(act.detail.as_ref()?.split('/').next()?);
         let before = || task.acts.iter().take_while(|other| other.start < act.start);
         let did = before().filter(|other| other.by.as_ref() == Some(&former)).last();
         let waited = || before().filter(|other| other.kind == Kind::Waited).last();
         let ended = did.map(|did| did.end).or_else(|| waited().map(|wait| wait.start))?;
-        let (from, to) = (self.named(&former)?, self.lane(act, above));
+        let (from, to) = (self.named(&former)?, self.lane(act, ancestors));
         Some((from, self.since.at(ended), to, self.since.at(act.start), "resumed from", None))
     }
 
@@ -192,11 +209,12 @@ impl Lanes<'_> {
         (!is_known).then_some((lane, from, lane, at, "authorized by", None))
     }
 
+    /// Converts an act's span links to arrows, if they point into a listed task.
     fn span_links(&self, act: &Act, lane: usize, at: u64) -> Vec<LinkData> {
         let link = |link: &crate::trace::agents::Link| {
             let place = *self.places.get(&(link.trace, link.id))?;
             let other = self.group.tasks.listed.get(place)?;
-            let above = Ancestors::of(&other.acts);
+            let ancestors = Ancestors::of(&other.acts);
             let cause = other.acts.iter().find(|act| act.id == link.id);
             let cause = cause.or_else(|| other.acts.iter().find(|act| act.parent == link.id))?;
             let relation = match &*link.relation {
@@ -205,34 +223,38 @@ impl Lanes<'_> {
                 "delegated_by" => "delegated by",
                 _ => return None,
             };
-            let (from, ended) = (self.lane(cause, &above), self.since.at(cause.end));
+            let (from, ended) = (self.lane(cause, &ancestors), self.since.at(cause.end));
             Some((from, ended, lane, at, relation, Some(place)))
         };
         act.links.iter().filter_map(link).collect()
     }
 }
 
+/// Returns the visible bands one by one or, if there are too many, as averages per bucket.
 fn load(bands: &[Band], since: Viewport) -> Load {
     let shown = since.0;
     let bands = || bands.iter().filter(|band| band.meets(shown));
     if bands().count() <= BANDS_MAX {
         return bands().map(|band| (since.at(band.from), since.at(band.to), 1.0)).collect();
     }
+
     // The change of the average per bucket. An edge counts fractionally in its own bucket.
-    let wide = shown.len().div_ceil(PLACES as u64).max(1);
+    let bucket_width = shown.len().div_ceil(PLACES as u64).max(1);
     let mut changes = vec![0.0; PLACES + 2];
     for (edge, step) in bands().flat_map(|band| [(band.from, 1.0), (band.to, -1.0)]) {
         let edge = edge.clamp(shown.from, shown.to) - shown.from;
-        let place = usize::try_from(edge / wide).unwrap_or(PLACES).min(PLACES);
-        let before = (edge % wide) as f64 / wide as f64;
+        let place = usize::try_from(edge / bucket_width).unwrap_or(PLACES).min(PLACES);
+        let before = (edge % bucket_width) as f64 / bucket_width as f64;
         changes[place] += step * (1.0 - before);
         changes[place + 1] += step * before;
     }
+
+    // The running sum of the changes is each bucket's average.
     let mut count = 0.0;
     let place = |(change, at): (f64, u64)| {
         count += change;
-        let from = shown.from + at * wide;
-        (since.at(from), since.at(from + wide), (count * 100.0).round() / 100.0)
+        let from = shown.from + at * bucket_width;
+        (since.at(from), since.at(from + bucket_width), (count * 100.0).round() / 100.0)
     };
     changes.into_iter().zip(0..).map(place).filter(|(_, _, count)| *count > 0.0).collect()
 }
