@@ -145,9 +145,7 @@ impl GroupData {
         // List every election, and add details and a review to those selected for them.
         let (mut elections, mut arrows, mut detailed_times) = (Vec::new(), Vec::new(), Vec::new());
         let reviewer = Reviewer::new(&group.history);
-        for (election, (is_detailed, is_reviewed)) in
-            group.elections.iter().zip(select_detail(group))
-        {
+        for (election, (is_detailed, is_reviewed)) in group.elections.iter().zip(selection(group)) {
             let mut data = election_row(group, election, view);
             if is_detailed {
                 data["rounds"] =
@@ -283,7 +281,7 @@ fn is_noise(event: &Event) -> bool {
 
 /// Returns `(is_detailed, is_reviewed)` for each election. The newest has priority, and then those
 /// with the longest outages.
-fn select_detail(group: &GroupChart) -> Vec<(bool, bool)> {
+fn selection(group: &GroupChart) -> Vec<(bool, bool)> {
     let mut order: Vec<(usize, &Election)> = group.elections.iter().enumerate().collect();
     let (mut detailed, mut listed) = (vec![(false, false); order.len()], 0);
     order.sort_by_key(|(at, election)| {
