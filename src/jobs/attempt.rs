@@ -38,6 +38,7 @@ pub struct Attempt {
     pub(super) span: AttemptSpan,
     ending: Ending,
     endings: UnboundedSender<(usize, Ending)>,
+    /// Keeps the attempt's leadership valid, and other schedulers out of this term.
     owner: Option<(OwnedSession, Claim)>,
 }
 
@@ -70,7 +71,9 @@ pub(super) struct Running {
 
 #[derive(Debug, Clone, Copy)]
 enum Limit {
+    /// The longest time from the start to the end.
     Duration(Duration),
+    /// The longest time without a report of progress.
     Silence(Duration),
 }
 

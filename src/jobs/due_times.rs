@@ -2,6 +2,9 @@
 //!
 //! A leader cannot tell whether its clock is behind or its predecessor's was ahead. So the table
 //! keeps the ranges of due times that have started, and a leader only starts one outside them.
+//!
+//! A job is *held* while a handover keeps it from starting. Its due times are then made up one by
+//! one. After other delays only the newest runs, and the rest are *missed*.
 
 use std::time::Duration;
 
@@ -30,6 +33,7 @@ impl Entry {
             _ => schedule.after(now),
         };
 
+        // Skip the due times that have started, except in ranges far ahead of this clock.
         for range in &self.ran {
             if next <= range.last && range.first <= next.max(now + FAR) {
                 next = schedule.after(range.last);
@@ -57,6 +61,8 @@ impl Entry {
             let before = WallTime(oldest.0.saturating_sub(1));
             self.ran.push(DueRange { first: before, last: before, term, missed: 0 });
         }
+
+        // Record `due` as started: extend the range that it follows closely, or begin another.
         let position = self.ran.partition_point(|range| range.last < due);
         match self.ran[..position].last_mut() {
             Some(range) if due <= schedule.after(range.last) + FAR => range.last = due,

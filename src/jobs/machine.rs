@@ -56,11 +56,13 @@ struct Slot {
     has_failed: bool,
     /// Its last attempt has an outcome, but its code still runs.
     is_stuck: bool,
+    /// The time that a continuous job must run until its failures are forgotten.
     recovery: Duration,
 }
 
 #[derive(Debug)]
 enum Phase {
+    /// No attempt runs. `until` is the end of the backoff.
     Idle {
         until: Time,
     },
@@ -133,6 +135,8 @@ impl Machine {
         machine
     }
 
+    /// Marks undeclared jobs, gives attempts that earlier leaders left running the outcome
+    /// `Unknown`, and gives up the runs that have no attempt left.
     fn settle_earlier_attempts(&mut self, plan: &Plan, now: WallTime) {
         for (name, entry) in &mut self.table.jobs {
             let spec = plan.jobs.iter().find(|spec| spec.name == *name);
@@ -158,6 +162,7 @@ impl Machine {
         }
     }
 
+    /// Enters a job in the table if there is room, and returns its slot.
     fn declare(&mut self, spec: &Spec, now: Now) -> Slot {
         let schedule = spec.schedule.as_ref();
         let mut slot = Slot {
@@ -203,9 +208,11 @@ impl Machine {
                 continue;
             };
 
+            // The last run was due far ahead of this clock, so this clock or its leader's is wrong.
             entry.undo_jump(schedule, due.since(now), now);
             entry.align(schedule, now);
 
+            // The job is paused if its coming due times have all started before.
             let is_paused = entry.next > Some(schedule.after(now + FAR));
             let may_be_behind = is_paused || entry.contradicts_several_leaders(now);
             self.should_hand_over |= may_be_behind && !is_known;
@@ -222,6 +229,7 @@ impl Machine {
 
     /// Records the attempts that are to start now. Scheduled ones wait unless `may_schedule`.
     pub(super) fn propose(&mut self, now: Now, may_schedule: bool) -> Vec<Start> {
+        // The wall clock has stepped back.
         if now.wall < std::mem::replace(&mut self.last_wall, now.wall) {
             self.align(now.wall);
         }

@@ -161,6 +161,7 @@ impl<'a> Scheduler<'a> {
         }
     }
 
+    /// Starts the attempts that waited for this commit, or withdraws those that may no longer run.
     fn finish_write(&mut self, result: Result<(), ProclaimError>) {
         self.write = None;
         match result {
@@ -212,6 +213,7 @@ impl<'a> Scheduler<'a> {
         span.end(&End { outcome: Outcome::Stopped, error: None, is_final: false }, false);
     }
 
+    /// Handles the end of an attempt's code. A stuck attempt already has its outcome.
     fn end(&mut self, job: usize, ending: Ending) {
         let Some(running) = self.running.remove(&job) else { return };
         match ending {
@@ -294,6 +296,7 @@ fn record(
     failure.map(|failure| name_attempt(plan, running, failure))
 }
 
+/// Puts the job and the attempt before the text of an error.
 fn name_attempt(plan: &Plan, running: &Running, failure: WorkFailure) -> WorkFailure {
     let WorkFailure::Error(text) = failure else { return failure };
     let Start { job, due, attempt, .. } = running.start;

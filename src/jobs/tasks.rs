@@ -20,6 +20,7 @@ use crate::job_table::WallTime;
 /// The longest time between two reports that the scheduler is alive.
 const PROGRESS_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
+/// Runs the scheduler, and spawns its attempts. A failure is also reported to `lead`.
 pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
     let (sender, mut attempts) = unbounded_channel::<Attempt>();
     let (fatal, mut fatal_errors) = unbounded_channel();
@@ -59,6 +60,8 @@ async fn excuse_waiting<T>(lead: &Leadership) -> T {
     }
 }
 
+/// Runs one attempt, and reports how it ended. A continuous job that gives up ends all jobs: its
+/// error goes to `fatal`.
 async fn run_attempt(work: Work, attempt: Attempt, fatal: UnboundedSender<BoxError>) {
     let lead = attempt.lead.clone();
     if !lead.is_valid() {

@@ -166,6 +166,7 @@ impl Settings {
     }
 }
 
+/// Calls `set` if there is a value.
 fn optional<T>(
     builder: ElectorBuilder,
     value: Option<T>,

@@ -57,6 +57,7 @@ pub(super) struct Member {
 type Members = Vec<(String, String)>;
 
 impl Settings {
+    /// Checks the keys, names and member list, and returns this member's identity.
     pub(super) fn member(&self) -> Result<Member, SettingsError> {
         self.check_combinations()?;
         self.check_journal_size()?;
@@ -65,6 +66,7 @@ impl Settings {
             let error = self.missing("peers", "the members of the cluster are required");
             return Err(error.or_set("to run as the only member", "single", "true"));
         }
+
         let cluster = self.name("cluster", self.cluster.as_deref())?;
         let id = match self.statefulset.service {
             Some(_) => self.pod()?,
@@ -93,6 +95,8 @@ impl Settings {
                 self.error(key, format!("it contradicts {other}: {why}. Remove one of them"))
             );
         }
+
+        // A single member has no port to protect unless `listen` is set.
         let of_port = [("tls", "listen"), ("insecure", "listen")];
         let mut needs = DEPENDENCIES.iter().chain(of_port.iter().filter(|_| self.single));
         match needs.find(|(key, needed)| self.has(key) && !self.has(needed)) {
@@ -151,6 +155,7 @@ impl Settings {
         }
     }
 
+    /// Returns the valid name for `key`. Only single mode has a default.
     fn name(&self, key: &str, given: Option<&str>) -> Result<String, SettingsError> {
         let listed = self.peers.first().filter(|_| key == "id" && self.listen.is_none());
         let example = listed.map_or(example(key), |(id, _)| id);
@@ -177,6 +182,7 @@ impl Settings {
             let problem = format!("{first} is above the ordinal of this pod, {pod}");
             return Err(self.error("statefulset.first_ordinal", problem).suggest("0"));
         }
+
         let bootstrap_count = self.statefulset.bootstrap_replicas.unwrap_or(0);
         if self.volatile && number - first >= bootstrap_count {
             let problem = format!("{pod} would have to join, which a volatile member cannot");
@@ -205,12 +211,15 @@ impl Settings {
             }
             _ => {}
         }
+
         if peers.len() > MEMBERS_MAX {
             return invalid(format!(
                 "{} members are above the maximum, {MEMBERS_MAX}",
                 peers.len()
             ));
         }
+
+        // Each peer needs a valid name and an address of its own.
         for (at, (peer, address)) in self.peers.iter().enumerate() {
             if let Err(error) = NodeId::new(peer) {
                 return invalid(error.to_string());
@@ -239,6 +248,7 @@ impl Settings {
         Ok((listen, peers))
     }
 
+    /// Checks the number of members against `join`, `witness` and `expect_members`.
     fn check_size(&self, listed: usize) -> Result<(), SettingsError> {
         let (key, members) = match self.statefulset.bootstrap_replicas {
             Some(replicas) => ("statefulset.bootstrap_replicas", replicas as usize),

@@ -64,6 +64,8 @@ impl Settings {
         });
         let mut ours: BTreeMap<String, OsString> = ours.collect();
         ours.retain(|_, value| !trim_and_unquote(&value.to_string_lossy()).is_empty());
+
+        // `hustings run` sets these for its child.
         let is_child = ours.contains_key("FENCE") || ours.contains_key("SOCKET");
         let mut set_by = BTreeMap::new();
         for (name, value) in &ours {
@@ -81,6 +83,7 @@ impl Settings {
                     "this lets a Python or Node client run without a member; unset it here";
                 return Err(SettingsError::new("lead", source, problem.to_owned()));
             }
+
             let spelled = name.to_ascii_lowercase().replace("__", "_");
             let key =
                 Key::named(&spelled).ok_or_else(|| SettingsError::unknown(&spelled, &source))?;

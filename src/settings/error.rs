@@ -78,6 +78,7 @@ impl SettingsError {
         SettingsError::new(&name.chars().take(100).collect::<String>(), origin.clone(), text)
     }
 
+    /// Appends `value` as an example of a valid value.
     pub(super) fn suggest(mut self, value: &str) -> SettingsError {
         // The text quotes the wrong value. An example could reverse what stands before its comment.
         if matches!(self.origin, Source::Variable(_)) && self.text.contains('#') {

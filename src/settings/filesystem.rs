@@ -8,6 +8,7 @@ use crate::storage::file::recovery;
 use crate::storage::file::slot::Slot;
 
 impl Settings {
+    /// Checks that the data directory can be written or created, and belongs to this member.
     pub(super) fn check_data(&self, member: &Member) -> Result<(), SettingsError> {
         let Some(data) = &self.data else { return Ok(()) };
         let invalid = |problem| self.error("data", problem).suggest(example("data"));
@@ -16,6 +17,7 @@ impl Settings {
         }
         let existing = data.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
         check_directory(existing).map_err(invalid)?;
+
         let Some(Slot { owner, state, .. }) = self.stored() else { return Ok(()) };
         for (key, given, stored) in [
             ("cluster", &member.cluster, owner.cluster.as_str()),
@@ -32,6 +34,8 @@ impl Settings {
                 return Err(self.error(key, problem).advise(remedy, key, stored));
             }
         }
+
+        // Without a port, this member could not reach the others of its stored cluster.
         let members = state.record.map_or(0, |record| record.members.len());
         if self.single && self.listen.is_none() && members > 1 {
             let problem = format!("{} holds a cluster of {members} members", self.cite("data"));
@@ -59,15 +63,15 @@ impl Settings {
         let parent = parent.unwrap_or(Path::new("."));
         // The data directory is created first.
         let absolute = |path: &Path| std::path::absolute(path).unwrap_or_default();
-        let is_created = |path: &Path| {
+        let will_be_created = |path: &Path| {
             !path.exists()
                 && self.data.as_ref().is_some_and(|data| absolute(data).starts_with(absolute(path)))
         };
         let checked = match file {
             _ if file.as_os_str().is_empty() => Err("the path is empty".to_owned()),
-            _ if file.is_dir() || is_created(file) => Err(format!("{file:?} is a directory")),
+            _ if file.is_dir() || will_be_created(file) => Err(format!("{file:?} is a directory")),
             _ if file.exists() => check_writable(file),
-            _ if is_created(parent) => Ok(()),
+            _ if will_be_created(parent) => Ok(()),
             _ => check_directory(parent),
         };
         checked.map_err(|problem| self.error("journal", problem).suggest(example("journal")))

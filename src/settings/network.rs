@@ -22,6 +22,8 @@ impl Settings {
         };
         let plain = address.trim_start_matches("http://").trim_end_matches('/');
         let Err(error) = std::net::TcpListener::bind(plain) else { return Ok(()) };
+
+        // The bind has failed. Find an address to suggest.
         let (host, port) = plain.rsplit_once(':').unwrap_or_default();
         let port = port.parse().unwrap_or(STATEFULSET_PORT);
         let everywhere = if self.insecure || self.tls.is_some() { "0.0.0.0" } else { "127.0.0.1" };

@@ -54,6 +54,8 @@ impl Settings {
         let is_timing = |name: &str| {
             name.starts_with("timing.") || name == "tolerate_pauses" || LEASE_KEYS.contains(&name)
         };
+
+        // The timing keys that are set, the most likely culprit first.
         let mut given: Vec<&Key> =
             Key::all().iter().filter(|key| is_timing(key.name) && self.has(key.name)).collect();
         given.sort_by_key(|key| !key.name.ends_with(suspect));
@@ -65,6 +67,8 @@ impl Settings {
                 false => self.error(name, format!("{problem}; see also {}", others.join(", "))),
             }
         };
+
+        // Look for one key and one value that make the whole timing valid.
         for key in &given {
             let works = |value: &&str| {
                 let mut trial = self.clone();
@@ -75,6 +79,7 @@ impl Settings {
                 return blame(key.name).suggest(value);
             }
         }
+
         let name = given.first().map_or("heartbeat", |key| key.name);
         blame(name).advise("Remove these, and set only", "tolerate_pauses", "2s")
     }

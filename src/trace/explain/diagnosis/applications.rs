@@ -1,4 +1,7 @@
 //! Finds the members that vote but cannot run the work, because their application is down.
+//!
+//! A *sign of life* is a member's periodic status report. A *standby command* runs on every member,
+//! and asks for leadership on the member's socket.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,6 +30,7 @@ pub(crate) struct Application {
     pub(crate) last_exit: Option<Box<str>>,
 }
 
+/// The condition that says why an application is down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Absence {
     CommandFailing,

@@ -33,11 +33,13 @@ pub(crate) struct IncidentContext<'h> {
     pub(crate) from: Moment,
     pub(crate) until: Moment,
     pub(crate) events: &'h [Event],
+    /// The smallest election timeout.
     pub(crate) timeout: Duration,
     /// In time order, and extending past `until`: a new leader takes time to notice lost peers.
     pub(crate) misses: Vec<ContactFailure<'h>>,
 }
 
+/// A miss: the member `by` did not reach or hear `peer`.
 #[derive(Debug, Clone)]
 pub(crate) struct ContactFailure<'h> {
     pub(crate) by: &'h Name,
@@ -55,12 +57,16 @@ impl<'h> IncidentContext<'h> {
             IncidentKind::Change { before, after } => (era(before), era(after), incident.end()),
             _ => (None, None, incident.end().min(incident.from.after(MEMBER_FAULT_WINDOW))),
         };
+
+        // The fault began with the leader's last contact or the revocation of its guard, at most
+        // two timeouts before the incident.
         let began = before.and_then(|era| {
             era.last_contact.into_iter().chain(era.revoked.as_ref().map(|r| r.0)).min()
         });
         let earliest = incident.from.before(2 * timeout);
         let (from, until) =
             (began.map_or(incident.from, |at| at.clamp(earliest, incident.from)), until.min(end));
+
         let mut misses = Vec::new();
         for event in history.during(from, until.after(2 * timeout)) {
             let (by, at) = (event.node(), event.at);
@@ -70,6 +76,7 @@ impl<'h> IncidentContext<'h> {
             }
             fact.misses(|peer, cause| misses.push(ContactFailure { by, peer, at, cause }));
         }
+
         // A process that wakes from a stall finds that nobody answered it.
         misses.retain(|miss| {
             let stalls = members.stalls(miss.by, miss.at.before(timeout), miss.at);
@@ -84,6 +91,7 @@ impl<'h> IncidentContext<'h> {
                     || miss.at.after(CLOCK_ERROR) < process.last
             })
         });
+
         let events = history.during(from, until.after(MARGIN));
         IncidentContext {
             history,
@@ -103,6 +111,7 @@ impl<'h> IncidentContext<'h> {
         self.incident.is_change()
     }
 
+    /// Returns a fault of the members `about` that began at `self.from`.
     pub(crate) fn finding(&self, cause: Cause, about: &[&Name], sign: Sign) -> Fault {
         Fault::new(cause, about, self.from, sign)
     }
@@ -118,6 +127,7 @@ impl<'h> IncidentContext<'h> {
         self.misses.iter().filter(move |miss| miss.peer == peer)
     }
 
+    /// Whether `node` led before the incident, and recorded no step-down.
     pub(crate) fn is_lost_leader(&self, node: &Name) -> bool {
         self.before.is_some_and(|era| era.leader == *node && era.end.is_none())
     }
@@ -127,12 +137,12 @@ impl<'h> IncidentContext<'h> {
         let mut sent = BTreeMap::new();
         let mut took: BTreeMap<(&Name, &Name), Duration> = BTreeMap::new();
         for event in self.events {
-            event.round_trips(&mut sent, |peer, both| {
-                if self.has_met_stall(event, peer, both) {
+            event.round_trips(&mut sent, |peer, round_trip| {
+                if self.has_met_stall(event, peer, round_trip) {
                     return;
                 }
-                let known = took.entry((event.node(), peer)).or_insert(both / 2);
-                *known = (both / 2).min(*known);
+                let known = took.entry((event.node(), peer)).or_insert(round_trip / 2);
+                *known = (round_trip / 2).min(*known);
             });
         }
         (took.len() >= 2).then(|| took.into_values().min()).flatten()
@@ -150,6 +160,7 @@ impl<'h> IncidentContext<'h> {
         stalls.any(|stall| stall.is_exact && stall.lag >= round_trip / 2)
     }
 
+    /// Returns each member's longest disk write, if it took a third of an election timeout or more.
     pub(crate) fn slow_writes(&self) -> BTreeMap<&'h Name, Duration> {
         let mut slow: BTreeMap<&Name, Duration> = BTreeMap::new();
         for event in self.events {

@@ -24,9 +24,12 @@ pub(crate) struct Findings {
 }
 
 impl IncidentContext<'_> {
+    /// Divides the incident's faults into its cause, its trigger and the others.
     pub(crate) fn diagnose(&self) -> Findings {
         let mut found = self.faults();
         let no_quorum = if self.is_prompt_start() { None } else { no_quorum(self) };
+
+        // Look for the first fault at the member that the incident is about.
         let subject = match &self.incident.kind {
             IncidentKind::Apart(member) | IncidentKind::Member(member) => Some(member),
             IncidentKind::Change { .. } => self.before.map(|era| &era.leader),
@@ -38,6 +41,8 @@ impl IncidentContext<'_> {
             .or_else(|| self.requested_election())
             .or_else(|| subject.and_then(|_| take(&mut found, |_| true)));
         let first = first.or_else(|| self.cold_start());
+
+        // An obstacle takes the place of the first fault as the cause.
         let (cause, trigger) = match (self.obstacle(&mut found, first.as_ref(), no_quorum), first) {
             (Some(obstacle), first) => {
                 (obstacle, first.filter(|first| first.cause != Cause::ColdStart))
@@ -78,10 +83,13 @@ impl IncidentContext<'_> {
         })
     }
 
+    /// Returns the faults of configuration, members and network: known causes first, then by time.
     fn faults(&self) -> Vec<Fault> {
         let mut found: Vec<Fault> = self.misconfiguration().into_iter().collect();
         let misconfigured =
             found.first().map(|finding| finding.members.clone()).unwrap_or_default();
+
+        // Faults with one cause are joined. A misconfiguration explains its members' silence.
         for finding in self.voters().iter().flat_map(|node| self.member_faults(node)) {
             match found.iter_mut().find(|known| known.cause == finding.cause) {
                 _ if finding.cause == Cause::Unknown
@@ -90,6 +98,7 @@ impl IncidentContext<'_> {
                 None => found.push(finding),
             }
         }
+
         // These faults make calls fail although the process runs.
         let hinders = |finding: &&Fault| {
             use Cause::{CertificateExpired, FailedDisk, Misconfigured, SlowDisk, StarvedCpu};
@@ -99,14 +108,18 @@ impl IncidentContext<'_> {
         let slow = self.slow_writes();
         let faulty: Vec<&Name> =
             found.iter().filter(hinders).flat_map(|f| &f.members).chain(slow.into_keys()).collect();
+
+        // Stalls lengthen round trips too, which then say nothing about the network.
         let is_stalling =
             found.iter().any(|f| matches!(f.cause, Cause::Paused | Cause::StarvedCpu));
         let network = self.slow_network().filter(|_| !is_stalling).or_else(|| self.cut(&faulty));
         found.extend(network);
+
         found.sort_by_key(|finding| (finding.cause == Cause::Unknown, finding.at));
         found
     }
 
+    /// Explains an election that a transfer or a manual campaign started.
     fn requested_election(&self) -> Option<Fault> {
         let candidate = self.events.iter().find_map(|event| match &event.record.fact {
             Fact::ElectionStarted { trigger, .. }
@@ -136,6 +149,7 @@ impl IncidentContext<'_> {
         ))
     }
 
+    /// Returns a finding if this is the first election after the members started.
     fn cold_start(&self) -> Option<Fault> {
         let has_started = |node: &&Name| {
             let first = self.members.processes(node).first();
@@ -161,6 +175,7 @@ impl IncidentContext<'_> {
         self.until.since(self.incident.from) < 2 * self.timeout && self.cold_start().is_some()
     }
 
+    /// Returns the cause of an incident without findings: mostly unknown, with the possible causes.
     fn unexplained(&self) -> Fault {
         if let IncidentKind::Apart(node) | IncidentKind::Member(node) = &self.incident.kind {
             let sign = Sign::OutOfContact(node.clone());
@@ -169,10 +184,12 @@ impl IncidentContext<'_> {
             let check = Check::JournalsOrLoad;
             return self.finding(Cause::Unknown, &[node], sign).one_of(&candidates, check);
         }
+
         if let Some(era) = self.before.filter(|_| self.incident.is_runoff(self.history)) {
             let sign = Sign::Deposed(era.leader.clone());
             return self.finding(Cause::SplitVote, &[], sign);
         }
+
         if let Some(era) = self.before.filter(|_| self.has_resigned()) {
             if era.revoked.as_ref().is_some_and(|(_, cause)| *cause == Reason::StorageStalled) {
                 let sign = Sign::ResignedForDisk(era.leader.clone());
@@ -185,6 +202,7 @@ impl IncidentContext<'_> {
             let remedy = Remedy::ReadMemberLog(era.leader.clone());
             return finding.one_of(&HANDOVER_CAUSES, Check::Log).with_remedy(remedy);
         }
+
         let sign = Sign::Unexplained;
         let others = [Cause::Crash, Cause::Paused, Cause::Cut, Cause::ColdStart];
         let check = Check::EarlierJournals;
@@ -214,22 +232,29 @@ impl IncidentContext<'_> {
         if !self.is_change() {
             return None;
         }
+
+        // No election can succeed while the disks that a quorum needs cannot be admitted.
         if self.alarms().any(|(_, alarm, _)| alarm == Problem::DiskAdmissionImpossible) {
             let is_lost = |finding: &Fault| finding.cause == Cause::LostDisk;
             return take(found, is_lost)
                 .or_else(|| no_quorum.filter(|_| !first.is_some_and(is_lost)));
         }
-        let (failures, whole) = (self.failures(), self.until.since(self.incident.from));
+
+        // The outage is prolonged if it is not over, or if half of it passed between noticing the
+        // loss and the winning campaign.
+        let (failures, outage) = (self.failures(), self.until.since(self.incident.from));
         let failed: u64 = failures.values().sum();
         let (began, lost) = self.time_lost();
         let is_prolonged = self.incident.until.is_none()
-            || lost * 2 >= whole && (failed > 0 || lost >= self.timeout);
+            || lost * 2 >= outage && (failed > 0 || lost >= self.timeout);
         let misconfigured = is_prolonged.then(|| {
             take(found, |f| matches!(f.cause, Cause::Misconfigured | Cause::CertificateExpired))
         });
         if let Some(finding) = misconfigured.flatten().or(no_quorum) {
             return Some(finding);
         }
+
+        // A slow disk is next. The writes of a stalled process are slow whatever its disk does.
         let count = |outcomes: [ElectionOutcome; 2]| -> u64 {
             outcomes.iter().filter_map(|o| failures.get(o)).sum()
         };
@@ -237,8 +262,8 @@ impl IncidentContext<'_> {
         slow.retain(|node, _| self.members.stalls(node, self.from, self.until).is_empty());
         if let Some((node, took)) = slow.into_iter().max_by_key(|(_, took)| *took)
             && first.is_none_or(|first| first.cause != Cause::SlowDisk)
-            && (failed == 0 && took * 2 >= whole
-                || self.has_waited_for_writes(took, whole)
+            && (failed == 0 && took * 2 >= outage
+                || self.has_waited_for_writes(took, outage)
                 || is_prolonged
                     && count([ElectionOutcome::VotesLate, ElectionOutcome::NotEstablished]) > 0)
         {
@@ -246,6 +271,8 @@ impl IncidentContext<'_> {
             let finding = Fault::new(Cause::SlowDisk, &[node], began, sign);
             return take(found, |f| f.cause == Cause::SlowDisk).or(Some(finding));
         }
+
+        // Then comes any other fault that can block an election, or else split votes.
         let split = count([ElectionOutcome::SplitVote, ElectionOutcome::Lost]);
         let sign = Sign::SplitVotes { split, failed };
         // A lone candidate also loses while voters hear their leader, and members that start
@@ -267,7 +294,7 @@ impl IncidentContext<'_> {
 
         // On a slow disk no election fails, but the one that is won takes long.
         let won_in = self.after?.established?.since(began.after(lost));
-        if won_in < self.timeout || won_in * 2 < whole {
+        if won_in < self.timeout || won_in * 2 < outage {
             return None;
         }
         self.hidden_obstacle(began, Sign::SlowElection(won_in))
@@ -300,16 +327,17 @@ impl IncidentContext<'_> {
 
     /// Whether the winner's votes and no-op took half of the incident, and writes of this length
     /// account for that. Each of the two may queue behind another write.
-    fn has_waited_for_writes(&self, write: Duration, whole: Duration) -> bool {
+    fn has_waited_for_writes(&self, write: Duration, outage: Duration) -> bool {
         let waited: Duration = phases(self.history, self.incident)
             .into_iter()
             .filter(|(phase, _)| [VOTES_ON_DISK, ESTABLISHMENT].contains(phase))
             .map(|(_, took)| took)
             .sum();
-        waited * 2 >= whole && write * 4 >= waited
+        waited * 2 >= outage && write * 4 >= waited
     }
 }
 
+/// Removes and returns the first fault that matches.
 fn take(found: &mut Vec<Fault>, is_wanted: impl FnMut(&Fault) -> bool) -> Option<Fault> {
     found.iter().position(is_wanted).map(|at| found.remove(at))
 }

@@ -47,6 +47,7 @@ pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
         found.clear();
     }
 
+    // A leader change joins the last gap that it overlaps. Any other incident is its own episode.
     for incident in history.incidents().iter().filter(|it| !it.is_thinned(&history.members)) {
         let next =
             found.partition_point(|episode| episode.is_over && episode.until <= incident.from);
@@ -91,6 +92,8 @@ pub(crate) fn other_faults<'e, 'h>(
     explained: Option<&Episode<'_>>,
 ) -> Vec<&'e Episode<'h>> {
     let mut series = Vec::<Vec<&Episode<'_>>>::new();
+
+    // By member: the position of its newest series, and when that ended.
     let mut newest = BTreeMap::<&Name, (usize, Moment)>::new();
     for episode in episodes.iter().filter(|it| it.severity >= Severity::MemberFault) {
         let last = episode.member().and_then(|member| newest.get(member));
@@ -184,11 +187,14 @@ impl<'h> Episode<'h> {
         (self.severity, self.is_outage(), self.cost().as_secs(), self.from)
     }
 
+    /// Returns the time between this episode and a range; zero if they overlap.
     pub(crate) fn distance(&self, from: Moment, until: Moment) -> Duration {
         self.from.since(until).max(from.since(self.until))
     }
 }
 
+/// Rates a gap by its failed runs, an idle leader and its length; `None` if these show no fault.
+/// `of_incidents` is the highest severity of the leader changes in it.
 fn gap_severity(history: &History, gap: &Gap, of_incidents: Option<Severity>) -> Option<Severity> {
     let is_open = gap.after.is_none() && !history.is_stopped();
     if !gap.failures.is_empty() {

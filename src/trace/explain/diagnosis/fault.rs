@@ -14,6 +14,7 @@ pub(crate) struct Fault {
     /// For a one-way cut: the senders, and the members that did not receive.
     pub(crate) direction: Option<[Vec<Name>; 2]>,
     pub(crate) at: Moment,
+    /// The pieces of evidence, of which there is at least one.
     pub(crate) signs: Vec<Sign>,
     pub(crate) doubts: Vec<Doubt>,
     pub(crate) remedy: Remedy,
@@ -48,6 +49,7 @@ pub(crate) enum Check {
     Impossible,
 }
 
+/// The action to recommend. `report/remedies.rs` has the sentence for each.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Remedy {
     /// The usual remedy for the cause.
@@ -89,11 +91,13 @@ impl Fault {
         }
     }
 
+    /// Adds the possible causes, and the check that would tell them apart.
     pub(crate) fn one_of(mut self, candidates: &[Cause], check: Check) -> Fault {
         self.doubts.push(Doubt { candidates: candidates.to_vec(), check });
         self
     }
 
+    /// Adds a piece of evidence.
     pub(crate) fn and(mut self, sign: impl Into<Option<Sign>>) -> Fault {
         self.signs.extend(sign.into());
         self
@@ -109,6 +113,7 @@ impl Fault {
         all
     }
 
+    /// Whether it is a start or a planned change that needs no action.
     pub(crate) fn is_routine(&self) -> bool {
         matches!(self.cause, Cause::ColdStart | Cause::Planned) && self.remedy == Remedy::General
     }

@@ -92,6 +92,7 @@ impl History {
         let era = self.eras().last().filter(|era| era.until.is_none() && era.is_established());
         let recent = self.during(at.before(interval.map_or(SILENCE_MAX, |i| 2 * i)), at);
         let voters = self.members.voters(at);
+
         let absent = self.absent.iter().map(|(node, _)| node);
         let missing: BTreeSet<&Name> = match era {
             // A follower does not record the return of another follower.
@@ -101,6 +102,8 @@ impl History {
             Some(era) => absent.filter(|node| **node != era.leader).collect(),
             None => voters.iter().filter(|node| self.is_down(node, recent)).collect(),
         };
+
+        // The last reports of removed and missing members are out of date.
         let has_left = |node: &&Name| {
             !voters.contains(*node)
                 && self.members.processes(node).last().is_some_and(|it| it.is_stopped)
@@ -110,6 +113,7 @@ impl History {
         let work = WorkStatus::of(self);
         let jobs = JobProblems::of(self);
         let down = DownApplications::at(self, at);
+
         let status = match era {
             _ if self.is_stopped() && self.silent().is_empty() => Status::Stopped,
             Some(_)
@@ -125,6 +129,7 @@ impl History {
             None if self.ends_leaderless() => Status::Leaderless,
             _ => Status::Unknown,
         };
+
         let leader = era.map(|era| (era.leader.clone(), era.term));
         let missing = missing.into_iter().cloned().collect();
         let is_drained = |node: &&Name| self.members.standby(node, at) == Some(Standby::Drained);
@@ -145,6 +150,7 @@ impl History {
         }
     }
 
+    /// Whether the group was seen without a leader in the last status interval, and not led since.
     fn ends_leaderless(&self) -> bool {
         let (at, recent) = (self.span().1, self.members.interval().unwrap_or(SILENCE_MAX));
         let outage = self.intervals().iter().rev().take_while(|one| one.kind != IntervalKind::Led);
@@ -153,6 +159,7 @@ impl History {
             .any(|one| one.kind == IntervalKind::Leaderless)
     }
 
+    /// Whether `node` has exited, or a peer failed to reach it while it recorded nothing.
     fn is_down(&self, node: &Name, recent: &[Event]) -> bool {
         let process = self.members.processes(node).last();
         let mut is_missed = false;
@@ -172,6 +179,7 @@ fn reported<'h>(
     era: Option<&'h Era>,
     gone: &BTreeSet<&Name>,
 ) -> (BTreeMap<Name, Vec<Name>>, BTreeSet<&'h Name>) {
+    // `signs` has each member's last sign of life, its time, and the conditions that still hold.
     let (mut signs, mut in_contact) = (BTreeMap::new(), BTreeSet::new());
     for event in recent {
         match &event.record.fact {
@@ -197,6 +205,8 @@ fn reported<'h>(
             _ => {}
         }
     }
+
+    // Under a leader, only reports since its election count, and none of a member that is `gone`.
     let mut conditions = BTreeMap::<Name, Vec<Name>>::new();
     for (node, (when, sign, codes)) in signs {
         if era.is_some_and(|era| era.since > when || gone.contains(node)) {

@@ -65,6 +65,8 @@ pub(crate) fn detect(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Ve
     found
 }
 
+/// Returns the changes of state of each agent that has a state at `at`. A restart, a withdrawn
+/// state or omitted journal lines begin its history anew.
 pub(crate) fn state_histories(history: &History, at: Moment) -> BTreeMap<Name, StateHistory> {
     let mut all: BTreeMap<Name, (u64, StateHistory)> = BTreeMap::new();
     for event in history.during(Moment(0), at) {
@@ -88,13 +90,17 @@ pub(crate) fn state_histories(history: &History, at: Moment) -> BTreeMap<Name, S
     current.filter_map(|state| Some((state.node.clone(), all.remove(&state.node)?.1))).collect()
 }
 
+/// Finds the circles of agents that have waited for each other for `SETTLED` or longer.
 fn deadlocks(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Vec<Impasse> {
+    // By agent: whom it waits for, and since when.
     let waits = histories.iter().filter_map(|(node, history)| {
         let target = history.last()?.1.waits_for.as_ref()?;
         let same = history.iter().rev().take_while(|(_, it)| it.waits_for.as_ref() == Some(target));
         Some((node, (target, same.last()?.0)))
     });
     let waits: BTreeMap<&Name, (&Name, Moment)> = waits.collect();
+
+    // Follow the waits from each agent, until they end or reach one that was visited.
     let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
     for first in waits.keys() {
         let mut path: Vec<&Name> = Vec::new();
@@ -126,6 +132,7 @@ fn deadlocks(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Vec<Impass
     found
 }
 
+/// Finds the agents that have been cycling since any agent last completed a task.
 fn livelock(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Option<Impasse> {
     let steps = histories.values().flat_map(|histories| histories.windows(2));
     let progress = steps.filter_map(|step| match step {
@@ -153,6 +160,7 @@ fn livelock(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Option<Impa
     })
 }
 
+/// An agent's repeated return to its current state. `path` is the last lap.
 struct Cycle {
     since: Moment,
     times: usize,
@@ -165,12 +173,16 @@ impl Cycle {
         if histories.iter().any(|(_, state)| state.queue == 0) {
             return None;
         }
+
+        // A place is a state without its counters.
         let place = |state: &AgentState| {
             (state.activity, state.goal.clone(), state.waits_for.clone(), state.beliefs.clone())
         };
         let mut places: Vec<(Moment, _)> =
             histories.iter().map(|(when, state)| (*when, place(state))).collect();
         places.dedup_by(|next, before| next.1 == before.1);
+
+        // It is still cycling unless it has stayed here twice as long as its last lap took.
         let (_, last) = places.last()?;
         let visits: Vec<usize> = (0..places.len()).filter(|at| places[*at].1 == *last).collect();
         let [first, .., before, now] = visits[..] else { return None };

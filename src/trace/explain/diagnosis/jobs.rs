@@ -1,4 +1,7 @@
 //! Finds the jobs that failed, and the conditions of jobs that hold at the end of the evidence.
+//!
+//! A *sign of life* is a member's periodic status report. A run *gives up* when it gets no further
+//! attempt.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -93,6 +96,7 @@ impl JobProblems {
             _ => false,
         };
 
+        // A failed attempt does not replace a run that gave up.
         if attempt.gave_up || (has_failed && before == 0) {
             // A successor reports a run again if its outcome was not committed.
             if before > 0 && known.is_some_and(|known| known.attempt.due == attempt.due) {
@@ -127,6 +131,7 @@ impl JobProblems {
             sign.conditions.contains(code) || !is_outdated
         });
 
+        // No member reports `job_gave_up` any more, so the runs that gave up are cleared.
         if sign.leader.is_some() && !self.texts().contains_key(Problem::JobGaveUp.code()) {
             for failure in self.failures.values_mut().filter(|it| it.holds() && is_settled(it.at)) {
                 failure.cleared = Some(event.at);

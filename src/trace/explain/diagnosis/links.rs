@@ -22,6 +22,7 @@ const MISMATCHES: [Problem; 7] = [
     Problem::NoSuchGroup,
     Problem::MalformedReply,
 ];
+/// Alarms and conditions that show a misconfiguration.
 const ALARMS: [Problem; 7] = [
     Problem::WrongCluster,
     Problem::Misaddressed,
@@ -36,14 +37,20 @@ const ALARMS: [Problem; 7] = [
 const CONDITIONS: [Problem; 4] =
     [Problem::WrongAddress, Problem::OtherCluster, Problem::OtherBootstrap, Problem::ClusterExists];
 
+/// Two members, in the order of their names unless stated otherwise.
 type Link<'h> = (&'h Name, &'h Name);
 
 impl<'h> IncidentContext<'h> {
+    /// Finds a misconfiguration or an expired certificate, from call errors and alarms.
     pub(crate) fn misconfiguration(&self) -> Option<Fault> {
+        // By problem and reporter: the peers that it is about.
         let mut evidence: BTreeMap<(Problem, &Name), BTreeSet<&Name>> = BTreeMap::new();
         let misses = self.misses.iter().filter(|miss| MISMATCHES.contains(&miss.cause));
         let alarms = self.alarms().filter(|(_, alarm, _)| ALARMS.contains(alarm));
         let all = misses.map(|miss| (miss.by, miss.cause.clone(), Some(miss.peer))).chain(alarms);
+
+        // Some problems show which member is wrong. The others only show a link whose ends
+        // disagree.
         let (mut links, mut certain) = (BTreeSet::new(), BTreeSet::new());
         for (by, what, peer) in all {
             evidence.entry((what.clone(), by)).or_default().extend(peer);
@@ -61,11 +68,15 @@ impl<'h> IncidentContext<'h> {
                 _ => false,
             };
         }
+
+        // An expired certificate explains TLS errors better.
         if let Some(expired) =
-            self.expired().filter(|_| evidence.keys().any(|it| it.0 == Problem::Tls))
+            self.expired_certificates().filter(|_| evidence.keys().any(|it| it.0 == Problem::Tls))
         {
             return Some(expired);
         }
+
+        // Quote up to four reports, and one condition for its details.
         let mut lines = evidence.into_iter().map(|((problem, by), peers)| Sign::Reports {
             by: by.clone(),
             peers: peers.into_iter().cloned().collect(),
@@ -84,7 +95,7 @@ impl<'h> IncidentContext<'h> {
         Some(lines.take(3).fold(finding, Fault::and).and(sign))
     }
 
-    fn expired(&self) -> Option<Fault> {
+    fn expired_certificates(&self) -> Option<Fault> {
         let has_expired = |node: &&Name| {
             self.members.has_expired(node, self.from, self.until.after(2 * self.timeout))
         };
@@ -127,7 +138,7 @@ impl<'h> IncidentContext<'h> {
     }
 
     /// Returns the lasting misses between running members, except those of `faulty` members.
-    fn broken(&self, faulty: &[&Name]) -> Vec<ContactFailure<'h>> {
+    fn lasting_misses(&self, faulty: &[&Name]) -> Vec<ContactFailure<'h>> {
         let is_broken = |miss: &&ContactFailure<'h>| {
             // A leader that has stepped down sends no heartbeats.
             let had_ended = self.before.is_some_and(|era| {
@@ -147,6 +158,7 @@ impl<'h> IncidentContext<'h> {
         };
         let mut broken: Vec<ContactFailure<'h>> =
             self.misses.iter().filter(is_broken).cloned().collect();
+
         // A few calls may fail on a busy host. A lost leader or a lapsed lease is more than that.
         let is_quick = self.after.is_some() && self.until.since(self.from) < 2 * self.timeout;
         let mut lasting = BTreeSet::new();
@@ -167,16 +179,22 @@ impl<'h> IncidentContext<'h> {
         broken
     }
 
+    /// Diagnoses the broken links as a cut, a one-way cut or a flapping link. The misses of
+    /// `faulty` members have another explanation.
     pub(crate) fn cut(&self, faulty: &[&Name]) -> Option<Fault> {
-        let broken = self.broken(faulty);
+        let broken = self.lasting_misses(faulty);
         let (first, last) = (broken.first()?, broken.last()?);
         let links: BTreeSet<Link<'h>> = broken.iter().map(ContactFailure::link).collect();
         let side = self.isolated(&links);
         let all: BTreeSet<&Name> = links.iter().flat_map(|(one, other)| [*one, *other]).collect();
         let others: Vec<&Name> = all.into_iter().filter(|node| !side.contains(node)).collect();
+
+        // The two sides of the cut. If `side` holds all ends, its first member stands against the
+        // rest.
         let (one, other) = if others.is_empty() { side.split_at(1) } else { (&*side, &*others) };
         let sign = Sign::LostContact { near: owned(one), far: owned(other) };
 
+        // The leader's misses at a single moment do not tell a cut from a pause.
         if last.at == first.at && self.before.is_some_and(|era| era.leader == *first.by) {
             let sign = Sign::Unacknowledged(first.by.clone());
             let check = Check::Load;
@@ -184,6 +202,8 @@ impl<'h> IncidentContext<'h> {
             let candidates = [Cause::Cut, Cause::FlappingLink, Cause::Paused];
             return Some(finding.one_of(&candidates, check));
         }
+
+        // The directions in which messages still arrived tell the kind of fault.
         let finding = |cause| self.finding(cause, &side, sign.clone());
         let (from, to) = match self.directions(&links, one, first.at, last.at) {
             (true, true) => {
@@ -198,7 +218,9 @@ impl<'h> IncidentContext<'h> {
             (true, false) => (other, one),
             (false, true) => (one, other),
             (false, false) => {
-                return Some(self.refusals(&broken, &side).unwrap_or_else(|| finding(Cause::Cut)));
+                return Some(
+                    self.refusal_finding(&broken, &side).unwrap_or_else(|| finding(Cause::Cut)),
+                );
             }
         };
         let mut finding = finding(Cause::OneWayCut).and(Sign::ArrivedFrom(owned(to)));
@@ -225,6 +247,8 @@ impl<'h> IncidentContext<'h> {
     /// fails to reach a third member that is provably reachable.
     fn isolated(&self, links: &BTreeSet<Link<'h>>) -> Vec<&'h Name> {
         let side = Vec::from_iter(vertex_cover(links, self.before.map(|era| &era.leader)));
+
+        // By caller and third member: whether the first miss between them points to a cut.
         let mut first: BTreeMap<Link<'h>, bool> = BTreeMap::new();
         for event in self.history.during(self.from, self.until.after(6 * self.timeout)) {
             event.record.fact.misses(|third, cause| {
@@ -241,7 +265,9 @@ impl<'h> IncidentContext<'h> {
         if links.len() == 1 && cut_off.len() == 1 { Vec::from_iter(cut_off) } else { side }
     }
 
-    fn refusals(&self, broken: &[ContactFailure<'h>], side: &[&Name]) -> Option<Fault> {
+    /// Finds refused connections between two running processes that never reached each other. A
+    /// wrong address and a firewall both look like that.
+    fn refusal_finding(&self, broken: &[ContactFailure<'h>], side: &[&Name]) -> Option<Fault> {
         let has_reached = |one: &Name, other: &Name, at| {
             self.members.process(one, at).is_some_and(|process| process.reached.contains(other))
         };
@@ -267,6 +293,9 @@ impl<'h> IncidentContext<'h> {
     ) -> (bool, bool) {
         let delivered = self.delivered(links, first);
         let answered = delivered.iter().find(|(.., is_answer)| *is_answer).map(|(at, ..)| *at);
+
+        // Misses went on long after the first answer, so that answer was not the end of the fault.
+        // Here and below, a side is `true` for the members in `one`.
         if answered.is_some_and(|answered| last > answered.after(2 * self.timeout)) {
             // A stateful firewall blocks the calls of one side, and lets its answers through.
             let during = delivered.iter().filter(|(at, ..)| *at < last.before(self.timeout));
@@ -284,7 +313,9 @@ impl<'h> IncidentContext<'h> {
                 _ => (true, true),
             };
         }
-        // A link that heals lets the stale messages of one direction through first.
+
+        // A link that heals lets the stale messages of one direction through first. So only
+        // messages from well before the healing count.
         let is_long = |until: &Moment| !self.is_change() || until.since(first) > 4 * self.timeout;
         let healed = answered.or(self.incident.until.filter(is_long));
         let limit =
@@ -320,6 +351,8 @@ impl<'h> IncidentContext<'h> {
         delivered.collect()
     }
 
+    /// Returns the former leader, if a voter whose acknowledgements it missed still heard it when
+    /// its leadership ended.
     fn leader_heard_until_lapse(&self) -> Option<&'h Name> {
         let era = self.before.filter(|era| !era.missing.is_empty())?;
         let mut contacts = self.events.iter().filter_map(|event| match &event.record.fact {

@@ -1,4 +1,6 @@
 //! Names the steps of tasks that were running when their process ended.
+//!
+//! Tasks are those of agents. A *gap* is a time in which no work ran.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,7 +30,8 @@ pub(crate) fn lost_steps(history: &History, gap: &Gap) -> Vec<LostStep> {
     let horizon = gap.until.after(FOUND_WITHIN);
     let until = next.map_or(horizon, |next| next.from.min(horizon));
 
-    // Two leaders may find the same attempt.
+    // By task and step: the lost attempts, and whether it gave up. Two leaders may find the same
+    // attempt.
     let mut found = BTreeMap::<_, (BTreeSet<u64>, bool)>::new();
     for event in history.during(gap.from, until) {
         if let Fact::StepLost { task, step, attempt, gave_up } = &event.record.fact {

@@ -24,6 +24,7 @@ const RESTARTS_WITHIN: Duration = Duration::from_secs(900);
 const STALLS_WITHIN: Duration = Duration::from_secs(60);
 
 impl<'h> IncidentContext<'h> {
+    /// Returns the faults of `node` in this incident. Its silence counts only if there is no other.
     pub(crate) fn member_faults(&self, node: &Name) -> Vec<Fault> {
         let copy = match self.copy_finding(node) {
             // The earlier process steps down and exits, which would read as a planned restart.
@@ -53,6 +54,7 @@ impl<'h> IncidentContext<'h> {
         Some((process, processes.get(at + 1)))
     }
 
+    /// Whether peers were refused connections to `node` after its last record, if it has any.
     pub(crate) fn is_refusing(&self, node: &Name) -> bool {
         let refusals =
             || self.failures_to_reach(node).filter(|miss| miss.cause == Problem::Refused);
@@ -86,6 +88,7 @@ impl<'h> IncidentContext<'h> {
         (both_ran || is_elsewhere).then_some((finding, both_ran))
     }
 
+    /// Explains from its own records why the leader `node` stepped down voluntarily.
     fn handover_finding(&self, node: &Name) -> Option<Fault> {
         let era = self.before.filter(|era| era.leader == *node && era.ended_voluntarily())?;
         if let Some(run) = era.runs.all.last().filter(|run| run.has_failed()) {
@@ -94,6 +97,7 @@ impl<'h> IncidentContext<'h> {
         if self.has_resigned_at_lapse(era) {
             return None;
         }
+
         if era.handover == Some(Reason::Failure) {
             // A member that is still backing off passes leadership on without a run of its own.
             let earlier =
@@ -171,6 +175,7 @@ impl<'h> IncidentContext<'h> {
         Some(self.finding(cause, &[node], sign))
     }
 
+    /// Finds a shutdown, a crash, a restart loop or a start on a lost disk.
     fn exit_finding(&self, node: &Name) -> Option<Fault> {
         let horizon = self.until.after(self.timeout);
         let is_refusing = self.is_refusing(node);
@@ -183,15 +188,21 @@ impl<'h> IncidentContext<'h> {
             let finding = self.finding(Cause::Crash, &[node], refused.filter(|_| is_evident)?);
             return Some(finding.and(Sign::DidNotResign(node.clone())));
         };
+
+        // The end of its records is an exit only with a recorded shutdown, a refused connection or
+        // a next process.
         let was_missed = self.is_lost_leader(node)
             || self.failures_to_reach(node).any(|miss| miss.at >= process.last);
         let was_replaced = next.is_some_and(|next| next.first <= horizon || was_missed);
         let has_ended = process.last <= self.until.after(CLOCK_ERROR)
             && (process.is_stopped || is_refusing || was_replaced);
-        // Followers may have heard a leader after its own last record.
+
+        // Date the exit. Followers may have heard a leader after its own last record.
         let led = self.before.filter(|era| era.leader == *node && era.end.is_none());
         let noticed = process.refused_at.map_or(self.from, |refused| refused.min(self.from));
         let at = process.last.max(led.map_or(noticed, Era::led_until));
+
+        // The next process, or one that still runs, may have started without its stored state.
         if let Some(new) = next.filter(|next| has_ended && next.has_lost_disk) {
             let sign = Sign::RestartedOn { node: node.clone(), at: new.first, disk: Disk::of(new) };
             return Some(lost_disk(node, new, at, sign));
@@ -205,6 +216,7 @@ impl<'h> IncidentContext<'h> {
                 .then(|| lost_disk(node, process, process.first, sign));
         }
 
+        // The process has ended: tell a shutdown from a crash.
         let back = next.map(|next| next.first);
         if process.is_stopped {
             let sign = Sign::ShutDown { node: node.clone(), back };
@@ -258,6 +270,7 @@ impl<'h> IncidentContext<'h> {
         })
     }
 
+    /// Finds `REPEATED` or more restarts without a shutdown around the incident.
     fn restart_loop(&self, node: &Name) -> Option<Fault> {
         let processes = self.members.processes(node);
         let first =
@@ -276,6 +289,7 @@ impl<'h> IncidentContext<'h> {
         (starts.len() >= REPEATED).then(|| self.finding(Cause::RestartLoop, &[node], sign))
     }
 
+    /// Finds a failed disk, or else a slow one.
     fn disk_finding(&self, node: &Name) -> Option<Fault> {
         let own = || self.events.iter().filter(|event| event.node() == node);
         let failure = own().find_map(|event| match &event.record.fact {
@@ -293,6 +307,7 @@ impl<'h> IncidentContext<'h> {
         if let Some(sign) = failure.or_else(earlier) {
             return Some(self.finding(Cause::FailedDisk, &[node], sign));
         }
+
         let stall = own().find(|event| matches!(event.record.fact, Fact::PersistStalled { .. }));
         let took = self.slow_writes().remove(node);
         let took = took.filter(|took| stall.is_some() || *took >= self.timeout)?;
@@ -319,13 +334,18 @@ impl<'h> IncidentContext<'h> {
         self.is_change() && last == Some(true)
     }
 
+    /// Finds a pause of the process, or CPU starvation if similar stalls repeat.
     fn stall_finding(&self, node: &Name) -> Option<Fault> {
         // A follower's timers are late only once its election timeout has run out.
         let stalls = self.members.stalls(node, self.from, self.until.after(self.timeout));
+
+        // A stall that only a sign of life reports has no exact time. It counts only if the member
+        // led or was missed.
         let is_involved = self.failures_to_reach(node).next().is_some()
             || self.before.is_some_and(|era| era.leader == *node);
         let stalls = stalls.iter().filter(|stall| stall.is_exact || is_involved);
         let stall = stalls.max_by_key(|stall| stall.lag)?;
+
         let (from, until) = (self.from.before(STALLS_WITHIN), self.until.after(STALLS_WITHIN));
         let near = self.members.stalls(node, from, until);
         let longest = near.iter().map(|stall| stall.lag).max()?;
@@ -347,15 +367,18 @@ impl<'h> IncidentContext<'h> {
         self.members.blocks_quorum(self.voters().iter().filter(has_stalled).count(), self.from)
     }
 
+    /// Reports an unknown cause for a member that the others missed, and that recorded nothing
+    /// then.
     fn silence_finding(&self, node: &Name) -> Option<Fault> {
         let process = self.process(node).map(|(process, _)| process);
         let mut missed = self.failures_to_reach(node).map(|miss| miss.at);
-        let first = missed.next().or(self.is_lost_leader(node).then_some(self.until))?;
+        let first_miss = missed.next().or(self.is_lost_leader(node).then_some(self.until))?;
         let is_silent = process.is_none_or(|process| match process.interval {
-            Some(_) => process.last < first || missed.any(|at| process.is_overdue(at)),
+            Some(_) => process.last < first_miss || missed.any(|at| process.is_overdue(at)),
             // Without signs of life, healthy members record nothing under a leader.
-            None => process.last < first && self.is_change(),
+            None => process.last < first_miss && self.is_change(),
         });
+
         // A member without records ran if it won. At the first election, it may have started late.
         let has_won = self.after.is_some_and(|era| era.leader == *node)
             && (!self.is_lost_leader(node) || self.has_quorum_stalled() && !self.is_refusing(node));
@@ -365,9 +388,11 @@ impl<'h> IncidentContext<'h> {
         if process.is_none() && (has_won || is_start && !is_absent && self.was_reached(node)) {
             return None;
         }
-        let has_left = self.is_lost_leader(node) && self.has_resigned();
+
+        // Describe what the others last saw of it, and which records it has.
+        let gave_up = self.is_lost_leader(node) && self.has_resigned();
         // Nobody recorded how its leadership ended, as when the journals were rotated just then.
-        let is_unseen = !has_left && self.failures_to_reach(node).next().is_none();
+        let is_unseen = !gave_up && self.failures_to_reach(node).next().is_none();
         let records = match (process, self.members.processes(node).first()) {
             (Some(process), _) => OwnRecords::EndAt(process.last),
             (None, Some(later)) => {
@@ -376,7 +401,7 @@ impl<'h> IncidentContext<'h> {
             (None, None) => OwnRecords::Missing,
         };
         let how = match process {
-            None if has_left => Silence::GaveUp,
+            None if gave_up => Silence::GaveUp,
             None if self.is_refusing(node) => Silence::Refused,
             None if is_unseen => Silence::StoppedLeading,
             _ => Silence::NoAnswer,
@@ -387,21 +412,25 @@ impl<'h> IncidentContext<'h> {
             Some(later) if process.is_none() && !later.has_lost_disk => Check::EarlierRecordsOrHost,
             _ => Check::Host,
         };
-        // A paused process still accepts connections, and a leader that stops in order resigns.
-        let is_lost = self.is_lost_leader(node) && !has_left;
+
+        // List the causes that remain possible. A paused process still accepts connections, and a
+        // leader that stops in order resigns.
+        let is_lost = self.is_lost_leader(node) && !gave_up;
         let after_handover = [&HANDOVER_CAUSES[..], &[Cause::Crash, Cause::Cut]].concat();
         let any_end = [&after_handover[..], &[Cause::Paused]].concat();
         let candidates: &[Cause] = match process {
             None if is_unseen => &any_end,
             _ if is_lost && self.is_refusing(node) => &[Cause::Crash, Cause::Cut],
             _ if is_lost => &[Cause::Crash, Cause::Paused, Cause::Cut],
-            None if has_left => &after_handover,
+            None if gave_up => &after_handover,
             None if self.is_refusing(node) && self.was_reached(node) => {
                 &[Cause::Crash, Cause::Planned, Cause::Cut]
             }
             Some(process) if !process.is_incomplete => &[Cause::Crash, Cause::Paused, Cause::Cut],
             _ => &[Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::Misconfigured],
         };
+
+        // With refused connections and few possible causes, the member's host has the answer.
         let mut finding = self.finding(Cause::Unknown, &[node], sign);
         if self.is_refusing(node) && candidates.len() <= 3 {
             finding.remedy = Remedy::CheckHost(node.clone());
@@ -409,6 +438,7 @@ impl<'h> IncidentContext<'h> {
         is_silent.then(|| finding.one_of(candidates, check))
     }
 
+    /// Whether the process of any voter has ever heard from `node`.
     pub(crate) fn was_reached(&self, node: &Name) -> bool {
         let processes = self.voters().iter().filter_map(|other| Some(self.process(other)?.0));
         processes.into_iter().any(|process| process.reached.contains(node))

@@ -24,6 +24,8 @@ pub(crate) fn costly(
     history.eras().iter().filter(has_lapsed).filter_map(|era| stall_behind_lapse(history, era))
 }
 
+/// Returns an upper bound on the stall, of the leader or else of its voters, that made the lease of
+/// this leadership lapse.
 fn stall_behind_lapse(history: &History, era: &Era) -> Option<Duration> {
     let lapsed = era.lapsed?;
     let timeout = history.members.timeout(lapsed).max(DEFAULT_ELECTION_TIMEOUT);

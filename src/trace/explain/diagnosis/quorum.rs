@@ -1,4 +1,7 @@
 //! Finds the times in a leader change at which too few voters ran for a quorum.
+//!
+//! A voter is *down* while it provably has no process, and *silent* while it is stalled or does not
+//! answer. A *sign of life* is a member's periodic status report.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,6 +25,7 @@ pub(crate) struct Shortage<'h> {
     down: Vec<&'h Name>,
 }
 
+/// Splits the incident wherever a voter left or returned, and returns the parts with too few.
 pub(crate) fn shortages<'h>(context: &IncidentContext<'h>) -> Vec<Shortage<'h>> {
     let absences: Vec<_> = context
         .voters()
@@ -61,6 +65,9 @@ pub(crate) fn no_quorum(context: &IncidentContext<'_>) -> Option<Fault> {
 
     let voters = context.voters().len();
     let running = voters - shortage.down.len();
+
+    // A majority is too few only for a bootstrap. Without proof that a voter was down, say only
+    // that it did not answer.
     let sign = if running * 2 > voters {
         Sign::TooFewForBootstrap { running, voters }
     } else if context.before.is_some()
@@ -75,6 +82,7 @@ pub(crate) fn no_quorum(context: &IncidentContext<'_>) -> Option<Fault> {
     Some(context.finding(Cause::NoQuorum, &shortage.down, sign))
 }
 
+/// Whether a voter ran during the shortage, and the shortage was more than a staggered start.
 fn is_lived_through(context: &IncidentContext<'_>, shortage: &Shortage<'_>) -> bool {
     let Shortage { from, until, down } = shortage;
     let lasted = until.since(*from);
@@ -84,6 +92,7 @@ fn is_lived_through(context: &IncidentContext<'_>, shortage: &Shortage<'_>) -> b
         return false;
     }
 
+    // Unless a connection was refused in it, ignore a brief shortage or one at the first start.
     let is_noticed = context
         .misses
         .iter()
@@ -154,7 +163,8 @@ fn silent_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Mome
     times
 }
 
-/// A killed process may have run until its next sign of life was due.
+/// Estimates when a process ended. A killed process may have run until its next sign of life was
+/// due.
 fn end_of(context: &IncidentContext<'_>, process: &Process) -> Moment {
     if process.is_stopped || context.is_lost_leader(&process.node) {
         return process.last;
@@ -195,6 +205,7 @@ fn down_before_records(context: &IncidentContext<'_>, node: &Name) -> Option<Mom
     })
 }
 
+/// Whether the incident begins with a member's first start on its disk, before any leader.
 fn is_first_start(context: &IncidentContext<'_>) -> bool {
     context.before.is_none()
         && context.history.outage(context.incident).is_some_and(|outage| outage.has_beginning)

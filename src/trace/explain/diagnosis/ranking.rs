@@ -24,6 +24,8 @@ pub(crate) enum Severity {
 }
 
 impl Incident {
+    /// Rates a leader change by how the former leadership ended, and a member's incident by whether
+    /// it is over and was a clean restart.
     pub(crate) fn severity(&self, history: &History) -> Severity {
         let is_planned = |era: &Era| {
             // A leader also steps down cleanly when a copy of its data directory has started.

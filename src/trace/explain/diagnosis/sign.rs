@@ -13,6 +13,8 @@ use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::process::Process;
 use crate::trace::explain::timeline::runs::Run;
 
+/// One observation. `back` is the time of the member's restart, and `is_partial` says that a count
+/// may be too low.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Sign {
     StoppedEarly { node: Name, unready: Name },
@@ -97,6 +99,7 @@ pub(crate) enum Silence {
 pub(crate) enum OwnRecords {
     Missing,
     EndAt(Moment),
+    /// They begin after the incident. The disk is set if the member had lost its own by then.
     BeginAt(Moment, Option<Disk>),
 }
 

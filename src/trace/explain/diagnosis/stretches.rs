@@ -1,5 +1,9 @@
 //! Divides a gap by what blocked the work. At each moment it asks in order: was there a quorum, a
 //! leader, a lease, a member able to work, running work, progress?
+//!
+//! A *gap* is a time without work, and an *era* a term that had a leader. Work is *unproven* while
+//! it runs close to a failure and reports no progress. A `usize` that stands for a fault is its
+//! position in `Stretches::faults`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -67,6 +71,7 @@ impl Blocked {
 }
 
 impl<'h> Stretches<'h> {
+    /// Divides `gap`. `changes` are the leader changes in it, in time order.
     pub(crate) fn of(
         history: &'h History,
         gap: &'h Gap,
@@ -83,6 +88,8 @@ impl<'h> Stretches<'h> {
         };
         stretches.errors = failures_of(history, gap, false).map(|fault| stretches.add(fault));
         stretches.stalls = failures_of(history, gap, true).map(|fault| stretches.add(fault));
+
+        // Other jobs worked meanwhile, so only this job's progress was lacking.
         if gap.job.is_some() {
             stretches.all.push(Blocked {
                 from: gap.from,
@@ -102,6 +109,7 @@ impl<'h> Stretches<'h> {
         stretches
     }
 
+    /// Stores a fault, and returns its position or that of the summary that covers it.
     fn add(&mut self, fault: Fault) -> usize {
         // The failure behind a handover is one of those that are summed up.
         let mut summaries = [self.errors, self.stalls].into_iter().flatten();
@@ -115,6 +123,7 @@ impl<'h> Stretches<'h> {
         })
     }
 
+    /// Diagnoses a leader change, and stores it with its faults.
     fn add_change(&mut self, incident: &'h Incident) {
         // A contested election only completes the one before.
         if let Some(last) = self.changes.last()
@@ -185,6 +194,7 @@ impl<'h> Stretches<'h> {
         let begun = self.changes.partition_point(|change| change.incident.from <= from);
         let change = self.changes[..begun].last();
 
+        // A leader change is under way.
         if let Some(change) = change.filter(|change| from < change.incident.end()) {
             let has_no_quorum =
                 change.without_quorum.iter().any(|it| it.0 <= from && until <= it.1);
@@ -198,6 +208,8 @@ impl<'h> Stretches<'h> {
         else {
             return Some((Blocker::Leader, None));
         };
+
+        // The new leader waits for the former lease to end. Only its own records show that.
         if change.is_some() && era.is_told && era.exclusive.is_none_or(|exclusive| from < exclusive)
         {
             return Some((Blocker::Lease, change.map(|change| change.cause)));
@@ -214,6 +226,7 @@ impl<'h> Stretches<'h> {
             return Some((Blocker::Lease, next));
         }
 
+        // The leader is drained or a witness, or no application asks for leadership on it.
         let members = &self.history.members;
         let is_stalled = run.is_some_and(|run| run.end == End::Stalled);
         let is_unable = members.standby(&era.leader, from).is_some()
@@ -222,6 +235,8 @@ impl<'h> Stretches<'h> {
             return Some((Blocker::Worker, None));
         }
 
+        // The work ran without progress. Blame the next leader change if the lease was about to
+        // lapse or the run was lost with its leader, and otherwise the nearest failure.
         if work == Work::Unproven {
             let timeout = members.timeout(from);
             if era.lapsed.is_some_and(|lapsed| lapsed.since(from) <= timeout) && next.is_some() {
@@ -279,6 +294,8 @@ impl<'h> Stretches<'h> {
         }
     }
 
+    /// Returns why the leader was idle; `None` if that was brief, part of a cold start or a
+    /// backoff.
     fn idleness(&self, stretch: Blocked) -> Option<Fault> {
         let Blocked { from, until, by, .. } = stretch;
         let era = self.history.eras_until(until.before(Duration::from_nanos(1))).last()?;

@@ -1,4 +1,7 @@
 //! Adds to a verdict what happened around its episode, without repeating a fault.
+//!
+//! An *episode* is a gap in the work, or a fault that cost no work. Its *verdict* has its cause and
+//! its other faults. A *cut* is a network partition.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -22,6 +25,7 @@ use crate::trace::explain::timeline::moment::Moment;
 /// The most episodes, and the most changes by operators, that are shown around one.
 const NEAR_MAX: usize = 16;
 
+/// The cancelled work, stalls and operators' changes around an episode.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Surroundings {
     pub(crate) dropped: Vec<DroppedWork>,
@@ -44,6 +48,7 @@ impl Verdict {
         let from = episode.from.before(NEAR);
         let until = end(episode).after(NEAR);
 
+        // Select the most severe episodes nearby.
         let mut near =
             Vec::from_iter(episodes.iter().filter(|it| it.from <= until && from <= end(it)));
         near.retain(|it| !matches!(*it.incidents, [only] if only.is_runoff(history)));
@@ -57,6 +62,7 @@ impl Verdict {
         near.dedup_by(|one, other| std::ptr::eq(*one, *other));
         near.retain(|it| !std::ptr::eq(*it, episode));
 
+        // Add their faults after the episode's own.
         let own = self.others.clone();
         for other in &near {
             let Verdict { causes, others, .. } = Verdict::of(history, other);
@@ -103,6 +109,7 @@ impl Verdict {
         breaks.dedup_by(|next, last| next.since(*last) <= timeout);
         let count = breaks.len();
 
+        // `common` now has the members that every break affected.
         if count >= REPEATED {
             let sign = Sign::Flapped { nodes: common.clone(), count };
             *first = Fault::new(Cause::FlappingLink, &Vec::from_iter(&common), first.at, sign);
@@ -125,6 +132,8 @@ impl Verdict {
         }
     }
 
+    /// Adapts the remedies to what followed: a member was removed, the fault is over, or no leader
+    /// can be elected without recovering disks.
     fn settle_remedies(&mut self, history: &History, episode: &Episode<'_>) {
         let voters = history.members.voters(history.span().1);
         for (at, fault) in self.causes.iter_mut().chain(&mut self.others).enumerate() {

@@ -1,5 +1,8 @@
 //! Names the cause of an episode: what blocks the work now, or else what blocked it longest. What
 //! blocked it first is the trigger.
+//!
+//! An *episode* is a *gap* (a time without work), or a fault that cost no work. A *stretch* is a
+//! part of a gap in which one thing blocked the work.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -37,6 +40,7 @@ impl Verdict {
             None => Verdict::of_incident(history, episode.incidents[0]),
         };
 
+        // A planned change needs a remedy too if it caused an outage.
         let is_costly = episode.severity >= Severity::Fault
             && episode.gap.is_some_and(|gap| gap.at_least >= OUTAGE_MIN);
         let cause = &mut verdict.causes[0];
@@ -61,6 +65,7 @@ impl Verdict {
         }
     }
 
+    /// Picks the cause and the trigger from the faults behind the stretches of `gap`.
     fn of_gap(history: &History, gap: &Gap, changes: &[&Incident]) -> Verdict {
         let Stretches { all, faults, changes, .. } = Stretches::of(history, gap, changes);
         let Some(cause) = main_fault(&all, &faults, gap.after.is_none()) else {
@@ -99,7 +104,8 @@ impl Verdict {
         }
     }
 
-    /// The same fault on successive leaders points to what they have in common: the work.
+    /// Merges the crashes or stalls of several leaders into one cause. The same fault on successive
+    /// leaders points to what they have in common: the work.
     fn join_lost_leaders(&mut self, gap: &Gap) {
         let Some((first, loss)) = gap.losses.first() else { return };
         let lost = gap.losses.iter().filter(|(_, other)| other == loss).map(|(leader, _)| leader);
@@ -113,7 +119,7 @@ impl Verdict {
             return;
         }
 
-        // A fault that also hit followers is none of the work.
+        // The work cannot have caused a stall that also hit followers.
         let mut same =
             self.causes.iter().chain(&self.others).filter(|fault| causes.contains(&fault.cause));
         if *loss == Loss::Stall && same.any(|fault| fault.members.len() > 1) {
@@ -133,6 +139,8 @@ impl Verdict {
         self.causes.push(joined);
     }
 
+    /// Adds the steps of agents' tasks that were cut off, as evidence for the exit or else the
+    /// cause.
     fn name_lost_steps(&mut self, steps: Vec<LostStep>) {
         use Cause::{Crash, RestartLoop, WorkFailed};
         let exit =
@@ -183,6 +191,7 @@ fn main_fault(stretches: &[Blocked], faults: &[Fault], is_open: bool) -> Option<
     by_fault.keys().copied().max_by_key(weight)
 }
 
+/// Whether the gap's first fault differs enough from its cause to be named too.
 fn is_trigger(first: &Fault, cause: &Fault) -> bool {
     if cause.cause == Cause::Drained && first.is_handover_only() {
         return false;

@@ -21,13 +21,15 @@ use crate::trace::explain::timeline::work::Work;
 
 /// A drained or witness leader that hands over within this time is not the cause of a gap.
 pub(crate) const PASSING: Duration = Duration::from_secs(2);
+/// The most distinct errors that a fault quotes.
 const QUOTED_MAX: usize = 3;
 const PROGRAM_NOT_FOUND: &str = "exit status 127";
 
 impl History {
     /// Whether failures continue: a restart is due, or the newest run is still short.
     pub(crate) fn is_failing(&self, gap: &Gap) -> bool {
-        let between = gap.failures.iter().skip(1).map(|(_, run)| run.until.since(run.from)).max();
+        let longest_retry =
+            gap.failures.iter().skip(1).map(|(_, run)| run.until.since(run.from)).max();
         let lasted = self.span().1.since(gap.until);
         let goes_on = |longest: Duration| match gap.failures.last().filter(|_| gap.after.is_none())
         {
@@ -36,15 +38,15 @@ impl History {
         };
         // A job's success is recorded, and ends its gap.
         if gap.failures.last().is_some_and(|(_, run)| run.job.is_some()) {
-            return between.is_some()
+            return longest_retry.is_some()
                 && gap.after.is_none()
                 && self.work.last().is_some_and(|it| it.work == Work::Unproven);
         }
-        between.is_some_and(goes_on) && !self.is_stopped()
+        longest_retry.is_some_and(goes_on) && !self.is_stopped()
     }
 }
 
-/// Sums up the stalls of a gap, or else its other failures.
+/// Sums up the stalls of a gap if `of_stalls`, and otherwise its other failures.
 pub(crate) fn failures_of(history: &History, gap: &Gap, of_stalls: bool) -> Option<Fault> {
     let failures = gap.failures.iter().filter(|(_, run)| (run.end == End::Stalled) == of_stalls);
     let failures: Vec<_> = failures.map(|(era, run)| (&history.eras()[*era].leader, run)).collect();
@@ -102,7 +104,8 @@ pub(crate) fn last_run(history: &History, at: Moment) -> Option<(&Era, &Run)> {
     })
 }
 
-/// `is_partial`: further failures may be missing from the records.
+/// Sums up failed runs, each with its member, as one fault; `None` if there are none. `is_partial`:
+/// further failures may be missing from the records.
 pub(crate) fn failed(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Fault> {
     let ((_, first), (_, last)) = (failures.first()?, failures.last()?);
     let nodes = Vec::from_iter(failures.iter().map(|(node, _)| *node).collect::<BTreeSet<_>>());

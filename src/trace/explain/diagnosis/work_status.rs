@@ -23,7 +23,9 @@ pub(crate) enum WorkState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct WorkStatus {
     pub(crate) state: WorkState,
+    /// The leader on which the work runs.
     pub(crate) node: Option<Name>,
+    /// When `state` began.
     pub(crate) since: Option<Moment>,
     /// False if the state began before `since`.
     pub(crate) has_beginning: bool,
@@ -46,6 +48,8 @@ impl WorkStatus {
         let run =
             era.and_then(|era| era.runs.all.last().filter(|run| run.until >= era.led_until()));
         let node = era.filter(|_| run.is_some()).map(|era| era.leader.clone());
+
+        // `began` has the values of `since` and `has_beginning`. A gap is a time without work.
         let (state, began) = match (gap, run) {
             (Some(gap), _) if history.is_failing(gap) => {
                 (WorkState::Failing, Some((gap.from, true)))
@@ -59,15 +63,16 @@ impl WorkStatus {
             }
             _ => (WorkState::Unknown, None),
         };
+
         let leading = history.eras().last().filter(|era| era.until.is_none());
         let runs = leading.iter().flat_map(|era| &era.runs.all);
-        let asked =
+        let stop_request =
             era.and_then(|era| era.revoked.as_ref()).filter(|_| state == WorkState::Running);
         let has_returned = |gap: &Gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned);
         let is_partial = gap.is_some_and(|gap| history.may_lack_failures(gap));
 
         WorkStatus {
-            stopping: asked.map(|(at, _)| (*at, end.since(*at))),
+            stopping: stop_request.map(|(at, _)| (*at, end.since(*at))),
             finished: runs.filter(|run| run.end == End::Finished).count(),
             state,
             node,

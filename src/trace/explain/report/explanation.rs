@@ -19,6 +19,7 @@ use crate::trace::explain::timeline::phases::{FORMER_LEASE, phases};
 use crate::trace::name::plain;
 use crate::trace::{Fact, Name};
 
+/// Of more failed campaigns than this, the timeline shows the first and a summary.
 const LISTED_MAX: usize = 3;
 
 /// Selects the incident to explain.
@@ -71,17 +72,18 @@ impl IncidentContext<'_> {
         elections.find_map(|event| event.record.source.span).map(|(trace, _)| trace)
     }
 
+    /// Returns the timeline: the beginning, the failed campaigns, the winning one and the end.
     fn story(&self) -> Vec<(Moment, String)> {
         let mut story = vec![(self.incident.from, self.beginning())];
         let campaigns = campaigns(self.events);
-        let is_last = |campaign: &&Campaign| {
+        let is_winner = |campaign: &&Campaign| {
             self.after.is_some_and(|era| {
                 campaign.elected.is_some()
                     && campaign.candidate == era.leader
                     && campaign.at <= era.since
             })
         };
-        let winner = campaigns.iter().rev().find(is_last);
+        let winner = campaigns.iter().rev().find(is_winner);
         let in_time = |campaign: &&Campaign| {
             campaign.at <= self.until && winner.is_none_or(|winner| winner.at != campaign.at)
         };
@@ -90,6 +92,7 @@ impl IncidentContext<'_> {
             Some(outcome) => format!("{}; {}", campaign.describe(), plain(outcome)),
             None => campaign.describe(),
         };
+
         let failed: u64 = self.failures().values().sum();
         let listed = if unsuccessful.len().max(failed as usize) <= LISTED_MAX {
             unsuccessful.len()
@@ -98,8 +101,9 @@ impl IncidentContext<'_> {
         };
         story.extend(unsuccessful.iter().take(listed).map(|campaign| (campaign.at, how(campaign))));
         if let Some(next) = unsuccessful.get(listed) {
-            story.push((next.at, self.failed(unsuccessful.len() - listed)));
+            story.push((next.at, self.describe_failures(unsuccessful.len() - listed)));
         }
+
         story.extend(winner.map(|winner| (winner.at, winner.describe())));
         story.extend(self.ending());
         story[1..].sort_by_key(|(at, _)| *at);
@@ -108,7 +112,7 @@ impl IncidentContext<'_> {
         story
     }
 
-    fn failed(&self, more: usize) -> String {
+    fn describe_failures(&self, more: usize) -> String {
         let failures = self.failures();
         let total: u64 = failures.values().sum();
         let ways: Vec<String> = failures
@@ -123,7 +127,7 @@ impl IncidentContext<'_> {
 
     fn beginning(&self) -> String {
         let member = match (&self.incident.kind, self.before) {
-            (IncidentKind::Change { .. }, Some(leader)) => return self.loss(leader),
+            (IncidentKind::Change { .. }, Some(leader)) => return self.describe_loss(leader),
             (IncidentKind::Change { .. }, None) => return "no leader yet".to_owned(),
             (IncidentKind::Apart(member) | IncidentKind::Member(member), _) => member,
         };
@@ -146,7 +150,7 @@ impl IncidentContext<'_> {
         what.unwrap_or_else(|| format!("the incident on {member} begins"))
     }
 
-    fn loss(&self, leader: &Era) -> String {
+    fn describe_loss(&self, leader: &Era) -> String {
         let (name, led) = (&leader.leader, leader.tenure());
         let is_seen = leader.lasted().is_some() || leader.led_until() > leader.since;
         let led = if is_seen { format!(" (led for {led})") } else { String::new() };
@@ -203,6 +207,7 @@ impl IncidentContext<'_> {
 }
 
 impl History {
+    /// Returns the caveats about the evidence for an incident that began at `at`.
     fn notes(&self, at: Moment, outage: Option<Outage>) -> Vec<String> {
         let (history, mut notes) = (self, Vec::new());
         let outage = outage.filter(|outage| !outage.unobserved.is_zero());
@@ -223,6 +228,7 @@ impl History {
                 "{unobserved} unobserved: too few members recorded anything in that time{signs}"
             )
         }));
+
         let silent = history.silent();
         if !silent.is_empty() {
             let silent = list(&silent);
@@ -230,6 +236,7 @@ impl History {
                 "there are no records from {silent}: they could change the diagnosis"
             ));
         }
+
         if let Some((node, offset)) = history.offsets(at).largest()
             && offset.ahead.unsigned_abs() > 50_000_000
         {
@@ -339,11 +346,13 @@ impl Explanation {
         text + &self.duration(outage)
     }
 
+    /// Formats the advice and the notes.
     pub(crate) fn closing(&self, advice: &str) -> String {
         let notes = self.notes.iter().map(|note| format!("\nNote: {note}."));
         format!("Do: {advice}{}", notes.collect::<String>())
     }
 
+    /// Returns a sentence on how long the incident lasted, and its phases.
     pub(crate) fn duration(&self, outage: Option<Outage>) -> String {
         let is_partial = self.phases.iter().any(|(phase, _)| *phase == "unobserved");
         let mut text = match (outage, self.lasted()) {
@@ -376,8 +385,9 @@ impl Explanation {
                 Some(lasted) => format!("Still ongoing after {}", spoken(lasted)),
             },
         };
+
         // The wait for the former lease comes after the outage.
-        let (lease, led): (Vec<_>, Vec<_>) =
+        let (lease, leaderless): (Vec<_>, Vec<_>) =
             self.phases.iter().partition(|(phase, _)| *phase == FORMER_LEASE);
         // Detection counts from the last heartbeat, which precedes the fault.
         let is_bound = outage.is_none_or(|outage| outage.at_least < outage.at_most);
@@ -385,7 +395,7 @@ impl Explanation {
             "detection" if is_bound => format!("detection up to {}", spoken(*took)),
             _ => format!("{phase} {}", spoken(*took)),
         };
-        let parts: Vec<String> = led.iter().map(part).collect();
+        let parts: Vec<String> = leaderless.iter().map(part).collect();
         if !parts.is_empty() {
             let _ = write!(text, " ({})", parts.join(", "));
         }

@@ -24,6 +24,8 @@ const OF_WORK: [Problem; 5] = [
 ];
 
 impl Health {
+    /// Returns the step for missing members, missing records or a condition, if one is needed. The
+    /// work, the jobs and the cause of an outage get their steps elsewhere.
     pub(crate) fn advice(&self) -> Option<String> {
         if self.status == Status::Stopped {
             return Some("start the members when the service is needed again.".to_owned());

@@ -14,6 +14,7 @@ use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
 
 const LINES_MAX: usize = 5;
+/// Only this many of the longest incidents, and the newest, are diagnosed. The rest are counted.
 const DIAGNOSED_MAX: usize = 200;
 
 #[derive(Debug, Clone)]
@@ -22,6 +23,7 @@ pub(crate) struct Period {
     pub(crate) until: Moment,
     /// Longest first.
     incidents: Vec<Listed>,
+    /// The number of other incidents, including those that are not diagnosed.
     count: usize,
     /// The arguments with which `hustings why` reads the same evidence.
     pub(crate) arguments: String,
@@ -32,6 +34,7 @@ struct Listed {
     from: Moment,
     until: Option<Moment>,
     gap: Option<Gap>,
+    /// The most time for which the group was without work or without a leader.
     cost: Duration,
     cause: Fault,
 }
@@ -42,6 +45,7 @@ impl Period {
         Period { from, until, incidents: Vec::new(), count: 0, arguments: "FILES".to_owned() }
     }
 
+    /// Diagnoses and stores the faults other than `explained`, which the report is about.
     pub(crate) fn list_others(
         &mut self,
         history: &History,
@@ -103,6 +107,7 @@ impl Period {
             }
         }
 
+        // One of the lines is the heading.
         let more = self.count + 1 - lines.len();
         if more > 0 {
             lines.push(format!(

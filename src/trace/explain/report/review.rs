@@ -117,6 +117,7 @@ fn moment_of(history: &History, wanted: Wanted) -> Result<Option<Moment>, String
     }))
 }
 
+/// Whether the evidence begins or ends, near `episode`, in a loop whose middle a journal omitted.
 fn cuts_loop(history: &History, episode: Option<&Episode<'_>>) -> bool {
     let (first, last) = history.span();
     let mut cut = history.members.thinned.iter().filter(|it| it.from <= first || it.until >= last);
@@ -193,6 +194,7 @@ impl<'h> Reviewer<'h> {
 }
 
 impl Review {
+    /// Fills in the explanation, the outage and the other findings from the verdict.
     fn explain(&mut self, history: &History, episode: &Episode<'_>, moment: Option<Moment>) {
         // Of several elections, show the one that was asked for.
         let mut incidents = episode.incidents.iter().copied();
@@ -228,6 +230,7 @@ impl Review {
         self.explanation = Some(explanation);
     }
 
+    /// Adds a note if the explained incident is not at the requested time `at`.
     fn note_distance(&mut self, history: &History, at: Moment, distance: Duration) {
         let Some(explanation) = &mut self.explanation else { return };
         let nearest = format!("this is the nearest, {} away", spoken(distance));

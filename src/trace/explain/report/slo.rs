@@ -18,6 +18,7 @@ pub struct Objective {
     /// The name of its TOML table, followed by `.measure` if the table has several.
     pub name: String,
     measure: Measure,
+    /// The fraction of samples, time or tasks that must meet the measure.
     share: f64,
 }
 
@@ -25,10 +26,12 @@ pub struct Objective {
 enum Measure {
     /// A limit on each duration of a distribution.
     Each(fn(&Stats) -> &Spread, Duration),
+    /// The share of the time with a leader, an exclusive leader or running work.
     Time(Available),
     Outcome(String),
     Overhead(f64),
     Tokens(u64),
+    /// A limit on the cost of each task, and its currency.
     Cost(f64, String),
 }
 
@@ -215,6 +218,7 @@ impl Measure {
         })
     }
 
+    /// Returns the fraction that met this measure. An error says why there is nothing to measure.
     fn evaluate(&self, stats: &Stats) -> Result<Share, String> {
         let tasks = &stats.tasks;
         match self {
@@ -279,6 +283,7 @@ fn within<T: Copy + PartialOrd>(spread: &Spread<T>, limit: T, told: &str) -> Res
     }
 }
 
+/// Bounds the share of outages within `limit`, from the bounds on the length of each.
 fn outages(spread: &Spread, limit: Duration) -> Result<Share, String> {
     let bounds = spread.1.as_deref().filter(|bounds| !bounds.at_least.is_empty());
     let bounds = bounds.ok_or("no failover was measured")?;
@@ -291,6 +296,7 @@ fn outages(spread: &Spread, limit: Duration) -> Result<Share, String> {
     Ok(Share { least, most, is_final: bounds.ongoing.is_none(), told })
 }
 
+/// Bounds the share of the time in which `of` was available. Unobserved time widens the bounds.
 fn available(stats: &Stats, of: Available) -> Result<Share, String> {
     let bounds = stats.leaderless.1.as_deref().ok_or("the input has no elections")?;
     let bounds = Some(bounds).filter(|bounds| !bounds.is_start_only);
@@ -322,6 +328,7 @@ fn available(stats: &Stats, of: Available) -> Result<Share, String> {
     Ok(Share { least, most, is_final: ongoing.is_none(), told })
 }
 
+/// Returns the share of the ended or stuck tasks that have the outcome `wanted`.
 fn ended(tasks: &TaskStats, wanted: &str) -> Result<Share, String> {
     let all = tasks.outcomes.values().sum::<u64>() + tasks.stuck;
     let rest = match tasks.untold {

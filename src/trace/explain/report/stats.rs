@@ -181,6 +181,8 @@ impl Stats {
         }
     }
 
+    /// Sums up the time with a leader and with work. The uncertainty of both is stored in
+    /// `leaderless.1`.
     fn add_intervals(&mut self, history: &History) {
         const START: Duration = Duration::from_secs(4);
         let of =
@@ -206,6 +208,7 @@ impl Stats {
             }
             bounds.at_least.push(outage.at_most.saturating_sub(perhaps_led(outage.unobserved)));
         }
+
         self.led = of(IntervalKind::Led).sum();
         bounds.is_start_only =
             bounds.at_least.is_empty() && self.led < START && !history.is_stopped();
@@ -219,9 +222,13 @@ impl Stats {
         (self.worked, bounds.unrecorded) = (of(Work::Running), of(Work::Unrecorded));
         let unproven: Duration = of(Work::Unproven);
         bounds.work_unobserved = bounds.unrecorded + unproven + of(Work::Unobserved);
+
+        // Work may have outlasted the last sign of each leader.
         let tails = history.eras().iter().map(|era| era.may_work_until.since(era.led_until()));
         let possible = bounds.unrecorded + unproven + bounds.perhaps_led + tails.sum::<Duration>();
         bounds.perhaps_worked = bounds.work_unobserved.min(possible);
+
+        // Evidence that begins under a leader shows the work only from its first status report on.
         let is_unknown = |one: &&Stretch| matches!(one.work, Work::Unrecorded | Work::Unobserved);
         let opening = history.work.iter().take_while(is_unknown);
         let opening: Duration = opening.map(Stretch::lasted).sum();

@@ -13,6 +13,7 @@ use crate::trace::explain::diagnosis::verdict::Verdict;
 
 const STEPS_MAX: usize = 3;
 
+/// Returns the advice that `hustings why` prints after `Do:`, the most urgent step first.
 pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) -> Vec<String> {
     // The advice for the state covers the end of all records.
     let faults =
@@ -29,6 +30,7 @@ pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) ->
     }
     steps.extend(of_faults.next());
 
+    // The advice for a merely unknown status is given only if there is no other.
     let is_vague = state.status == Status::Unknown && state.silent_for.is_none();
     if steps.is_empty() || !is_vague {
         steps.extend(state.advice());
@@ -58,7 +60,7 @@ pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) ->
     steps
 }
 
-/// Whether no longer lease could have outlasted the fault.
+/// Whether the fault would have outlasted even a longer lease.
 fn is_lasting(fault: &Fault) -> bool {
     use Cause::{CertificateExpired, Crash, FailedDisk, LostDisk, Misconfigured, NoQuorum};
     matches!(

@@ -1,4 +1,6 @@
 //! The text and JSON of the stretches of a gap.
+//!
+//! A *gap* is a time without work. A *stretch* is a part of it in which one thing blocked the work.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -54,10 +56,10 @@ impl Verdict {
     /// Returns a line for each thing that blocked the work for a notable time, in the order of their first stretches.
     pub(crate) fn stretch_lines(&self, in_full: bool) -> Vec<String> {
         let mut totals = self.totals();
-        let whole: Duration = totals.iter().map(|total| total.lasted).sum();
+        let blocked: Duration = totals.iter().map(|total| total.lasted).sum();
         if !in_full {
             // The election's own line covers a quick failover.
-            totals.retain(|total| whole >= OUTAGE_MIN && total.lasted >= whole / 20);
+            totals.retain(|total| blocked >= OUTAGE_MIN && total.lasted >= blocked / 20);
             totals.sort_by_key(|total| Reverse(total.lasted));
             totals.truncate(LINES_MAX);
             totals.sort_by_key(|total| total.first);

@@ -38,6 +38,7 @@ pub(crate) struct Round {
     pub(crate) won: Option<bool>,
     /// The votes that the candidate had counted when the round ended, its own included.
     pub(crate) granted: Option<u64>,
+    /// The number of its first request.
     request: Option<u64>,
     pub(crate) votes: Vec<Vote>,
 }
@@ -66,6 +67,7 @@ pub(crate) enum Answer {
     Granted,
 }
 
+/// Reconstructs the campaigns in `events`, in time order.
 pub(crate) fn campaigns(events: &[Event]) -> Vec<Campaign> {
     let mut all = Campaigns::default();
     // Requests come first: clocks are not so exact that each answer follows its request.
@@ -130,9 +132,11 @@ impl Vote {
 #[derive(Default)]
 struct Campaigns<'h> {
     campaigns: Vec<Campaign>,
+    /// The position in `campaigns` of each node's newest one.
     newest: BTreeMap<&'h Name, usize>,
     /// The rounds of each node: the start, the campaign, and the place in it.
     rounds: BTreeMap<&'h Name, Vec<(Moment, usize, usize)>>,
+    /// The last term that each node has recorded so far.
     terms: BTreeMap<&'h Name, u64>,
 }
 
@@ -155,6 +159,7 @@ impl<'h> Campaigns<'h> {
         own.rounds.push(round);
     }
 
+    /// Returns the node's newest campaign, unless it has ended.
     fn open(&mut self, node: &Name) -> Option<&mut Campaign> {
         self.campaigns.get_mut(*self.newest.get(node)?).filter(|own| own.ended.is_none())
     }
@@ -168,6 +173,7 @@ impl<'h> Campaigns<'h> {
         Some(&mut self.campaigns[*own].rounds[*round])
     }
 
+    /// Applies a candidate's record of its campaign. Returns `None` if that is not found.
     fn add_request(&mut self, event: &'h Event) -> Option<()> {
         let (me, at) = (event.node(), event.at);
         match &event.record.fact {
@@ -199,6 +205,7 @@ impl<'h> Campaigns<'h> {
         Some(())
     }
 
+    /// Adds a vote, its receipt or a failed call to its round. `None` only ends this early.
     fn add_response(&mut self, event: &'h Event) -> Option<()> {
         let (me, at) = (event.node(), event.at);
         self.terms.extend(event.record.term.map(|term| (me, term)));
@@ -214,6 +221,8 @@ impl<'h> Campaigns<'h> {
                     self.begin_round(candidate, Round::new(candidate, *ballot, *term, received));
                 }
                 let round = self.find(candidate, received, fits)?;
+
+                // If the candidate recorded the round, only its `VoteCounted` makes this `Granted`.
                 let answer = match round.ended.filter(|_| round.has_asked(me)) {
                     _ if !granted => Answer::Refused(reason.clone(), voted_for.clone()),
                     Some(ended) if ended < at => Answer::Late,

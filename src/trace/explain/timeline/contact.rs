@@ -9,6 +9,7 @@ use super::moment::Moment;
 use crate::trace::{Ballot, Fact, Name};
 
 impl Fact {
+    /// Calls `each` with every peer that this fact reports as not reached or heard, and why.
     pub(crate) fn misses<'f>(&'f self, mut each: impl FnMut(&'f Name, Problem)) {
         match self {
             Fact::CallFailed { to, error, .. } if Problem::of(error) != Problem::Unanswered => {
@@ -37,6 +38,7 @@ impl Fact {
         }
     }
 
+    /// Whether this fact shows that nothing listens at the address of `node`.
     pub(crate) fn finds_gone(&self, node: &Name) -> bool {
         let mut is_gone = false;
         self.misses(|peer, cause| is_gone |= peer == node && cause == Problem::Refused);
@@ -44,6 +46,7 @@ impl Fact {
     }
 }
 
+/// When each unanswered vote request was sent, by candidate, voter, ballot and request number.
 pub(crate) type PendingRequests<'h> = BTreeMap<(&'h Name, &'h Name, Ballot, Option<u64>), Moment>;
 
 impl Event {

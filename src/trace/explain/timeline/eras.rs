@@ -142,7 +142,8 @@ impl Era {
             && self.dropped.as_ref().is_none_or(|(_, cause, _)| *cause == Reason::DrainLimit)
     }
 
-    /// `own`: the leader's newest record. `stopped`: when its process or its lease had surely ended.
+    /// Closes the runs, and sets the times of the work. `own`: the leader's newest record.
+    /// `stopped`: when its process or its lease had surely ended.
     fn finish_work(&mut self, process: Option<&Process>, own: Moment, stopped: Moment) {
         // A batch of spans is lost with its process, and may have held the start of the work.
         let is_complete = process.is_some_and(|process| {
@@ -154,6 +155,8 @@ impl Era {
         });
         let recorded = if is_complete { self.led_until } else { own };
         self.runs.finish(self.since, recorded, self.led_until);
+
+        // Work that ended without a handover or a shutdown returned by itself.
         let is_unasked = self.handover.is_none()
             && self.revoked.as_ref().is_some_and(|(_, cause)| *cause == Reason::WorkEnded)
             && process.is_some_and(|process| {
@@ -164,6 +167,8 @@ impl Era {
         {
             run.end = End::Returned;
         }
+
+        // Work whose end is not recorded may have outlasted the leadership.
         let is_open = self.runs.is_open();
         if self.until.is_some() && (is_open || self.end.is_none() && !is_complete) {
             self.may_work_until = stopped;
@@ -202,13 +207,17 @@ struct EraBuilders<'h> {
     present: BTreeMap<&'h Name, (u64, Moment)>,
     /// The newest term that each member led. Spans record some events without their term.
     led: BTreeMap<&'h Name, u64>,
+    /// The terms in which a granted vote is recorded.
     voted: BTreeSet<u64>,
 }
 
+/// Returns the eras in the order of their terms.
 pub(crate) fn reconstruct(events: &[Event], members: &Members) -> Vec<Era> {
     let (by_term, present, led, voted) = Default::default();
     let mut builders = EraBuilders { members, by_term, present, led, voted };
     events.iter().for_each(|event| builders.apply(event));
+
+    // Finish the newest first, since an era's successor bounds its end.
     let end = events.last().map(|event| event.at).unwrap_or_default();
     let mut eras: Vec<Era> = Vec::new();
     let mut successor = None;
@@ -233,6 +242,7 @@ impl<'h> EraBuilders<'h> {
             return;
         }
 
+        // Find the leader that this record shows, if any.
         let leader = match fact {
             Fact::LeaderLost { leader, term, contact_age, cause } if leader != me => {
                 self.present.remove(me);
@@ -273,6 +283,7 @@ impl<'h> EraBuilders<'h> {
             Fact::Alive(sign) => sign.leader.as_ref(),
             _ => None,
         };
+
         if let (Some(leader), Some(term)) = (leader, fact.work_term().or(event.record.term)) {
             // A report made just after a stall describes the time when the stall began.
             let stalls = self.members.stalls(me, at.before(self.members.timeout(at)), at).iter();
@@ -359,6 +370,7 @@ impl<'h> EraBuilders<'h> {
         })
     }
 
+    /// Records that a follower lost `leader`, which it had last heard at `contact`.
     fn apply_leader_loss(
         &mut self,
         event: &'h Event,
@@ -380,6 +392,7 @@ impl<'h> EraBuilders<'h> {
 }
 
 impl EraBuilder<'_> {
+    /// Applies a record of the era's leader.
     fn apply_own(&mut self, at: Moment, fact: &Fact) {
         let era = &mut self.era;
         era.runs.apply(era.since, at, fact);
@@ -429,6 +442,8 @@ impl EraBuilder<'_> {
         }
     }
 
+    /// Decides whether and when the era ended. `successor` is the start of the next established
+    /// era, and `end` is the time of the last record.
     fn finish(
         self,
         has_next: bool,
@@ -444,6 +459,9 @@ impl EraBuilder<'_> {
         if era.is_told && era.end.is_none() && seen.since(era.since) > 2 * timeout {
             era.established = era.established.or(Some(era.since));
         }
+
+        // Without a recorded step-down, the era is over if another followed, or if its leader
+        // exited, fell silent or lost too many followers for a quorum.
         era.last_contact = lost.keys().filter_map(|node| heard.get(node)).copied().max();
         era.is_gone = lost.values().any(|(at, refused)| *refused && seen <= at.after(timeout));
         let (process, next_process) = members.process_at(&era.leader, own);
@@ -454,6 +472,7 @@ impl EraBuilder<'_> {
         let is_dead =
             next_process.is_some() || process.is_some_and(|process| process.refused_at.is_some());
         let is_over = has_next || is_dead || era.is_gone || is_overdue || is_abandoned;
+
         if let Some(until) = era.until {
             // A leader that stalled past its lease records the end when it wakes.
             let stalls = members.stalls(&era.leader, until.before(timeout), until).iter();
@@ -472,6 +491,8 @@ impl EraBuilder<'_> {
         }
         let until = era.until.unwrap_or(seen);
         era.led_until = successor.map_or(until, |next| next.min(until)).max(era.since);
+
+        // The work had stopped when its process was found gone, or else when its lease had ended.
         let gone = lost.values().filter(|(_, refused)| *refused && era.is_gone).map(|(at, _)| *at);
         let gone = gone
             .chain(process.and_then(|process| process.refused_at))

@@ -1,4 +1,6 @@
 //! Finds the times without work, and joins those in which one fault repeats.
+//!
+//! A *stretch* is a time in which the work had one state. An *era* is a term that had a leader.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,6 +25,7 @@ pub(crate) struct Gap {
     /// The stretches before and after it; `None` at an end of the evidence.
     pub(crate) before: Option<Work>,
     pub(crate) after: Option<Work>,
+    /// The bounds on the time without work.
     pub(crate) at_least: Duration,
     pub(crate) at_most: Duration,
     /// The runs that failed, each with the position of its era.
@@ -40,6 +43,7 @@ pub(crate) enum Loss {
     Stall,
 }
 
+/// Returns the gaps in time order, with their failed runs and lost leaders.
 pub(crate) fn find(known: Leaderships<'_>, work: &[Stretch], jobs: &[FailingJob]) -> Vec<Gap> {
     let mut gaps = single_gaps(known, work);
     add_failures(&mut gaps, known, jobs);
@@ -58,6 +62,7 @@ pub(crate) fn find(known: Leaderships<'_>, work: &[Stretch], jobs: &[FailingJob]
         !is_ragged_edge || !gap.at_least.is_zero() || !gap.failures.is_empty()
     });
 
+    // Three or more repeats are joined across longer pauses than two are.
     let mut joined = Vec::new();
     for streak in gaps.chunk_by(|one, next| one.repeats_in(next, STREAK_WITHIN)) {
         let count: usize = streak.iter().map(|gap| gap.failures.len().max(1)).sum();
@@ -69,6 +74,7 @@ pub(crate) fn find(known: Leaderships<'_>, work: &[Stretch], jobs: &[FailingJob]
     joined
 }
 
+/// Returns one gap for each sequence of stretches without proven work.
 fn single_gaps(known: Leaderships<'_>, work: &[Stretch]) -> Vec<Gap> {
     // The recorded end of a run shows that work ran just before, even if nothing else does.
     let eras = known.eras.iter().filter(|era| !era.hides_failure());
@@ -96,6 +102,7 @@ fn single_gaps(known: Leaderships<'_>, work: &[Stretch]) -> Vec<Gap> {
     gaps
 }
 
+/// Adds each failed run to the gap at its end. A job that failed alone gets a gap of its own.
 fn add_failures(gaps: &mut [Gap], known: Leaderships<'_>, jobs: &[FailingJob]) {
     let mut failures = Vec::new();
     for (at, era) in known.eras.iter().enumerate() {
@@ -121,6 +128,7 @@ fn add_failures(gaps: &mut [Gap], known: Leaderships<'_>, jobs: &[FailingJob]) {
 }
 
 impl Loss {
+    /// Returns how the leader was lost, if it crashed or stalled while its work ran.
     fn of(era: &Era, members: &Members) -> Option<Loss> {
         let is_thinned = members.hides_elections(era.since, era.led_until().after(CLOCK_ERROR));
         if era.until.is_none() || !era.runs.is_open() || is_thinned {

@@ -20,6 +20,7 @@ use window::{Margin, Window};
 /// The most records kept per group. A thousand elections of five members have fewer.
 const RECORDS_MAX: usize = 500_000;
 
+/// The most span ids, and the most trace ids of a group, that are remembered.
 const SPANS_MAX: usize = 4_000_000;
 
 /// Collects records, and builds one [`History`] per group.
@@ -52,6 +53,7 @@ struct GroupRecords {
     events: Vec<Event>,
     clocks: Clocks,
     left_out: u64,
+    /// By trace id: the author and the uncorrected time of its first record.
     traces: BTreeMap<u128, (Arc<Who>, Stamp)>,
     /// Whether the previous record was the marker of a thinned range, which the next one closes.
     follows_marker: bool,
@@ -149,6 +151,7 @@ impl Histories {
         }
     }
 
+    /// Whether the record is from another copy of a span that was read before.
     fn is_repeated(&mut self, source: &Source) -> bool {
         let Some(span) = source.span else { return false };
         if self.span.as_ref() == Some(source) {
@@ -212,6 +215,7 @@ impl GroupRecords {
     /// Thins out old signs of life under a leader and old successes of jobs, and drops the older
     /// half if still too many.
     fn make_room(&mut self) {
+        // Ten minutes, in nanoseconds.
         const THINNED_TO: u64 = 600_000_000_000;
         self.events.sort_unstable_by_key(|event| std::cmp::Reverse(event.at));
         let recent = self.events[RECORDS_MAX / 10].at;

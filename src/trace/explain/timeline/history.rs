@@ -112,6 +112,7 @@ impl History {
         &self.incidents
     }
 
+    /// Whether every voter that has records has shut down cleanly.
     pub(crate) fn is_stopped(&self) -> bool {
         let is_stopped =
             |node| self.members.processes(node).last().is_none_or(|process| process.is_stopped);
@@ -159,6 +160,7 @@ impl History {
         let unobserved = within.filter(|interval| interval.kind == IntervalKind::Unobserved);
         let (at_most, unobserved) =
             (until.since(incident.from), unobserved.map(Interval::lasted).sum());
+
         // A leader that did not record its end may have held its lease after the last contact.
         let unannounced = before
             .map(|at| &self.eras()[at])
@@ -169,9 +171,12 @@ impl History {
             let gone = events.find(|event| event.record.fact.finds_gone(&era.leader));
             gone.map_or(expiry, |event| event.at).since(incident.from)
         });
+
+        // Do not subtract the unobserved part of that lease twice.
         let opening = self.intervals().get(first).filter(|i| i.kind == IntervalKind::Unobserved);
         let lease = lease.saturating_sub(opening.map_or(Duration::ZERO, Interval::lasted));
         let at_least = at_most.saturating_sub(unobserved + lease);
+
         let is_first_start = |process: &Process| process.has_start && process.incarnation == 1;
         let first_process =
             self.events.first().and_then(|event| self.members.processes(event.node()).first());

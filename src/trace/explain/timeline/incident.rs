@@ -64,6 +64,7 @@ pub(crate) fn find(known: Leaderships<'_>) -> (Vec<Incident>, Vec<(Name, Moment)
         _ => None,
     };
     let absent = incidents.iter().filter_map(member).collect();
+
     // A member incident that begins with a leader change is part of that change.
     let lead = known.members.interval().unwrap_or_default();
     let is_separate = |incident: &Incident| {
@@ -91,6 +92,8 @@ fn changes(known: Leaderships<'_>) -> Vec<Incident> {
         ),
     };
     let first = known.events.iter().find(|event| is_leaderless(&event.record.fact));
+
+    // `before` is the last established era, and `from` the start of the time without a leader.
     let (mut found, mut before, mut from) = (Vec::new(), None, first.map(|event| event.at));
     for (at, era) in known.eras.iter().enumerate().filter(|(_, era)| era.is_established()) {
         let kind = IncidentKind::Change { before, after: Some(at) };
@@ -120,6 +123,8 @@ impl<'h> MemberIncidents<'h> {
             incidents.apply_own(event.node(), event.at, &event.record.fact);
             incidents.apply_leader_view(event.node(), event.at, &event.record.fact);
         }
+
+        // A member that was removed is not absent at the end.
         let voters = known.members.voters(known.span().1);
         for ((node, _), place) in incidents.newest {
             let incident = &mut incidents.found[place];
@@ -128,6 +133,7 @@ impl<'h> MemberIncidents<'h> {
         incidents.found
     }
 
+    /// Opens or closes incidents by what a member records about itself and its leader.
     fn apply_own(&mut self, me: &'h Name, at: Moment, fact: &'h Fact) {
         let members = self.known.members;
         match fact {
@@ -138,6 +144,8 @@ impl<'h> MemberIncidents<'h> {
             {
                 let eras = self.known.eras;
                 let era = eras.get(eras.partition_point(|era| era.term < *term));
+
+                // If the leader had vanished by then, the incident is the leader's.
                 match era.filter(|era| era.end.is_none()).and_then(|era| era.until) {
                     Some(until) if until <= at => self.open((leader, false), until, false),
                     _ => self.open((me, false), at.before(*contact_age), true),
@@ -174,6 +182,7 @@ impl<'h> MemberIncidents<'h> {
         }
     }
 
+    /// Opens or closes the incidents of followers by their leader's contact with them.
     fn apply_leader_view(&mut self, me: &Name, at: Moment, fact: &'h Fact) {
         let eras = self.known.eras;
         let leads = || {
@@ -219,6 +228,8 @@ impl<'h> MemberIncidents<'h> {
         self.newest.get(&key).is_some_and(|place| self.found[*place].until.is_none())
     }
 
+    /// Begins an incident of a voter, or continues its last. `key` is as in `newest`. `is_apart`
+    /// says that the member itself recorded the loss of its leader.
     fn open(&mut self, key: (&'h Name, bool), from: Moment, is_apart: bool) {
         if !self.known.members.voters(from).contains(key.0) {
             return;

@@ -59,9 +59,12 @@ impl Interval {
     }
 }
 
+/// Returns consecutive intervals from the first record to the last.
 pub(crate) fn divide(known: Leaderships<'_>, incidents: &[Incident]) -> Vec<Interval> {
     let (first, last) = known.span();
     let mut intervals: Vec<Interval> = Vec::new();
+
+    // Appends an interval from the end of the last one, unless it would be empty.
     let mut extend = |until: Moment, kind, era| {
         let from = intervals.last().map_or(first, |last| last.until);
         intervals.extend((from < until).then_some(Interval { from, until, kind, era }));
@@ -69,6 +72,8 @@ pub(crate) fn divide(known: Leaderships<'_>, incidents: &[Incident]) -> Vec<Inte
     let led = |at: usize| known.eras[at].led_until();
     let mut leader = known.eras.iter().position(Era::is_established);
     let opening = leader.map(|at| known.eras[at].since);
+
+    // Each leader change adds the leadership before it, and then its own time.
     for incident in incidents {
         let IncidentKind::Change { before, after } = incident.kind else { continue };
         if let Some(before) = before {
@@ -88,6 +93,8 @@ pub(crate) fn divide(known: Leaderships<'_>, incidents: &[Incident]) -> Vec<Inte
         extend(until, IntervalKind::Unobserved, None);
         leader = after;
     }
+
+    // The last leadership has no change after it.
     if let Some((leader, opening)) = leader.zip(opening) {
         extend(opening, IntervalKind::Unobserved, None);
         extend(led(leader), IntervalKind::Led, Some(leader));
@@ -113,7 +120,9 @@ fn leaderless(known: Leaderships<'_>, incident: &Incident, until: Moment) -> Vec
     {
         return vec![(from, until)];
     }
-    // A member that is observed without a leader, or is down, is in no leader's quorum.
+
+    // A member that is observed without a leader, or is down, is in no leader's quorum. An edge is
+    // 1 where such a time begins, and -1 where it ends.
     let events = known.during(from, until);
     let mut edges: Vec<(Moment, isize)> = Vec::new();
     for node in members.voters(from) {
@@ -137,6 +146,8 @@ fn leaderless(known: Leaderships<'_>, incident: &Incident, until: Moment) -> Vec
             }
         }
     }
+
+    // Keep the times in which the other voters were too few for a quorum.
     edges.sort_unstable_by_key(|(at, step)| (*at, -step));
     let (mut found, mut count, mut since) = (Vec::new(), 0, None);
     for (at, step) in edges {

@@ -1,4 +1,6 @@
 //! Finds the times in which a job kept failing. The work that schedules it runs on meanwhile.
+//!
+//! A *sign of life* is a member's periodic status report. An *era* is a term that had a leader.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,6 +35,7 @@ pub(crate) struct FailingJob {
     has_given_up: bool,
 }
 
+/// The state of a job after its last recorded failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sequel {
     StillFailing,
@@ -44,6 +47,7 @@ pub(crate) enum Sequel {
 struct Finder<'h> {
     known: Leaderships<'h>,
     found: Vec<FailingJob>,
+    /// The jobs that are still failing, by name.
     open: BTreeMap<Name, FailingJob>,
     successes: Vec<(Moment, &'h Name)>,
     /// The times of reported progress that no failed attempt accounts for.
@@ -154,6 +158,8 @@ impl<'h> Finder<'h> {
         failing.failures.push((era, Run { job: Some(job), ..run }));
     }
 
+    /// Ends or extends the open failures by a sign of life of the leader, or of a follower if the
+    /// leader has no records.
     fn apply_sign(&mut self, at: Moment, sign: &SignOfLife) {
         let members = self.known.members;
         let is_unrecorded =
@@ -164,6 +170,7 @@ impl<'h> Finder<'h> {
         self.progress.extend(sign.progress.last_ago.map(|ago| at.before(ago)));
 
         for (job, mut failing) in std::mem::take(&mut self.open) {
+            // The failures go on in lines that a journal has omitted.
             if members.hides_failures(at.before(sign.interval), at)
                 && members.hides_failures(failing.until, failing.until.after(STREAK_WITHIN))
             {
@@ -199,6 +206,8 @@ fn mark_lone_failures(all: &mut [FailingJob], successes: &[(Moment, &Name)], pro
         };
         let later = &successes[successes.partition_point(|(at, _)| *at <= failing.from)..];
         let mut meanwhile = later.iter().take_while(|(at, _)| *at < failing.until);
+
+        // The success of a job that fails too counts only far from both ends.
         let is_midway =
             |at: Moment| at.since(failing.from).min(failing.until.since(at)) > 2 * BACKOFF_MAX;
         failing.is_alone = meanwhile.any(|(at, job)| !fails_too(job) || is_midway(*at))
@@ -207,7 +216,8 @@ fn mark_lone_failures(all: &mut [FailingJob], successes: &[(Moment, &Name)], pro
 }
 
 impl FailingJob {
-    /// Applies a leader's sign of life. A job that is no longer declared never succeeds again.
+    /// Applies a leader's sign of life, and returns whether the job is still failing. That has a
+    /// time limit, since a job that is no longer declared never succeeds again.
     fn goes_on(&mut self, at: Moment, sign: &SignOfLife) -> bool {
         if self.is_continuous {
             return sign.reports(&Problem::JobFailing) || at.since(self.until) <= PAIR_WITHIN;

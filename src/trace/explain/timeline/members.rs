@@ -2,6 +2,8 @@
 //!
 //! A *sign of life* is the status report that a running member records every few seconds. Older
 //! releases record none. A *stall* is a time in which a process did not run.
+//!
+//! It also tracks drains, idle applications, expired certificates and omitted journal lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -136,6 +138,7 @@ impl Members {
         }
     }
 
+    /// Adds the event to the process that recorded it, which may be a new one.
     fn add_to_process(&mut self, event: &Event) {
         let (who, fact, at) = (&event.record.who, &event.record.fact, event.at);
         let processes = self.processes.entry(who.node.clone()).or_default();
@@ -147,9 +150,12 @@ impl Members {
                 process.incarnation == who.incarnation && !(is_start && process.began_before(at))
             }
         };
+
+        // Two processes overlap if a data directory was copied.
         let recent = processes.len().saturating_sub(2);
         let known = processes[recent..].iter().rposition(is_same).map(|at| recent + at);
         let place = known.unwrap_or_else(|| {
+            // On an intact disk, every start raises the incarnation.
             let has_lost_disk = processes.last().is_some_and(|l| l.incarnation >= who.incarnation);
             if let Some(former) = processes.last_mut() {
                 former.is_incomplete |= ThinnedLoop::of(event).is_some_and(|it| it.has_restarts);
@@ -228,6 +234,8 @@ impl Members {
             let others = sign.peers.iter().filter(|peer| peer.votes).map(|peer| &peer.node);
             change(&mut self.voters, at, others.chain([me]).cloned().collect());
         }
+
+        // A sign of life does not say when in its interval the stall was.
         if sign.stall >= sign.election_timeout / 2 {
             let (stalls, from) = (self.stalls.entry(me.clone()).or_default(), sign.interval);
             let from = at.before(from + sign.stall);
@@ -328,6 +336,7 @@ impl Members {
         self.thinned.iter().any(|it| it.failures > 0 && it.overlaps(from, until))
     }
 
+    /// Whether `node` had an expired certificate at any time in this range.
     pub(crate) fn has_expired(&self, node: &Name, from: Moment, until: Moment) -> bool {
         let changes = self.expired.get(node).map_or(&[][..], Vec::as_slice);
         let first = changes.partition_point(|(since, _)| *since <= from).saturating_sub(1);
@@ -381,6 +390,7 @@ impl Members {
     }
 }
 
+/// Appends `value` if it differs from the last.
 fn change<T: PartialEq>(values: &mut Vec<(Moment, T)>, at: Moment, value: T) {
     if values.last().is_none_or(|(_, last)| *last != value) {
         values.push((at, value));

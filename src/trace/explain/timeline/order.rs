@@ -52,6 +52,8 @@ fn tie_break(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
     (stage, event.record.source.span, event.record.source.line)
 }
 
+/// Drops the records from spans for times that the same process's journal covers. Heartbeat gaps,
+/// statuses and times without a leader are kept.
 fn remove_duplicate_spans(events: &mut Vec<Event>) {
     const NEAR: Duration = Duration::from_secs(1);
     let mut journals: BTreeMap<(Name, u64), (Moment, Moment)> = BTreeMap::new();
@@ -86,6 +88,9 @@ fn order_by_sequence(events: &mut [Event]) {
         }
         processes.entry((key, starts.get(&key).copied())).or_default().1.push((sequence, place));
     }
+
+    // Each process has a list of (sequence number, position in `events`). Along it, no event may be
+    // earlier than the one before.
     let processes: Vec<_> = processes.into_values().collect();
     for (mut latest, mut places) in processes {
         places.sort_unstable();

@@ -22,10 +22,13 @@ pub(crate) fn phases(history: &History, incident: &Incident) -> Vec<(&'static st
     let Some(winner) = campaigns.iter().rfind(|own| own.candidate == era.leader) else {
         return Vec::new();
     };
+
+    // The boundaries: anyone's first campaign, the winner's last, and its request for votes.
     let first = campaigns[0].at.max(incident.from);
     let campaigned = winner.at.max(first);
     let vote = winner.rounds.iter().find(|round| round.ballot == Ballot::Vote);
     let voted = vote.map_or(campaigned, |round| round.at.max(campaigned));
+
     let intervals = history.intervals();
     let intervals = &intervals[intervals.partition_point(|one| one.until <= incident.from)..];
     let unobserved = |from: Moment, until: Moment| -> Duration {
@@ -34,8 +37,9 @@ pub(crate) fn phases(history: &History, incident: &Incident) -> Vec<(&'static st
         within.map(|one| one.until.min(until).since(one.from.max(from))).sum()
     };
     let observed = |from: Moment, until: Moment| until.since(from) - unobserved(from, until);
+
     let voting = observed(voted, era.since);
-    let disk = disk(history, &era.leader, voted, era.since).min(voting);
+    let disk = disk_wait(history, &era.leader, voted, era.since).min(voting);
     let phases = [
         ("unobserved", unobserved(incident.from, established)),
         ("detection", observed(incident.from, first)),
@@ -50,7 +54,7 @@ pub(crate) fn phases(history: &History, incident: &Incident) -> Vec<(&'static st
 }
 
 /// The longest time that a decisive vote waited for its disk.
-fn disk(history: &History, winner: &Name, from: Moment, until: Moment) -> Duration {
+fn disk_wait(history: &History, winner: &Name, from: Moment, until: Moment) -> Duration {
     let events = history.during(from, until);
     let mut writers = vec![winner];
     let mut longest = Duration::ZERO;

@@ -1,4 +1,6 @@
 //! One process of a member, as its own records show it.
+//!
+//! A *sign of life* is the status report that a running member records periodically.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -83,6 +85,8 @@ impl Process {
 
     pub(super) fn apply(&mut self, event: &Event) {
         let (record, at) = (&event.record, event.at);
+
+        // The start of the time that this record accounts for.
         let mut since = at;
         match &record.fact {
             Fact::Started { .. } => self.has_start = true,
@@ -113,6 +117,8 @@ impl Process {
             }
             _ => {}
         }
+
+        // Extend the last observed range, or begin another after a long silence.
         let silence_max = self.interval.map_or(SILENCE_MAX, |interval| interval * 5 / 2);
         match self.observed.last_mut() {
             Some((_, until)) if since.since(*until) <= silence_max => *until = at,

@@ -1,5 +1,8 @@
 //! Reconstructs the runs of the work (the leader-only application code) from one leader's records.
 //! Its signs of life (periodic status reports) fill in for missing starts and ends.
+//!
+//! A journal *thins* a loop: it omits the middle of a long repetition. A *holder* is a socket
+//! client that runs the work, and keeps renewing its lease.
 
 use std::time::Duration;
 
@@ -15,6 +18,7 @@ const QUIET_MIN: Duration = Duration::from_secs(1);
 /// A journal thins what recurs within this time.
 const LOOP_PERIOD_MAX: Duration = Duration::from_secs(20 * 60);
 
+/// One execution of the work, or one failed attempt of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Run {
     pub(crate) from: Moment,
@@ -38,6 +42,7 @@ pub(crate) struct Run {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum End {
+    /// No end is recorded: it still runs, or was lost with its leader.
     Open,
     /// Asked to stop, or killed.
     Stopped,
@@ -50,6 +55,7 @@ pub(crate) enum End {
     Returned,
 }
 
+/// The runs of one leadership.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Runs {
     pub(crate) all: Vec<Run>,
@@ -131,6 +137,7 @@ impl End {
 }
 
 impl Runs {
+    /// Applies one of the leader's records. Those that show the state of the work advance `known`.
     /// `since`: the first evidence of the leadership.
     pub(crate) fn apply(&mut self, since: Moment, at: Moment, fact: &Fact) {
         let known = self.known.unwrap_or(since);
@@ -209,6 +216,7 @@ impl Runs {
         }
     }
 
+    /// Adds the details of a reported stall to the last run.
     fn apply_silence(&mut self, silent_for: Duration, progress: &Progress) {
         let Some(run) = self.all.last_mut() else { return };
         run.waited.get_or_insert(silent_for);
@@ -230,7 +238,8 @@ impl Runs {
         self.last_attempt = Some((at, Box::new(attempt.clone())));
     }
 
-    /// A scheduler whose jobs all fail ends with the failure of the last.
+    /// Attributes the last run's failure to the job that has just failed. A scheduler whose jobs
+    /// all fail ends with the failure of the last.
     fn blame_job(&mut self, at: Moment) {
         let Some(((ended, attempt), run)) = self.last_attempt.as_ref().zip(self.all.last_mut())
         else {
@@ -261,6 +270,7 @@ impl Runs {
         self.idle.push((at, true));
     }
 
+    /// Sets how a run of length `ran` ended, or adds the run if its start is not recorded.
     pub(crate) fn apply_outcome(&mut self, at: Moment, ran: Duration, end: End) {
         let began = at.before(ran);
         match self.all.last_mut().filter(|run| run.end == End::Open || began <= run.until) {
@@ -274,6 +284,7 @@ impl Runs {
         }
     }
 
+    /// Ends the open run. If no run explains this end, the time since `known` is unrecorded.
     fn apply_end(&mut self, known: Moment, at: Moment) {
         let has_ended = self.all.last().is_some_and(|run| at.since(run.until) <= SAME_END);
         if !(self.is_open() || has_ended || self.is_masked) {
@@ -300,13 +311,13 @@ impl Runs {
 
         // If the sign contradicts the records so far, a start or an end is missing from them.
         let is_working = sign.is_working && !self.is_masked;
-        let is_news = match self.state(at) {
+        let contradicts_records = match self.state(at) {
             State::Unknown => true,
             State::Running => !is_working,
             State::JustEnded => false,
             State::Idle => is_working,
         };
-        if is_news {
+        if contradicts_records {
             self.unrecorded.push((known, at));
             self.close(known, End::Stopped);
             if is_working {
@@ -331,6 +342,7 @@ impl Runs {
         }
     }
 
+    /// Ends the last run as stalled, at its last progress.
     fn stall(&mut self, last_progress: Moment) {
         if self.all.is_empty() {
             self.open(last_progress, false);
@@ -360,7 +372,8 @@ impl Runs {
         }
     }
 
-    /// A leader that stalled past its lease records the end of its work only when it wakes.
+    /// Shortens the last run to `until`, and forgets how it ended. A leader that stalled past its
+    /// lease records the end of its work only when it wakes.
     pub(crate) fn cut(&mut self, until: Moment) {
         if let Some(run) = self.all.last_mut().filter(|run| run.until > until) {
             (run.until, run.end) = (until.max(run.from), End::Open);

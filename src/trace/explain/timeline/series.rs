@@ -2,6 +2,8 @@
 //!
 //! An attempt that waits for a silent database runs like one that works. Around a failure, only
 //! reported progress tells them apart.
+//!
+//! Such times are *unproven*. A run's *wait* is the time from its last progress to its failure.
 
 use std::time::Duration;
 
@@ -21,6 +23,7 @@ const START_MAX: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Proof {
     None,
+    /// It reports its progress.
     Reports,
     /// Its jobs succeed. Between two due times it is silent for a good reason.
     Jobs,
@@ -51,6 +54,7 @@ pub(crate) fn unproven(runs: &[&Run], proof: Proof) -> Vec<(Moment, Moment)> {
     found.times
 }
 
+/// Returns the longest running time between two failures that still makes them one series.
 fn pair_limit(one: &Run, next: &Run) -> Duration {
     if one.has_failed() && one.end == next.end && next.progress.is_none() {
         ATTEMPT_MAX
@@ -66,7 +70,8 @@ struct Unproven<'r> {
 }
 
 impl Unproven<'_> {
-    /// `first` and `last` are the positions of the failed runs at the ends of the series.
+    /// Adds the unproven times before, within and after a series. `first` and `last` are the
+    /// positions of the failed runs at the ends of the series.
     fn add_series(&mut self, first: usize, last: usize) {
         let series = &self.runs[first..=last];
         if first == last && !series[0].has_failed() {
@@ -84,6 +89,7 @@ impl Unproven<'_> {
         let wait = attempts.clone().map(|run| wait_of(run)).max().unwrap_or_default();
         self.add_onset(first, wait);
 
+        // Within the series, only the time from a run's first progress to its last is proven.
         for run in &series[1..] {
             match run.progress {
                 Some((first, last)) => self.times.extend([(run.from, first), (last, run.until)]),

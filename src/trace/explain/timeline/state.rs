@@ -69,6 +69,8 @@ impl MemberState {
         }
     }
 
+    /// Clears what no longer holds at `at`, because the process has ended, is silent or was
+    /// deposed.
     fn expire(&mut self, history: &History, at: Moment) {
         let (Some(process), next) = history.members.process_at(&self.node, at) else { return };
         let is_absent =
@@ -83,6 +85,8 @@ impl MemberState {
             None => at > history.span().1,
         };
         let is_unobserved = has_left || at > process.last && is_outdated;
+
+        // Followers may show that a leader still led after its own last record.
         let mut eras = history.eras().iter();
         let era = eras.rfind(|era| Some(era.term) == self.term && era.leader == self.node);
         let leads = era.is_some_and(|era| at <= era.led_until());
@@ -92,12 +96,15 @@ impl MemberState {
         self.is_working &= era.is_none_or(|era| {
             era.runs.all.last().is_none_or(|run| run.end != End::Finished || at < run.until)
         });
+
         let is_stopped = self.role == Some(Role::Stopped);
         if !is_stopped && process.refused_at.is_some_and(|refused| refused <= at) {
             (self.is_gone, self.is_working) = (true, false);
         } else if !is_stopped && (is_unobserved && !leads || is_deposed) {
             (self.role, self.leader, self.is_working) = (None, None, false);
         }
+
+        // An agent's state ends with its process, and is unknown where the journal omits lines.
         let is_absent = is_stopped || self.is_gone || has_left && !leads;
         let is_omitted = || is_thinned(history, &self.node, at);
         if self.agent.take_if(|_| is_absent || is_omitted()).is_some() {

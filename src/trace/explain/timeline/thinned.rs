@@ -1,4 +1,9 @@
 //! The loops whose middle a journal has omitted.
+//!
+//! To save space, a journal *thins* repeated records: it replaces them with one marker,
+//! `Fact::Thinned`, at the end of their range. The range is *steady* if nothing changed in it, and
+//! otherwise a *loop* of failures, elections or restarts. A *sign of life* is a periodic status
+//! report. This module also cuts such ranges to the *window*, the period that the user asked for.
 
 use super::event::Event;
 use super::moment::Moment;
@@ -46,10 +51,12 @@ impl ThinnedLoop {
 pub(crate) fn cut_ranges(events: &mut Vec<Event>, since: Option<Moment>, until: Option<Moment>) {
     for at in 0..events.len() {
         let Fact::Thinned { lasted, is_steady, .. } = events[at].record.fact else { continue };
-        let whole = [events[at].at.before(lasted), events[at].at];
+
+        // The range and its part within the window, each as [start, end].
+        let range = [events[at].at.before(lasted), events[at].at];
         let part =
-            [whole[0].max(since.unwrap_or(whole[0])), whole[1].min(until.unwrap_or(whole[1]))];
-        if part == whole || part[0] >= part[1] {
+            [range[0].max(since.unwrap_or(range[0])), range[1].min(until.unwrap_or(range[1]))];
+        if part == range || part[0] >= part[1] {
             continue;
         }
 
@@ -59,6 +66,7 @@ pub(crate) fn cut_ranges(events: &mut Vec<Event>, since: Option<Moment>, until: 
             *lasted = part[1].since(part[0]);
         }
 
+        // Copy the closing sign of life to each new edge, without its progress.
         let who = &events[at].record.who;
         let closing = events[at..]
             .iter()
@@ -68,7 +76,7 @@ pub(crate) fn cut_ranges(events: &mut Vec<Event>, since: Option<Moment>, until: 
             && is_steady
         {
             sign.progress = Progress::default();
-            let edges = part.into_iter().filter(|edge| !whole.contains(edge));
+            let edges = part.into_iter().filter(|edge| !range.contains(edge));
             events.extend(edges.map(|at| Event { at, record: record.clone() }));
         }
     }

@@ -26,6 +26,7 @@ pub(crate) enum Work {
     Idle,
 }
 
+/// A time in which the work had one state.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stretch {
     pub(crate) from: Moment,
@@ -33,12 +34,16 @@ pub(crate) struct Stretch {
     pub(crate) work: Work,
 }
 
+/// Returns consecutive stretches from the first record to the last. It collects the ranges of each
+/// state, which may overlap, and `flatten` picks the state that prevails.
 pub(crate) fn timeline(
     known: Leaderships<'_>,
     intervals: &[Interval],
     jobs: &[FailingJob],
 ) -> Vec<Stretch> {
     let (first, last) = known.span();
+
+    // This edge changes no state, and only ends the last stretch.
     let mut edges = vec![(last, 0, 0)];
     let mut add = |work: Work, from: Moment, until: Moment| {
         if from.max(first) < until.min(last) {
@@ -73,6 +78,7 @@ pub(crate) fn timeline(
         add(Work::Unobserved, blind.from, blind.until);
     }
 
+    // A thinned loop is a repetition whose middle a journal has omitted.
     for thinned in &known.members.thinned {
         if thinned.has_elections {
             add(Work::Unrecorded, thinned.from, thinned.until);
@@ -123,7 +129,8 @@ fn follows_failure(known: Leaderships<'_>, failed: &Run, thinned: &ThinnedLoop) 
     })
 }
 
-/// Each edge has its time, a variant of `Work`, and 1 where that begins or -1 where it ends.
+/// Turns overlapping ranges into consecutive stretches. Each edge has its time, a variant of
+/// `Work`, and 1 where that begins or -1 where it ends.
 fn flatten(first: Moment, mut edges: Vec<(Moment, usize, i32)>) -> Vec<Stretch> {
     edges.sort_unstable();
     let mut stretches = Vec::<Stretch>::new();
