@@ -27,6 +27,8 @@ impl Content {
     /// The attribute's value, within the length limit of attributes. `None` if nothing valid fits.
     pub(super) fn json(self, text: &str, finish_reason: &str) -> Option<String> {
         let limit = length_limit();
+
+        // Text that is already JSON of the required shape is used. Any other is wrapped in it.
         let given = serde_json::from_str(text).ok().filter(|value| self.has_shape(value));
         let given = given.and_then(|mut value| {
             if self == Content::Answer {
@@ -40,6 +42,7 @@ impl Content {
         given.or_else(|| fit_to_limit(&self.wrap(text, finish_reason), limit))
     }
 
+    /// Whether `value` has the structure that the conventions require for this kind of content.
     fn has_shape(self, value: &Value) -> bool {
         let list_of = |is: fn(&Value) -> bool| {
             value.as_array().is_some_and(|list| !list.is_empty() && list.iter().all(is))
@@ -97,6 +100,7 @@ fn length_limit() -> usize {
 fn fit_to_limit(value: &Value, limit: usize) -> Option<String> {
     let fitting = |value: &Value| Some(value.to_string()).filter(|json| json.len() <= limit);
     fitting(value).or_else(|| {
+        // Binary search for the most characters per text with which the JSON fits.
         let (mut best, mut low, mut high) = (None, 0, limit);
         while low < high {
             let (middle, mut short) = (low.midpoint(high), value.clone());

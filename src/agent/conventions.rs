@@ -323,6 +323,8 @@ fn metric_rows(page: &mut String) {
         let _ = writeln!(page, "| `{name}` | {by} | {kind} | {unit} | {says} | {attributes} |");
     }
     page.push_str("\n| bucket upper bounds | metrics |\n|---|---|\n");
+
+    // One row for each set of buckets. The empty set counts as known, so it gets no row.
     let mut known: Vec<&[f64]> = vec![&[]];
     for Metric { buckets, .. } in METRICS {
         if !known.contains(buckets) {

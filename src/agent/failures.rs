@@ -1,6 +1,7 @@
 //! Counts the failed and lost attempts of a task's steps, and stores the counts with the task.
+//! An attempt is *lost* if a later leader finds its start in the store, and no outcome.
 //!
-//! They are entries of the stored task's context, because a new field would break formats without
+//! Counts are entries of the stored task's context, because a new field would break formats without
 //! field names, such as bincode. Earlier releases ignore the entries that they do not know.
 
 use std::collections::BTreeMap;
@@ -41,6 +42,7 @@ pub(super) struct Start {
 }
 
 impl Failures {
+    /// Parses the entries `failed/STEP`, `lost/STEP` and `started/STEP` that `store` writes.
     pub(super) fn load(context: &BTreeMap<String, String>) -> Result<Failures, String> {
         let failures = Failures::default();
         for (key, value) in context {
@@ -139,6 +141,7 @@ impl Tally {
         backoff.saturating_sub(waited)
     }
 
+    /// Returns the tally after one more attempt than `count`, counted now.
     fn after(count: u32) -> Tally {
         Tally { count: count.saturating_add(1), at: clock::wall() }
     }

@@ -151,6 +151,7 @@ impl FenceLayer {
         self.admission.reset(newest);
     }
 
+    /// Admits the request by its fence, stores a new fence, and runs the handler to its end.
     async fn handle<S, B, A>(
         self,
         mut inner: S,
@@ -166,6 +167,8 @@ impl FenceLayer {
             Ok(fence) => fence,
             Err(error) => return Ok(unfenced(&error)),
         };
+
+        // While the pass is held, the requests of a newer leader wait.
         let arrived = Instant::now();
         let pass = match self.admission.admit(fence, self.wait_max).await {
             Ok(pass) => pass,
@@ -176,6 +179,7 @@ impl FenceLayer {
         {
             return Ok(unavailable(format!("the fencing token {fence} is not stored yet: retry")));
         }
+
         request.extensions_mut().insert(fence);
         request.extensions_mut().insert(Superseded(pass.superseded.clone()));
         // The body also fails when the client is gone, so that a truncated one never looks complete.
@@ -187,6 +191,8 @@ impl FenceLayer {
             handler.await
         };
         let response = Completion::of(holding_the_pass, body_ends).await?;
+
+        // A handler that failed because a newer leader cut off its body is answered with 409.
         let error = OutdatedFence { fence: fence.get(), newest: self.admission.newest() };
         let was_cut_off = body_has_failed.load(Ordering::Relaxed)
             && error.kind() == FenceRefusal::Outdated

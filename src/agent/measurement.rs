@@ -19,6 +19,7 @@ pub(super) enum Operation {
     Workflow,
     /// A request to another agent.
     Call,
+    /// A wait, which only reduces the enclosing invocation's self time.
     Wait,
     Inference,
     Tool,
@@ -52,6 +53,7 @@ impl Measurement {
                 let ancestor = ancestor.get::<Measurement>()?;
                 ancestor.waits.clone().filter(|_| ancestor.operation == Operation::Invocation)
             });
+
             let waits = match operation {
                 Operation::Invocation => Some(Arc::default()),
                 Operation::Call | Operation::Wait => caller.clone(),
@@ -60,6 +62,7 @@ impl Measurement {
             if let Some(waits) = waits.as_ref().filter(|_| operation != Operation::Invocation) {
                 waits.start_wait();
             }
+
             let (began, usage) = (Instant::now(), Usage::default());
             let measurement = Measurement {
                 operation,
@@ -104,13 +107,13 @@ impl Measurement {
         // `Usage` does not state the modality.
         let modality = KeyValue::new("gen_ai.token.modality", "unknown");
         let attributes: Vec<_> = self.attributes.iter().cloned().chain([modality]).collect();
-        let to = instruments();
+        let instruments = instruments();
         let counts = [
-            (&to.input_tokens, self.usage.input_tokens, &attributes),
-            (&to.output_tokens, self.usage.output_tokens, &attributes),
-            (&to.cache_read_tokens, self.usage.cached_input_tokens, &attributes),
-            (&to.cache_write_tokens, self.cache_write_tokens, &attributes),
-            (&to.reasoning_tokens, self.usage.reasoning_tokens, &self.attributes),
+            (&instruments.input_tokens, self.usage.input_tokens, &attributes),
+            (&instruments.output_tokens, self.usage.output_tokens, &attributes),
+            (&instruments.cache_read_tokens, self.usage.cached_input_tokens, &attributes),
+            (&instruments.cache_write_tokens, self.cache_write_tokens, &attributes),
+            (&instruments.reasoning_tokens, self.usage.reasoning_tokens, &self.attributes),
         ];
         for (counter, tokens, attributes) in counts.into_iter().filter(|count| count.1 > 0) {
             counter.add(tokens, attributes);
@@ -126,32 +129,42 @@ impl Measurement {
 
 impl Drop for Measurement {
     fn drop(&mut self) {
-        let (took, to) = (self.began.elapsed(), instruments());
+        let took = self.began.elapsed();
+        let instruments = instruments();
+
+        // If the caller fails too, its error counts as propagated from this agent.
         let is_agent = matches!(self.operation, Operation::Invocation | Operation::Call);
         if let Some(caller) = self.caller.as_ref().filter(|_| is_agent && self.error.is_some()) {
             caller.lock().has_failed_call = true;
         }
+
         let duration = match self.operation {
             Operation::Invocation => {
+                // Self time is the duration without the calls to other agents and the waits.
                 let waits = self.waits.as_ref().map(|waits| waits.lasted()).unwrap_or_default();
                 let agent =
                     self.attributes.iter().filter(|pair| pair.key.as_str() == "gen_ai.agent.name");
                 let agent: Vec<_> = agent.cloned().collect();
-                to.self_time.record(took.saturating_sub(waits).as_secs_f64(), &agent);
+                instruments.self_time.record(took.saturating_sub(waits).as_secs_f64(), &agent);
+
+                // An error originates in this agent unless an agent that it called has failed.
                 let is_propagated = self.waits.as_ref().is_some_and(|it| it.lock().has_failed_call);
                 // Adding 0 creates the series, so that Prometheus sees the first error as an increase.
-                to.originated.add(u64::from(self.error.is_some() && !is_propagated), &agent);
-                &to.invocation
+                instruments
+                    .originated
+                    .add(u64::from(self.error.is_some() && !is_propagated), &agent);
+                &instruments.invocation
             }
-            Operation::Workflow => &to.invocation,
-            Operation::Call => &to.call,
+            Operation::Workflow => &instruments.invocation,
+            Operation::Call => &instruments.call,
             Operation::Wait => return self.end_wait(),
             Operation::Inference => {
                 self.count_tokens();
-                &to.inference
+                &instruments.inference
             }
-            Operation::Tool => &to.tool,
+            Operation::Tool => &instruments.tool,
         };
+
         duration.record(took.as_secs_f64(), &self.with_error());
         if self.operation == Operation::Call {
             self.end_wait();
@@ -177,6 +190,7 @@ struct WaitState {
     /// When `open_waits` last rose from zero; `None` while it is zero.
     since: Option<Instant>,
     total: Duration,
+    /// Whether an agent that the invocation called has failed.
     has_failed_call: bool,
 }
 

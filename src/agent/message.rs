@@ -123,6 +123,7 @@ impl Sender {
         telemetry::authorize(span, election, &cluster_id, &group_id, fence.term())
     }
 
+    /// Parses the baggage into its entries, which W3C calls members.
     fn members(&self) -> Vec<KeyValueMetadata> {
         let members = self.baggage.split(',').filter_map(|member| {
             let (member, properties) = member.split_once(';').unwrap_or((member, ""));

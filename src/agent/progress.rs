@@ -48,6 +48,7 @@ impl Progress {
         (state.until, state.is_retry) = (Some(failed), true);
     }
 
+    /// Counts a step's assignment to `worker`. The first one ends the scheduling delay.
     pub(super) fn award(&self, worker: &str) {
         let (mut state, to) = (self.lock(), instruments());
         to.assignments.add(1, &[KeyValue::new("agent.task.worker", worker.to_owned())]);

@@ -85,6 +85,7 @@ impl Drop for StatePublisher {
 }
 
 impl Source {
+    /// Records an `agent.state` span. `None` withdraws the state.
     fn record(&self, state: Option<&str>) {
         let span = tracing::info_span!(target: TARGET, parent: None, "agent.state");
         setup::set_first(&span, "gen_ai.agent.name", &self.agent.name);

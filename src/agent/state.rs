@@ -113,6 +113,7 @@ impl fmt::Display for AgentState {
         if let Some(digest) = beliefs {
             text += &format!(" beliefs={digest:016x}");
         }
+
         // A truncated name could be another member's.
         let fits = |name: &&Arc<str>| {
             !name.is_empty()
@@ -123,6 +124,8 @@ impl fmt::Display for AgentState {
             text += &format!(" for={node}");
         }
         f.write_str(&text)?;
+
+        // Cut the goal at the last character boundary that fits.
         let room = STATUS_LEN_MAX.saturating_sub(text.len() + " goal=".len());
         let ends = (0..=room.min(goal.len())).rev();
         let goal = ends.filter_map(|end| goal.get(..end)).next().unwrap_or_default();

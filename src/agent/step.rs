@@ -126,10 +126,12 @@ impl Task {
         if !lead.is_valid() {
             return Err(StepError::NotStarted(lead.loss_cause()).into());
         }
+
         let mut running = Running::begin(self, lead, step, worker);
         let given = self.step(lead, step);
         let work = async { call(given).await }.instrument(running.span.clone());
         let result = while_leased(lead, work).await;
+
         running.error = match &result {
             Ok(Ok(_)) => None,
             Ok(Err(error)) => Some(interruption(lead, &**error).unwrap_or("error")),
@@ -176,6 +178,7 @@ async fn while_leased<T>(lead: &Leadership, work: impl Future<Output = T>) -> Re
 struct Running<'a> {
     task: &'a Task,
     span: Span,
+    /// The span's `error.type`. It is `dropped` until the step returns, and `None` after a success.
     error: Option<&'static str>,
 }
 

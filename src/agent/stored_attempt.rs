@@ -98,6 +98,7 @@ impl Task {
             return Err(StepError::NotStarted(lead.loss_cause()).into());
         }
 
+        // A stored start belongs to an earlier attempt that left no outcome.
         if let Some(start) = self.failures.take_start(step) {
             if !has_survived(start, lead) {
                 self.count_loss(lead, step, retry);
@@ -108,8 +109,8 @@ impl Task {
             return Ok(refusal);
         }
 
-        let is_last = self.failures.of(step).lost_count() >= retry.losses_max();
-        let _turn = wait_for_turn(lead, is_last).await?;
+        let is_last_retry = self.failures.of(step).lost_count() >= retry.losses_max();
+        let _turn = wait_for_turn(lead, is_last_retry).await?;
         self.failures.set_start(step, start_by(lead));
         if let Err(error) = self.save_with(&mut save).await {
             self.failures.take_start(step);

@@ -23,10 +23,14 @@ impl Task {
     /// [`recall`](Task::recall), set it with [`announced_at`](Task::announced_at).
     pub fn take_over(&self, lead: &Leadership) {
         let takeover = lead.takeover();
+
+        // The start of this leader's work, on the monotonic clock and on the wall clock.
         let Some(&(began, began_at)) = takeover.work_began.get() else { return };
         if self.announcement().is_some_and(|at| at >= began_at) {
             return;
         }
+
+        // The former leader, and the wall-clock time of its loss, if this member heard from it.
         let (former, lost_at) = match takeover.predecessor.get() {
             None | Some(Predecessor::None) => return,
             Some(Predecessor::Unheard) => (None, None),
@@ -35,11 +39,14 @@ impl Task {
                 began_at.checked_sub(began.since(*until)),
             ),
         };
-        let is_newer = self.announcement().zip(lost_at).is_some_and(|(at, lost_at)| at > lost_at);
-        if !is_newer {
+
+        let is_announced_after_loss =
+            self.announcement().zip(lost_at).is_some_and(|(at, lost_at)| at > lost_at);
+        if !is_announced_after_loss {
             // Until then the former leader has measured the task. An unknown time is left out.
             self.progress().account_from(lost_at.unwrap_or(began_at));
         }
+
         if !takeover.is_first_for((self.id(), self.traceparent())) {
             return;
         }
@@ -48,7 +55,7 @@ impl Task {
             (None, Some(_)) => setup::warn_unknown_announcement(),
             (_, None) => {}
         }
-        if !is_newer {
+        if !is_announced_after_loss {
             lead.link(&self.resumption(former.as_deref()));
         }
     }

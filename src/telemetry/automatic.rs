@@ -50,6 +50,7 @@ impl Automatic {
 }
 
 impl State {
+    /// Builds the default `Spans`, once. `is_measured`: the application already feeds a `Metrics`.
     fn start(&mut self, who: &Identity, is_measured: bool) {
         let Some(configure) = self.configure.take() else { return };
         let builder = configure(default_builder(who).implicit());
@@ -58,6 +59,7 @@ impl State {
         self.spans = Some(spans);
     }
 
+    /// Uses the application's `Spans` in place of the default one.
     fn adopt(&mut self, mut spans: Spans) {
         // An observer that is a closure gives `spans` no notices, so they are forwarded here.
         self.forwards_notices = !spans.gets_notices();

@@ -21,7 +21,9 @@ pub(crate) struct JobAttempt<'a> {
     pub(crate) job: &'a str,
     pub(crate) due: Option<WallTime>,
     pub(crate) attempt: u32,
+    /// The span of the election that made this member the leader.
     pub(crate) election: TraceContext,
+    /// The span of the previous attempt, if it is known.
     pub(crate) previous: TraceContext,
 }
 

@@ -44,6 +44,7 @@ struct Shared {
     given: Option<Provider>,
     /// The metrics of a second provider, which get the same measurements.
     mirror: OnceLock<Metrics>,
+    /// Whether Prometheus scrapes the provider, so that vote counters must start at zero.
     is_scraped: bool,
     groups: Mutex<HashMap<GroupId, GroupMetrics>>,
 }
@@ -121,6 +122,7 @@ impl Metrics {
         }
     }
 
+    /// Starts exporting the gauges that a driver updates.
     fn attach(&self, gauges: &Arc<Gauges>) {
         let provider = self.provider();
         let mut groups = self.groups();

@@ -28,6 +28,7 @@ pub(super) struct SetupCheck {
     finding: Mutex<Finding>,
 }
 
+/// The source of the node's tracer provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
     /// The global provider, by default.
@@ -40,6 +41,7 @@ pub(super) enum Origin {
     Init,
 }
 
+/// The result of starting the node's newest root span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Finding {
     NoSpanYet,
@@ -49,6 +51,7 @@ enum Finding {
     NotSampled,
 }
 
+/// The made-up, unsampled parent of the span that `has_provider` starts.
 const PROBE_PARENT: TraceContext = TraceContext { trace_id: 1, span_id: u64::MAX, flags: 0 };
 
 const NOT_SAMPLED: &str = "the tracer provider's sampler drops election spans: wrap it with \
@@ -73,6 +76,7 @@ impl SetupCheck {
     /// Logs set-up problems. Called when an election starts or the leader changes, and no earlier,
     /// because providers may be installed after the elector starts.
     pub(super) fn warn(&self, lacks_meter_provider: impl FnOnce() -> bool) {
+        // One flag for each of the three messages below.
         static WARNED: [AtomicBool; 3] = [const { AtomicBool::new(false) }; 3];
         let is_first = |kind: usize| !WARNED[kind].swap(true, Ordering::Relaxed);
         if self.origin == Origin::Init {
@@ -168,7 +172,7 @@ fn exporter_problem(origin: Origin, finding: Finding) -> Option<String> {
     export_problem(origin != Origin::Init && finding != Finding::NoProvider)
 }
 
-fn no_provider() -> String {
+fn no_provider_advice() -> String {
     format!(
         "no global tracer provider of opentelemetry {OPENTELEMETRY_VERSION} is installed: call \
          opentelemetry::global::set_tracer_provider with that version (each version has its own global), \
@@ -180,7 +184,7 @@ fn no_provider() -> String {
 fn log_missing_provider(origin: Origin) {
     let problem = exporter_problem(origin, Finding::NoProvider);
     let sign = sign_of_opentelemetry(origin, problem.is_some());
-    let (opentelemetry, fix) = (OPENTELEMETRY_VERSION, problem.unwrap_or_else(no_provider));
+    let (opentelemetry, fix) = (OPENTELEMETRY_VERSION, problem.unwrap_or_else(no_provider_advice));
     match sign {
         Some(sign) => tracing::warn!(
             name: "raft.telemetry.provider_missing", target: TARGET, opentelemetry,
@@ -193,6 +197,7 @@ fn log_missing_provider(origin: Origin) {
     }
 }
 
+/// Returns evidence that the application means to export spans, as a clause for the warning.
 fn sign_of_opentelemetry(origin: Origin, had_exporter: bool) -> Option<&'static str> {
     let variable = |name| std::env::var(name).unwrap_or_default().trim().to_ascii_lowercase();
     let is_set = |name| !variable(name).is_empty();

@@ -106,6 +106,7 @@ struct Shared {
     log: Mutex<Log>,
 }
 
+/// The builder's settings that every group reads.
 #[derive(Debug)]
 struct Setup {
     addresses: BTreeMap<String, Address>,
@@ -173,6 +174,7 @@ impl Spans {
         if let Some(metrics) = &self.shared.metrics {
             metrics.record(event);
         }
+
         let mut groups = self.groups();
         let group = groups
             .entry(event.who.group.clone())
@@ -180,12 +182,15 @@ impl Spans {
         let context = group.record_event(event);
         let root = group.take_newest_root();
         drop(groups);
+
         let Shared { setup_check, metrics, is_implicit, writes_log, .. } = &*self.shared;
         root.into_iter().for_each(|root| setup_check.record_root(root));
         if matches!(event.kind, EventKind::ElectionStarted { .. } | EventKind::LeaderChanged { .. })
         {
             setup_check.warn(|| metrics.as_ref().is_some_and(Metrics::lacks_provider));
         }
+
+        // Tell the elector's default telemetry, so that it does not record the event again.
         if !is_implicit {
             last_event::note_spans(event, Arc::<Shared>::downgrade(&self.shared));
         }

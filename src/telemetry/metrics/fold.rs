@@ -46,17 +46,17 @@ impl Fold {
         to.leader_changes.add(0, &self.attributes);
         for outcome in Outcome::ALL {
             for trigger in Trigger::ALL {
-                to.elections.add(0, &self.election(*outcome, *trigger));
+                to.elections.add(0, &self.election_attributes(*outcome, *trigger));
             }
         }
         for cause in LeadershipEnd::ALL {
-            to.leadership_ends.add(0, &self.leadership_end(*cause));
+            to.leadership_ends.add(0, &self.leadership_end_attributes(*cause));
         }
         for reason in HandoverReason::CODES {
             to.handovers.add(0, &self.with([keys::code("raft.handover.reason", reason)]));
         }
         for alarm in Alarm::ALL {
-            to.alarms.add(0, &self.alarm(*alarm));
+            to.alarms.add(0, &self.alarm_attributes(*alarm));
         }
     }
 
@@ -65,8 +65,13 @@ impl Fold {
     pub(super) fn init_votes(&self, to: &Instruments) {
         for verdict in Reason::ALL.iter().copied().map(Verdict::Refused).chain([Verdict::Granted]) {
             for ballot in [Ballot::PreVote, Ballot::Vote] {
-                let answer =
-                    self.vote("voter", ballot, verdict.is_granted(), verdict.code(), Counted::Yes);
+                let answer = self.vote_attributes(
+                    "voter",
+                    ballot,
+                    verdict.is_granted(),
+                    verdict.code(),
+                    Counted::Yes,
+                );
                 to.votes.add(0, &answer);
             }
         }
@@ -112,25 +117,31 @@ impl Fold {
                 let ended = self.with([keys::code("raft.election.outcome", outcome.code())]);
                 to.election_duration.record(took.as_secs_f64(), &ended);
                 to.election_rounds.record(*rounds, &ended);
-                to.elections.add(1, &self.election(*outcome, *trigger));
+                to.elections.add(1, &self.election_attributes(*outcome, *trigger));
             }
             EventKind::RoundEnded { ballot, unanswered, .. } if !unanswered.is_empty() => {
                 let count = u64::try_from(unanswered.len()).unwrap_or(u64::MAX);
                 to.votes.add(
                     count,
-                    &self.vote("candidate", *ballot, false, "unanswered", Counted::Yes),
+                    &self.vote_attributes("candidate", *ballot, false, "unanswered", Counted::Yes),
                 );
             }
             EventKind::RequestAnswered { kind, verdict, .. } => {
                 if let Some(ballot) = Ballot::of(*kind) {
                     let (granted, reason) = (verdict.is_granted(), verdict.code());
-                    to.votes.add(1, &self.vote("voter", ballot, granted, reason, Counted::Yes));
+                    to.votes.add(
+                        1,
+                        &self.vote_attributes("voter", ballot, granted, reason, Counted::Yes),
+                    );
                 }
             }
             EventKind::ReplyReceived { kind, verdict, counted, .. } => {
                 if let Some(ballot) = Ballot::of(*kind) {
                     let (granted, reason) = (verdict.is_granted(), verdict.code());
-                    to.votes.add(1, &self.vote("candidate", ballot, granted, reason, *counted));
+                    to.votes.add(
+                        1,
+                        &self.vote_attributes("candidate", ballot, granted, reason, *counted),
+                    );
                 }
             }
             EventKind::LeaderChanged { leaderless_since, .. } => {
@@ -149,11 +160,11 @@ impl Fold {
                 }
             }
             EventKind::LeadershipEnded { cause, since, .. } => {
-                let attributes = self.leadership_end(*cause);
+                let attributes = self.leadership_end_attributes(*cause);
                 to.leadership.record(event.at.since(*since).as_secs_f64(), &attributes);
                 to.leadership_ends.add(1, &attributes);
             }
-            EventKind::Alarmed { alarm, .. } => to.alarms.add(1, &self.alarm(*alarm)),
+            EventKind::Alarmed { alarm, .. } => to.alarms.add(1, &self.alarm_attributes(*alarm)),
             EventKind::PersistEnded { took, .. } => {
                 to.persist.record(took.as_secs_f64(), &self.attributes);
             }
@@ -187,22 +198,22 @@ impl Fold {
         }
     }
 
-    fn election(&self, outcome: Outcome, trigger: Trigger) -> Vec<KeyValue> {
+    fn election_attributes(&self, outcome: Outcome, trigger: Trigger) -> Vec<KeyValue> {
         self.with([
             keys::code("raft.election.outcome", outcome.code()),
             keys::code("raft.election.trigger", trigger.code()),
         ])
     }
 
-    fn leadership_end(&self, cause: LeadershipEnd) -> Vec<KeyValue> {
+    fn leadership_end_attributes(&self, cause: LeadershipEnd) -> Vec<KeyValue> {
         self.with([keys::code("raft.leadership.end", cause.code())])
     }
 
-    fn alarm(&self, alarm: Alarm) -> Vec<KeyValue> {
+    fn alarm_attributes(&self, alarm: Alarm) -> Vec<KeyValue> {
         self.with([keys::code("raft.alarm", alarm.code())])
     }
 
-    fn vote(
+    fn vote_attributes(
         &self,
         role: &'static str,
         ballot: Ballot,
@@ -219,6 +230,7 @@ impl Fold {
         ])
     }
 
+    /// Returns the group's attributes, followed by `more`.
     fn with(&self, more: impl IntoIterator<Item = KeyValue>) -> Vec<KeyValue> {
         if self.is_discarded {
             return Vec::new();

@@ -42,6 +42,7 @@ pub(super) struct WatchedNode {
     pub(super) leaderless: Arc<Stopwatch>,
 }
 
+/// The nodes that one meter provider reports on. Each callback holds a clone.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Nodes {
     list: Arc<Mutex<Vec<Entry>>>,
@@ -85,6 +86,8 @@ impl Nodes {
     fn retire_dropped(&self) {
         let mut list = self.list();
         list.retain(|entry| !entry.is_retired);
+
+        // A node was dropped if only this list still holds its gauges.
         for entry in list.iter_mut().filter(|entry| Arc::strong_count(&entry.node.gauges) == 1) {
             entry.node.gauges.set_state(Role::Stopped, entry.node.gauges.term());
             entry.node.gauges.set_leadership(None, None);
@@ -96,6 +99,7 @@ impl Nodes {
         self.list.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns a callback that calls `read` for each node.
     fn reader<T>(
         &self,
         read: impl Fn(&WatchedNode, &mut Report<'_, T>) + Send + Sync + 'static,
@@ -154,6 +158,7 @@ impl Report<'_, f64> {
     }
 }
 
+/// Registers all observable instruments with `meter`.
 pub(super) fn observe(meter: &Meter, nodes: &Nodes) {
     observe_state(meter, nodes);
     observe_heartbeats(meter, nodes);
@@ -196,7 +201,7 @@ fn observe_state(meter: &Meter, nodes: &Nodes) {
 }
 
 fn observe_heartbeats(meter: &Meter, nodes: &Nodes) {
-    count(
+    register_counter(
         meter,
         "raft.heartbeats",
         nodes.reader(|WatchedNode { gauges, .. }, heartbeats| {
@@ -208,7 +213,7 @@ fn observe_heartbeats(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
-    count(
+    register_counter(
         meter,
         "raft.heartbeat.gaps",
         nodes.reader(|node, gaps| {
@@ -220,7 +225,7 @@ fn observe_heartbeats(meter: &Meter, nodes: &Nodes) {
 }
 
 fn observe_contact(meter: &Meter, nodes: &Nodes) {
-    gauge(
+    register_gauge(
         meter,
         "raft.leader.contact.age",
         nodes.reader(|node, age| {
@@ -229,7 +234,7 @@ fn observe_contact(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.peer.contact.age",
         nodes.reader(|node, age| {
@@ -239,7 +244,7 @@ fn observe_contact(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.peer.clock.offset",
         nodes.reader(|node, offset| {
@@ -248,17 +253,17 @@ fn observe_contact(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.members.voting",
         nodes.reader(|node, members| members.put(f64::from(node.gauges.voters(clock::now()).0))),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.members.in_contact",
         nodes.reader(|node, members| members.put(f64::from(node.gauges.voters(clock::now()).1))),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.quorum.contact.age",
         nodes.reader(|node, age| age.put_age(node.gauges.quorum_contact())),
@@ -266,7 +271,7 @@ fn observe_contact(meter: &Meter, nodes: &Nodes) {
 }
 
 fn observe_leadership(meter: &Meter, nodes: &Nodes) {
-    gauge(
+    register_gauge(
         meter,
         "raft.lease.remaining",
         nodes.reader(|node, remaining| {
@@ -274,7 +279,7 @@ fn observe_leadership(meter: &Meter, nodes: &Nodes) {
             remaining.put_seconds(end.since(clock::now()));
         }),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.leader.idle",
         nodes.reader(|node, idle| {
@@ -289,7 +294,7 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
         ("raft.work.absent", ConditionKind::WorkAbsent),
         ("raft.command.failing", ConditionKind::CommandFailing),
     ] {
-        gauge(
+        register_gauge(
             meter,
             name,
             nodes.reader(move |node, holds| {
@@ -299,7 +304,7 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
             }),
         );
     }
-    gauge(
+    register_gauge(
         meter,
         "raft.work.status",
         nodes.reader(|node, status| {
@@ -310,12 +315,12 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
-    count(
+    register_counter(
         meter,
         "raft.work.failures",
         nodes.reader(|node, failures| failures.put(node.gauges.running_work().summary().failures)),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.work.failing",
         nodes.reader(|node, failing| {
@@ -324,7 +329,7 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
             failing.put(f64::from(u8::from(is_failing)));
         }),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.work.running",
         nodes.reader(|node, running| {
@@ -332,7 +337,7 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
             running.put(f64::from(u8::from(silent_since.is_some())));
         }),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.leader.work.age",
         nodes.reader(|node, age| age.put_age(node.gauges.running_work().silent_since())),
@@ -355,7 +360,7 @@ fn observe_jobs(meter: &Meter, nodes: &Nodes) {
                 report.put_with(f64::from(holds), &[keys::text("raft.job.name", name)]);
             }
         });
-        gauge(meter, metric, read);
+        register_gauge(meter, metric, read);
     }
 
     let read_missed = nodes.reader(|node, missed| {
@@ -364,7 +369,7 @@ fn observe_jobs(meter: &Meter, nodes: &Nodes) {
             missed.put_with(job.missed as f64, &[keys::text("raft.job.name", name)]);
         }
     });
-    gauge(meter, "raft.job.missed", read_missed);
+    register_gauge(meter, "raft.job.missed", read_missed);
 
     let read_faults = nodes.reader(|node, fault| {
         let jobs = node.gauges.running_work().jobs().clone();
@@ -375,16 +380,17 @@ fn observe_jobs(meter: &Meter, nodes: &Nodes) {
             }
         }
     });
-    gauge(meter, "raft.job.fault", read_faults);
+    register_gauge(meter, "raft.job.fault", read_faults);
 }
 
+/// Registers the total time without a leader, and the counts of dropped telemetry.
 fn observe_losses(meter: &Meter, nodes: &Nodes) {
-    seconds(
+    register_seconds_counter(
         meter,
         "raft.leaderless.time",
         nodes.reader(|node, time| time.put_seconds(node.leaderless.read(clock::now()))),
     );
-    count(
+    register_counter(
         meter,
         "raft.telemetry.dropped",
         nodes.reader(|node, dropped| {
@@ -399,14 +405,14 @@ fn observe_losses(meter: &Meter, nodes: &Nodes) {
 }
 
 fn observe_driver(meter: &Meter, nodes: &Nodes) {
-    gauge(
+    register_gauge(
         meter,
         "raft.driver.lag",
         nodes.driver_reader(|driver, lag| {
             lag.put_seconds(driver.lag().largest_lately(clock::now()));
         }),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.certificate.remaining",
         nodes.driver_reader(|driver, remaining| {
@@ -415,7 +421,7 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.certificate.threshold",
         nodes.driver_reader(|driver, threshold| {
@@ -424,7 +430,7 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
-    count(
+    register_counter(
         meter,
         "raft.rpc.bytes",
         nodes.driver_reader(|driver, bytes| {
@@ -432,12 +438,12 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             bytes.put_with(driver.traffic().received(), &[direction("receive")]);
         }),
     );
-    seconds(
+    register_seconds_counter(
         meter,
         "raft.driver.busy",
         nodes.driver_reader(|driver, busy| busy.put_seconds(driver.busy())),
     );
-    gauge(
+    register_gauge(
         meter,
         "raft.driver.observers.waiting",
         nodes.driver_reader(|driver, waiting| {
@@ -445,7 +451,7 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             waiting.put(f64::from(items));
         }),
     );
-    count(
+    register_counter(
         meter,
         "raft.driver.observers.dropped",
         nodes.driver_reader(|driver, dropped| {
@@ -456,14 +462,14 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             dropped.put_with(crate::logging::lines_dropped(), &[dropped_item("log_line")]);
         }),
     );
-    count(
+    register_counter(
         meter,
         "raft.driver.turned_away",
         nodes.driver_reader(|driver, requests| requests.put(driver.turned_away())),
     );
 }
 
-fn gauge(
+fn register_gauge(
     meter: &Meter,
     name: &str,
     read: impl Fn(&dyn AsyncInstrument<f64>) + Send + Sync + 'static,
@@ -473,7 +479,7 @@ fn gauge(
     gauge.with_description(entry.meaning).with_callback(read).build();
 }
 
-fn seconds(
+fn register_seconds_counter(
     meter: &Meter,
     name: &str,
     read: impl Fn(&dyn AsyncInstrument<f64>) + Send + Sync + 'static,
@@ -483,7 +489,7 @@ fn seconds(
     counter.with_description(entry.meaning).with_callback(read).build();
 }
 
-fn count(
+fn register_counter(
     meter: &Meter,
     name: &str,
     read: impl Fn(&dyn AsyncInstrument<u64>) + Send + Sync + 'static,

@@ -46,7 +46,8 @@ impl Destination {
         route: Route,
     ) -> Result<Arc<Destination>, InvalidSetting> {
         let transport = Transport::of(&route)?;
-        let (reporter, (closing, pending)) = (Reporter::new(signal, &route), Default::default());
+        let reporter = Reporter::new(signal, &route);
+        let (closing, pending) = Default::default();
         Ok(Arc::new(Destination { route, reporter, closing, pending, transport }))
     }
 }

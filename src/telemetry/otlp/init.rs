@@ -120,6 +120,8 @@ impl Init {
             if let Some(value) = self.settings.0.get(suffix) {
                 return Some(value.clone());
             }
+
+            // Hide a signal's own variable, which would take precedence over the override.
             let general = suffix.strip_prefix("TRACES_").or(suffix.strip_prefix("METRICS_"));
             if general.is_some_and(|general| self.settings.0.contains_key(general)) {
                 return None;
@@ -236,6 +238,7 @@ impl Exporter {
         self.live.as_ref()?.providers.clone()
     }
 
+    /// Sets the global providers and propagators, and a `tracing` subscriber if `subscriber`.
     fn install(&mut self, subscriber: bool) {
         // Even without an export, propagate contexts and write log lines.
         let providers = self.providers();
@@ -247,6 +250,7 @@ impl Exporter {
         if let Some(traces) = traces {
             global::set_tracer_provider(traces.clone());
         }
+
         let propagators = self.resolved.propagators.iter().map(|propagation| match propagation {
             Propagation::TraceContext => {
                 Box::new(TraceContextPropagator::new()) as Box<dyn TextMapPropagator + Send + Sync>
@@ -254,26 +258,29 @@ impl Exporter {
             Propagation::Baggage => Box::new(BaggagePropagator::new()),
         });
         global::set_text_map_propagator(TextMapCompositePropagator::new(propagators.collect()));
+
         if !subscriber {
             return;
         }
         let tracer = traces.map(|traces| traces.tracer(self.resolved.service().to_owned()));
-        let exported = tracer.map(|tracer| {
+        let span_layer = tracer.map(|tracer| {
             tracing_opentelemetry::layer().with_tracer(tracer).with_filter(export_filter())
         });
         // Enable agent spans for their metrics, even if traces are not exported.
-        let measured = meters.map(|_| layer::Identity::new().with_filter(agent_targets()));
+        let metrics_layer = meters.map(|_| layer::Identity::new().with_filter(agent_targets()));
+
         let filter =
             EnvFilter::builder().with_default_directive(LevelFilter::WARN.into()).from_env_lossy();
         let colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-        let shown = tracing_subscriber::fmt::layer()
+        let log_layer = tracing_subscriber::fmt::layer()
             .with_writer(StderrLine::prompt)
             .with_ansi(colours)
             .with_filter(filter);
+
         if tracing_subscriber::registry()
-            .with(exported)
-            .with(measured)
-            .with(shown)
+            .with(span_layer)
+            .with(metrics_layer)
+            .with(log_layer)
             .try_init()
             .is_err()
         {

@@ -1,4 +1,5 @@
 //! Tracks the exporters that `telemetry::init` has started, so that electors use them by default.
+//! Also reports why their spans do not arrive, for a member's status.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -13,6 +14,7 @@ static STARTED: Mutex<Vec<Weak<Live>>> = Mutex::new(Vec::new());
 /// An exporter that has not been shut down.
 pub(super) struct Live {
     pub(super) providers: Option<Arc<Providers>>,
+    /// The reason why it exports no spans, if it exports none.
     off: Option<Off>,
 }
 

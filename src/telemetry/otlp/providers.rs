@@ -28,7 +28,9 @@ const SPANS_FIRST: Duration = Duration::from_millis(500);
 pub(super) struct Providers {
     settings: Resolved,
     nodes: Mutex<Nodes>,
+    /// The span queue that all providers share, and the application's tracer provider.
     pub(super) traces: Option<(Arc<Outbox>, SdkTracerProvider)>,
+    /// The destination of all metrics, and the application's meter provider.
     pub(super) meters: Option<(Arc<Destination>, SdkMeterProvider)>,
     runtime: ExportRuntime,
 }
@@ -50,6 +52,7 @@ impl Providers {
         if traces.is_none() && metrics.is_none() {
             return Ok(None);
         }
+
         let runtime = ExportRuntime::start()?;
         let resource = resource(settings, settings.service.of_application(process_instance_id));
         let meters = metrics.as_ref().map(|to| {
@@ -59,6 +62,7 @@ impl Providers {
             traces.iter().chain([to]).for_each(|to| to.reporter.set_drop_counter(dropped.clone()));
             (Arc::clone(to), provider)
         });
+
         let traces = traces.map(|to| {
             let outbox = Outbox::new(to, settings.tracing.clone());
             let (provider, _) = outbox.provider(&runtime, resource, settings.tracing.sampler());
@@ -91,36 +95,43 @@ impl Providers {
     /// Sends what is left, and returns whether all of that arrived in time.
     pub(super) fn shut_down(&self) -> bool {
         let until = Instant::now() + SHUTDOWN_LIMIT;
-        let rest = || until.saturating_duration_since(Instant::now());
-        let before = self.lost();
+        let time_left = || until.saturating_duration_since(Instant::now());
+        let lost_before = self.lost();
         let nodes =
             std::mem::replace(&mut *self.nodes(), Nodes { closed: true, ..Nodes::default() });
+
         if let Some((outbox, application)) = &self.traces {
             for provider in nodes.tracers.values().map(|(own, _)| own).chain([application]) {
                 let _ = provider.shutdown();
             }
             outbox.flush(SPANS_FIRST);
         }
+
+        // Each meter provider exports once more as it shuts down.
         self.meters.iter().for_each(|(to, _)| to.closing.cancel());
         let application = self.meters.iter().map(|(_, provider)| provider.clone());
         let (done, finished) = mpsc::channel();
-        let mut meters = 0;
+        let mut meter_count = 0;
         for provider in nodes.meters.into_values().chain(application) {
             let done = done.clone();
             // The SDK's shutdown ignores its timeout, so it runs on a thread that can be abandoned.
             let close = move || done.send(provider.shutdown().is_ok());
             let _ = thread::Builder::new().name("hustings-otlp-close".to_owned()).spawn(close);
-            meters += 1;
+            meter_count += 1;
         }
+
+        // Meanwhile, the remaining spans get the rest of the time.
         if let Some((outbox, _)) = &self.traces {
-            outbox.flush(rest());
+            outbox.flush(time_left());
             outbox.close();
         }
-        let failed = (0..meters).filter(|_| finished.recv_timeout(rest()) != Ok(true)).count();
+
+        let failed =
+            (0..meter_count).filter(|_| finished.recv_timeout(time_left()) != Ok(true)).count();
         self.meters
             .iter()
             .for_each(|(to, _)| to.reporter.close(to.pending.load(Ordering::Relaxed)));
-        failed == 0 && self.lost() == before
+        failed == 0 && self.lost() == lost_before
     }
 
     fn lost(&self) -> u64 {

@@ -45,6 +45,7 @@ pub struct Resolved {
     pub(super) notes: Vec<String>,
 }
 
+/// The reason why no spans are exported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Off {
     /// The named setting switches the export of spans off.
@@ -123,6 +124,7 @@ impl Resolved {
         if disabled {
             env.note("OTEL_SDK_DISABLED=true".to_owned());
         }
+
         let mut route = |signal: Signal| {
             let exports = !disabled && exports(signal, &mut env);
             exports.then(|| Route::of(signal, endpoint, &mut env)).transpose()
@@ -131,9 +133,11 @@ impl Resolved {
         if let Some(warning) = route::plaintext_warning(traces.iter().chain(&metrics)) {
             env.note(warning);
         }
+
         let interval =
             env.positive("OTEL_METRIC_EXPORT_INTERVAL", "a number of milliseconds", METRICS_EVERY);
         let (tracing, temporality) = (Tracing::from(&mut env), temporality(&mut env));
+
         let logs =
             env.get("OTEL_LOGS_EXPORTER").filter(|value| !value.eq_ignore_ascii_case("none"));
         if let Some(other) = logs.filter(|_| !disabled) {
@@ -141,6 +145,7 @@ impl Resolved {
                 "OTEL_LOGS_EXPORTER={other} is not supported: logs are left to tracing subscribers"
             ));
         }
+
         let off = if disabled { "OTEL_SDK_DISABLED=true" } else { "OTEL_TRACES_EXPORTER=none" };
         Ok(Resolved {
             off: traces.is_none().then_some(Off::By(off)),

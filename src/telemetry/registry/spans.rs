@@ -118,6 +118,7 @@ const HEARTBEAT: &[&str] = &[
     "error.type",
 ];
 
+/// The attributes of the receiver's span of a record, a TimeoutNow or a Resign.
 const SERVED: &[&str] = &[
     "raft.election.id",
     "raft.leader.id",
@@ -168,6 +169,7 @@ const DENIED: [&str; 16] = [
     "raft.trace.context",
 ];
 
+/// The attributes of a RequestVote that the voter left unanswered.
 const DROPPED: &[&str] = &[
     "raft.election.id",
     "raft.candidate.id",

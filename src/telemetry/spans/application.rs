@@ -13,6 +13,7 @@ use crate::types::{Time, TraceContext};
 /// that the command causes share.
 #[derive(Debug, Default)]
 pub(super) struct Command {
+    /// The kind of the command, and the application's span that issued it.
     newest: Option<(UserCommandKind, TraceContext)>,
     at: Option<Time>,
 }

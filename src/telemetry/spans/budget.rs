@@ -20,6 +20,7 @@ pub(super) struct Budgets {
     pub(super) votes: Budget,
     /// Other nodes' elections in which this node is a voter.
     candidates: BTreeMap<NodeId, Budget>,
+    /// The budget that the candidates beyond `CANDIDATES_MAX` share.
     others: Budget,
 }
 
@@ -67,8 +68,8 @@ impl Budget {
     }
 
     pub(super) fn has_token(&self, now: Time) -> bool {
-        let owed = self.full_at.0.saturating_sub(now.0);
-        self.interval == 0 || owed <= NANOS_PER_MINUTE * 2 - self.interval
+        let nanos_until_full = self.full_at.0.saturating_sub(now.0);
+        self.interval == 0 || nanos_until_full <= NANOS_PER_MINUTE * 2 - self.interval
     }
 }
 

@@ -29,21 +29,26 @@ struct Call {
     kind: RequestKind,
 }
 
+/// The fields of a `RequestReceived` event.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Received<'a> {
     pub(super) id: RequestId,
     pub(super) from: &'a Instance,
     pub(super) kind: RequestKind,
     pub(super) term: Term,
+    /// The candidate's newest record.
     pub(super) last: Option<RecordId>,
     pub(super) context: TraceContext,
 }
 
+/// The fields of a `RequestAnswered` event.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Answer<'a> {
     pub(super) kind: RequestKind,
     pub(super) verdict: &'a Verdict,
+    /// The time left on this node's lease grant to another node, or on its reason for refusing.
     pub(super) remainder: std::time::Duration,
+    /// The newest record on this node's disk.
     pub(super) durable: Option<RecordId>,
 }
 
@@ -61,6 +66,7 @@ impl Calls {
         }
     }
 
+    /// Opens the call's span, and returns the context for the event's log line.
     pub(super) fn receive(
         &mut self,
         trace: &mut Trace,
@@ -85,6 +91,7 @@ impl Calls {
                 keys::count("raft.candidate.log.last_term", last.term.0),
             ]);
         }
+
         let key = match is_vote_request && !is_traced(trace, &from.node, context, event.at) {
             true => trace.tree.suppress(event.at),
             false => trace.tree.serve(context, plan),
@@ -105,6 +112,7 @@ impl Calls {
         let Answer { kind, verdict, remainder, durable } = answer;
         let Call { key, .. } = self.open.remove(&call)?;
         let log_context = trace.tree.log_context(key);
+
         let verdicts = verdict_of(kind, verdict);
         trace.tree.rename(key, keys::verdict(kind, verdict.is_granted()));
         if kind == RequestKind::RequestVote {
@@ -123,6 +131,7 @@ impl Calls {
             trace.tree.set(key, keys::count("raft.log.last_index", durable.index));
             trace.tree.set(key, keys::count("raft.log.last_term", durable.term.0));
         }
+
         trace.tree.end(key, event.at);
         self.answered = Some((call, log_context));
         Some(log_context)
@@ -138,23 +147,24 @@ impl Calls {
         let over: Vec<CallId> =
             self.open.iter().filter(|(_, call)| is_over(call)).map(|(call, _)| *call).collect();
         for call in over {
-            self.drop(trace, call, at);
+            self.end_unanswered(trace, call, at);
         }
     }
 
     pub(super) fn drop_all(&mut self, trace: &mut Trace, at: Time) {
         for call in self.open.keys().copied().collect::<Vec<_>>() {
-            self.drop(trace, call, at);
+            self.end_unanswered(trace, call, at);
         }
     }
 
-    fn drop(&mut self, trace: &mut Trace, call: CallId, at: Time) {
+    fn end_unanswered(&mut self, trace: &mut Trace, call: CallId, at: Time) {
         if let Some(Call { key, kind, .. }) = self.open.remove(&call) {
             trace.tree.set(key, unanswered(kind));
             trace.tree.end(key, at);
         }
     }
 
+    /// Forgets the calls whose spans have ended.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.open.retain(|_, call| trace.tree.is_open(call.key));
     }

@@ -1,5 +1,6 @@
 //! Records this node's elections: `raft.election`, its rounds, and `raft.establish` (the commit of
 //! the no-op). An *instant* is all events with one timestamp; the *budget* is a rate limit.
+//! A method that returns a `TraceContext` returns the one for the event's log line.
 
 use std::collections::BTreeSet;
 
@@ -83,9 +84,13 @@ impl Elections {
         let mut plan = trace.plan(event, span::ELECTION, SpanKind::Internal);
         plan.attributes.extend(keys::attributes(event));
         plan.links = links;
+
+        // Until a round starts, the terms are those of a pre-vote for the next term.
         let next = event.term.next().unwrap_or(event.term);
         let terms = keys::request_terms(&event.who, event.term, RequestKind::PreVote, next);
         plan.early_end = terms.clone().into();
+
+        // The driver may already have sent requests with the ids reserved for this election.
         trace.redeem_reservation(event);
         let root = match trace.budgets.elections.take(event.at) {
             true => ids::with(trace.reserved.map(Reservation::election), || trace.tree.root(plan)),
@@ -94,6 +99,7 @@ impl Elections {
         trace.newest_election = trace.tree.context(root);
         trace.open.election = Some(root);
         self.current = Some(Election { terms, votes: None, refusal: None, ended: None });
+
         if let Some(waited) = fired {
             let mut attributes = vec![trace.sequence()];
             attributes.extend(keys::timeout(&waited));
@@ -125,6 +131,7 @@ impl Elections {
         let (Some(election), Some(root)) = (&mut self.current, trace.open.election) else {
             return trace.add_event(event);
         };
+
         let name = match ballot {
             Ballot::PreVote => span::PRE_VOTE,
             Ballot::Vote => span::VOTE,
@@ -133,6 +140,7 @@ impl Elections {
         plan.attributes.extend(keys::attributes(event));
         election.terms = keys::request_terms(&event.who, event.term, ballot.kind(), asked_term);
         trace.tree.set_early_end(root, election.terms.clone().into());
+
         if let Some(before) = trace.open.round.take() {
             trace.tree.end(before, event.at);
         }
@@ -217,6 +225,7 @@ impl Elections {
         trace.tree.log_context(root)
     }
 
+    /// Records the outcome, with `more` attributes. Only a won election's span ends here.
     pub(super) fn end(
         &mut self,
         trace: &mut Trace,
@@ -224,10 +233,12 @@ impl Elections {
         outcome: Outcome,
         more: impl IntoIterator<Item = KeyValue>,
     ) -> TraceContext {
+        // The first election with each outcome is exported even beyond the budget.
         let refusal = self.current.as_ref().and_then(|election| election.refusal);
         if self.seen_outcomes.insert((outcome.code(), refusal)) {
             self.export_held(trace);
         }
+
         let is_exported = !self.are_held(trace);
         let election = self.current.as_mut().filter(|election| election.ended.is_none());
         let (Some(election), Some(root)) = (election, trace.open.election) else {
@@ -239,6 +250,7 @@ impl Elections {
             trace.tree.set(root, keys::count("raft.elections.suppressed", suppressed));
         }
         let log_context = trace.tree.log_context(root);
+
         trace.tree.rename(root, keys::outcome_name(span::ELECTION, outcome.code()));
         let terms = election.terms.clone();
         let outcome_code = keys::code("raft.election.outcome", outcome.code());
@@ -246,6 +258,7 @@ impl Elections {
         for attribute in terms.into_iter().chain([outcome_code]).chain(votes).chain(more) {
             trace.tree.set(root, attribute);
         }
+
         if outcome == Outcome::Won {
             // A healthy leader has nothing more to report, maybe for days.
             self.supersede(trace, event.at);
@@ -275,6 +288,7 @@ impl Elections {
         }
     }
 
+    /// Forgets an election whose span was abandoned. That has ended, so the time is not used.
     pub(super) fn sweep(&mut self, trace: &mut Trace) {
         if trace.open.election.is_some_and(|root| !trace.tree.is_open(root)) {
             self.supersede(trace, Time::ZERO);

@@ -91,6 +91,7 @@ impl Group {
         self.trace.tree.has_contexts()
     }
 
+    /// Reserves ids for the next election, so that its requests need not wait for their spans.
     pub(super) fn reserve(&mut self) -> Option<crate::observer::Reservation> {
         self.trace.reserve(self.newest)
     }
@@ -112,6 +113,7 @@ impl Group {
             self.follow(event);
             return TraceContext::NONE;
         }
+
         let Group { trace, elections, .. } = self;
         match &event.kind {
             E::ElectionStarted { .. } => self.start_election(event),
@@ -221,8 +223,8 @@ impl Group {
         self.elections.supersede(&mut self.trace, event.at);
         self.trace.open.call = None;
         let links = self.campaign_links(*attempt, *trigger, *call);
-        let fires = matches!(trigger, Trigger::ElectionTimeout | Trigger::Startup);
-        let fired = waited.filter(|_| fires);
+        let is_timeout = matches!(trigger, Trigger::ElectionTimeout | Trigger::Startup);
+        let fired = waited.filter(|_| is_timeout);
         self.leaderless.detect(event);
         self.elections.start(&mut self.trace, event, links, fired)
     }
@@ -236,13 +238,13 @@ impl Group {
     ) -> Vec<(&'static str, TraceContext)> {
         let trace = &self.trace;
         let caller = self.command.caller(UserCommandKind::Campaign);
-        let ordered = call.and_then(|call| self.calls.context(trace, call));
+        let triggering_call = call.and_then(|call| self.calls.context(trace, call));
         let lost_in = std::mem::take(&mut self.lost_in);
-        let triggered_by = || (link::TRIGGERED_BY, ordered.unwrap_or(lost_in));
-        let attempted = if attempt > 1 { trace.newest_election } else { TraceContext::NONE };
+        let triggered_by = || (link::TRIGGERED_BY, triggering_call.unwrap_or(lost_in));
+        let previous_attempt = if attempt > 1 { trace.newest_election } else { TraceContext::NONE };
         let mut links = vec![
             (link::PREVIOUS_ELECTION, trace.leaders_election),
-            (link::PREVIOUS_ATTEMPT, attempted),
+            (link::PREVIOUS_ATTEMPT, previous_attempt),
             caller.filter(|_| trigger == Trigger::Manual).unwrap_or_else(triggered_by),
         ];
         // A dropped trace cannot be linked to.
@@ -250,6 +252,8 @@ impl Group {
         links
     }
 
+    /// Exports the leaderless period that this leadership ends, and adds the durations to the
+    /// election's span.
     fn establish(&mut self, event: &Event) -> TraceContext {
         let EventKind::Established { time_to_election, time_to_leadership, leaderless, .. } =
             &event.kind
@@ -257,6 +261,8 @@ impl Group {
             return TraceContext::NONE;
         };
         self.record_established(event.at, *leaderless);
+
+        // A node that has known no leader counts from its own start.
         let began = leaderless.map(|gap| event.at.before(gap)).or(self.leaderless.started());
         if let Some(began) = began {
             let gap = self.leaderless.end(&mut self.trace, event, &event.who.node, began);
@@ -265,6 +271,7 @@ impl Group {
             }
         }
         self.leaderless.forget_detection();
+
         let durations = [
             keys::seconds("raft.time_to_election", *time_to_election),
             keys::seconds("raft.time_to_leadership", *time_to_leadership),
@@ -292,6 +299,7 @@ impl Group {
         self.requests.send(trace, event, request, parent)
     }
 
+    /// Records the reply to an outbound request, or its failure.
     fn end_request(&mut self, event: &Event) -> TraceContext {
         self.leaderless.record_reply(event);
         let (trace, at) = (&mut self.trace, event.at);
@@ -326,6 +334,7 @@ impl Group {
             }
             _ => return TraceContext::NONE,
         };
+
         if log_context.is_some() && kind == RequestKind::Resign {
             self.resignation.settle_request(trace, at);
         }

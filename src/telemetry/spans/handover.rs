@@ -38,6 +38,7 @@ impl Transfer {
         if let Some(before) = trace.open.transfer.take() {
             trace.tree.end(before, event.at);
         }
+
         let mut plan = trace.plan(event, span::TRANSFER, SpanKind::Internal);
         plan.attributes.extend(keys::in_term(&event.who, event.term));
         plan.attributes.extend([
@@ -72,6 +73,8 @@ impl Transfer {
         let log_context = trace.tree.log_context(key);
         trace.tree.set(key, keys::code("raft.transfer.outcome", outcome.code()));
         trace.tree.rename(key, keys::outcome_name(span::TRANSFER, outcome.code()));
+
+        // End the span if there is no link to wait for. Otherwise `settle` ends it.
         if self.linked || outcome == TransferOutcome::CalledOff {
             trace.tree.end(key, event.at);
             trace.open.transfer = None;
@@ -105,6 +108,7 @@ pub(super) struct Resignation {
 struct Resigning {
     key: Key,
     since: Time,
+    /// The number of `Resign` requests without a reply.
     waiting: usize,
 }
 
@@ -165,6 +169,7 @@ pub(super) fn end_leadership(trace: &mut Trace, event: &Event) -> TraceContext {
     let mut plan = trace.plan(event, span::LEADERSHIP, SpanKind::Internal);
     plan.at = since.max(event.at.before(BACK_DATED_MAX)).min(event.at);
     plan.links.extend(trace.elected_by());
+
     let leadership = trace.leadership.take();
     let term = leadership.map_or(event.term, |leadership| leadership.term);
     plan.attributes.extend(keys::in_term(&event.who, term));

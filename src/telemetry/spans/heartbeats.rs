@@ -1,4 +1,5 @@
 //! Records `raft.heartbeat` spans: sampled rounds, a leadership's first, and those that end a gap.
+//! A *round* is one heartbeat to each follower. A *gap* is a silence of more than two intervals.
 
 use std::time::Duration;
 
@@ -76,6 +77,7 @@ impl Heartbeats {
         self.round = Some(trace.tree.root(plan));
     }
 
+    /// Ends the round if none of its requests is still open.
     fn end_answered_round(&mut self, trace: &mut Trace, at: Time) {
         if self.round.is_some_and(|round| !trace.tree.has_children(round)) {
             self.end_round(trace, at);

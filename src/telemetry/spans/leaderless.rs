@@ -41,6 +41,7 @@ struct Detection {
     until: Time,
     trigger: Trigger,
     waited: Option<TimeoutWait>,
+    /// The sequence number of the `ElectionStarted` event.
     sequence: u64,
 }
 
@@ -117,6 +118,7 @@ impl Leaderless {
     ) -> TraceContext {
         let cause = self.cause(leader, event.term);
         self.started = None;
+
         let mut plan = trace.plan(event, span::LEADERLESS, SpanKind::Internal);
         plan.at = since.max(event.at.before(BACK_DATED_MAX)).min(event.at);
         let began = plan.at;
@@ -131,6 +133,8 @@ impl Leaderless {
         plan.links.extend(trace.leader_elected_by());
         let root = trace.tree.root(plan);
         trace.tree.rename(root, keys::outcome_name(span::LEADERLESS, cause));
+
+        // The child `raft.detect` carries the sequence number of the decision to campaign.
         if let Some(detection) = self.detection.take() {
             let mut plan = trace.plan(event, span::DETECT, SpanKind::Internal);
             plan.attributes.retain(|attribute| attribute.key.as_str() != keys::SEQUENCE);
@@ -142,6 +146,7 @@ impl Leaderless {
             let key = trace.tree.child(root, plan);
             trace.tree.end(key, detection.until.min(event.at));
         }
+
         let context = trace.tree.context(root);
         trace.tree.end(root, event.at);
         context

@@ -13,6 +13,7 @@ pub(super) struct Replication {
 }
 
 impl Replication {
+    /// Traces a new record, and returns the context for the event's log line.
     pub(super) fn append(
         &mut self,
         trace: &mut Trace,
@@ -48,6 +49,7 @@ impl Replication {
         event: &Event,
         id: RecordId,
     ) -> TraceContext {
+        // The commit of a newer record also completes the one that is being replicated.
         let replicated = trace.open.record.filter(|_| self.record.is_some_and(|own| own <= id));
         if let Some(key) = replicated {
             let log_context = trace.add_event_to(key, event);
@@ -67,6 +69,7 @@ impl Replication {
         }
     }
 
+    /// Forgets a record whose span was abandoned. That has ended, so the time is not used.
     pub(super) fn sweep(&mut self, trace: &mut Trace) {
         if trace.open.record.is_some_and(|key| !trace.tree.is_open(key)) {
             self.end(trace, Time::ZERO);

@@ -39,6 +39,7 @@ pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
     trace.tree.end(key, report.at);
 }
 
+/// Returns the name of the report's span, and the attributes of its kind.
 // tidy: a table, one arm each
 fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
     match kind {

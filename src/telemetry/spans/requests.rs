@@ -68,6 +68,7 @@ impl Requests {
         if let Some(failed) = failed.filter(|failed| failed.kind == kind) {
             return self.repeat(trace, id, failed);
         }
+
         let mut plan = trace.plan(event, keys::client(kind), SpanKind::Client);
         trace.add_peer(&mut plan, to, kind);
         plan.attributes.extend(keys::request_terms(&event.who, event.term, kind, term));
@@ -82,6 +83,7 @@ impl Requests {
                 trace.tree.root(Plan { links, ..plan })
             }
         };
+
         if parent.is_none()
             && kind == RequestKind::AppendEntries
             && let Some(before) = self.catching_up.insert(to.clone(), key)
@@ -100,6 +102,7 @@ impl Requests {
         trace.tree.log_context(key)
     }
 
+    /// Notes that `key` is the span of request `id`, for `answer` or `fail` to end.
     pub(super) fn remember(
         &mut self,
         trace: &Trace,
@@ -143,6 +146,7 @@ impl Requests {
         let mut sent = self.sent.remove(&id)?;
         let (key, context) = (sent.key, sent.context);
         let log_context = trace.tree.log_context(key);
+
         sent.is_first_failure |= self.unreachable.insert(sent.to.clone());
         let kind = keys::code(keys::ERROR_TYPE, error.code());
         let early_end = EarlyEnd {

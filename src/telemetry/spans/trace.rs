@@ -28,11 +28,14 @@ pub(super) struct Trace {
     pub(super) leadership: Option<Leadership>,
     /// The ids that were reserved for the newest election.
     pub(super) reserved: Option<Reservation>,
+    /// The ids reserved for the next election. With them, the driver can send vote requests before
+    /// their spans exist.
     next_reserved: Option<Reservation>,
     /// The sequence number of the event that started the newest election.
     election_started: u64,
     setup: Arc<Setup>,
     who: Option<Arc<Identity>>,
+    /// The sequence number of the newest event.
     sequence: u64,
     /// The `raft.transition` span for this instant's events that belong to no operation.
     transition: Option<(Time, Key)>,
@@ -188,6 +191,7 @@ impl Trace {
         keys.into_iter().flatten().find(|key| self.tree.is_open(*key))
     }
 
+    /// Returns the transition span of the event's instant, and opens it if there is none.
     pub(super) fn transition(&mut self, event: &Event) -> Key {
         if let Some((_, key)) = self.transition.filter(|(at, _)| *at == event.at) {
             return key;
@@ -267,6 +271,7 @@ impl Trace {
         keys::count(keys::SEQUENCE, self.sequence)
     }
 
+    /// Adds the attributes of a request to `to`. If the span ends early, it is marked unanswered.
     pub(super) fn add_peer(&self, plan: &mut Plan, to: &NodeId, kind: RequestKind) {
         plan.early_end = [unanswered(kind)].into();
         let service = self.setup.service(to);

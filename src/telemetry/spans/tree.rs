@@ -35,6 +35,7 @@ pub(super) type Clocks = Arc<dyn Fn() -> Anchor + Send + Sync>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key(u64);
 
+/// Each link's `raft.link.type`, and its target.
 type Links = Vec<(&'static str, TraceContext)>;
 
 /// The description of a span that is about to start.
@@ -73,6 +74,7 @@ pub(super) struct Tree {
     drops: Arc<Drops>,
     open: BTreeMap<Key, OpenSpan>,
     next: u64,
+    /// The anchors of recent traces by trace id, oldest first.
     anchors: VecDeque<(u128, Anchor)>,
     /// The ended spans of the one trace that is held in memory, each with its parent.
     held: Vec<(Key, Option<Key>, Draft)>,
@@ -143,6 +145,7 @@ impl Tree {
         }
     }
 
+    /// Returns an empty tree with the same configuration.
     pub(super) fn renewed(&self) -> Tree {
         Tree::new(self.configured.clone(), Arc::clone(&self.clocks), Arc::clone(&self.drops))
     }
@@ -237,6 +240,7 @@ impl Tree {
         self.defer_links(key, links)
     }
 
+    /// Opens a span of the held trace, in memory.
     fn draft(
         &mut self,
         plan: Plan,
@@ -266,6 +270,8 @@ impl Tree {
                 other => open.recorder = other,
             }
         }
+
+        // Keys rise in order of opening, so each parent gets its context before its children.
         held.sort_by_key(|(key, ..)| *key);
         let tracer = self.source.tracer();
         let mut contexts: BTreeMap<Key, TraceContext> = BTreeMap::new();
@@ -319,6 +325,7 @@ impl Tree {
         }
     }
 
+    /// Opens a span in the provider. Without a local `parent`, `parent_span` is remote or `NONE`.
     fn start(
         &mut self,
         plan: Plan,
@@ -427,6 +434,8 @@ impl Tree {
             _ => self.open.get_mut(&key),
         };
         let Some(holder) = holder else { return };
+
+        // A root without an open child keeps the link for its next child.
         if holder.parent.is_none() {
             holder.links.push((relation, to));
         } else {
@@ -472,6 +481,7 @@ impl Tree {
         }
     }
 
+    /// Ends the span as its `EarlyEnd` says.
     pub(super) fn end_early(&mut self, key: Key, at: Time) {
         let Some(open) = self.open.get_mut(&key) else { return };
         let EarlyEnd { attributes, failure, at: ended, .. } = std::mem::take(&mut open.early_end);
@@ -501,6 +511,7 @@ impl Tree {
         }
     }
 
+    /// Ends the span early at its last activity, and marks it with `raft.span.abandoned`.
     fn abandon(&mut self, key: Key) {
         let last = self.open.get(&key).map_or(Time::ZERO, |open| open.last);
         self.set(key, keys::flag("raft.span.abandoned", true));
@@ -513,6 +524,7 @@ impl Tree {
         }
     }
 
+    /// Returns the oldest open span that has no open parent.
     fn topmost(&self) -> Option<Key> {
         let is_topmost =
             |open: &OpenSpan| open.parent.is_none_or(|parent_span| !self.is_open(parent_span));
@@ -552,6 +564,7 @@ fn builder(mut plan: Plan, anchor: Anchor) -> SpanBuilder {
         .with_links(plan.links.into_iter().map(link).collect())
 }
 
+/// Returns the attribute that repeats a link: its type in the key, its trace id as the value.
 fn mirror(relation: &'static str, to: TraceContext) -> KeyValue {
     KeyValue::new(keys::mirror(relation), format!("{:032x}", to.trace_id))
 }

@@ -26,24 +26,28 @@ impl Writes {
         write: WriteId,
         waiting: Vec<(PersistCause, Option<Key>)>,
     ) -> TraceContext {
-        let mut spans: Vec<(Key, Vec<&'static str>)> = Vec::new();
+        let mut causes_by_parent: Vec<(Key, Vec<&'static str>)> = Vec::new();
         let mut unattached = Vec::new();
         for (cause, parent) in waiting {
             let Some(parent) = parent.filter(|key| trace.tree.is_open(*key)) else {
                 unattached.push(cause.code());
                 continue;
             };
-            match spans.iter_mut().find(|(key, _)| *key == parent) {
+            match causes_by_parent.iter_mut().find(|(key, _)| *key == parent) {
                 Some((_, codes)) => codes.push(cause.code()),
-                None => spans.push((parent, vec![cause.code()])),
+                None => causes_by_parent.push((parent, vec![cause.code()])),
             }
         }
-        if spans.is_empty() {
+
+        // If no operation waits, the write goes under the span that takes this instant's events.
+        if causes_by_parent.is_empty() {
             let parent = trace.operation(event.at).or_else(|| trace.current_transition(event.at));
-            spans.extend(parent.map(|parent| (parent, Vec::new())));
+            causes_by_parent.extend(parent.map(|parent| (parent, Vec::new())));
         }
-        let mut keys = Vec::with_capacity(spans.len());
-        for (parent, mut codes) in spans {
+
+        // Causes without an operation are listed on every span.
+        let mut keys = Vec::with_capacity(causes_by_parent.len());
+        for (parent, mut codes) in causes_by_parent {
             codes.extend(&unattached);
             let mut plan = trace.plan(event, span::PERSIST, SpanKind::Internal);
             // The write goes on even if its operation ends.

@@ -119,6 +119,7 @@ impl Client {
         .await
     }
 
+    /// Runs `export` within the route's timeout. After a timeout, the next gRPC export reconnects.
     async fn attempt(&self, export: impl Future<Output = ExportResult>) -> ExportResult {
         let limit = self.to.route.timeout;
         tokio::time::timeout(limit, export).await.unwrap_or_else(|_| {
@@ -157,6 +158,7 @@ struct Post {
 }
 
 impl Post {
+    /// Makes `builder` send through a new `Post`. Returns both, so that the result can be read.
     fn install<B>(builder: B, client: &Secret<reqwest::Client>, route: &Route) -> (B, Arc<Post>)
     where
         B: WithExportConfig + WithHttpConfig,

@@ -64,9 +64,11 @@ impl MetricsExporter {
         let (to, began) = (&self.client.to, Instant::now());
         let mut failures = 0_u32;
         loop {
+            // Send nothing during the delay that the collector asked for (its throttle).
             if let Some((_, failure)) = self.throttle().clone().filter(|it| Instant::now() < it.0) {
                 return Err(failure);
             }
+
             let (throttle, failure) = match self.client.metrics(metrics).await {
                 Err(failure @ Failure { kind: FailureKind::Retryable(throttle), .. }) => {
                     (throttle, failure)
@@ -74,6 +76,7 @@ impl MetricsExporter {
                 result => return result,
             };
             *self.throttle() = Some((Instant::now() + throttle, failure.clone()));
+
             failures = failures.saturating_add(1);
             let pause = backoff(failures).max(throttle);
             if failures <= RETRIES && began.elapsed() + pause <= to.route.timeout {
@@ -129,8 +132,10 @@ fn delta_points(metrics: &ResourceMetrics) -> usize {
 
 impl PushMetricExporter for MetricsExporter {
     async fn export(&self, metrics: &ResourceMetrics) -> OTelSdkResult {
-        let (Destination { reporter, pending, .. }, deltas) =
-            (&*self.client.to, delta_points(metrics));
+        let Destination { reporter, pending, .. } = &*self.client.to;
+        let deltas = delta_points(metrics);
+
+        // Each poll holds the read lock, so that the runtime cannot shut down during it.
         let mut export = pin!(self.send(metrics, deltas));
         let result = poll_fn(|context| {
             let closed = self.closed.read().unwrap_or_else(PoisonError::into_inner);
@@ -140,10 +145,13 @@ impl PushMetricExporter for MetricsExporter {
             let _inside = self.runtime.enter();
             export.as_mut().poll(context).map(Ok)
         });
+
+        // A shutdown that abandons this export reports the pending points as lost.
         let deltas = deltas as u64;
         pending.fetch_add(deltas, Ordering::Relaxed);
         let result = result.await;
         pending.fetch_sub(deltas, Ordering::Relaxed);
+
         match result? {
             Ok(mut accepted) => {
                 // Clamp the collector's count, so that sums cannot overflow.

@@ -81,11 +81,13 @@ impl Queue {
         if bytes > QUEUE_BYTES_MAX {
             return vec![(sender, span)];
         }
+
         self.arrived += 1;
         self.bytes += bytes;
         self.routine += usize::from(priority == Priority::Routine);
         self.entries
             .insert((priority, self.arrived), Entry { sender, span, bytes, in_flight: false });
+
         let mut lost = Vec::new();
         while self.bytes > QUEUE_BYTES_MAX || self.routine_max.is_some_and(|max| self.routine > max)
         {
@@ -128,6 +130,7 @@ impl Queue {
         batch
     }
 
+    /// Returns the oldest span of the least important priority.
     fn next_to_evict(&self) -> Option<QueueKey> {
         let (&(lowest, _), _) = self.entries.last_key_value()?;
         self.entries.range((lowest, 0)..).next().map(|(key, _)| *key)

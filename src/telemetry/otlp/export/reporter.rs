@@ -118,6 +118,7 @@ impl Reporter {
         state.record_loss(lost, &reason);
         let outage = state.outage.fail(Instant::now(), lost);
         drop(state);
+
         if let Some(outage) = outage {
             let retried = if waiting > 0 { format!(", {waiting} queued") } else { String::new() };
             tracing::warn!(
@@ -143,10 +144,13 @@ impl Reporter {
         });
         let mut state = self.state();
         let ended = state.outage.succeed(now);
+
+        // In OTLP, a message without rejected items is a warning.
         let warns =
             rejected.is_none() && !message.is_empty() && state.warnings.fail(now, 0).is_some();
         state.problem.clone_from(&rejected);
         drop(state);
+
         if let Some(ended) = ended {
             // WARN like the failure that it ends, so that the same log filter shows both.
             tracing::warn!(
@@ -167,6 +171,7 @@ impl Reporter {
                 "{endpoint} accepted {signal} with a warning: {message}"
             );
         }
+
         if let Some(rejected) = rejected {
             self.record_loss(accepted.rejected, &rejected);
         }
@@ -184,6 +189,7 @@ impl Reporter {
         self.report_losses();
     }
 
+    /// Logs the unreported losses, if the rate limit allows a line.
     fn report_losses(&self) {
         let mut state = self.state();
         if state.unreported.is_none() || state.losses.fail(Instant::now(), 0).is_none() {

@@ -42,6 +42,7 @@ pub(in crate::telemetry::otlp) struct Outbox {
     pub(in crate::telemetry::otlp) to: Arc<Destination>,
     settings: Tracing,
     state: Mutex<State>,
+    /// Wakes a flush when spans are *settled*: acknowledged, or counted as lost.
     settled: Condvar,
 }
 
@@ -63,6 +64,7 @@ struct SenderState {
     fresh: usize,
     /// Spans that are neither acknowledged nor counted as lost.
     pending: usize,
+    /// The counters of lost spans, by group id.
     drops: BTreeMap<String, Arc<Drops>>,
 }
 
@@ -70,6 +72,7 @@ struct SenderState {
 #[derive(Debug, Clone)]
 pub(in crate::telemetry::otlp) struct SpanSender {
     outbox: Arc<Outbox>,
+    /// The position of this sender in `State::senders`.
     index: usize,
 }
 
@@ -149,6 +152,8 @@ impl SpanSender {
         self.outbox.state().senders[self.index].drops.insert(group.as_str().to_owned(), drops);
     }
 
+    /// Sends this provider's batches until the shutdown. The batch size halves if a request is too
+    /// large or times out, and doubles again with each success.
     async fn deliver(self, resource: Resource) {
         let (client, reporter) = (Client::new(&self.outbox.to), &self.outbox.to.reporter);
         let size_max = self.outbox.settings.batch_max;
@@ -160,6 +165,8 @@ impl SpanSender {
             if self.outbox.state().closed {
                 return;
             }
+
+            // Only the failures that are retried after a pause get past this `match`.
             let (throttle, reason) = match result {
                 Ok(mut accepted) => {
                     accepted.rejected = accepted.rejected.min(batch.len() as u64);
@@ -186,6 +193,7 @@ impl SpanSender {
                     continue;
                 }
             };
+
             let waiting = self.release(batch);
             reporter.failed(&reason, 0, waiting);
             failures = failures.saturating_add(1);
@@ -208,6 +216,7 @@ impl SpanSender {
                     Some(retry) => Some(retry.at(is_flushing)),
                     None => sender.due.map(|due| if is_flushing { now } else { due }),
                 };
+
                 if at.is_some_and(|at| at <= now) && sender.due.is_some() {
                     let (batch, more) = queue.batch(self.index, size);
                     (sender.due, sender.fresh) = (more.then_some(now), 0);
@@ -217,6 +226,8 @@ impl SpanSender {
                 }
                 (Arc::clone(&sender.wake), at.filter(|_| sender.due.is_some()))
             };
+
+            // Sleep until the batch is due, or until a new span, a flush or the shutdown.
             match at {
                 Some(at) => drop(tokio::time::timeout_at(at.into(), wake.notified()).await),
                 None => wake.notified().await,
@@ -253,6 +264,7 @@ impl SpanSender {
         state.queue.len()
     }
 
+    /// Counts a span that the queue has evicted as lost.
     fn evict(&self, sender: &mut SenderState, span: &SpanData) {
         sender.pending -= 1;
         self.outbox.count(sender, span);
@@ -260,6 +272,7 @@ impl SpanSender {
     }
 }
 
+/// The timing of the next attempt after a failed export.
 #[derive(Clone, Copy)]
 struct Retry {
     failed: Instant,
@@ -286,21 +299,26 @@ impl SpanProcessor for SpanSender {
         if let Some(chars) = settings.value_length_max {
             truncate(&mut span, chars);
         }
+
         let (now, delay) = (Instant::now(), settings.delay(is_urgent(&span)));
         let mut state = self.outbox.state();
         if state.closed {
             return;
         }
+
         let sender = &mut state.senders[self.index];
         sender.pending += 1;
         sender.fresh += 1;
-        let full =
+        let is_batch_full =
             sender.fresh >= settings.batch_max.min(settings.routine_max.unwrap_or(usize::MAX));
         let evicted = state.queue.push(self.index, span);
-        let due = if full || !evicted.is_empty() { now } else { now + delay };
+
+        // A full batch or an overflowing queue does not wait for the batching delay.
+        let due = if is_batch_full || !evicted.is_empty() { now } else { now + delay };
         for (index, span) in &evicted {
             self.evict(&mut state.senders[*index], span);
         }
+
         let sender = &mut state.senders[self.index];
         if sender.due.is_none_or(|earlier| due < earlier) {
             sender.due = Some(due);

@@ -27,6 +27,7 @@ pub(super) fn http(
     Ok(client.tls_backend_preconfigured(configs(route)?.1))
 }
 
+/// Returns the same TLS settings in two forms: for gRPC (tonic), and for HTTP (rustls).
 fn configs(route: &Route) -> Result<(ClientTlsConfig, ClientConfig), InvalidSetting> {
     let mut grpc = ClientTlsConfig::new();
     let mut roots = RootCertStore::empty();

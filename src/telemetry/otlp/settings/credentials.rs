@@ -30,6 +30,7 @@ pub(super) fn redacted(url: &str) -> String {
     match rest.rfind('@') {
         None => format!("{scheme}{}", &rest[..end]),
         Some(at) if at < end => format!("{scheme}***{}", &rest[at..end]),
+        // The `?` or `#` may be part of a password, or the `@` part of a query.
         Some(_) => format!("{scheme}***"),
     }
 }
@@ -56,6 +57,7 @@ pub(super) fn headers(
             env.note(format!("{name}: entry {entry} is not of the form key=value, and is ignored"));
         }
     }
+
     if let Some(userinfo) = userinfo {
         if headers.contains_key(AUTHORIZATION) {
             env.note(format!(

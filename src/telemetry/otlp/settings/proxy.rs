@@ -22,7 +22,7 @@ pub(super) fn proxy(
     protocol: Protocol,
     env: &mut Environment<'_>,
 ) -> Result<Option<Proxy>, InvalidSetting> {
-    let first = |names: &[&str]| {
+    let first_set = |names: &[&str]| {
         let mut names = names.iter().flat_map(|name| [(*name).to_owned(), name.to_lowercase()]);
         names.find_map(|name| env.get(&name).map(|value| (name, value)))
     };
@@ -32,21 +32,25 @@ pub(super) fn proxy(
         (_, Some("https")) => &["HTTPS_PROXY", "ALL_PROXY"],
         _ => &["HTTP_PROXY", "ALL_PROXY"],
     };
-    let Some((name, value)) = first(names) else { return Ok(None) };
-    let exempt = first(&["NO_PROXY"]).map(|(_, list)| list).unwrap_or_default();
+    let Some((name, value)) = first_set(names) else { return Ok(None) };
+
+    // The matcher only evaluates `NO_PROXY`, so its proxy address is a placeholder.
+    let exempt = first_set(&["NO_PROXY"]).map(|(_, list)| list).unwrap_or_default();
     let matcher = Matcher::builder().all("http://proxy").no(exempt.as_str()).build();
     if exempt.split(',').any(|entry| entry.trim() == "*") || matcher.intercept(collector).is_none()
     {
         return Ok(None);
     }
+
     let url = if value.contains("://") { value.clone() } else { format!("http://{value}") };
     let parsed = reqwest::Url::parse(&url).ok();
     let parsed = parsed.filter(|url| ["http", "https"].contains(&url.scheme()));
     // A proxy on another host cannot reach this host's loopback interface.
-    let is_local = parsed.as_ref().is_some_and(|url| is_loopback(url.host_str()));
-    if is_loopback(collector.host()) && !is_local {
+    let is_proxy_local = parsed.as_ref().is_some_and(|url| is_loopback(url.host_str()));
+    if is_loopback(collector.host()) && !is_proxy_local {
         return Ok(None);
     }
+
     if protocol == Protocol::Grpc {
         env.note(format!(
             "{name} is not used: OTLP over gRPC connects directly \

@@ -10,6 +10,7 @@ pub(in super::super) struct Service {
     pub(in super::super) name: String,
     pub(in super::super) instance: Option<String>,
     pub(in super::super) version: Option<String>,
+    /// Further attributes of the application's resource. Nodes do not get them.
     pub(in super::super) more: Attributes,
     /// `OTEL_RESOURCE_ATTRIBUTES`, decoded.
     pub(in super::super) of_environment: Vec<(String, String)>,
@@ -31,6 +32,7 @@ impl Service {
         }
     }
 
+    /// Applies `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES`.
     pub(super) fn resolved(mut self, env: &mut Environment<'_>) -> Service {
         let attributes = resource_attributes(env);
         let attribute = |wanted: &str| {

@@ -34,6 +34,7 @@ impl Tracing {
         let delay = env.number("OTEL_BSP_SCHEDULE_DELAY", "a number of milliseconds", 5_000);
         let routine_max = env.positive("OTEL_BSP_MAX_QUEUE_SIZE", "a number of spans", "8 MiB");
         let batch_max = env.positive("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "a number of spans", 512);
+
         let length = ["SPAN_ATTRIBUTE", "ATTRIBUTE"].into_iter().find_map(|of| {
             env.number(&format!("OTEL_{of}_VALUE_LENGTH_LIMIT"), "a number", "the default")
         });
@@ -45,6 +46,7 @@ impl Tracing {
             let count = env.number(&format!("OTEL_{of}_COUNT_LIMIT"), "a number", default);
             u32::try_from(count.unwrap_or(default)).unwrap_or(u32::MAX)
         });
+
         let (parent_based, share) = sampler(env);
         Tracing {
             delay,

@@ -9,6 +9,8 @@ use crate::types::TraceContext;
 impl Group {
     /// Whether to build no span for `event`.
     pub(super) fn skips(&mut self, event: &Event) -> bool {
+        // `stays_dormant` looks for a new provider, so tracing can begin at that event.
+        // `is_dormant` does not look.
         let is_skipped = match &event.kind {
             // The log lines of an answer name the caller's trace, even without a provider.
             EventKind::RequestReceived { context, .. } if context.is_valid() => false,

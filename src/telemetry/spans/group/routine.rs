@@ -1,4 +1,6 @@
 //! Reduces a routine commit of the job table to one span on the leader, and none on a follower.
+//! The driver announces which events are *routine* before they arrive. Of those that are omitted,
+//! the newest commit and an unfinished write are kept, and recorded if any other event follows.
 
 use super::Group;
 use crate::event::{Event, EventKind, Role};
@@ -43,6 +45,7 @@ impl Group {
         TraceContext::NONE
     }
 
+    /// Records the kept events after all, ahead of an event that is not routine.
     fn record_omitted(&mut self) {
         if let Some(commit) = self.omitted.commit.take() {
             self.observe(&commit);
