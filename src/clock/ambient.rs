@@ -16,6 +16,7 @@ pub(crate) fn set(clock: Weak<dyn Simulated>) {
     });
 }
 
+/// Returns the thread's *ambient* clock: the one set last among those that still exist.
 pub(super) fn get() -> Option<Arc<dyn Simulated>> {
     CLOCKS.try_with(|clocks| clocks.borrow().iter().rev().find_map(Weak::upgrade)).ok().flatten()
 }

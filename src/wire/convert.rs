@@ -450,6 +450,7 @@ fn verdict_to_wire(verdict: &Verdict) -> proto::Verdict {
 
 fn willingness_to_wire(willingness: Willingness) -> proto::Willingness {
     match willingness {
+        // `WorkFailed` travels as `Willing` together with the reply's flag `work_failed`.
         Willingness::Willing | Willingness::WorkFailed => proto::Willingness::Willing,
         Willingness::Idle => proto::Willingness::Idle,
         Willingness::Unfit => proto::Willingness::Unfit,
@@ -503,6 +504,7 @@ fn text(name: &str) -> String {
     name.to_owned()
 }
 
+/// Returns the high and the low 64 bits.
 fn split(value: u128) -> (u64, u64) {
     let [high, low] = [value >> 64, value & u128::from(u64::MAX)];
     (u64::try_from(high).unwrap_or(u64::MAX), u64::try_from(low).unwrap_or(u64::MAX))

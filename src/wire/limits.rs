@@ -19,7 +19,9 @@ pub(super) struct Field {
 }
 
 enum Content {
+    /// A string or bytes, with the maximum length.
     Bytes(usize),
+    /// A nested message.
     Fields(&'static [Field]),
 }
 
@@ -115,6 +117,8 @@ pub(super) fn check(bytes: &[u8], (name, fields): Message) -> Result<(), WireErr
 fn check_fields(mut rest: &[u8], fields: &[Field]) -> Result<(), WireError> {
     let mut counts = [0_usize; FIELDS_MAX];
     while !rest.is_empty() {
+        // A protobuf key is the field number, followed by three bits of wire type: 0 is a varint, 1
+        // has eight bytes, 5 has four, and 2 is length-delimited.
         let key = take_varint(&mut rest)?;
         let content = match key & 7 {
             0 => {
@@ -169,6 +173,7 @@ fn take<'a>(rest: &mut &'a [u8], len: u64) -> Result<&'a [u8], WireError> {
     Ok(taken)
 }
 
+/// Reads a number of seven bits per byte, lowest first. The high bit says that more follow.
 fn take_varint(rest: &mut &[u8]) -> Result<u64, WireError> {
     let mut value = 0_u64;
     for shift in (0..70).step_by(7) {

@@ -96,6 +96,7 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
             (to, Order::RemoveMember { node }, all_groups)
         }
     };
+
     let security = reach.security().map_err(io::Error::other)?;
     let client = AdminClient { address: &address, security: &security, timeout: reach.timeout() };
     let done = match all_groups {
@@ -108,6 +109,7 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
             client.execute(&order, group.as_ref()).await.map_err(|failure| failure.to_string())
         }
     };
+
     match done {
         Ok(done) => {
             writeln!(out, "{}", printable(&done))?;
@@ -161,6 +163,7 @@ impl AdminClient<'_> {
         result.map_err(|error| CommandError::NotSent(format!("{}: {error}", self.address)))
     }
 
+    /// Sends `order` to exactly `address`, and returns the reply's text.
     async fn send(
         &self,
         address: &str,
@@ -171,6 +174,7 @@ impl AdminClient<'_> {
             status::order(address, group, self.security, order, self.timeout + WORK_STOP_MAX).await;
         let address = address.to_owned();
         done.map_err(|error| match error {
+            // Only a failure to connect proves that the member did not get the command.
             OrderError::Call(error @ (CallError::Refused | CallError::Tls(_))) => {
                 CommandError::NotSent(format!("{address}: {error}"))
             }
@@ -195,6 +199,7 @@ impl AdminClient<'_> {
         if leader == queried {
             return Ok(self.address.to_owned());
         }
+
         let known = status.member(leader).and_then(|member| member.address.clone());
         let address = known.ok_or_else(|| {
             CommandError::NotSent(format!(
@@ -208,6 +213,7 @@ impl AdminClient<'_> {
                 self.address
             ))
         })?;
+
         // Follow a handover that happened meanwhile. Terms rise, so the recursion ends.
         match answer {
             Ok(newer) if newer.term > status.term && newer.leader.is_some() => {

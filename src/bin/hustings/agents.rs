@@ -1,5 +1,8 @@
 //! `hustings request`, `costs` and `graph`: reports on the traces of LLM agents. An `Act` is one
 //! span of an agent, task, model call or tool call.
+//!
+//! A *request* is the acts that served one task. A *loss* is work that was killed or cancelled, and
+//! may have made calls that no span records, so the totals that it affects are lower bounds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -97,6 +100,8 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
     }
 }
 
+/// Prints the steps of the request that the first argument names, or of the one that `select`
+/// prefers.
 fn request(mut arguments: RequestArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     let trace = arguments.input.take_trace_id();
     let task = if trace.is_none() { arguments.input.take_name() } else { None };
@@ -107,6 +112,7 @@ fn request(mut arguments: RequestArgs, out: &mut dyn Write) -> io::Result<Verdic
         let (task, requests) = (printable(&task), pluralize(found.len() as u64, "request"));
         return reject_input(out, &format!("no task {task} found in {requests}, and no such file"));
     };
+
     let details = RequestDetails::of(&found, at, &acts, &notes);
     if arguments.json {
         writeln!(out, "{}", json::details(&found[at], &details))?;
@@ -117,6 +123,7 @@ fn request(mut arguments: RequestArgs, out: &mut dyn Write) -> io::Result<Verdic
     Ok(Verdict::Success)
 }
 
+/// Groups `acts` into requests. One that is still waiting counts as waiting until the input ends.
 fn requests_until_end(acts: &[Act], notes: &Notes) -> Vec<agents::Request> {
     let mut found = requests(acts);
     for request in &mut found {
@@ -176,9 +183,12 @@ impl CallTotals {
         sum
     }
 
+    /// Returns a row of the `costs` table.
     fn cells(&self, name: &str) -> Vec<String> {
         let CallTotals { cost, without_usage, has_loss } = self;
         let bound = if *has_loss { "at least " } else { "" };
+
+        // Index 0 has the input tokens, and index 1 the output tokens.
         let tokens = |at: usize| match (cost.tokens, without_usage) {
             ([0, 0], 0) if cost.calls > cost.failed || !has_loss => "-".to_owned(),
             (tokens, _) if *has_loss => format!("{bound}{}", tokens[at]),
@@ -186,6 +196,7 @@ impl CallTotals {
             (tokens, _) if tokens[at] == 0 => "unknown".to_owned(),
             (tokens, _) => format!("{} + unknown", tokens[at]),
         };
+
         let bound = if *has_loss || *without_usage > 0 { "at least " } else { "" };
         let money =
             cost.money.iter().map(|(currency, amount)| format!("{bound}{amount:.6} {currency}"));
@@ -201,6 +212,7 @@ impl CallTotals {
     }
 }
 
+/// The totals by row name. `None` collects the calls whose agent, leader or job is not known.
 type Totals = BTreeMap<Option<Name>, CallTotals>;
 
 /// Returns the totals for each agent, model, leader or job, and the grand total.
@@ -220,7 +232,8 @@ fn totals_by(acts: &[Act], losses: &[Loss], by: GroupBy) -> (Totals, CallTotals)
     // Lost work may have called any agent or model, and a dead leader may have run any job.
     let mut affects_all = matches!(by, GroupBy::Agent | GroupBy::Model);
     let mut affected = BTreeSet::new();
-    // A takeover shows a loss of the leader before, which is among `losses`.
+
+    // Skip resumed tasks: their lost work was the previous leader's, and `losses` has it already.
     for act in acts.iter().filter(|act| act.kind != Kind::Resumed && act.shows_loss()) {
         affected.insert(if by == GroupBy::Job { act.job() } else { act.election.as_deref() });
     }
@@ -269,9 +282,12 @@ fn costs(arguments: &CostsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     if all.cost.calls == 0 {
         return reject_input(out, &not_found("model or tool calls", &acts));
     }
+
     let is_unpriced =
         |act: &&Act| act.kind == Kind::Model && act.error.is_none() && act.cost.is_none();
     let unpriced = acts.iter().filter(is_unpriced).count() as u64;
+
+    // Sum up, in seconds, how the requests spent their time.
     let requests = requests_until_end(&acts, &notes);
     let (mut lasted, mut worked, mut waited) = (0.0, 0.0, 0.0);
     let mut shares = Shares::default();
@@ -299,12 +315,14 @@ fn costs(arguments: &CostsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
         });
         return writeln!(out, "{report}").map(|()| Verdict::Success);
     }
+
     let heads = ["", "calls", "failed", "input tokens", "output tokens", "time", "cost"];
     let mut rows = vec![heads.map(str::to_owned).to_vec()];
     let unnamed = if arguments.by == GroupBy::Job { "(no job)" } else { "(unknown)" };
     rows.extend(sums.iter().map(|(name, sum)| sum.cells(name.as_deref().unwrap_or(unnamed))));
     rows.push(all.cells("all"));
     table(&rows, out)?;
+
     if all.has_loss {
         writeln!(out, "{LOSS_NOTE}")?;
     }
@@ -341,6 +359,8 @@ fn graph(arguments: &GraphArgs, out: &mut dyn Write) -> io::Result<Verdict> {
                 vec![from.to_string(), "->".to_owned(), to.to_string(), edge.label()]
             });
             table(&rows.collect::<Vec<_>>(), out)?;
+
+            // Add what the edges do not show: nodes without calls, and nodes that have led.
             let ends: BTreeSet<_> = graph.edges.keys().flat_map(|(from, to)| [from, to]).collect();
             for (name, node) in &graph.nodes {
                 if !ends.contains(name) {

@@ -53,6 +53,7 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
     if let Err(reason) = read_result {
         return reject_input(out, &reason);
     }
+
     let format = match arguments.format {
         OutputFormat::Text if arguments.json => Format::Json,
         OutputFormat::Text => Format::Text,
@@ -60,10 +61,13 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
         OutputFormat::Junit => Format::Junit,
         OutputFormat::Github => Format::Github,
     };
+
+    // A missing journal could hold a violation, so `--strict` does not pass without it.
     let overall = match outcome.overall(strict) {
         Overall::Holds if strict && !input.missing(None).is_empty() => Overall::Unprovable,
         overall => overall,
     };
+
     match format {
         Format::Text => {
             write!(out, "{outcome}")?;
@@ -74,6 +78,8 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
             let mut text = Vec::new();
             outcome.write(format, strict, &mut text)?;
             let mut report: Value = serde_json::from_slice(&text)?;
+
+            // The library's verdict does not know of missing journals.
             report["verdict"] = overall.code().into();
             writeln!(out, "{}", input.with_missing(None, report))?;
         }
@@ -82,6 +88,7 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
             input.warn_of_missing();
         }
     }
+
     Ok(match overall {
         Overall::Holds => Verdict::Success,
         Overall::Violated => Verdict::Failed,
@@ -89,11 +96,13 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
     })
 }
 
+/// Prints each group's votes in one term. Succeeds if they elect exactly one leader in each group.
 pub(crate) fn who(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
     let mut checker = Checker::new();
     if let Err(reason) = arguments.input.records(None, &mut |record| checker.add(&record)) {
         return reject_input(out, &reason);
     }
+
     let term = arguments.term;
     let ballots = checker.ballots(term);
     if ballots.is_empty() {
@@ -114,16 +123,17 @@ pub(crate) fn who(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
     } else if ballots.is_empty() {
         arguments.input.warn_of_missing();
     }
-    let leaders = |ballots: &Ballots| match ballots.elected.len() {
+
+    let verdict_of = |ballots: &Ballots| match ballots.elected.len() {
         0 => Verdict::Inconclusive,
         1 => Verdict::Success,
         _ => Verdict::Failed,
     };
-    let verdicts: Vec<Verdict> = ballots.iter().map(leaders).collect();
-    let is = |verdict| verdicts.contains(&verdict);
+    let verdicts: Vec<Verdict> = ballots.iter().map(verdict_of).collect();
+    let any_is = |verdict| verdicts.contains(&verdict);
     Ok(match () {
-        () if is(Verdict::Failed) => Verdict::Failed,
-        () if is(Verdict::Inconclusive) || verdicts.is_empty() => Verdict::Inconclusive,
+        () if any_is(Verdict::Failed) => Verdict::Failed,
+        () if any_is(Verdict::Inconclusive) || verdicts.is_empty() => Verdict::Inconclusive,
         () => Verdict::Success,
     })
 }

@@ -121,6 +121,8 @@ fn show(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> {
             .as_ref()
             .map_or("no vote cast".to_owned(), |node| format!("voted for {node}"));
         writeln!(out, "  term     {}, {vote}", state.term.0)?;
+
+        // `votes_above` is set once the disk is admitted.
         let vote_status = if state.votes_above.is_some() {
             "may vote"
         } else {
@@ -131,6 +133,7 @@ fn show(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> {
             "  disk     {:032x}, start count {}, {vote_status}",
             state.disk.0, state.incarnation.0
         )?;
+
         let Some(record) = &state.record else {
             writeln!(out, "  record   none: this member was never part of a cluster")?;
             continue;
@@ -190,6 +193,8 @@ fn show_json(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> 
     Ok(Verdict::Success)
 }
 
+/// Prints the plan that makes this member the only one of its groups, and applies it with `--yes`.
+/// Without that flag the command fails, since nothing was recovered.
 fn recover(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Failure> {
     let Recover { directory, fence_floor, groups, yes, json } = arguments;
     if read_states(directory)?.held {
@@ -199,6 +204,7 @@ fn recover(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Failure>
     if *json {
         return recover_json(arguments, plan, out);
     }
+
     let shown = directory.to_string_lossy();
     let shown = printable(&shown);
     for (slot, after) in plan.changes() {
@@ -224,6 +230,7 @@ fn recover(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Failure>
         )?;
         return Ok(Verdict::Failed);
     }
+
     let next = if plan.skipped().is_empty() { NEXT_STEPS } else { NEXT_STEPS_WITH_SKIPPED_GROUPS };
     plan.apply()?;
     writeln!(out, "\n{next}")?;

@@ -89,6 +89,7 @@ impl Target {
         let Some(member) = self.member.as_ref().filter(|member| **member != first.node) else {
             return Ok(self.address.clone());
         };
+
         let Some(known) = first.member(member) else {
             let names: Vec<&str> = first.members.iter().map(|known| known.node.as_str()).collect();
             return Err(format!(
@@ -101,6 +102,7 @@ impl Target {
         let Some(address) = &known.address else {
             return Err(format!("{} does not know the address of {member}. {remedy}", first.node));
         };
+
         // Behind a forwarded port, the listed address may reach a different process.
         match ask(address).await {
             Ok(reply) if (&reply.cluster, &reply.node) == (&first.cluster, member) => {

@@ -125,11 +125,13 @@ fn group_key(history: &History) -> Option<(&str, &str)> {
     Some((&history.cluster, &history.group))
 }
 
+/// Parses `--at`. A time without a date is taken relative to the newest event.
 fn parse_moment(text: &str, histories: &[History]) -> Result<Moment, String> {
     let newest = histories.iter().map(|history| history.span().1).max();
     Moment::parse(text, newest.unwrap_or_default())
 }
 
+/// Prints each group's review of the selected incident: `why` if `brief`, or else `explain`.
 fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Result<Verdict> {
     let trace = arguments.asked.input.take_trace_id();
     let explained = read_lean_histories(&arguments.asked.input, trace).and_then(|histories| {
@@ -144,6 +146,8 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
     let mut explained = explained.map_err(io::Error::other)?;
     // Print the newest incident last, next to the shell prompt.
     explained.sort_by_key(|review| review.explanation.as_ref().map(|explanation| explanation.from));
+
+    // The commands that a report suggests repeat the user's own input arguments.
     let input = &arguments.asked.input;
     let typed = std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
     let evidence = arguments::of_evidence(typed, trace);
@@ -156,6 +160,7 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
         if let Some(explanation) = &mut review.explanation {
             explanation.notes.splice(..0, input.missing(scope).iter().map(ToString::to_string));
         }
+
         if arguments.asked.json {
             writeln!(out, "{}", input.with_missing(scope, review.to_json()))?;
             continue;
@@ -215,6 +220,7 @@ fn terms(args: &ReportArgs, out: &mut dyn Write) -> io::Result<Verdict> {
             writeln!(out, "{}", args.input.with_missing(group_key(history), line))?;
             continue;
         }
+
         writeln!(out, "{}{}, in UTC", if at > 0 { "\n" } else { "" }, group_name(history))?;
         let head =
             ["term", "leader", "from", "to", "duration", "exclusive from", "work", "why it ended"];
@@ -228,6 +234,7 @@ fn terms(args: &ReportArgs, out: &mut dyn Write) -> io::Result<Verdict> {
 }
 
 /// A row for each term, for unobserved time, and for an outage that is not over.
+/// Each comes with its start, by which the caller sorts.
 fn term_rows(history: &History) -> Vec<(Moment, [String; 8])> {
     let clock = |moment: Option<Moment>| moment.map_or("-".to_owned(), Moment::clock);
     let led = history.eras().iter().map(|era| {
@@ -240,11 +247,13 @@ fn term_rows(history: &History) -> Vec<(Moment, [String; 8])> {
             clock(era.until),
             era.tenure(),
             clock(era.exclusive),
+            // Only the leader's own records (`is_told`) can show that no work ran.
             work.unwrap_or(if era.is_told { "-" } else { "unobserved" }.to_owned()),
             era.ending(),
         ];
         (era.since, row)
     });
+
     let last_led = history.eras().last().map(trace::Era::led_until).unwrap_or_default();
     let others = history.intervals().iter().filter_map(|interval| {
         let what = match interval.kind {

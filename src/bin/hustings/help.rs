@@ -37,6 +37,7 @@ struct Entry {
     notes: &'static str,
     /// Pairs of a command line without `hustings`, and an optional explanation.
     examples: &'static [(&'static str, &'static str)],
+    /// Each exit code, with its meaning.
     exits: &'static [(u8, &'static str)],
 }
 
@@ -75,6 +76,7 @@ fn entries() -> impl Iterator<Item = &'static Entry> {
     GROUPS.iter().flat_map(|(_, entries)| *entries)
 }
 
+/// Attaches the entry's text to the subcommand at `path` below `parent`.
 fn add(parent: Command, path: &str, entry: &Entry) -> Command {
     match path.split_once(' ') {
         Some((name, rest)) => parent.mut_subcommand(name, |command| add(command, rest, entry)),

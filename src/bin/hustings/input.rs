@@ -1,5 +1,8 @@
 //! The input of the report commands: files, running members, Jaeger and Tempo. A *journal* is a
 //! member's event log, a `Record` one event from a journal or a span, and an `Act` an agent's span.
+//!
+//! The *window* is the time from `--since` to `--until`. A *corrected* time has its member's clock
+//! skew removed. *Notes* are the agents' plans, events, worker states and lost work.
 
 mod agents;
 mod corrected;
@@ -74,6 +77,7 @@ pub(crate) struct Input {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct WindowCache {
+    /// Resolved on first use, and again once `corrected_now` is known.
     window: RefCell<Option<Result<Window, String>>>,
     /// The corrected time of the download from running members, once their journals are read.
     corrected_now: OnceCell<Moment>,
@@ -185,6 +189,8 @@ impl Input {
         scan.subjects.push(TraceKind::WorkerStates);
         let flaws = self.collect(&mut scan, None, histories, Histories::add)?;
         let workers = scan.reader.take_acts_and_notes().1.workers;
+
+        // Workers alone suffice, unless the members' records are missing because of a filter.
         let is_filtered = scan.selection.empty_reason().is_some();
         let is_empty = scan.selected == 0 && (workers.end().is_none() || is_filtered);
         let not_found = is_empty.then(|| scan.no_events_error());
@@ -269,6 +275,7 @@ impl Input {
         self.files.iter().filter(|file| live::address(file).is_none()).cloned().collect()
     }
 
+    /// Returns the journals of running members. Only the first call downloads them.
     fn live(&self) -> Result<&RefCell<LiveJournals>, String> {
         self.fetched.0.get_or_init(|| self.fetch().map(RefCell::new)).as_ref().map_err(Clone::clone)
     }
@@ -293,14 +300,18 @@ impl Input {
         self.times.window.borrow_mut().get_or_insert_with(|| self.resolve_window()).clone()
     }
 
+    /// Parses `--since` and `--until`. If members were queried, "now" is their time, not this
+    /// host's.
     fn resolve_window(&self) -> Result<Window, String> {
         let parse = |flag: &str, text: &str, base: Moment| {
             Moment::parse(text, base).map_err(|reason| format!("{flag} {reason}"))
         };
         // A bare time of day refers to the day of the newest record, as with --at.
         let members_now = self.times.corrected_now.get().copied().or(self.live()?.borrow().now());
-        let (now, newest) = (members_now.unwrap_or_else(now), OnceCell::new());
+        let now = members_now.unwrap_or_else(now);
+        let newest = OnceCell::new();
         let base = |text: &str| {
+            // A time with a date parses alike against any base.
             let is_time_of_day =
                 text.contains(':') && Moment::parse(text, now) != Moment::parse(text, Moment(0));
             is_time_of_day
@@ -312,6 +323,8 @@ impl Input {
             self.until.as_ref().map(|text| parse("--until", text, base(text))).transpose()?;
         let since = |text: &String| parse("--since", text, until.unwrap_or_else(|| base(text)));
         let since = self.since.as_ref().map(since).transpose()?;
+
+        // Without `--until`, a backend is searched up to now.
         match (since, until.or(self.stores.is_any_given().then_some(now))) {
             (Some(since), Some(until)) if since >= until => {
                 Err(format!("--since {since} is not before --until {until}"))
@@ -349,6 +362,8 @@ impl StoreArgs {
         self.jaeger.is_some() || self.tempo.is_some()
     }
 
+    /// Searches each backend in `range`, or around `trace` if given. `each` gets the backend's URL,
+    /// the searched range and one response.
     fn read(
         &self,
         subject: TraceKind<'_>,
@@ -401,6 +416,7 @@ fn parse_trace_id(text: &str) -> Option<u128> {
 }
 
 /// Returns the time range of a trace's records, widened by [`TRACE_MARGIN`].
+/// `answer` is the backend's response for that trace.
 fn range_around_trace(answer: &[u8]) -> Option<Range> {
     let mut walls = Vec::new();
     Reader::new().read("a trace", answer, &mut |read| {

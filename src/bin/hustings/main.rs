@@ -90,6 +90,7 @@ fn main() -> ExitCode {
     if let Some(code) = run::helper_process() {
         return code;
     }
+
     let matches = command().try_get_matches();
     let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
@@ -100,6 +101,7 @@ fn main() -> ExitCode {
         }
         Err(help) => help.exit(),
     };
+
     let mut out = io::BufWriter::new(output::Escaped::new(io::stdout()));
     let result = match arguments.command {
         Command::Run(arguments) => return run::run(&arguments),
@@ -117,6 +119,7 @@ fn main() -> ExitCode {
         Command::Disk(command) => disk::run(command, &mut out),
         Command::Completions { shell } => completions(shell, &mut out),
     };
+
     let result = result.and_then(|verdict| out.flush().map(|()| verdict));
     match result {
         Ok(Verdict::Success) => ExitCode::SUCCESS,

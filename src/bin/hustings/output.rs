@@ -45,14 +45,18 @@ impl<W: Write> Write for Escaped<W> {
         if is_plain && self.pending.is_empty() {
             return self.to.write(bytes);
         }
+
+        // A write may end within a character. Keep that part for the next write, and escape any
+        // other invalid UTF-8.
         let mut all = std::mem::take(&mut self.pending);
         all.extend_from_slice(bytes);
         let mut chunks = all.utf8_chunks().peekable();
         while let Some(chunk) = chunks.next() {
             self.write_text(chunk.valid())?;
             let rest = chunk.invalid();
-            let is_cut = str::from_utf8(rest).is_err_and(|error| error.error_len().is_none());
-            if is_cut && chunks.peek().is_none() {
+            let is_incomplete =
+                str::from_utf8(rest).is_err_and(|error| error.error_len().is_none());
+            if is_incomplete && chunks.peek().is_none() {
                 self.pending = rest.to_vec();
             } else {
                 write!(self.to, "{}", rest.escape_ascii())?;

@@ -37,6 +37,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         );
         return reject_input(out, &reason);
     };
+
     let part = match (term, at) {
         (Some(term), _) => Part::Term(*term),
         (None, Some(at)) => Part::At(*at),
@@ -58,6 +59,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
             ""
         }
     };
+
     let chart = match timeline.finish() {
         Ok(chart) => chart,
         Err(nothing) => return reject_input(out, &format!("nothing to draw: {nothing}{hint}")),
@@ -66,7 +68,9 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     if let Err(error) = fs::write(output, &drawn) {
         return reject_input(out, &format!("{shown} cannot be written: {error}"));
     }
-    let (elections, size) = (chart.elections(), drawn.len().div_ceil(1000));
+
+    let elections = chart.elections();
+    let size = drawn.len().div_ceil(1000);
     let tasks = chart.tasks();
     if *json {
         let summary = serde_json::json!({

@@ -47,6 +47,7 @@ struct Scene {
     /// The reason for the headline, such as how the leader was elected.
     explanation: String,
     header: Vec<String>,
+    /// Each member's state, which sets the row's colour, and its cells.
     rows: Vec<(Mark, Vec<String>)>,
     selected: usize,
     /// A line below the table about the whole cluster.
@@ -56,6 +57,7 @@ struct Scene {
     /// The result of the last key press, or a prompt.
     message: String,
     is_prompt: bool,
+    /// The footer's entries: a key, and what it does.
     keys: &'static [(&'static str, &'static str)],
     /// The help text, which replaces the content while it is open.
     help: Option<&'static str>,

@@ -1,4 +1,8 @@
 //! `hustings status`: prints each group's leader, members and problems.
+//!
+//! A group's *reporter* is its leader, or else another member that replied. Its view is *partial*
+//! if the other members were not queried or cannot be reached from here, so that their silence is
+//! no fault.
 
 mod jobs;
 pub(crate) mod partial;
@@ -44,16 +48,19 @@ pub(crate) async fn run(arguments: StatusArgs, out: &mut dyn Write) -> io::Resul
     } else {
         print(&survey, elections, out)?;
     }
-    let worst = |verdict| survey.groups.values().any(|group| group_verdict(group) == verdict);
-    Ok(if !survey.unanswered.is_empty() || worst(Verdict::Failed) {
+
+    let any_group_is =
+        |verdict| survey.groups.values().any(|group| group_verdict(group) == verdict);
+    Ok(if !survey.unanswered.is_empty() || any_group_is(Verdict::Failed) {
         Verdict::Failed
-    } else if worst(Verdict::Inconclusive) {
+    } else if any_group_is(Verdict::Inconclusive) {
         Verdict::Inconclusive
     } else {
         Verdict::Success
     })
 }
 
+/// Prints a line for each status, and then for each member or address that gave none.
 fn print_json(survey: &Survey, out: &mut dyn Write) -> io::Result<()> {
     for status in survey.groups.values().flat_map(|group| group.statuses.values()) {
         writeln!(out, "{}", status.to_json())?;
@@ -63,6 +70,7 @@ fn print_json(survey: &Survey, out: &mut dyn Write) -> io::Result<()> {
             writeln!(out, "{}", partial::to_json(group, node))?;
         }
     }
+
     let direct = survey.groups.values().filter(|group| group.partial.is_none());
     let unreachable = direct.flat_map(|group| group.unreachable.values());
     for (address, error) in unreachable.chain(&survey.unanswered) {
@@ -90,10 +98,12 @@ pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io
         writeln!(out)?;
         table(&rows(group), out)?;
         jobs::print(group, out)?;
+
         let notes = partial::note(group).into_iter().chain(problems(group));
         for problem in notes.chain(work::notes(group)).chain(missing_traces(group)) {
             writeln!(out, "\n{problem}")?;
         }
+
         if elections && let Some(status) = group.reporter() {
             for election in &status.elections {
                 write!(out, "\n{} ago, seen by {}: ", format_age(election.ago_ms), status.node)?;
@@ -119,6 +129,7 @@ pub(crate) fn last_election(group: &Group) -> Option<String> {
     Some(format!("{sentence}, {} ago", format_age(election.ago_ms)))
 }
 
+/// Says in one line who leads, and how the work and the jobs are doing.
 pub(crate) fn headline(group: &Group) -> String {
     if let Some(several) = several_leaders(group) {
         return several;
@@ -137,6 +148,7 @@ pub(crate) fn headline(group: &Group) -> String {
         }
         None => line += " according to other members, but does not answer",
     }
+
     let advertised = group.reporter().and_then(|status| status.advertised.as_deref());
     line += &advertised.map(|text| format!(", at {}", printable(text))).unwrap_or_default();
     line + &group.reporter().map(jobs::headline).unwrap_or_default()
@@ -168,6 +180,7 @@ fn missing_traces(group: &Group) -> Vec<String> {
     members.into_iter().map(line).collect()
 }
 
+/// Returns the member table, with `HEADER` first.
 fn rows(group: &Group) -> Vec<Vec<String>> {
     let or_dash =
         |text: Option<&str>| text.filter(|text| !text.is_empty()).unwrap_or("-").to_owned();
@@ -189,6 +202,7 @@ fn rows(group: &Group) -> Vec<Vec<String>> {
             );
             continue;
         };
+
         let own = status.member(node);
         let voter = if own.is_none_or(|own| own.voter) { "" } else { " (non-voter)" };
         rows.push(vec![
@@ -248,6 +262,7 @@ fn warnings(group: &Group) -> Vec<String> {
         let conditions = conditions(group, status).filter(|it| !is_fault(status, it));
         warnings.extend(conditions.map(|condition| describe_condition(&status.node, condition)));
     }
+
     let versions: BTreeMap<&str, &NodeId> =
         group.statuses.values().map(|status| (status.version.as_str(), &status.node)).collect();
     if versions.len() > 1 {
@@ -269,6 +284,7 @@ fn conditions<'a>(
     })
 }
 
+/// Whether a condition fails the command. Any other is a warning.
 fn is_fault(status: &Status, condition: &ConditionStatus) -> bool {
     match condition.kind.as_str() {
         "other_timing" | "job_gave_up" | "job_clock" => false,
@@ -289,6 +305,8 @@ fn describe_condition(node: &NodeId, condition: &ConditionStatus) -> String {
     format!("{node}, for {}: {message}\n  {advice}", format_age(condition.for_ms))
 }
 
+/// A group fails without a leader, with a fault, or if a member is down. It is inconclusive if,
+/// behind a forwarded port, the state of some member cannot be learned.
 fn group_verdict(group: &Group) -> Verdict {
     let absent = group.absent();
     let is_unknown = |node: &&NodeId| partial::contact(group, node) == Contact::Unknown;

@@ -63,6 +63,9 @@ impl TraceKind<'_> {
     /// leaderless period by at most an hour, and ends any other after ten minutes without an event.
     fn overlapping(self, range: Range) -> Vec<StartFilter> {
         const DAY: u64 = 24 * 60;
+
+        // Minutes before the range. Back to the first value, all spans are wanted. Between two
+        // values, only spans that last at least the smaller one.
         let minutes: &[u64] = match self {
             TraceKind::Elections(_) | TraceKind::HeartbeatGaps => &[1, DAY],
             TraceKind::WorkerStates => &[0],

@@ -1,5 +1,7 @@
 //! Collects the status of every member, starting from the given addresses and following the member
 //! lists in the replies.
+//!
+//! A *given* address comes from the command line, and a *listed* one from a member's reply.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -129,6 +131,8 @@ impl<'a> Surveyor<'a> {
         Surveyor { addresses, security, timeout, is_given_only, found: Vec::new() }
     }
 
+    /// Queries all members once, and works out which of the missing replies mean that a member is
+    /// down.
     pub(crate) async fn survey(&mut self) -> Survey {
         let (mut survey, answered) = self.query_all().await;
         survey.groups.retain(|_, group| !group.statuses.is_empty());
@@ -141,8 +145,11 @@ impl<'a> Surveyor<'a> {
             let is_listed = |node: &NodeId| statuses.values().any(|it| it.member(node).is_some());
             // Drop members that replied at another address: the listed one may not work from here.
             unreachable.retain(|node, _| !statuses.contains_key(node) && is_listed(node));
+
+            // A view in which every member replied is complete.
             group.partial = group.partial.filter(|_| !group.absent().is_empty());
         }
+
         // Omit an address with the port of an unreachable member: it is assumed to be that member.
         survey.unanswered.retain(|(address, _)| {
             let port = |address: &str| address.rsplit(':').next().map(str::to_owned);
@@ -150,6 +157,7 @@ impl<'a> Surveyor<'a> {
             let mut named = direct.flat_map(|group| group.unreachable.values());
             !named.any(|(known, _)| port(known) == port(address))
         });
+
         let reporters = survey.groups.values().filter_map(Group::reporter);
         let found: Vec<_> = reporters.flat_map(member_queries).collect();
         if !self.is_given_only && !found.is_empty() {
@@ -167,6 +175,8 @@ impl<'a> Surveyor<'a> {
         let given = self.addresses.iter().map(|address| ((address.clone(), None), None));
         let mut next: Vec<(Query, ExpectedMember)> = given.chain(self.found.clone()).collect();
         loop {
+            // Start the new queries. Each address has a semaphore, which limits its concurrent
+            // ones.
             for (query, expected) in next.drain(..) {
                 if queried.insert(query.clone()) {
                     let (security, timeout) = (self.security.clone(), self.timeout);
@@ -179,6 +189,8 @@ impl<'a> Surveyor<'a> {
                     });
                 }
             }
+
+            // Take one result. If the expected member did not give it, that member is unreachable.
             let Some(done) = calls.join_next().await else { break };
             let Ok(((address, group), expected, answer)) = done else { continue };
             if let (Some((cluster, node)), Some(group)) = (&expected, group)
@@ -187,9 +199,13 @@ impl<'a> Surveyor<'a> {
                 let group = survey.groups.entry(format!("{cluster}/{group}")).or_default();
                 group.unreachable.insert(node.clone(), (address.clone(), error));
             }
+
             match (answer, expected) {
+                // A listed address that leads to another cluster must not pull that cluster in.
                 (Ok(status), Some((cluster, _))) if status.cluster != cluster => {}
                 (Ok(status), expected) => {
+                    // Follow the reply to its members, to other clusters of the same name, and to
+                    // this member's other groups.
                     if !self.is_given_only {
                         next.extend(member_queries(&status));
                         let foreign = status.other_clusters.iter().cloned();
@@ -197,6 +213,7 @@ impl<'a> Surveyor<'a> {
                     }
                     let others = status.groups.iter().filter(|other| **other != status.group);
                     next.extend(others.map(|other| ((address.clone(), Some(other.clone())), None)));
+
                     answered.insert((address.clone(), status.node.clone()));
                     let group = format!("{}/{}", status.cluster, status.group);
                     let Group { statuses, reached_at, .. } =
@@ -219,7 +236,8 @@ impl<'a> Surveyor<'a> {
     }
 }
 
-/// Starts the timeout in the query's turn, so that it need not cover a member's other groups.
+/// Queries an address once its semaphore `turns` has a permit. The timeout starts only then, so
+/// that it need not cover the queries about the member's other groups.
 async fn ask_in_turn(
     turns: &Semaphore,
     (address, group): &Query,
@@ -269,8 +287,9 @@ fn is_local(address: &str) -> bool {
 impl Group {
     /// Whether no member replied at its listed address, not even one that replied elsewhere.
     fn is_forwarded(&self, answered: &BTreeSet<(String, NodeId)>) -> bool {
-        // A port that is forwarded under its own number also answers at a local address. Without a
-        // leader, the others may well be down.
+        // A member listed as `localhost:7300` also answers there if that port is forwarded to it.
+        // So ignore replies at local addresses if all silent members have remote ones. This needs a
+        // leader: without one, the silent members may really be down.
         let may_be_same_port = self.leader().is_some()
             && !self.unreachable.is_empty()
             && self.unreachable.values().all(|(address, _)| !is_local(address));
@@ -297,6 +316,7 @@ impl Group {
         named.max_by_key(|(_, term)| *term)
     }
 
+    /// The statuses of the members that claim to lead.
     pub(crate) fn leaders(&self) -> Vec<&Status> {
         self.statuses
             .values()

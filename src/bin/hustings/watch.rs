@@ -1,4 +1,7 @@
 //! `hustings watch`: polls the members, and prints each change.
+//!
+//! Each poll becomes a set of *facts*, which is compared with the previous one. The text output
+//! *folds* the changes that retries of failing work cause: it prints a periodic summary instead.
 
 mod change_log;
 pub(crate) mod work;
@@ -126,6 +129,8 @@ fn differences<'f>(
     changed.chain(removed.map(|subject| (subject.as_str(), None)))
 }
 
+/// Derives the facts of one poll. A subject is `GROUP`, `GROUP NODE`, `GROUP NODE CONDITION` or an
+/// address.
 fn facts(survey: &Survey) -> Facts {
     let mut facts = Facts::new();
     for (name, group) in &survey.groups {

@@ -1,5 +1,8 @@
 //! Folds events into election summaries. Lists grow by `reserve_exact`, because they are short and
 //! are kept for each of many groups.
+//!
+//! A node keeps a summary of each of its own campaigns, and of each candidate and term that it
+//! answered as a voter.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,6 +24,7 @@ const ANSWERS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct GroupHistory {
+    /// Each summary with its id, oldest first.
     elections: VecDeque<(u64, ElectionSummary)>,
     /// The id of the next summary. `own` is the id of this node's newest campaign.
     next: u64,
@@ -36,6 +40,7 @@ impl GroupHistory {
         self.elections.iter().map(|(_, election)| election.clone()).collect()
     }
 
+    /// Updates the summaries with one event, and keeps at most `capacity` of them.
     pub(super) fn apply(&mut self, event: &Event, capacity: usize) {
         match &event.kind {
             EventKind::ElectionStarted { .. } => self.campaign_started(event, capacity),
@@ -55,6 +60,7 @@ impl GroupHistory {
         }
     }
 
+    /// Adds a summary, evicting the oldest if needed, and returns its id.
     fn push(&mut self, election: ElectionSummary, capacity: usize) -> u64 {
         while self.elections.len() >= capacity {
             self.elections.pop_front();
@@ -108,6 +114,7 @@ impl GroupHistory {
         }
     }
 
+    /// Attributes the duration of a finished disk write to the votes and records that it stored.
     fn write_ended(&mut self, write: WriteId, took: Duration) {
         let Some((_, causes)) = self.write.take_if(|(started, _)| *started <= write) else {
             return;
@@ -135,6 +142,8 @@ impl GroupHistory {
         }
     }
 
+    /// Adds this node's answer to the summary of that candidate and term, which it creates if
+    /// needed.
     fn answered(&mut self, event: &Event, capacity: usize) {
         let EventKind::RequestAnswered {
             call,
@@ -150,6 +159,7 @@ impl GroupHistory {
         else {
             return;
         };
+
         let disk = self.vote_writes.iter().find(|(vote, _)| vote == call);
         let given = GivenAnswer {
             kind: *kind,
@@ -159,6 +169,7 @@ impl GroupHistory {
             processing_time: *processing_time,
             disk: disk.map(|(_, took)| *took),
         };
+
         let known = self.elections.iter_mut().rev().find_map(|(_, election)| {
             match &mut election.perspective {
                 Perspective::Voter(asked)
@@ -177,6 +188,7 @@ impl GroupHistory {
             asked.answers.reserve_exact(1);
             return asked.answers.push(given);
         }
+
         let asked = Asked { answers: vec![given], answers_left_out: 0, leader: None };
         let mut election = new_summary(event, to, *asked_term, Perspective::Voter(asked));
         election.started = event.at.before(*processing_time);
@@ -232,6 +244,7 @@ fn round_ended(campaign: &mut Campaign, event: &Event) {
     }
 }
 
+/// Applies an event to this node's own campaign. A new round also sets `term`, the summary's term.
 fn update_campaign(campaign: &mut Campaign, term: &mut Term, event: &Event) {
     let now = event.at;
     match &event.kind {

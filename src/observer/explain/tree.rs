@@ -80,7 +80,9 @@ impl ElectionSummary {
 
 /// A line of the tree in three columns, and the lines below it.
 struct Branch {
+    /// The phase, its duration and its result.
     columns: [String; 3],
+    /// For each request or write: the member, the result and the duration.
     leaves: Vec<[String; 3]>,
 }
 
@@ -157,6 +159,8 @@ fn establish_branch(node: &NodeId, establishing: &Establishing, campaign: &Campa
     }
 }
 
+/// Shows the wait for former leases, which end `barrier` after the election. `None` if there is
+/// neither a wait nor exclusivity to show.
 fn exclusive_branch(establishing: &Establishing) -> Option<Branch> {
     let since = |at: Time| at.since(establishing.elected);
     match (establishing.exclusive, establishing.barrier) {
@@ -200,6 +204,8 @@ fn own_write_leaf(node: &NodeId, what: &str, took: Duration) -> [String; 3] {
     [node.to_string(), what.into(), Millis(took).to_string()]
 }
 
+/// Shows a request and its answer. `granted_text` is the word for a yes, and `decided` says that
+/// the phase is over, so that no answer is awaited any more.
 fn request_leaf(question: &Question, granted_text: &str, decided: bool) -> [String; 3] {
     let to = question.to.to_string();
     match &question.answer {

@@ -5,6 +5,9 @@
 //!
 //! **Invariant:** the rotated file is deleted only after a synced archive with its lines has replaced
 //! the former one. If the process dies in between, the header shows that the file is archived.
+//!
+//! To *thin* is to replace repetitive lines with markers. A gzip *member* is one independently
+//! compressed part of a gzip file, and has nothing to do with a cluster's members.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -36,6 +39,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 struct Header {
     /// The length of the file that was archived last, and a checksum of its start.
     source: (u64, u32),
+    /// The kinds of line that were repeating at the end of that file, for thinning the next one.
     streaks: Streaks,
 }
 
@@ -55,6 +59,7 @@ pub(super) struct Archiver {
 
 impl Archiver {
     /// Calls `archive`, and deletes the rotated file. On a full disk it fails and keeps that file.
+    /// `len_max` is the archive's size limit, and 0 means that the journal keeps no archive.
     pub(super) fn retire(
         &mut self,
         files: &Files,
@@ -91,6 +96,8 @@ pub(super) fn build(files: &Files, rotated: Snapshot, len_max: u64) -> io::Resul
 
     let source =
         (len_of(&files.rotated)?, crc32fast::hash(&read_start(&files.rotated, 64 * 1024)?));
+
+    // An equal source means that this file was archived before, but not deleted.
     if archive.header.source != source {
         let mut thinner = Thinner::new(std::mem::take(&mut archive.header.streaks));
         rotated.read_whole(|lines| archive.push(&thinner.push(&lines)))?;
@@ -151,6 +158,7 @@ impl Archive {
 
     /// Leaves out the oldest members that do not fit.
     fn into_bytes(mut self, len_max: u64) -> io::Result<Vec<u8>> {
+        // The header may take a quarter of the archive. Forget streaks until it fits.
         let mut comment = serde_json::to_vec(&self.header)?;
         while comment.len() as u64 > (len_max / 4).clamp(HEADER_LEN_MIN, HEADER_LEN_MAX) {
             self.header.streaks.shrink();

@@ -1,4 +1,7 @@
 //! The names of a journal's files, and their shares of its size limit.
+//!
+//! Lines are appended to the *current* file. When full, it becomes the *rotated* file, whose former
+//! lines move into the compressed *archive*.
 
 use std::ffi::OsString;
 use std::fs;

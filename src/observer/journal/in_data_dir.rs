@@ -49,6 +49,7 @@ impl InDataDir {
         }
     }
 
+    /// Appends the waiting lines to the current file, and rotates it whenever it is full.
     fn write_unwritten(&mut self) -> io::Result<()> {
         let space = Arc::clone(&self.space);
         let files = &space.files;
@@ -56,14 +57,18 @@ impl InDataDir {
         if !space.directory.join(LOCK).try_exists()? {
             return Err(io::Error::other("the data directory is gone"));
         }
+
         while !self.unwritten.is_empty() {
             let volume = Volume::of(&space.directory)?;
             let limit = self.bytes_max.min(volume.size / VOLUME_PARTS);
             let shares = Shares::of(limit).at_most(volume.file_size_max);
-            let (len, mut bytes) = (len_of(&files.current)?, self.gap_line());
+
+            let len = len_of(&files.current)?;
+            let mut bytes = self.gap_line();
             // One byte may be needed to end a torn line.
             let room = shares.plain.saturating_sub(len + bytes.len() as u64 + 1);
             let fitting = whole_lines(&self.unwritten, room);
+
             if fitting > 0 {
                 bytes.extend(&self.unwritten[..fitting]);
                 // The files can be this large only if they were written under a higher limit, or
@@ -87,6 +92,7 @@ impl InDataDir {
         Ok(())
     }
 
+    /// Moves the lines of the rotated file into the archive, and deletes that file.
     fn retire_rotated(&mut self, shares: Shares) -> io::Result<()> {
         let space = &self.space;
         self.archiver.retire(&space.files, shares.archive, || {
@@ -114,6 +120,7 @@ impl InDataDir {
         })
     }
 
+    /// Returns the line that says how many lines were discarded, or nothing if none were.
     fn gap_line(&self) -> Vec<u8> {
         if self.dropped > 0 { dropped_line(self.dropped) } else { Vec::new() }
     }
@@ -131,6 +138,7 @@ impl InDataDir {
         self.unwritten.drain(..end);
     }
 
+    /// Logs only when writing begins to fail, or works again.
     fn log_change(&mut self, error: Option<io::Error>) {
         if std::mem::replace(&mut self.is_failing, error.is_some()) == error.is_some() {
             return;

@@ -70,6 +70,7 @@ struct RunWithStartId {
     start: String,
 }
 
+/// The fields of each kind of report. There is no tag: a reader knows the kind by the first field.
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Body<'a> {
@@ -286,8 +287,12 @@ impl ReportLine<'_> {
     }
 }
 
+/// Returns the fields of a sign of life, the report that a member writes periodically.
 fn alive_body<'a>(report: &MemberReport, sign: &SignOfLife) -> Body<'a> {
+    // A leader is exclusive and working by default, so only a leader's `false` is written.
     let lacks = |has: bool| (report.role == Role::Leader && !has).then_some(false);
+
+    // Omit the leader's entry if it has only default values: the line names the leader anyway.
     let peers = match sign.peers.split_first() {
         Some((first, others))
             if report.leader.as_ref() == Some(&first.node)

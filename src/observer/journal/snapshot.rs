@@ -4,6 +4,9 @@
 //! Between two write batches, the journal's writer thread opens all files of the journal
 //! and notes their lengths. A later rotation only renames or unlinks them, so the download loses
 //! and repeats no line.
+//!
+//! To *thin* lines is to replace repetitive ones with markers. The *archive* has the oldest lines,
+//! thinned and compressed. The *plain* files are the rotated and the current one.
 
 #![cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a port serves downloads"))]
 
@@ -130,6 +133,7 @@ impl Snapshot {
     }
 }
 
+/// Sends the journal lines of `from` in chunks, without overlong, unfinished or foreign lines.
 fn read_lines(
     mut from: impl BufRead,
     send: &mut impl FnMut(Vec<u8>) -> io::Result<()>,
@@ -141,11 +145,11 @@ fn read_lines(
         if from.by_ref().take(LINE_MAX).read_until(b'\n', &mut chunk)? == 0 {
             return if chunk.is_empty() { Ok(()) } else { send(chunk) };
         }
-        let is_whole = chunk.ends_with(b"\n");
-        if !is_whole {
+        let has_newline = chunk.ends_with(b"\n");
+        if !has_newline {
             from.skip_until(b'\n')?;
         }
-        if !is_whole || !chunk[start..].starts_with(LINE_START) {
+        if !has_newline || !chunk[start..].starts_with(LINE_START) {
             chunk.truncate(start);
         } else if chunk.len() >= CHUNK_LEN {
             send(std::mem::replace(&mut chunk, empty()))?;

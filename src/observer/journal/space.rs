@@ -63,6 +63,8 @@ impl Space {
         }
         // Held to the end, so that the journal cannot take the space again.
         let mut downloads = self.lock();
+
+        // Close the files of running downloads: deleting an open file would free no space.
         for file in downloads.drain(..).filter_map(|file| file.upgrade()) {
             file.lock().unwrap_or_else(PoisonError::into_inner).take();
         }

@@ -8,7 +8,8 @@ use crate::message::Identity;
 use crate::observer::{Notice, ReportKind};
 use crate::types::{GroupId, Time};
 
-/// A status that lasts, as in a deadlock, must outlive the line that first had it.
+/// An unchanged status is written again this often. Otherwise one that lasts, as in a deadlock,
+/// would be lost when its line is rotated away.
 const REPEAT_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone)]
@@ -27,6 +28,7 @@ impl Statuses {
     /// Returns the status to write, if it has changed or is due again.
     pub(super) fn apply(&mut self, notice: &Notice) -> Option<Status> {
         match notice {
+            // The state of the whole group, which includes this member's own status.
             Notice::Collective(state) => {
                 let text = state.member(&state.who.node)?.status.clone().unwrap_or_default();
                 if *text == *self.0.get(&state.who.group).map_or("", |last| &last.text) {
@@ -37,6 +39,8 @@ impl Statuses {
                 self.0.insert(state.who.group.clone(), status.clone());
                 Some(status)
             }
+
+            // The periodic sign of life serves as the timer for repeats.
             Notice::Report(report) if matches!(report.kind, ReportKind::Alive(_)) => {
                 let last = self.0.get_mut(&report.who.group)?;
                 if last.text.is_empty() || report.at.since(last.at) < REPEAT_EVERY {

@@ -6,6 +6,10 @@
 //! between are either steady or the middle of a loop.
 //!
 //! **Invariant:** every omitted record is covered by a marker. A line that is not understood stays.
+//!
+//! A line is *steady* if it shows no change, and a *loop* is a stretch of recurring changes, such
+//! as work that fails again and again. A *sign of life* is a member's periodic report. A *marker*
+//! is one line that says what was omitted.
 
 mod line;
 mod marker;
@@ -29,7 +33,8 @@ pub(super) const CHUNK_LEN: usize = 4 * 1024 * 1024;
 const SECOND: u64 = 1_000_000_000;
 /// The time before and after a notable line that stays whole.
 const CONTEXT: u64 = 5 * SECOND;
-/// A loop with fewer changes is not worth what `check` could no longer prove.
+/// A loop with fewer changes is kept: omitting it would save little, and `hustings check` cannot
+/// verify omitted events.
 const LOOP_CHANGES_MIN: usize = 50;
 /// The signs of life under one marker: an hour's, for a member with one group.
 const SIGNS_MAX: usize = 720;
@@ -81,11 +86,13 @@ impl Thinner {
     }
 }
 
+/// Returns the thinned form of `lines`. The lines `ahead` only show which streaks go on.
 fn thin(lines: &[u8], ahead: &[u8], streaks: &mut Streaks) -> Vec<u8> {
     let (lines, ahead) = (String::from_utf8_lossy(lines), String::from_utf8_lossy(ahead));
     let lines: Vec<&str> = lines.split_inclusive('\n').collect();
     let mut fates: Vec<Fate> = lines.iter().map(|_| Fate::Kept).collect();
 
+    // Sort the lines into streams, one for each member and group.
     let mut streams = BTreeMap::new();
     let mut end = 0;
     for (number, text) in lines.iter().enumerate() {
@@ -124,12 +131,14 @@ fn thin(lines: &[u8], ahead: &[u8], streaks: &mut Streaks) -> Vec<u8> {
 
 /// Divides the lines between two kept ones into ranges, each of which keeps its first and last line.
 fn ranges(items: &[Item]) -> Vec<&[Item]> {
+    // Too few changes for a loop: keep them, and thin only the steady lines between them.
     if items.iter().filter(|item| !item.is_steady()).count() < LOOP_CHANGES_MIN {
         let steady = items.split(|item| !item.is_steady());
         return steady.flat_map(|items| split_at_signs(trim_to_signs(items, usize::MAX))).collect();
     }
 
-    // A sign of life rarely falls within an election. With many groups, it may be too far away.
+    // End the range at signs of life, which rarely fall within an election, so that none is cut in
+    // half. Look only nearby: with many groups, signs are far apart.
     split_at_signs(trim_to_signs(items, (items.len() / 100).max(4)))
 }
 
@@ -141,6 +150,7 @@ fn trim_to_signs(items: &[Item], reach: usize) -> &[Item] {
     &items[..items.len() - after]
 }
 
+/// Splits at every `SIGNS_MAX`th sign of life, which ends one range and begins the next.
 fn split_at_signs(items: &[Item]) -> Vec<&[Item]> {
     let signs = (0..items.len()).filter(|at| items[*at].is_sign);
     let mut ranges = Vec::new();
@@ -153,6 +163,8 @@ fn split_at_signs(items: &[Item]) -> Vec<&[Item]> {
     ranges
 }
 
+/// Replaces the lines between the first and the last of `range` with a marker, if one can describe
+/// them.
 fn omit(range: &[Item], lines: &[&str], fates: &mut [Fate]) {
     let [opening, omitted @ .., closing] = range else { return };
     if omitted.len() < OMITTED_MIN {

@@ -1,6 +1,10 @@
 //! The journal's writer thread: serializes queued events as JSON lines and writes them in batches.
 //! A `run` line is a header that identifies one process lifetime of a node, and holds an *anchor*:
 //! a simultaneous reading of the monotonic and wall clocks. A *torn* line lacks its newline.
+//!
+//! Two things are held back to save space: events that repeat, which become a count, and the
+//! *routine* events of a job table's commits, which become a *summary*. The `push_*` methods append
+//! to the batch's buffer.
 
 use std::collections::VecDeque;
 use std::io;
@@ -64,7 +68,9 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
     let mut writer = Writer::new(sink, torn);
     let mut batch = VecDeque::new();
     loop {
-        let (wanted, closed, dropped, snapshots) = {
+        // Wait for something to do, and take all of it, so that the disk is written without the
+        // lock.
+        let (flush_number, closed, dropped, snapshots) = {
             let mut state = shared.lock();
             while state.entries.is_empty()
                 && state.dropped == 0
@@ -78,15 +84,18 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
             let snapshots = std::mem::take(&mut state.snapshot_requests);
             (state.flushes_requested, state.closed, std::mem::take(&mut state.dropped), snapshots)
         };
-        let flushes = wanted > guard.flushes_done();
-        let written = writer.write(&mut batch, dropped, flushes || closed || !snapshots.is_empty());
-        for wanted in snapshots {
+
+        let must_sync = flush_number > guard.flushes_done();
+        let written =
+            writer.write(&mut batch, dropped, must_sync || closed || !snapshots.is_empty());
+        for requester in snapshots {
             let snapshot = writer.sink.snapshot();
             // Every batch retries after a failure, so `written` is an error if lines are missing.
             let write_error = written.as_ref().err().map(ToString::to_string);
-            let _ = wanted.send(snapshot.map(|snapshot| snapshot.with_write_error(write_error)));
+            let _ = requester.send(snapshot.map(|snapshot| snapshot.with_write_error(write_error)));
         }
-        let written = if flushes { written.and_then(|()| writer.sink.sync()) } else { written };
+
+        let written = if must_sync { written.and_then(|()| writer.sink.sync()) } else { written };
         let mut state = shared.lock();
         if let Err(error) = written {
             if state.error.is_none() {
@@ -97,7 +106,9 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
             }
             state.error = Some(error);
         }
-        state.flushes_done = wanted;
+
+        // Release the callers that wait for a flush, even after a failure.
+        state.flushes_done = flush_number;
         shared.wake_flushers.notify_all();
         if closed && state.entries.is_empty() {
             return;
@@ -175,6 +186,7 @@ impl<S: Sink> Writer<S> {
         self.buffer.clear();
         self.buffered = 0;
         self.push_dropped(self.missing);
+
         let mut repeats = std::mem::take(&mut self.repeats);
         for entry in batch.drain(..) {
             match entry {
@@ -194,6 +206,7 @@ impl<S: Sink> Writer<S> {
         }
         self.repeats = repeats;
         self.push_dropped(dropped);
+
         let Some(opened) = self.opened.take() else { return Ok(()) };
         let written = opened.and_then(|()| self.sink.write_all(&self.buffer));
         self.buffer.shrink_to(BUFFER_KEPT);
@@ -229,6 +242,7 @@ impl<S: Sink> Writer<S> {
         }
     }
 
+    /// Buffers what the repeat filter lets through: an event, or a count of repeats.
     fn emit(&mut self, output: &Output<'_, ()>) {
         match output {
             Output::Event(event, ()) => {
@@ -279,12 +293,14 @@ impl<S: Sink> Writer<S> {
         self.push_summary_if(&event.who, |summary| !summary.continues_with(event));
         self.summary(&event.who, event.at, event.term).add(event);
 
-        // `check` needs every commit, even if all members are killed next. One witness is enough.
+        // `hustings check` needs every commit, even if all members are killed next. One member's
+        // line is enough, so only the leader writes at once.
         if event.role == Role::Leader && matches!(event.kind, EventKind::Committed { .. }) {
             self.push_summary_if(&event.who, |_| true);
         }
     }
 
+    /// Returns the unwritten summary of `who`, and begins one if there is none.
     fn summary(&mut self, who: &Arc<Identity>, at: Time, term: Term) -> &mut Summary {
         let index = self.summaries.iter().position(|it| it.is_of(who)).unwrap_or_else(|| {
             self.summaries.push(Summary::new(who, at, term));

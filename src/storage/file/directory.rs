@@ -1,4 +1,7 @@
 //! The file system operations of the store, as traits so that tests can inject faults.
+//!
+//! `OsDirectory` and `LockedFile` implement them on the real file system, with the locks that keep
+//! two processes from using one data directory.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -153,6 +156,7 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 #[derive(Debug)]
 pub(super) struct OsDirectory {
     path: PathBuf,
+    /// The directory itself, held open. It shows whether the path still leads to the same disk.
     #[cfg(unix)]
     handle: LockedFile,
     lock: LockedFile,

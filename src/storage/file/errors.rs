@@ -14,6 +14,8 @@ pub(super) fn lost_unless(path: &Path, resolves: io::Result<bool>) -> Result<(),
     }
 }
 
+/// Returns the error for a state file with no usable copy. `first` and `second` are the two copies'
+/// faults.
 pub(super) fn corrupt(path: &Path, first: &impl ToString, second: &impl ToString) -> StorageError {
     StorageError::Corrupt {
         path: path.into(),

@@ -45,6 +45,7 @@ pub(super) enum Unsynced {
 struct Inode {
     cached: Vec<u8>,
     durable: Vec<u8>,
+    /// The unsynced writes, each with its offset.
     dirty: Vec<(usize, Vec<u8>)>,
 }
 
@@ -160,6 +161,8 @@ impl FaultyDisk {
             }
             inode.cached.clone_from(&inode.durable);
         }
+
+        // Changes to the directory reach the disk in order, so some prefix of them survives.
         let survived = match unsynced {
             Unsynced::Lost => 0,
             Unsynced::Kept => state.name_changes.len(),
@@ -215,6 +218,7 @@ impl FaultyDisk {
     }
 }
 
+/// Applies to `durable` the part of one unsynced write that survives.
 fn tear(durable: &mut Vec<u8>, offset: usize, bytes: &[u8], unsynced: Unsynced, rng: &mut Rng) {
     const SECTOR: usize = 512;
     let mut keep = |from: usize, to: usize| {

@@ -80,6 +80,7 @@ pub(super) fn file_name(group: &GroupId) -> String {
     format!("group-{escaped}.state")
 }
 
+/// Returns the name under which a group's new file is written, before it is renamed into place.
 pub(super) fn staged_name(group: &GroupId) -> String {
     format!("{}.new", file_name(group))
 }

@@ -41,6 +41,7 @@ pub(super) struct NewestLog {
     pub(super) other: OtherSlot,
 }
 
+/// The content of the slot that was not selected, compared with the selected one.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum OtherSlot {
     Copy,
@@ -98,6 +99,7 @@ impl NewestLog {
             Ok((head, read_log(&mut read, at, head, Vec::new())?))
         });
         let newest = choose(path, slots)?;
+
         // A save may have appended to a log whose start was already corrupt. The appended states
         // were acknowledged, so rebuild that log from them and the other slot's intact prefix.
         let at = 1 - newest.at;
@@ -124,6 +126,8 @@ impl NewestLog {
     }
 }
 
+/// Selects the readable slot with the higher sequence number. An unknown format version in either
+/// is an error, since that slot may be the newer one.
 fn choose(
     path: &Path,
     slots: [Result<(Head, Vec<u8>), ReadError>; 2],

@@ -55,6 +55,7 @@ enum NextSave {
     Replace,
 }
 
+/// A planned save: the states, the log's head after it, and how to write it.
 pub(super) struct Prepared<'a, F> {
     batch: Batch<'a>,
     head: Head,
@@ -158,6 +159,8 @@ impl<F: BlockFile> SharedFile<F> {
                 self.path.display()
             ))
         })?;
+
+        // Append the changed states if they fit.
         let mut log = Vec::new();
         for (group, state) in &batch {
             log.extend(self.encode(group, head.sequence, state)?);
@@ -169,6 +172,8 @@ impl<F: BlockFile> SharedFile<F> {
                 mode: Mode::Append(log),
             }));
         }
+
+        // Otherwise begin a new log, which needs the unchanged states too.
         let mut groups = batch.len();
         for (group, state) in self.states.iter().filter(|(group, _)| !batch.contains_key(group)) {
             log.extend(self.encode(group, head.sequence, state)?);
@@ -179,6 +184,9 @@ impl<F: BlockFile> SharedFile<F> {
         if self.next != NextSave::Replace && head.len <= head.capacity / 4 * 3 {
             return Ok(Some(Prepared { batch, head, mode: Mode::Rewrite(log) }));
         }
+
+        // The file is missing, too small or not to be written again: stage a new one with room to
+        // grow.
         head.capacity =
             (2 * log.len()).max(groups * GROUP_LEN_MIN).next_multiple_of(SLOT_LEN) as u64;
         self.refuse_foreign(directory, &batch)?;
@@ -192,6 +200,9 @@ impl<F: BlockFile> SharedFile<F> {
         Prepared { batch, head, mode }: Prepared<'_, F>,
     ) -> Result<(), StorageError> {
         self.require_new_file();
+
+        // `next` stays `Replace` unless this write succeeds, so a failed file is never written
+        // again.
         let mut missing = std::mem::take(&mut self.uncopied);
         match mode {
             Mode::Append(suffix) => {
@@ -212,6 +223,7 @@ impl<F: BlockFile> SharedFile<F> {
                 directory.sync().map_err(failed)?;
             }
         }
+
         self.states.extend(batch.into_iter().map(|(group, state)| (group.clone(), state.clone())));
         (self.newest, self.head, self.next) = (1 - self.newest, head, NextSave::Append);
         Ok(())
@@ -244,6 +256,8 @@ impl<F: BlockFile> SharedFile<F> {
                 return Err(StorageError::Replaced { path });
             }
         }
+
+        // A state is this process's own if it is from the same disk, and not from a later start.
         let is_own = |(group, found): (&GroupId, &HardState)| {
             let mut own = self.states.get(group).into_iter().chain(batch.get(group).copied());
             own.any(|own| found.disk == own.disk && found.incarnation <= own.incarnation)
@@ -324,6 +338,7 @@ fn stage<D: Directory>(directory: &mut D, head: Head, log: &[u8]) -> Result<D::F
         .and_then(|()| (0..2).try_for_each(|at| write_slot(&mut file, at, head, log)))
         .map_err(|source| io_error("write", &path, source))?;
     file.sync().map_err(|source| io_error("sync", &path, source))?;
+
     file.drop_cache();
     match NewestLog::read(&path, |offset, into| file.read_exact_at(offset, into)) {
         Ok(read) if read.head == head && read.other == OtherSlot::Copy => Ok(file),

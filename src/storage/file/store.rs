@@ -54,6 +54,7 @@ struct OwnFile<F> {
     uncopied: Option<Vec<u8>>,
 }
 
+/// A state that is ready to be written. `frame` is its encoded and checksummed form.
 struct Prepared {
     owner: Owner,
     sequence: u64,
@@ -135,6 +136,8 @@ impl<D: Directory> Store<D> {
         let (mut own_batch, mut shared_batch) = (Batch::new(), Batch::new());
         for (group, state) in states {
             self.open_shared(group)?;
+
+            // Only a group without a file of its own may join the shared file.
             let may_join = (are_many || self.shared.exists()) && !self.groups.contains_key(group);
             let shares = self.shared.states().contains_key(group)
                 || may_join && own_file_path(&mut self.directory, group)?.is_none();
@@ -157,6 +160,8 @@ impl<D: Directory> Store<D> {
         Ok(())
     }
 
+    /// Checks that the files still exist and the disk accepts writes, and poisons all groups if
+    /// not.
     pub(super) fn verify(&mut self) -> Result<(), StorageError> {
         let failed = &self.failed;
         let groups = self.groups.keys().chain(self.shared.states().keys());
@@ -184,6 +189,8 @@ impl<D: Directory> Store<D> {
             }
             return Ok(());
         };
+
+        // No file can be created. Try what a save does: overwrite a spare slot.
         let own = self.groups.iter_mut().find(|(id, _)| !self.failed.contains_key(id));
         let own = own.map(|(_, own)| probe::touch_spare(&mut own.file, &own.path, own.newest));
         let Some(overwritten) = own.or_else(|| self.shared.probe()) else { return Err(error) };
@@ -478,6 +485,7 @@ impl<F: BlockFile> OwnFile<F> {
         self.file.sync().map_err(|source| io_error("sync", &self.path, source))
     }
 
+    /// Makes the spare slot the newest, once `write` is durable in it.
     fn advance(&mut self, write: Prepared) {
         self.newest = 1 - self.newest;
         self.sequence = write.sequence;

@@ -20,6 +20,7 @@ pub(super) async fn change_all(
         Ok(status) => status.groups,
         Err(failure) => return Ok(Err(failure.to_string())),
     };
+
     let (mut changed, mut unchanged, mut failed) = (Vec::new(), Vec::new(), Vec::new());
     for group in &groups {
         let (list, outcome) = match change_group(client, order, group, out).await? {
@@ -32,6 +33,7 @@ pub(super) async fn change_all(
         list.push(group.as_str());
         writeln!(out, "{group}: {}", printable(&outcome))?;
     }
+
     let lists = [("changed", &changed), ("not changed", &unchanged), ("failed", &failed)];
     let lists = lists.iter().filter(|(_, groups)| !groups.is_empty());
     let summary: Vec<_> =
@@ -47,6 +49,8 @@ pub(super) async fn change_all(
     })
 }
 
+/// Applies `order` to one group. A leader that is to be removed hands over first. The outer error
+/// is a failed write to `out`, and the inner result is the command's.
 async fn change_group(
     client: &AdminClient<'_>,
     order: &Order,
@@ -64,6 +68,7 @@ async fn change_group(
     if !matches!(order, Order::RemoveMember { node } if status.leader.as_ref() == Some(node)) {
         return Ok(client.send(&leader, order, Some(group)).await);
     }
+
     // A leader without `status.work` runs release 0.1.0 (b7a8ccd), which knows only `Transfer`.
     let at_leader = AdminClient { address: &leader, ..*client };
     let hand_over = match at_leader.fetch_status(Some(group)).await {
@@ -75,6 +80,7 @@ async fn change_group(
         Ok(done) => writeln!(out, "{group}: handed over, {}", printable(&done))?,
         Err(failure) => return Ok(Err(failure)),
     }
+
     // The former leader knows its successor; the member that was queried first may not yet.
     Ok(at_leader.execute(order, Some(group)).await)
 }

@@ -16,6 +16,7 @@ pub(super) fn of_evidence(arguments: impl Iterator<Item = String>, trace: Option
         let is_trace = trace.is_some() && u128::from_str_radix(&argument, 16).ok() == trace;
 
         if SELECTORS.contains(&flag) || flag == "--header" {
+            // Without `=`, the value is the next argument.
             if value.is_none() {
                 arguments.next();
             }

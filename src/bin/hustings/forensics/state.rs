@@ -1,4 +1,7 @@
 //! `hustings state`: the members and agents at one moment, or the difference between two.
+//!
+//! A *worker* is an agent that is not a member, and is known only from its spans. An *impasse* is a
+//! deadlock or livelock among agents.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -28,6 +31,7 @@ struct Snapshot {
 struct Evidence {
     histories: Vec<History>,
     workers: WorkerStates,
+    /// The times given with `--at` and `--diff`.
     at: Option<Moment>,
     diff: Option<Moment>,
 }
@@ -35,8 +39,11 @@ struct Evidence {
 pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
     let Evidence { histories, workers, at, diff } = read(arguments).map_err(io::Error::other)?;
     let input = &arguments.asked.input;
+
+    // Print a report for each group. Input without a group gets one report, of the workers.
     let workers_only = histories.is_empty().then_some(None);
     for history in histories.iter().map(Some).chain(workers_only) {
+        // `--at` defaults to the end of the input.
         let workers_end = workers.end().map(|end| input.until().map_or(end, |it| it.min(end)));
         let end = history.map(|history| history.span().1).max(workers_end).unwrap_or_default();
         let snapshot = |at| Snapshot {
@@ -44,29 +51,34 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
             workers: workers.at(at, end),
         };
         let at = at.unwrap_or(end);
-        let (now, then) = (snapshot(at), diff.map(snapshot));
-        let (impasses, group) = (workers.impasses(history, at, end), history.and_then(group_key));
+        let first = snapshot(at);
+        let second = diff.map(snapshot);
+        let impasses = workers.impasses(history, at, end);
+        let group = history.and_then(group_key);
+
         if arguments.asked.json {
             let line = json!({
                 "group": history.map(group_name),
                 "at": at.to_string(),
-                "members": now.members_json(),
-                "workers": now.workers_json(),
+                "members": first.members_json(),
+                "workers": first.workers_json(),
                 "impasses": impasses.iter().map(Impasse::to_json).collect::<Value>(),
-                "diff": then.as_ref().map(Snapshot::members_json),
-                "workers_diff": then.as_ref().map(Snapshot::workers_json),
+                "diff": second.as_ref().map(Snapshot::members_json),
+                "workers_diff": second.as_ref().map(Snapshot::workers_json),
             });
             writeln!(out, "{}", input.with_missing(group, line))?;
             continue;
         }
+
         writeln!(out, "{} at {at} UTC", history.map_or("workers".to_owned(), group_name))?;
         if let Some(diff) = diff {
             writeln!(out, "compared with {diff} UTC (first > second, = unchanged)")?;
         }
+
         let rows = |columns: &[&str], rows_of: fn(&Snapshot) -> Rows| {
-            let rows = match &then {
-                Some(then) => differences(&rows_of(&now), &rows_of(then), columns),
-                None => rows_of(&now).into_values().collect(),
+            let rows = match &second {
+                Some(second) => differences(&rows_of(&first), &rows_of(second), columns),
+                None => rows_of(&first).into_values().collect(),
             };
             [vec![columns.iter().map(|column| (*column).to_owned()).collect()], rows].concat()
         };
@@ -78,8 +90,9 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
         if agents.len() > 1 {
             table(&agents, out)?;
         }
+
         impasses.iter().try_for_each(|impasse| writeln!(out, "  {impasse}"))?;
-        if history.is_some_and(|history| may_lack_agents(history, &now)) {
+        if history.is_some_and(|history| may_lack_agents(history, &first)) {
             writeln!(out, "Note: {NO_AGENT_STATES}")?;
         }
         input.note_missing(group, out)?;
@@ -87,15 +100,20 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
     Ok(Verdict::Success)
 }
 
-fn may_lack_agents(history: &History, now: &Snapshot) -> bool {
-    now.agent_rows().is_empty() && history.events.iter().all(|it| it.record.source.span.is_none())
+/// Whether no agent is shown and all events come from journals, which do not have every agent
+/// state.
+fn may_lack_agents(history: &History, first: &Snapshot) -> bool {
+    first.agent_rows().is_empty() && history.events.iter().all(|it| it.record.source.span.is_none())
 }
 
 fn read(arguments: &State) -> Result<Evidence, String> {
     let mut histories = Histories::default();
     let workers = arguments.asked.input.records_and_workers(&mut histories)?;
+
+    // Input without elections is an error only if it has no workers either.
     let histories =
         if workers.end().is_some() { histories.finish() } else { finish_histories(histories)? };
+
     let newest = histories.iter().map(|history| history.span().1).chain(workers.end()).max();
     let parse = |text: &Option<String>| {
         text.as_ref().map(|text| Moment::parse(text, newest.unwrap_or_default())).transpose()
@@ -133,19 +151,22 @@ impl Snapshot {
 }
 
 /// Returns the rows that differ. A cell reads `follower > leader`, or `=` if it is unchanged.
-fn differences(now: &Rows, then: &Rows, columns: &[&str]) -> Vec<Vec<String>> {
+fn differences(first: &Rows, second: &Rows, columns: &[&str]) -> Vec<Vec<String>> {
     // The time of the last record always differs, so it is not compared.
     let is_compared = |at: &usize| columns.get(*at) != Some(&"last record");
     let absent: Vec<String> = columns.iter().map(|_| "-".to_owned()).collect();
-    let names: std::collections::BTreeSet<&String> = now.keys().chain(then.keys()).collect();
+    let names: std::collections::BTreeSet<&String> = first.keys().chain(second.keys()).collect();
+
     let mut found = Vec::new();
     for name in names {
-        let (one, other) = (now.get(name).unwrap_or(&absent), then.get(name).unwrap_or(&absent));
+        let (one, other) =
+            (first.get(name).unwrap_or(&absent), second.get(name).unwrap_or(&absent));
         if (0..columns.len()).filter(is_compared).all(|at| one.get(at) == other.get(at)) {
             continue;
         }
         let pairs =
             one.iter().zip(other).enumerate().map(|(at, (one, other))| match one == other {
+                // The first column names the row.
                 true if at == 0 => one.clone(),
                 true => "=".to_owned(),
                 false => format!("{one} > {other}"),

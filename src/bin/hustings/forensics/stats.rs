@@ -25,6 +25,8 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
         let has_elections = !stats.cluster.is_empty();
         let group = has_elections.then_some((&*stats.cluster, &*stats.group));
         let judged: Vec<_> = objectives.iter().map(|objective| objective.judge(stats)).collect();
+
+        // Over all groups, a failed objective outweighs an undecided one.
         for judged in &judged {
             verdict = match (judged.verdict(), verdict) {
                 (ObjectiveVerdict::Fail, _) | (_, Verdict::Failed) => Verdict::Failed,
@@ -36,12 +38,14 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
                 (_, verdict) => verdict,
             };
         }
+
         if arguments.asked.json {
             let mut json = stats.to_json();
             json["slo"] = judged.iter().map(trace::Judged::to_json).collect();
             writeln!(out, "{}", input.with_missing(group, json))?;
             continue;
         }
+
         if at > 0 {
             writeln!(out)?;
         }
@@ -89,6 +93,7 @@ fn measure(input: &Input) -> Result<Vec<Stats>, String> {
     Ok(groups)
 }
 
+/// Returns `CLUSTER/GROUP` from the loss's election ID, which is `CLUSTER/GROUP/TERM`.
 fn group_of(loss: &Loss) -> Option<&str> {
     Some(loss.election.as_ref()?.rsplit_once('/')?.0)
 }
@@ -112,9 +117,11 @@ fn read_objectives(file: Option<&Path>) -> Result<Vec<Objective>, String> {
     .map_err(|reason| format!("{}: {reason}", file.display()))
 }
 
+/// Prints one group: a table of durations, then availability, elections, tasks and advice.
 fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
-    let whole = trace::spoken(stats.until.since(stats.from));
-    writeln!(out, "{}/{}, {whole} from {} UTC", stats.cluster, stats.group, stats.from)?;
+    let period = trace::spoken(stats.until.since(stats.from));
+    writeln!(out, "{}/{}, {period} from {} UTC", stats.cluster, stats.group, stats.from)?;
+
     let mut rows = vec![HEADS.map(str::to_owned).to_vec()];
     let mut row = |name: String, spread: &trace::Spread| rows.push(cells(name, spread));
     row("time to election".to_owned(), &stats.time_to_election);
@@ -132,6 +139,7 @@ fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
         row("time to resume a task".to_owned(), &stats.tasks.time_to_resume);
     }
     table(&rows, out)?;
+
     let share = |of| format!("{:.3} %", stats.share(of) * 100.0);
     writeln!(
         out,
@@ -144,6 +152,8 @@ fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
     if let Some(lasted) = stats.ongoing_outage() {
         writeln!(out, "  ongoing outage: no known leader for the last {}", trace::spoken(lasted))?;
     }
+
+    // Count the elections by outcome and by rounds needed, and the votes by answer.
     let counts = |counts: &mut dyn Iterator<Item = (String, &u64)>| {
         counts.map(|(what, count)| format!("{count} {what}")).collect::<Vec<_>>().join(", ")
     };
@@ -162,6 +172,7 @@ fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
         "  leader changes: {}, of which {} replaced a running leader that had not resigned",
         stats.changes, stats.false_elections
     )?;
+
     if let Some((node, took)) = stats.slowest() {
         writeln!(
             out,
@@ -174,13 +185,14 @@ fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
 }
 
 fn print_without_elections(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
-    let whole = trace::spoken(stats.until.since(stats.from));
-    writeln!(out, "no elections, {whole} from {} UTC", stats.from)?;
+    let period = trace::spoken(stats.until.since(stats.from));
+    writeln!(out, "no elections, {period} from {} UTC", stats.from)?;
     let heads = HEADS.map(str::to_owned).to_vec();
     table(&[heads, cells("task duration".to_owned(), &stats.tasks.duration)], out)?;
     print_tasks(&stats.tasks, out)
 }
 
+/// Returns the row of one distribution, with the columns of `HEADS`.
 fn cells(name: String, spread: &trace::Spread) -> Vec<String> {
     let at = |percent| spread.percentile(percent).map_or("-".to_owned(), trace::spoken);
     vec![name, spread.len().to_string(), at(50), at(99), at(100)]
@@ -195,6 +207,7 @@ fn print_tasks(tasks: &TaskStats, out: &mut dyn Write) -> io::Result<()> {
     let open = open.into_iter().filter(|(count, _)| *count > 0);
     let ends = outcomes.chain(open.map(|(count, what)| format!("{count} {what}")));
     writeln!(out, "  tasks: {}", ends.collect::<Vec<_>>().join(", "))?;
+
     let median = |spread: &trace::Spread<f64>| spread.percentile(50).unwrap_or_default();
     let bound = if tasks.is_lower_bound() { "at least " } else { "" };
     let tokens = tasks.tokens.percentile(50).map(|tokens| format!("{bound}{tokens} tokens"));

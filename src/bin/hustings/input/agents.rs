@@ -50,6 +50,7 @@ impl Input {
         let (mut acts, mut notes) = reader.take_acts_and_notes();
         let had_acts = !acts.is_empty();
 
+        // If the wanted trace is absent anyway, the error must not blame the filters.
         if !has_wanted_act(&acts, trace) {
             acts.clear();
         }

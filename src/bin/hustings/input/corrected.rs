@@ -1,4 +1,8 @@
 //! Applies `--since`, `--until` and the present time of running members to corrected clocks.
+//!
+//! A member's wall clock may be off. `Histories` estimates each member's offset from the records,
+//! and a *corrected* time has that offset removed. The offsets are known only after reading, so the
+//! *window* (`--since` to `--until`) cannot be applied while reading.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +18,8 @@ use crate::store::Range;
 const SECOND: Duration = Duration::from_secs(1);
 
 impl Input {
-    /// Adds the records of `scan` to `target`, and leaves it to apply the window.
+    /// Adds the records of `scan` to `target`, which applies the window once it has corrected their
+    /// times. Returns the unusable lines and files.
     pub(super) fn collect<T: AsMut<Histories>>(
         &self,
         scan: &mut Scan<'_>,
@@ -32,6 +37,8 @@ impl Input {
             Err(flaw) => flaws.add(flaw),
         };
         scan.records(trace, &mut |read| take(target, read))?;
+
+        // A backend searches by uncorrected times, so it has missed some spans of a skewed member.
         if self.stores.is_any_given() && trace.is_none() {
             for range in shifted_ranges(target.as_mut(), self.range()?) {
                 self.search(scan, range, &mut |read| take(target, read))?;
@@ -46,6 +53,9 @@ impl Input {
             scan.selection.window = self.window()?;
             histories.set_window(scan.selection.window.since, scan.selection.window.until);
         }
+
+        // The scan also counted records outside the window. If none is inside, by either clock, the
+        // caller must report an empty selection.
         if window != Window::default() && !scan.selection.has_accepted_time && histories.is_empty()
         {
             scan.selected = 0;
@@ -53,6 +63,7 @@ impl Input {
         Ok(flaws)
     }
 
+    /// Searches the backends in one more range, and passes on the records that the filters accept.
     fn search(&self, scan: &mut Scan<'_>, range: Range, each: Each<'_>) -> Result<(), String> {
         let Scan { reader, selection, subjects, .. } = scan;
         subjects.iter().try_for_each(|subject| {
@@ -80,8 +91,8 @@ impl Input {
             times.push(known.map_or(*clock, |(_, offsets)| Moment(offsets.correct(node, clock.0))));
         }
 
-        // A clock may have been set after its member's last record. Of two, the earlier one cannot
-        // make the members seem silent.
+        // Take the median, since a clock may have been set after its member's last record. Of two
+        // middle values take the earlier: too late a time would make the members seem silent.
         times.sort_unstable();
         Ok(Some(times[(times.len() - 1) / 2]))
     }
@@ -89,12 +100,15 @@ impl Input {
 
 /// Returns the times outside `range` under which a backend has filed spans that belong in it.
 fn shifted_ranges(histories: &Histories, range: Range) -> Vec<Range> {
+    // The offset of the worst clock at each end of the range, in whole seconds.
     let mut shifts = BTreeSet::new();
     for (_, offsets) in histories.offsets(range.from).chain(histories.offsets(range.until)) {
         shifts.extend(offsets.largest().map(|(_, offset)| offset.ahead / 1_000_000_000));
     }
     shifts.remove(&0);
 
+    // Move the range by each offset, and leave out what was searched already. The extra second
+    // makes up for the rounding.
     let Range { from, until } = range;
     let shifted = |seconds: i64| {
         let size = Duration::from_secs(seconds.unsigned_abs());

@@ -90,19 +90,23 @@ pub(super) fn describe<'s>(visited: impl Iterator<Item = &'s Visit>, otherwise: 
     kinds.into_iter().map(kind).collect::<Vec<_>>().join("; ")
 }
 
+/// Descends through directories, archives and compression, and feeds each text to `reader`.
 struct Walker<'f> {
     reader: &'f mut Reader,
+    /// Receives each record, and each flaw.
     each: Each<'f>,
     visited: Vec<Visit>,
     /// The directories already visited, since symbolic links may form a cycle.
     directories: HashSet<PathBuf>,
 }
 
+/// The source of the bytes that are being unpacked.
 #[derive(Clone, Copy)]
 struct Origin<'o> {
     name: &'o str,
     /// Named on the command line, rather than found in a directory or an archive.
     is_argument: bool,
+    /// The number of archives, compressions and encodings removed so far.
     layers: usize,
     expansion: &'o ExpansionLimit,
 }
@@ -133,6 +137,8 @@ impl Walker<'_> {
         if entries.is_empty() {
             self.skip_file(&path.display().to_string(), "it is an empty directory", false);
         }
+
+        // A state file marks a member's data directory.
         if entries.iter().filter_map(|entry| entry.file_name()?.to_str()).any(is_state_file) {
             // Not opened: some are private, and a running member deletes others.
             entries.retain(|entry| !is_member_file(entry));
@@ -141,6 +147,7 @@ impl Walker<'_> {
                 self.skip_file(&path.display().to_string(), what, false);
             }
         }
+
         entries.retain(|entry| !is_unfinished_archive(entry));
         entries.sort_by_cached_key(|entry| oldest_first(entry));
         entries.iter().for_each(|entry| self.path(entry, false));
@@ -152,6 +159,7 @@ impl Walker<'_> {
         self.unpack(Origin { name, is_argument, layers: 0, expansion }, &mut expansion.input(from));
     }
 
+    /// Removes one layer of packing, and recurses until the content is text.
     fn unpack(&mut self, origin: Origin<'_>, from: &mut dyn Read) {
         let Origin { name, is_argument, layers, expansion } = origin;
         let inner = Origin { layers: layers + 1, ..origin };
@@ -203,14 +211,20 @@ impl Walker<'_> {
         Ok(())
     }
 
+    /// Reads the records of an unpacked file, or notes why it has none.
     fn text(&mut self, origin: Origin<'_>, from: &mut Peeked<'_>) {
         let Walker { reader, each, .. } = self;
-        let (before, mut flaws, mut more) = (reader.recognised(), Vec::new(), 0);
+
+        // Hold the flaws back: a file without any span or journal line gets one message instead.
+        let before = reader.recognised();
+        let mut flaws = Vec::new();
+        let mut more = 0;
         reader.read(origin.name, &mut *from, &mut |read| match read {
             Ok(record) => each(Ok(record)),
             Err(flaw) if flaws.len() < FLAWS_MAX => flaws.push(flaw),
             Err(_) => more += 1,
         });
+
         if reader.recognised() > before {
             let line = flaws.last().map_or(1, |last: &Flaw| last.line);
             flaws.into_iter().for_each(|flaw| each(Err(flaw)));
@@ -220,6 +234,10 @@ impl Walker<'_> {
             let name = origin.name.to_owned();
             return self.visited.push(Visit { name, skip_reason: None, is_required: false });
         }
+
+        // Nothing was recognized. Give the best reason: a read error, a damaged line in a supported
+        // format, or a guess at the format. A *foreign* line is other text, and a *torn* one was
+        // cut off by its writer's death, which is no error.
         let (guess, damage) =
             (format::guess(from.head()), flaws.iter().find(|it| !it.is_foreign()));
         match (from.failure(), guess, damage) {
@@ -251,6 +269,7 @@ impl Walker<'_> {
         });
     }
 
+    /// Reports unusable input. Line 0 means that the file could not be opened.
     fn flaw(&mut self, name: &str, line: u64, mut reason: String) {
         reason = printable(&reason).into_owned();
         (self.each)(Err(Flaw { file: name.into(), line, reason, torn: false }));

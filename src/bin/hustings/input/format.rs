@@ -63,6 +63,7 @@ pub(super) enum Format {
     Tar,
     Protobuf,
     Utf16 {
+        /// The byte order mark to prepend for the decoder; empty if the file has one.
         missing_bom: &'static [u8],
     },
     /// An unsupported format, with a description and a remedy.
@@ -82,6 +83,7 @@ impl Format {
         } else if has(0, b"\x1f\x8b") {
             Format::Gzip
         } else if has(0, ZSTD) || has(4, ZSTD) || has(1, b"\x2a\x4d\x18") {
+            // A frame, a frame after a four-byte length, or a skippable frame.
             Format::Zstd
         } else if let Some((_, what)) = SIGNATURES.iter().find(|(bytes, _)| has(0, bytes)) {
             Format::Other(what)
@@ -116,6 +118,7 @@ pub(super) fn guess(head: &[u8]) -> Option<&'static str> {
     } else if has(&["\"v\":", "\"resourceSpans\"", "\"batches\"", "\"spans\"", "{\"data\":"])
         && !has(&["\"level\""])
     {
+        // The keys of a journal or an export, without the `level` of a JSON log.
         return None;
     } else if text.starts_with(['{', '['])
         && (text.contains("\":") || !text.contains(char::is_alphabetic))
@@ -128,6 +131,7 @@ pub(super) fn guess(head: &[u8]) -> Option<&'static str> {
     })
 }
 
+/// Whether `head` has a control character other than white space, ESC or a record separator.
 fn is_binary(head: &[u8]) -> bool {
     head.iter().any(|byte| *byte < b' ' && !b"\t\n\x0c\r\x1b\x1e".contains(byte))
 }

@@ -81,6 +81,7 @@ impl LiveJournals {
             downloads.sort_by(|(_, one), (_, other)| one.name.cmp(&other.name));
             downloads.into_iter().for_each(|(download, member)| live.add(member, download));
         });
+
         live.missing.sort_by(|one, other| one.member.name.cmp(&other.member.name));
         live.clocks.sort();
         Ok(live)
@@ -102,8 +103,11 @@ impl LiveJournals {
             let mut answers = group.statuses.values();
             answers.any(|it| selection.is_group(it.cluster.as_str(), it.group.as_str()))
         };
+
         // The journals may still hold a group that no longer runs.
         let takes_all = !survey.groups.values().any(is_selected);
+
+        // Both maps are keyed by cluster and node, so a member of several groups is listed once.
         let (mut reached_at, mut unreachable) = (BTreeMap::new(), BTreeMap::new());
         for (key, group) in survey.groups.iter().filter(|(_, it)| takes_all || is_selected(it)) {
             let Some(any) = group.statuses.values().next() else { continue };
@@ -126,6 +130,8 @@ impl LiveJournals {
                 member.groups.insert(key.clone());
             }
         }
+
+        // An answer for any group is enough to download the journal.
         unreachable.retain(|name, _| !reached_at.contains_key(name));
         self.missing.extend(unreachable.into_values());
         for (address, error) in survey.unanswered {
@@ -142,6 +148,7 @@ impl LiveJournals {
         reached_at.into_values().collect()
     }
 
+    /// Stores a downloaded journal, or notes why it is missing. An incomplete one counts as both.
     fn add(&mut self, member: Member, download: Result<Download, DownloadError>) {
         let retry = "try again with a higher --timeout, or copy its journal from its host";
         let (code, reason, remedy) = match download {
@@ -197,6 +204,7 @@ fn reason(error: &CallError) -> String {
 }
 
 impl Member {
+    /// Explains why the member did not answer. With `partial`, no listed address works from here.
     fn unreachable(
         self,
         error: Option<&CallError>,

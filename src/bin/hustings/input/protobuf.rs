@@ -32,6 +32,8 @@ pub(super) fn is_export_start(mut head: &[u8]) -> bool {
         && matches!(head.first(), Some(&(FIELD_1 | FIELD_2 | FIELD_3)))
 }
 
+/// A reader that yields the JSON lines. An export nests *batches* (`ResourceSpans`), scopes and
+/// spans.
 pub(super) struct Protobuf<R> {
     from: R,
     resource: Container,
@@ -44,6 +46,7 @@ pub(super) struct Protobuf<R> {
 struct Container {
     /// The resource or the scope, as JSON.
     head: String,
+    /// The fields that have not been read yet.
     rest: Bytes,
 }
 
@@ -77,6 +80,7 @@ impl<R: BufRead> Protobuf<R> {
         }
     }
 
+    /// Reads the next `ResourceSpans`, still encoded; `None` at the end of the input.
     fn next_batch(&mut self) -> io::Result<Option<Bytes>> {
         while skip_length(&mut self.from)? {}
         let mut bytes = (&mut self.from).bytes();
@@ -85,11 +89,14 @@ impl<R: BufRead> Protobuf<R> {
             Some(FIELD_1) => {}
             Some(_) => return Err(invalid_protobuf(&"an unknown field")),
         }
+
+        // The length is a varint: up to ten bytes, of which all but the last have the high bit set.
         let mut digits = Vec::new();
         while digits.len() < 10 && digits.last().is_none_or(|last| *last >= 0x80) {
             digits.push(bytes.next().ok_or_else(truncated)??);
         }
         let len = decode_length_delimiter(&digits[..]).map_err(|error| invalid_protobuf(&error))?;
+
         let mut batch = Vec::new();
         if (&mut self.from).take(check_len(len, BATCH_MAX)? as u64).read_to_end(&mut batch)? < len {
             return Err(truncated());
@@ -121,6 +128,8 @@ fn next_field(fields: &mut Bytes, wanted: u8) -> io::Result<Option<Bytes>> {
         let mut number =
             || decode_length_delimiter(&mut *fields).map_err(|error| invalid_protobuf(&error));
         let (key, len) = (number()?, number()?);
+
+        // The low three bits of a key are the wire type, and 2 is length-delimited.
         if key & 7 != 2 || len > fields.len() {
             return Err(invalid_protobuf(&"an unknown field"));
         }

@@ -48,11 +48,16 @@ impl<'r> Scan<'r> {
         })
     }
 
+    /// Reads the running members, the files and the backends, in that order, and passes the
+    /// selected records and the flaws to `each`. With `trace`, backends are searched only near that
+    /// trace.
     pub(super) fn records(&mut self, trace: Option<u128>, each: Each<'_>) -> Result<(), String> {
         let Scan { input, reader, selection, subjects, visited, selected, open_failed, foreign } =
             self;
         let style = ProgressStyle::with_template("{human_pos} events").expect("a valid template");
         let (progress, mut events) = (ProgressBar::no_length().with_style(style), 0_u64);
+
+        // Every source goes through this filter.
         let mut take = |selection: &mut Selection<'_>, read: Result<Record, Flaw>| {
             events += 1;
             if events.is_multiple_of(PROGRESS_EVERY) {
@@ -68,8 +73,10 @@ impl<'r> Scan<'r> {
                 }
             }
         };
+
         let journals = std::mem::take(&mut input.live()?.borrow_mut().journals);
         let fetched = files::read_fetched(journals, reader, &mut |read| take(selection, read));
+
         let live = input.live()?;
         // Another input may have the records of a member that gave no journal.
         let mut take = |selection: &mut Selection<'_>, read: Result<Record, Flaw>| {
@@ -80,17 +87,22 @@ impl<'r> Scan<'r> {
         };
         *visited = files::read(&input.paths(), reader, &mut |read| take(selection, read));
         visited.extend(fetched);
-        let is_cut_later = selection.defers_window && trace.is_none() && input.files.is_empty();
+
+        // If backends are the only input, a deferred window is the searched range, and the caller
+        // applies it after correcting the clocks.
+        let caller_applies_range =
+            selection.defers_window && trace.is_none() && input.files.is_empty();
         let searched = subjects.iter().try_for_each(|subject| {
             input.stores.read(*subject, input.range()?, trace, &mut |store, range, answer| {
                 // A backend returns whole traces, also beyond the range that it was asked for.
                 reader.read(store, answer, &mut |read| match read {
                     Ok(Record { wall: Some(wall), .. })
-                        if !is_cut_later && !range.contains(wall) => {}
+                        if !caller_applies_range && !range.contains(wall) => {}
                     read => take(selection, read),
                 });
             })
         });
+
         progress.finish_and_clear();
         searched
     }
@@ -104,6 +116,7 @@ impl<'r> Scan<'r> {
         if let Some(reason) = self.selection.empty_reason() {
             return reason;
         }
+
         let Input { cluster, stores, .. } = self.input;
         let cluster = cluster.as_deref().map(|name| format!(" of cluster `{}`", printable(name)));
         let time =
@@ -135,6 +148,8 @@ impl<'r> Scan<'r> {
                 _ => {}
             }
         }
+
+        // If every file was skipped, the error about missing events lists them already.
         if !skipped.is_empty() && self.visited.iter().any(|visited| visited.skip_reason.is_none()) {
             warn(&format!("no evidence in {}", files::describe(skipped.into_iter(), "")));
         }
@@ -157,6 +172,7 @@ impl<'r> Scan<'r> {
             return Err(fatal.to_string());
         }
         warn_of_flaws(&flaws.first, flaws.count);
+
         if is_strict && !input.missing(None).is_empty() {
             let lines = input.missing(None).into_iter().map(|missing| format!("\n  {missing}"));
             return Err(format!(

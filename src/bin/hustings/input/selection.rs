@@ -1,4 +1,7 @@
 //! The filters `--since`, `--until`, `--cluster` and `--group`, and the error if nothing matches.
+//!
+//! A `Record` is one event of a member, and an `Act` one span of an agent. An election ID has the
+//! form `CLUSTER/GROUP/TERM`.
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
@@ -21,6 +24,7 @@ impl Window {
     }
 }
 
+/// The filters, and what they have rejected, which explains an empty result.
 #[derive(Default)]
 pub(super) struct Selection<'s> {
     pub(super) window: Window,
@@ -50,7 +54,9 @@ impl<'s> Selection<'s> {
             return false;
         }
 
-        // A marker stands for all of its range. Without it, `check` would miss that events are omitted.
+        // `Thinned` replaces the lines that a journal's archive has omitted, and ends at `wall`.
+        // Keep it if any of that time is in the window, or `check` would miss that events are
+        // omitted.
         let lasted = match record.fact {
             Fact::Thinned { lasted, .. } => lasted,
             _ => Duration::ZERO,
@@ -85,7 +91,7 @@ impl<'s> Selection<'s> {
         acts.retain(|act| self.accepts_time(act.start, act.end));
     }
 
-    /// Filters the losses, and ends the input with the window.
+    /// Filters the reports of killed or cancelled work, and caps the input's end time at `--until`.
     pub(super) fn retain_notes(&self, notes: &mut Notes) {
         notes.until = self.window.until.map_or(notes.until, |until| until.min(notes.until));
         notes.losses.retain(|loss| {
@@ -116,10 +122,12 @@ impl<'s> Selection<'s> {
             let advice = "these spans name no cluster or group; leave out --cluster and --group";
             return (self.ungrouped > 0).then(|| advice.to_owned());
         }
+
         let list = |names: BTreeSet<String>| Vec::from_iter(names).join(", ");
-        let is_known = self.excluded_groups.iter().any(|(cluster, _)| self.is_cluster(cluster));
+        let cluster_exists =
+            self.excluded_groups.iter().any(|(cluster, _)| self.is_cluster(cluster));
         Some(match self.cluster {
-            Some(cluster) if !is_known => {
+            Some(cluster) if !cluster_exists => {
                 let clusters = self.excluded_groups.iter().map(|(cluster, _)| cluster.to_string());
                 format!(
                     "no such cluster `{}`; the input has {}",
@@ -154,6 +162,7 @@ impl<'s> Selection<'s> {
         is_accepted
     }
 
+    /// Whether a group passes both `--cluster` and `--group`, which may be `CLUSTER/GROUP`.
     pub(super) fn is_group(&self, cluster: &str, group: &str) -> bool {
         let is_group = |filter: &str| {
             let after = |cluster: &str| filter.strip_prefix(cluster)?.strip_prefix('/');

@@ -16,6 +16,7 @@ const RATIO_MAX: u64 = 400;
 pub(super) struct Peeked<'p> {
     head: Cursor<Vec<u8>>,
     rest: &'p mut dyn Read,
+    /// The first read error. It is returned after the head, and on every later read.
     failure: Option<String>,
 }
 
@@ -58,12 +59,14 @@ pub(super) struct ExpansionLimit {
 }
 
 impl ExpansionLimit {
+    /// Wraps the packed file, to count the bytes read from it.
     pub(super) fn input(&self, mut from: impl Read) -> impl Read {
         ReadFn(move |into: &mut [u8]| {
             from.read(into).inspect(|len| self.input.set(self.input.get() + *len as u64))
         })
     }
 
+    /// Wraps a decoder, to count its bytes and fail once they exceed the limit.
     pub(super) fn output(&self, mut from: impl Read) -> impl Read {
         ReadFn(move |into: &mut [u8]| {
             if self.output.get() > UNPACKED_ALLOWANCE + RATIO_MAX * self.input.get() {
@@ -109,6 +112,7 @@ impl<R: BufRead> Zstd<R> {
         Zstd { from, frame: FrameDecoder::new(), first: None, is_export: None }
     }
 
+    /// Reads a frame's header. A skippable frame holds no content, and is discarded whole.
     fn begin_frame(&mut self) -> io::Result<()> {
         let is_export = skip_length(&mut self.from)?;
         match self.frame.reset(&mut self.from) {

@@ -56,6 +56,7 @@ struct Heights {
     explanation: usize,
     table_rows: usize,
     has_member_lanes: bool,
+    /// The lines left over, which may become blank lines between the parts.
     spare: usize,
 }
 
@@ -84,6 +85,7 @@ impl Heights {
     }
 }
 
+/// Appends the headline, explanation, member table, lanes and panels, for `room` lines in all.
 fn body(scene: &Scene, width: usize, room: usize, lines: &mut Vec<Line<'static>>) {
     let color = if scene.is_healthy { Color::Green } else { Color::Yellow };
     let headline = wrapped(&format!(" {}", scene.headline), width);
@@ -97,6 +99,8 @@ fn body(scene: &Scene, width: usize, room: usize, lines: &mut Vec<Line<'static>>
     }
     lines.extend(explanation.into_iter().map(|line| Line::raw(format!(" {line}"))));
 
+    // A separator appears only with `spare_min` spare lines, so the lowest number is the last to
+    // go.
     let blank = |spare_min: usize| (heights.spare >= spare_min).then(Line::default);
     let dimmed = |text: &str| Line::styled(ellipsize(&format!("  {text}"), width), DIM);
     lines.extend(blank(2));
@@ -143,6 +147,8 @@ fn table(scene: &Scene, width: usize, count: usize, lines: &mut Vec<Line<'static
     let mut shown = aligned(&rows, width).into_iter();
     lines.extend(shown.next().map(|header| Line::styled(header, DIM)));
     let styles = scene.rows.iter().map(|(mark, _)| mark.style());
+
+    // Scroll just far enough to show the selected row.
     let skipped = (scene.selected + 1).min(scene.rows.len()).saturating_sub(count);
     let visible = shown.zip(styles).skip(skipped).take(count);
     lines.extend(visible.map(|(row, style)| Line::styled(row, style)));
@@ -188,6 +194,7 @@ fn side_by_side(
     left.map(join).collect()
 }
 
+/// Returns the title and as much of the content as fits in `room` lines.
 fn panel_lines(panel: &Panel, width: usize, room: usize) -> Vec<Line<'static>> {
     let all = panel.lines.len();
     let fitting = all.min(room.saturating_sub(1));
@@ -210,6 +217,7 @@ fn begins_entry(line: &Line<'_>) -> bool {
     !line.to_string().starts_with("   ")
 }
 
+/// Returns the message line, and the key hints wrapped to `width`.
 fn footer(scene: &Scene, width: usize) -> Vec<Line<'static>> {
     let style = if scene.is_prompt { BOLD.add_modifier(Modifier::REVERSED) } else { BOLD };
     let message =

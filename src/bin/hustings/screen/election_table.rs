@@ -27,6 +27,7 @@ pub(super) fn election_table(
         let title = "No election yet".to_owned();
         return Panel { title, ..Panel::default() };
     };
+
     let mut columns: Vec<(&str, &Round)> = Vec::new();
     for (name, campaign) in &candidacies {
         let last = |ballot| campaign.rounds.iter().rev().find(move |round| round.ballot == ballot);
@@ -35,6 +36,7 @@ pub(super) fn election_table(
             if candidacies.len() == 1 { [pre_vote, voted] } else { [None, voted.or(pre_vote)] };
         columns.extend(shown.into_iter().flatten().map(|round| (*name, round)));
     }
+
     let mut rows = rows(&columns, names);
     let width_of =
         |row: &Vec<String>| row.iter().map(|cell| cell.chars().count() + 2).sum::<usize>();
@@ -43,6 +45,7 @@ pub(super) fn election_table(
     }
     let rows: Vec<&[String]> = rows.iter().map(Vec::as_slice).collect();
     let lines: Vec<Line<'static>> = aligned(&rows, width).into_iter().map(Line::from).collect();
+
     let candidates: Vec<&str> = candidacies.iter().map(|(name, _)| *name).collect();
     let explanation =
         if candidacies.len() == 1 { format!(": {}", cause(campaign)) } else { String::new() };
@@ -104,10 +107,13 @@ fn answer(round: &Round, candidate: &str, voter: &str) -> String {
 fn tally(round: &Round) -> String {
     let granted =
         |answer: &Answered| matches!(answer, Answered::Reply { verdict: Verdict::Granted, .. });
+
+    // The candidate votes for itself without a request.
     let yes = 1 + round.requests.iter().filter(|request| granted(&request.answer)).count();
     format!("{yes} yes, {} needed", round.quorum)
 }
 
+/// Names the winner, or else how the campaigns ended, preferring a split vote.
 fn outcome(candidacies: &[(&str, &Campaign)]) -> String {
     if let Some((name, _)) = candidacies.iter().find(|(_, one)| one.establishing.is_some()) {
         return format!("won by {name}");

@@ -50,12 +50,15 @@ fn create(directory: &Path) -> io::Result<(PathBuf, File)> {
     Err(last.unwrap_or_else(|| io::ErrorKind::AlreadyExists.into()))
 }
 
+/// Serializes the events as a journal, the form in which the renderer reads them.
 fn journal(events: &VecDeque<Event>, began: SystemTime) -> io::Result<Vec<u8>> {
     let began = began.duration_since(SystemTime::UNIX_EPOCH).unwrap_or(Duration::ZERO);
     let began = u64::try_from(began.as_nanos()).unwrap_or(u64::MAX);
     let (mut text, mut known) = (Vec::new(), BTreeSet::new());
     for event in events {
         let who = &event.who;
+
+        // Each start of a member needs a `run` header, which ties its clock to the wall clock.
         if known.insert((who.node.clone(), who.incarnation)) {
             let run = Run {
                 library: env!("CARGO_PKG_VERSION").to_owned(),

@@ -147,12 +147,15 @@ impl Lanes {
         let mut spans = vec![Span::raw(" ".repeat(margin))];
         for period in self.columns.chunk_by(|one, next| one.leader == next.leader) {
             let Some((leader, term)) = period.first().and_then(|column| column.leader) else {
+                // Without a leader, show only whether some member campaigns.
                 let busiest = |column: &Sample| column.marks.iter().max().copied();
                 let is_campaigning = |mark: &Mark| *mark >= Mark::PreCandidate;
                 let marks = period.iter().map(|column| busiest(column).filter(is_campaigning));
                 spans.extend(glyphs(marks.map(|mark| mark.unwrap_or(Mark::Unknown))));
                 continue;
             };
+
+            // Use the longest label that fits the leader's columns.
             let name = self.names.get(leader).map_or("", String::as_str);
             let label = format!("{name} leads term {term} ");
             let fits = |text: &str| text.chars().count() <= period.len();
@@ -181,6 +184,7 @@ fn work_glyph(work: Option<Work>) -> Span<'static> {
     Span::styled(glyph, Style::new().fg(color))
 }
 
+/// Draws the marks, with one styled span for each run of equal ones.
 fn glyphs(marks: impl Iterator<Item = Mark>) -> Vec<Span<'static>> {
     let marks: Vec<Mark> = marks.collect();
     let run = |run: &[Mark]| {

@@ -1,4 +1,9 @@
 //! `hustings watch --tui`: the view of a real cluster, built from its members' statuses.
+//!
+//! A `Poller` thread sends a *survey*, the statuses of all members, after each poll, and carries
+//! out admin commands. `LiveView` keeps a sample of each survey for the *lanes*, the timelines of
+//! the members and the work. A group's *reporter* is its leader, or else another member that
+//! replied.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, Write};
@@ -133,6 +138,7 @@ struct GroupSample {
     /// In milliseconds since the screen was opened.
     at: u64,
     marks: BTreeMap<NodeId, Mark>,
+    /// The leader and its term.
     leader: Option<(NodeId, u64)>,
     work: Work,
 }
@@ -143,7 +149,7 @@ struct LiveView {
     request_tx: UnboundedSender<AdminRequest>,
     uptime: Duration,
     survey: Survey,
-    has_answer: bool,
+    has_polled: bool,
     /// The recent samples, by group name.
     history: BTreeMap<String, VecDeque<GroupSample>>,
     change_log: ChangeLog,
@@ -164,7 +170,7 @@ impl LiveView {
             request_tx,
             uptime: Duration::ZERO,
             survey: Survey::default(),
-            has_answer: false,
+            has_polled: false,
             history: BTreeMap::new(),
             change_log: ChangeLog::default(),
             changes: VecDeque::new(),
@@ -186,6 +192,8 @@ impl LiveView {
             revise_attempts(polls, &sample, group);
             polls.push_back(sample);
         }
+
+        // A group for which no member answered still needs a sample, so that its lanes move on.
         for (name, polls) in &mut self.history {
             if !survey.groups.contains_key(name) {
                 let marks = BTreeMap::new();
@@ -201,7 +209,7 @@ impl LiveView {
             self.changes.pop_front();
         }
         self.survey = survey;
-        self.has_answer = true;
+        self.has_polled = true;
     }
 
     fn shown_group(&self) -> Option<(&str, &Group)> {
@@ -210,6 +218,7 @@ impl LiveView {
         groups.iter().nth(at).map(|(name, group)| (name.as_str(), group))
     }
 
+    /// Asks the user to confirm a transfer to the selected member, or else a resignation.
     fn prompt_for_order(&mut self, is_transfer: bool) {
         let prompt_text = self.shown_group().map(|(_, group)| {
             let (leader, _) = group.leader().ok_or("There is no leader.")?;
@@ -228,9 +237,12 @@ impl LiveView {
         }
     }
 
+    /// Hands a confirmed command to the poller.
     fn order(&mut self, order: Order) {
         let Some((_, group)) = self.shown_group() else { return };
         let Some(reporter) = group.reporter() else { return };
+
+        // In a partial view the listed addresses do not work, so the poller uses the given one.
         let address =
             group.address_of(&reporter.node).filter(|_| group.partial.is_none()).map(str::to_owned);
         let request = AdminRequest { order, group: reporter.group.clone(), address };
@@ -256,12 +268,14 @@ impl LiveView {
         Lanes::new(names, polls.into_iter().flatten().map(sample), end, COLUMN_MS, columns)
     }
 
+    /// Returns the panels of problems (if any), recent elections and changes.
     fn panels(&self, group: &Group, width: usize) -> Vec<Panel> {
         let lines = |texts: &[String]| -> Vec<Line<'static>> {
             let wrapped = texts.iter().flat_map(|text| wrapped(text, width.saturating_sub(2)));
             wrapped.map(|line| Line::from(format!("  {line}"))).collect()
         };
         let (problems, remedies) = remedies_first(problems(group));
+
         let elections = group.reporter().map(|reporter| reporter.elections.iter().rev());
         let elections = elections.into_iter().flatten();
         // The newest election's outcome is already shown above the member table.
@@ -278,11 +292,13 @@ impl LiveView {
             }
         };
         let elections: Vec<String> = elections.enumerate().map(describe).collect();
+
         let changes: Vec<Line<'static>> = self
             .changes
             .iter()
             .map(|line| Line::from(ellipsize(&format!("  {line}"), width)))
             .collect();
+
         let panel = |title: &str, lines: Vec<Line<'static>>| {
             let min_lines = lines.len().min(PANEL_LINES_MIN);
             Panel { title: title.to_owned(), lines, min_lines, kind: PanelKind::Text }
@@ -322,6 +338,7 @@ impl View for LiveView {
             }
             return false;
         }
+
         let members = self.shown_group().map_or(0, |(_, group)| group.members().len());
         match (key, member_index(key)) {
             (_, Some(at)) if at < members => self.selected = at,
@@ -341,10 +358,12 @@ impl View for LiveView {
         let prompt_text = self.prompt.as_ref().map(|(_, prompt)| format!("{prompt}  y or n"));
         let unanswered =
             self.survey.unanswered.iter().map(|(address, error)| format!("{address}: {error}"));
+
+        // Begin with the scene for when no member answers.
         let mut scene = Scene {
             subject: "polling four times a second".to_owned(),
             clock: String::new(),
-            headline: if self.has_answer { "No member answers" } else { "Connecting ..." }
+            headline: if self.has_polled { "No member answers" } else { "Connecting ..." }
                 .to_owned(),
             is_healthy: false,
             explanation: unanswered.collect::<Vec<_>>().join(", "),
@@ -359,6 +378,7 @@ impl View for LiveView {
             keys: KEYS,
             help: self.shows_help.then_some(HELP),
         };
+
         let Some((name, group)) = self.shown_group() else { return scene };
         let members: Vec<&NodeId> = group.members().into_iter().collect();
         let header = ["member", "role", "term", "heard", "ready", "disk", "work", "note"];
@@ -391,6 +411,7 @@ fn revise_attempts(polls: &mut VecDeque<GroupSample>, newest: &GroupSample, grou
         }
     }
 
+    // The current attempt has outlasted the failures, so it was healthy from its start.
     if newest.work == Work::Running {
         let same_term = polls.iter_mut().rev().take_while(|poll| poll.leader == newest.leader);
         for poll in same_term.take_while(|poll| poll.work == Work::Retrying) {
@@ -400,6 +421,7 @@ fn revise_attempts(polls: &mut VecDeque<GroupSample>, newest: &GroupSample, grou
 }
 
 /// Moves the first problem with each remedy to the front, and returns how many those are.
+/// A problem's remedy is the text after its first line.
 fn remedies_first(problems: Vec<String>) -> (Vec<String>, usize) {
     let mut remedies = BTreeSet::new();
     let (first, rest): (Vec<String>, Vec<String>) = problems.into_iter().partition(|problem| {
@@ -443,6 +465,7 @@ fn cells(group: &Group, node: &NodeId) -> Vec<String> {
         let dash = || "-".to_owned();
         return vec![node.to_string(), dash(), dash(), heard, dash(), dash(), dash(), note];
     };
+
     let own = status.member(node);
     let role = Role::ALL.iter().find(|role| role.code() == status.role);
     vec![

@@ -1,4 +1,7 @@
 //! The cluster behind `hustings sim watch`: advances in small steps, and keeps recent snapshots.
+//!
+//! A member is identified by its index in `names`. The file also has the faults that the keys
+//! inject.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -86,6 +89,7 @@ impl SimCluster {
         newest.len() > 1 && newest.iter().all(has_lost)
     }
 
+    /// Advances the cluster by `STEP`, and takes a snapshot.
     pub(super) fn step(&mut self) {
         let end = self.cluster.now() + STEP;
         let any_campaigns =
@@ -120,6 +124,8 @@ impl SimCluster {
         while self.events.len() > EVENTS_MAX {
             self.events.pop_front();
         }
+
+        // Share what has not changed with the previous snapshot, since thousands are kept.
         let last = self.snapshots.back();
         let (newest, won) = match last.filter(|_| !has_events) {
             Some(last) => (last.newest.clone(), last.won.clone()),
@@ -130,6 +136,7 @@ impl SimCluster {
             Some(last) => last.cuts.clone(),
             None => Rc::new(cuts),
         };
+
         let members = (0..self.names.len()).map(|at| Member::of(&self.cluster, at)).collect();
         let at = self.cluster.now();
         self.snapshots.push_back(Snapshot { at, members, cuts, newest, won });
@@ -154,6 +161,7 @@ impl SimCluster {
         let of_newest = all
             .iter()
             .filter_map(|own| own.iter().rev().find(|one| Some(one.term) == newest).cloned());
+
         let made_leader = |one: &&ElectionSummary| {
             one.campaign().is_some_and(|campaign| campaign.establishing.is_some())
         };
@@ -162,6 +170,7 @@ impl SimCluster {
         (Rc::new(of_newest.collect()), won.map(Rc::new).or(known))
     }
 
+    /// Returns the links that drop messages, as `(from, to)`.
     fn cuts(&self) -> Vec<(usize, usize)> {
         let all = 0..self.names.len();
         let links = all.clone().flat_map(|from| all.clone().map(move |to| (from, to)));
@@ -170,6 +179,7 @@ impl SimCluster {
 }
 
 /// Whether enough voters have granted, or may still do so.
+/// A pre-vote always counts as winnable here, since it casts no votes that could split.
 fn can_win(round: &Round) -> bool {
     let refused = round.requests.iter().filter(|request| {
         !matches!(

@@ -126,6 +126,7 @@ struct SimView {
     prompt: Option<Prompt>,
     message: String,
     shows_help: bool,
+    /// The wall-clock time that an exported page shows for virtual time zero.
     began: SystemTime,
     directory: PathBuf,
     /// The HTML pages exported to `directory`. Their paths are printed on exit.
@@ -173,6 +174,8 @@ impl SimView {
         }
     }
 
+    /// Handles a key for the prompt that the caller has taken, and puts it back unless it is
+    /// finished.
     fn answer_prompt(&mut self, prompt: Prompt, key: KeyCode) {
         let member_index = member_index(key).filter(|at| *at < self.cluster.names.len());
         match (prompt, key, member_index) {
@@ -224,6 +227,7 @@ impl SimView {
         };
     }
 
+    /// Returns the panel of the newest events up to `snapshot`, without routine ones.
     fn log(&self, snapshot: &Snapshot, width: usize) -> Panel {
         let names = self.cluster.names.iter().map(|name| name.chars().count());
         let names = names.max().unwrap_or(0);
@@ -308,6 +312,8 @@ impl View for SimView {
         let now = self.cluster.now();
         let empty = Snapshot::at(now);
         let snapshot = self.cluster.snapshot(self.rewind).unwrap_or(&empty);
+
+        // The timeline shows as much of the past as fits beside the names.
         let columns = width.saturating_sub(Lanes::margin(names) + 2);
         let unit = u64::try_from(COLUMN_TIME.as_nanos()).unwrap_or(u64::MAX);
         let span = COLUMN_TIME * u32::try_from(columns).unwrap_or(u32::MAX);
@@ -315,6 +321,7 @@ impl View for SimView {
             self.cluster.snapshots(self.rewind).take_while(|one| snapshot.at.since(one.at) < span);
         let lanes =
             Lanes::new(names.clone(), past.map(Snapshot::sample), snapshot.at.0, unit, columns);
+
         let panel = panel_width(width);
         let rows = names.iter().zip(&snapshot.members);
         let message = match &self.prompt {
@@ -354,6 +361,7 @@ impl SimView {
     }
 }
 
+/// Returns a member's table row, with gauges for its election timer and its lease.
 fn cells(name: &str, member: &Member, names: &[String], width: usize) -> Vec<String> {
     let timing = hustings::Timing::default();
     let bar = if width >= 120 { 16 } else { 8 };

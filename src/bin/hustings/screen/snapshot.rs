@@ -32,6 +32,7 @@ pub(super) struct Member {
     /// `None` while no process runs.
     pub(super) role: Option<Role>,
     pub(super) term: u64,
+    /// The index of the member that it voted for. `leader` is an index too.
     pub(super) vote: Option<usize>,
     pub(super) leader: Option<usize>,
     /// The time left on the election timer of a follower.
@@ -95,6 +96,7 @@ impl LeaseState {
                 false => LeaseState::Exclusive(lease.end.since(now)),
             };
         }
+
         let promises = node.promises();
         let quarantine = promises.quarantine(now);
         if !quarantine.is_zero() {
@@ -158,6 +160,7 @@ impl Snapshot {
         Some((won, won.campaign()?))
     }
 
+    /// Names what prevents an election, or else the campaign under way, or else the next candidate.
     fn explain_no_leader(&self, names: &[String]) -> String {
         let (all, needed) = (self.members.len(), self.members.len() / 2 + 1);
         let running = self.members.iter().filter(|member| member.role.is_some()).count();
@@ -169,6 +172,7 @@ impl Snapshot {
                 "No member reaches {needed} of {all}, itself included: heal the network."
             );
         }
+
         let of_role = |role| {
             let found =
                 self.members.iter().zip(names).filter(move |(one, _)| one.role == Some(role));
@@ -186,6 +190,7 @@ impl Snapshot {
         if !pre_voting.is_empty() {
             return format!("{} {} for pre-votes.", join_names(&pre_voting), verb(&pre_voting));
         }
+
         let timers = self.members.iter().zip(names);
         let next = timers.filter_map(|(member, name)| Some((member.timer?, name))).min();
         match next {
@@ -227,6 +232,9 @@ impl Snapshot {
         let is_cut = |from: usize, to: usize| self.cuts.contains(&(from, to));
         let side = |at: usize| all.clone().filter(|to| !is_cut(at, *to)).collect::<Vec<_>>();
         let sides: BTreeSet<Vec<usize>> = all.clone().map(side).collect();
+
+        // Each member is in its own side, so the sizes add up to the cluster's only if none
+        // overlap.
         let members: usize = sides.iter().map(Vec::len).sum();
         let side_text = |side: &Vec<usize>| {
             let names = side.iter().filter_map(|at| names.get(*at));
@@ -253,6 +261,7 @@ fn granted(round: &Round) -> impl Iterator<Item = &str> {
     granted.map(|request| request.to.as_str())
 }
 
+/// Says why the campaign began.
 pub(super) fn cause(campaign: &Campaign) -> String {
     let former = campaign.previous.as_ref().map(|(leader, _)| leader.as_str());
     let former = former.unwrap_or("the former leader");

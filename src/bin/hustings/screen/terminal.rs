@@ -37,6 +37,8 @@ fn run(terminal: &mut DefaultTerminal, view: &mut impl View, quit: &AtomicBool) 
             let scene = view.scene(usize::from(frame.area().width));
             draw::draw(frame, &scene);
         })?;
+
+        // Wait for input until the next frame is due, then take only the keys that are queued.
         let mut wait = FRAME_INTERVAL.saturating_sub(drawn.elapsed());
         while event::poll(wait)? {
             wait = Duration::ZERO;
@@ -77,6 +79,7 @@ fn watch_signals(quit: Arc<AtomicBool>) {
     let _ = installed.recv();
 }
 
+/// Waits for a signal. Drops `installing` to tell the caller that the handlers are in place.
 #[cfg(unix)]
 async fn termination_signal(installing: mpsc::Sender<()>) -> io::Result<()> {
     use tokio::signal::unix::{SignalKind, signal};

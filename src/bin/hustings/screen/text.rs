@@ -43,10 +43,10 @@ pub(super) fn wrapped(text: &str, room: usize) -> Vec<String> {
         let indent: String = paragraph.chars().take_while(|c| *c == ' ').collect();
         let mut line = indent.clone();
         for word in paragraph.split_whitespace() {
-            let is_begun = line.len() > indent.len();
-            if is_begun && line.chars().count() + 1 + word.chars().count() > room {
+            let has_word = line.len() > indent.len();
+            if has_word && line.chars().count() + 1 + word.chars().count() > room {
                 lines.push(std::mem::replace(&mut line, format!("{indent}  ")));
-            } else if is_begun {
+            } else if has_word {
                 line.push(' ');
             }
 

@@ -1,4 +1,8 @@
 //! `hustings sim graph`: checks that a leader emerges in every connectivity graph that allows one.
+//!
+//! A graph says which links work, and a *case* is one simulated run on a graph. A leader is
+//! possible if some node is *quorum-connected*: it has two-way links to a majority, itself
+//! included. A `Survey` sums up the outcomes of the cases.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -40,6 +44,7 @@ pub(crate) struct Arguments {
 const GRAPHS_MAX: u64 = 5000;
 
 impl Arguments {
+    /// Whether to run only one of the graphs that differ just in the names of their nodes.
     fn by_class(&self) -> bool {
         let pairs =
             u32::from(self.nodes) * u32::from(self.nodes - 1) / if self.directed { 1 } else { 2 };
@@ -76,11 +81,13 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         );
         return Ok(Verdict::InvalidInput);
     }
+
     let graphs = arguments.graphs();
     let all = cases(&graphs);
     if let Some(wanted) = arguments.case {
         return run_case(&all, wanted, arguments.json, out);
     }
+
     let chosen = sample(&all, arguments.sample);
     let kind = if arguments.directed { "directed" } else { "undirected" };
     let classes = if arguments.by_class() { " up to renaming" } else { "" };
@@ -90,6 +97,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         writeln!(out, "{graphs} {kind} graphs of {nodes} nodes{classes}, {cases} cases")?;
         out.flush()?;
     }
+
     let progress = Progress::begin();
     let total = chosen.len() as u64;
     let results =
@@ -106,6 +114,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
             !progress.is_interrupted()
         });
     progress.end();
+
     let survey = Survey::of(&chosen, &results);
     let took = progress.elapsed();
     if arguments.json {
@@ -135,6 +144,7 @@ fn gcd(a: usize, b: usize) -> usize {
     if b == 0 { a } else { gcd(b, a % b) }
 }
 
+/// Prints the results. `wanted` is the number of planned cases, of which Ctrl-C may have left some.
 fn report(survey: &Survey, wanted: u64, out: &mut dyn Write) -> io::Result<()> {
     let lines = [
         ("cases with a quorum-connected node", survey.connected),
@@ -154,13 +164,15 @@ fn report(survey: &Survey, wanted: u64, out: &mut dyn Write) -> io::Result<()> {
     if let Some(case) = survey.slowest {
         writeln!(out, "slowest case: {case}")?;
     }
-    let missed = [("p50", spread.p50, 1.5), ("p99", spread.p99, 2.5), ("max", spread.max, 4.0)];
-    for (what, took, target) in missed.into_iter().filter(|(_, took, target)| took > target) {
+
+    let targets = [("p50", spread.p50, 1.5), ("p99", spread.p99, 2.5), ("max", spread.max, 4.0)];
+    for (what, took, target) in targets.into_iter().filter(|(_, took, target)| took > target) {
         writeln!(
             out,
             "slower than the target: {what} is {took:.2} election timeouts, target {target}"
         )?;
     }
+
     for failure in &survey.failures {
         writeln!(out, "failed: {failure}")?;
     }
@@ -205,6 +217,7 @@ fn report_json(
     })
 }
 
+/// Runs the case with the index `wanted`, and prints its events and its outcome.
 fn run_case(all: &[Case], wanted: u64, as_json: bool, out: &mut dyn Write) -> io::Result<Verdict> {
     let Some(case) = usize::try_from(wanted).ok().and_then(|at| all.get(at)) else {
         let last = all.len().saturating_sub(1);
@@ -215,6 +228,7 @@ fn run_case(all: &[Case], wanted: u64, as_json: bool, out: &mut dyn Write) -> io
     let failed = Survey::of(&[*case], std::slice::from_ref(&outcome)).failed > 0;
     let verdict = if failed { Verdict::Failed } else { Verdict::Success };
     let Outcome { settled, changes, replaced, growth, broken } = &outcome;
+
     if as_json {
         let report = json!({
             "verdict": if failed { "failed" } else { "holds" },
@@ -228,6 +242,7 @@ fn run_case(all: &[Case], wanted: u64, as_json: bool, out: &mut dyn Write) -> io
         });
         return writeln!(out, "{report}").map(|()| verdict);
     }
+
     writeln!(out, "{case}")?;
     for line in log {
         writeln!(out, "{line}")?;

@@ -121,8 +121,10 @@ struct Totals {
     seeds: u64,
     steps: u64,
     elections: u64,
+    /// The number of terms whose leader became exclusive.
     exclusive: u64,
     commits: u64,
+    /// The number of lost disks.
     wipes: u64,
     counts: Counts,
     /// Per run, the election timeouts from the end of the faults to an exclusive leader.
@@ -158,6 +160,7 @@ impl Totals {
         Some([at(0.5)?, at(0.99)?, at(1.0)?])
     }
 
+    /// Returns the report for `--json`. Also shrinks the first failures, and saves their scripts.
     fn json(&mut self, net: Profile) -> Value {
         let spread = |[p50, p99, max]: [f64; 3]| json!({ "p50": p50, "p99": p99, "max": max });
         let time_to_leader = self.time_to_leader().map(spread);
@@ -234,7 +237,9 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         &progress,
     );
     progress.end();
-    let (elapsed, wanted) = (progress.elapsed(), arguments.seeds.end - arguments.seeds.start);
+
+    let elapsed = progress.elapsed();
+    let wanted = arguments.seeds.end - arguments.seeds.start;
     let is_interrupted = progress.is_interrupted() && totals.seeds < wanted;
     let verdict = if totals.failures.is_empty() { Verdict::Success } else { Verdict::Failed };
     if arguments.json {
@@ -243,6 +248,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         report["took_seconds"] = json!(elapsed.as_secs_f64());
         return writeln!(out, "{report}").map(|()| verdict);
     }
+
     for (at, (seed, violation)) in totals.failures.iter().enumerate() {
         writeln!(out, "seed {seed}: {violation}")?;
         if at < SCRIPTS_MAX {
@@ -256,6 +262,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
             }
         }
     }
+
     write!(out, "{}", totals.summary())?;
     writeln!(
         out,
@@ -278,6 +285,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     Ok(verdict)
 }
 
+/// Writes the script to the working directory, and returns the file's name.
 fn save(seed: u64, violation: &Violation, script: &str) -> Result<String, String> {
     let file = format!("seed_{seed}_{}.txt", violation.property);
     match std::fs::write(&file, script) {
@@ -286,6 +294,7 @@ fn save(seed: u64, violation: &Violation, script: &str) -> Result<String, String
     }
 }
 
+/// Runs the seeds on `jobs` threads, until Ctrl-C or, without `keep_going`, the first failure.
 fn hunt(
     seeds: Range<u64>,
     jobs: usize,
@@ -325,6 +334,7 @@ fn reproduction_script(net: Profile, seed: u64, violation: &Violation) -> String
     if let Some(script) = shrunk {
         return script;
     }
+
     let (report, _) = net.run(seed, Detail::All);
     let mut text = format!("# seed {seed}: {violation}\n");
     for line in report.log {

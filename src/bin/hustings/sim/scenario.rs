@@ -48,6 +48,7 @@ fn run_scenario(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::
         Ok(story) => story.tell(),
         Err(error) => return print_error(&annotate_error(&error, &text)),
     };
+
     if !arguments.quiet && !arguments.json {
         if arguments.stories.len() > 1 {
             writeln!(out, "==> {shown}")?;
@@ -55,6 +56,8 @@ fn run_scenario(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::
         write!(out, "{}", result.text)?;
         out.flush()?;
     }
+
+    // `result.text` is the whole scenario with the actual output, so it compares with the file.
     let has_output = text.lines().any(|line| line.starts_with('|'));
     let differs = !arguments.rewrite && has_output && result.text != text;
     let difference = if differs { result.difference(&text) } else { Vec::new() };
@@ -64,6 +67,7 @@ fn run_scenario(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::
     {
         return print_error(&format!("{shown}: {error}"));
     }
+
     let holds = result.failures.is_empty() && !differs;
     if !arguments.json {
         result.failures.iter().try_for_each(|failure| writeln!(stderr(), "{shown}: {failure}"))?;

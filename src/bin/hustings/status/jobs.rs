@@ -1,4 +1,7 @@
 //! The lines of `hustings status` about named jobs.
+//!
+//! A *run* is one due time of a scheduled job, and may take several *attempts*. A job is *declared*
+//! if the last leader that ran jobs had it.
 
 use std::io::{self, Write};
 
@@ -30,6 +33,9 @@ pub(super) fn headline(leader: &Status) -> String {
 /// Whether the group's work consists of scheduled jobs, none of which failed in two runs in a row.
 pub(super) fn only_single_runs_failed(status: &Status) -> bool {
     let mut declared = status.jobs.iter().filter(|job| job.declared).peekable();
+
+    // `failures` counts since the last success, and `attempt` within the last run. More failures
+    // than attempts therefore reach back into an earlier run.
     declared.peek().is_some()
         && declared.all(|job| job.next_due.is_some() && job.failures <= job.attempt)
 }

@@ -24,6 +24,8 @@ pub(super) fn contact(group: &Group, node: &NodeId) -> Contact {
     let Some((reporter, member)) = member_view(group, node) else { return Contact::Unknown };
     let limit =
         reporter.heartbeat_ms.unwrap_or_default().saturating_mul(3).max(CONTACT_WINDOW_MS_MIN);
+
+    // Heartbeats show contact only if one of the two is the leader.
     if !reporter.leader.as_ref().is_some_and(|leader| leader == node || *leader == reporter.node) {
         Contact::Unknown
     } else if member.heard_ms.is_some_and(|ms| ms <= limit) {
@@ -38,6 +40,7 @@ fn member_view<'g>(group: &'g Group, node: &NodeId) -> Option<(&'g Status, &'g M
     Some((reporter, reporter.member(node)?))
 }
 
+/// Lists the members that replied.
 pub(super) fn sources(group: &Group) -> String {
     group.statuses.keys().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
 }
@@ -103,6 +106,7 @@ pub(crate) fn note(group: &Group) -> Option<String> {
     Some(note)
 }
 
+/// Returns the faults that the reporter sees in the members that could not be queried.
 pub(super) fn problems(group: &Group) -> Vec<String> {
     let problem = |node: &NodeId| {
         let (Status { node: by, .. }, member) = member_view(group, node)?;
@@ -125,7 +129,8 @@ pub(super) fn problems(group: &Group) -> Vec<String> {
     absent.filter_map(problem).collect()
 }
 
-/// Reads the mark by which a member tells the leader that its application is down.
+/// Reports a member whose application is down. Such a member begins its status text (`says`), which
+/// the leader knows, with the condition's code in brackets.
 fn application_fault(member: &MemberStatus) -> Option<String> {
     let text = member.says.as_deref()?;
     let is_marked = text.starts_with("[command_failing]") || text.starts_with("[work_absent]");

@@ -73,6 +73,7 @@ fn command_exits(status: &Status) -> Option<String> {
     ))
 }
 
+/// Returns the words before an age, as in "failed on a *once,* 5s ago".
 fn how_often(count: u64) -> String {
     match count {
         1 => "once,".to_owned(),
@@ -87,7 +88,7 @@ fn no_standby(group: &Group) -> Option<String> {
     let states: Vec<_> = states.collect::<Option<_>>()?;
     let (idle, busy): (Vec<_>, Vec<_>) = states.into_iter().partition(|it| it.1 == "idle");
     let [(node, "running")] = busy[..] else { return None };
-    let is_whole = group.statuses.len() == group.members().len();
-    (is_whole && !idle.is_empty())
+    let all_replied = group.statuses.len() == group.members().len();
+    (all_replied && !idle.is_empty())
         .then(|| format!("no other member waits to run the work: it will stop if {node} does"))
 }

@@ -18,6 +18,7 @@ const BODY_BYTES_MAX: u64 = 256 * 1024 * 1024;
 const ATTEMPTS: u32 = 5;
 /// The wait before the second attempt. It doubles with each further one.
 const BACKOFF: Duration = Duration::from_millis(250);
+/// The limit on the sum of one request's waits between attempts.
 const WAITS_MAX: Duration = Duration::from_secs(60);
 const REDIRECTS_MAX: usize = 10;
 /// Part of the error (status 500) with which Jaeger rejects a page size. A retry cannot help.
@@ -30,6 +31,7 @@ pub(crate) struct Client {
     pub(super) sleep: Box<dyn Fn(Duration)>,
 }
 
+/// A client together with the address of one Jaeger or Tempo.
 #[derive(Clone, Copy)]
 pub(super) struct Backend<'a> {
     client: &'a Client,
@@ -99,16 +101,19 @@ impl Backend<'_> {
         let mut target = Url::parse(&format!("{}{path}", self.address.url))
             .map_err(|error| -> String { failed(&shown, &error) })?;
         let origin = target.origin();
+
         for _ in 0..=REDIRECTS_MAX {
-            let is_own = target.origin() == origin;
-            let url = match is_own {
+            let is_same_origin = target.origin() == origin;
+            let url = match is_same_origin {
                 true => shown.clone(),
                 false => format!(
                     "{shown} (redirected to {}, which gets no --header and no credentials)",
                     target.origin().ascii_serialization()
                 ),
             };
-            let response = self.get(&target, is_own).map_err(|error| failed(&url, &error))?;
+
+            let response =
+                self.get(&target, is_same_origin).map_err(|error| failed(&url, &error))?;
             let header = |name| response.headers().get(name)?.to_str().ok();
             if let Some(location) =
                 header("location").filter(|_| response.status().is_redirection())
@@ -125,6 +130,7 @@ impl Backend<'_> {
         Err(failed(&shown, &format_args!("more than {REDIRECTS_MAX} redirects")))
     }
 
+    /// Sends one request, through a proxy if the environment names one.
     fn get(self, url: &Url, with_secrets: bool) -> Result<Response<Body>, String> {
         let Backend { client, address } = self;
         let mut request = client.agent.get(url.as_str()).header("accept", "application/json");
@@ -133,14 +139,18 @@ impl Backend<'_> {
                 request = request.header(name, value);
             }
             // The header wins, as it does with curl.
-            let is_given =
+            let has_own_header =
                 client.headers.iter().any(|it| it.0.eq_ignore_ascii_case("authorization"));
-            if let Some(authorization) = address.authorization.as_ref().filter(|_| !is_given) {
+            if let Some(authorization) = address.authorization.as_ref().filter(|_| !has_own_header)
+            {
                 request = request.header("authorization", authorization);
             }
         }
+
         let env = |name: &str| std::env::var(name).ok();
         let Some(Proxy { variable, proxy }) = proxy(url, env)? else {
+            // As with curl, only the lower-case variable counts. Say so if that may explain a
+            // failure.
             let is_ignored = url.scheme() == "http" && env("http_proxy").is_none();
             let is_ignored = is_ignored && env("HTTP_PROXY").is_some_and(|it| !it.is_empty());
             let hint = if is_ignored { " (HTTP_PROXY is not used: set http_proxy)" } else { "" };

@@ -1,4 +1,8 @@
 //! Searches Jaeger through its v3 API, or where that is absent through the internal API of its UI.
+//!
+//! Jaeger searches one service at a time, and optionally one *operation*, which is a span name. A
+//! *page* is the response to one search. `Pager` repeats a search in shorter ranges until no page
+//! is full.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
@@ -155,11 +159,12 @@ pub(super) fn search(
     Ok(())
 }
 
+/// Detects the API that this Jaeger has, and lists its services.
 fn services(backend: Backend<'_>) -> Result<(Api, BTreeSet<String>), String> {
     let reply = backend.fetch("/api/v3/services")?;
     // Some releases answer an unknown path with the page of the UI.
-    let is_page = reply.status.is_success() && reply.body.trim_ascii_start().starts_with(b"<");
-    if reply.status != 404 && !is_page {
+    let is_html = reply.status.is_success() && reply.body.trim_ascii_start().starts_with(b"<");
+    if reply.status != 404 && !is_html {
         return Ok((Api::V3, names(&reply)?));
     }
     let reply = backend.fetch("/api/services")?;
@@ -194,7 +199,7 @@ fn searches<'o>(
     operations: &'o BTreeSet<String>,
 ) -> Vec<Search<'o>> {
     let names = operations.iter().map(String::as_str);
-    let is_of_members = names.clone().all(|name| name.starts_with("raft."));
+    let has_only_member_spans = names.clone().all(|name| name.starts_with("raft."));
     let is_of_agent = |name: &str| {
         AGENT_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
             || AGENT_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
@@ -203,6 +208,7 @@ fn searches<'o>(
         name.starts_with("raft.") && *name != HEARTBEAT && !WITHOUT_RECORDS.contains(name)
     };
     let shows_loss = |name: &&str| LOSS_SPANS.contains(name) || name.starts_with("raft.leadership");
+
     let wanted: Vec<Option<&str>> = match subject {
         TraceKind::Elections(_) => names.filter(is_of_election).map(Some).collect(),
         TraceKind::HeartbeatGaps => names.filter(|name| *name == HEARTBEAT).map(Some).collect(),
@@ -210,6 +216,8 @@ fn searches<'o>(
         TraceKind::Agents if names.clone().any(is_of_agent) => vec![None],
         TraceKind::Agents => names.filter(shows_loss).map(Some).collect(),
     };
+
+    // A span without duration overlaps the range only if it starts there. Others may start earlier.
     let (instants, others): (Vec<_>, Vec<_>) = wanted.into_iter().partition(|name| {
         name.is_some_and(|name| INSTANTS.iter().any(|prefix| name.starts_with(prefix)))
     });
@@ -218,8 +226,9 @@ fn searches<'o>(
         Vec::from_iter(instants.into_iter().map(|operation| Search { operation, starts }));
     for starts in subject.overlapping(range) {
         // If the service has only members' spans, one search finds all long ones.
-        let is_one = starts.min_duration.is_some() && is_of_members && others.len() > 1;
-        let operations = if is_one { &[None][..] } else { &others };
+        let can_combine =
+            starts.min_duration.is_some() && has_only_member_spans && others.len() > 1;
+        let operations = if can_combine { &[None][..] } else { &others };
         searches.extend(operations.iter().map(|&operation| Search { operation, starts }));
     }
     searches
@@ -237,6 +246,8 @@ impl Pages<'_> {
             Err(error) if is_too_deep => return Ok(Page::TooLarge(error)),
             reply => reply?,
         };
+
+        // Collect each batch's span IDs, each trace's extent, and the starts of the matching spans.
         let (mut batches, mut matches) = (Vec::new(), Vec::new());
         let mut traces: BTreeMap<String, Extent> = BTreeMap::new();
         for text in self.api.batches(&reply)? {
@@ -256,10 +267,14 @@ impl Pages<'_> {
             }
             batches.push((text.get(), ids));
         }
+
+        // A page that is cut off at the very end of its range covers no time, so it counts as full.
         let cut = cut_off(matches, &traces, limit);
         if traces.len() >= limit || cut >= Some(search.starts.range.until) {
             return Ok(Page::Full(traces.into_values().filter_map(|trace| trace.start).collect()));
         }
+
+        // Keep the batches with an unseen span of a trace that reaches into the range.
         let mut new = Vec::new();
         for (text, ids) in batches {
             let before = self.known.len();
@@ -297,6 +312,7 @@ fn cut_off(
 }
 
 impl Api {
+    /// Returns the URL path that lists a service's operations.
     fn operations(self, service: &str) -> String {
         match self {
             Api::V3 => format!("/api/v3/operations?service={}", percent_encoded(service)),
@@ -304,6 +320,7 @@ impl Api {
         }
     }
 
+    /// Returns the URL path and query of a search for at most `limit` traces.
     fn search(self, service: &str, search: Search<'_>, limit: usize) -> String {
         let Search { operation, starts: StartFilter { range, min_duration } } = search;
         let min_duration = min_duration.map(|min_duration| format!("{}s", min_duration.as_secs()));
@@ -334,6 +351,7 @@ impl Api {
         }
     }
 
+    /// Splits a search response into the unparsed JSON of each `Batch`.
     fn batches(self, reply: &Reply) -> Result<Vec<&RawValue>, String> {
         if self == Api::V1 {
             let listed =

@@ -40,6 +40,8 @@ pub(super) fn proxy(
 fn is_exempt(url: &Url, list: &str) -> bool {
     let entries = list.split([',', ' ', '\t']).filter(|entry| *entry != "*");
     let entries: Vec<&str> = entries.map(|entry| entry.trim_end_matches('.')).collect();
+
+    // Only the matcher's `no_proxy` rules are used, so its proxy is a placeholder.
     let matcher = Matcher::builder().all("http://proxy").no(entries.join(",")).build();
     let host = format!("http://{}", url.host_str().unwrap_or_default().trim_end_matches('.'));
     list == "*" || host.parse().is_ok_and(|host| matcher.intercept(&host).is_none())

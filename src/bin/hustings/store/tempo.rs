@@ -120,6 +120,7 @@ struct Fetched {
     batches: Vec<IgnoredAny>,
 }
 
+/// Passes the traces of `subject` that overlap `range` to `each`, as JSON.
 pub(super) fn search(
     backend: Backend<'_>,
     subject: TraceKind<'_>,
@@ -136,12 +137,15 @@ pub(super) fn search(
         }
         TraceKind::Agents => return fetch(backend, AGENTS, subject, range, each),
     };
+
+    // Fetch whole traces for all but `raft.alive` spans and the heartbeats that ended no gap.
     let others = format!(
         "{cluster} && name != \"{ALIVE_SPAN}\" && name != \"{HEARTBEAT}.request\" \
          && (name != \"{HEARTBEAT}\" || span.raft.heartbeat.gap != nil)"
     );
     fetch(backend, &others, subject, range, each)?;
 
+    // Rebuild the `raft.alive` spans from the search results alone.
     let selected: Vec<String> = SELECTED.iter().map(|name| format!("span.{name}")).collect();
     let alive_query =
         format!("{{ {cluster} && name = \"{ALIVE_SPAN}\" }} | select({})", selected.join(", "));
@@ -199,6 +203,7 @@ fn find(
             Err(error) if reply.error_contains("max limit") => return Ok(Page::TooLarge(error)),
             found => found?,
         };
+
         if traces.len() >= limit {
             let starts = traces.iter().map(|trace| trace.start_time_unix_nano);
             return Ok(Page::Full(starts.filter(|start| *start > 0).collect()));

@@ -1,4 +1,8 @@
 //! Turns successive surveys into lines of text, and folds the changes that retries cause.
+//!
+//! A *survey* is one poll of all members, and a *fact* the state of one subject in it, such as a
+//! member's role. Work that keeps failing changes leaders and roles with each retry. To *fold*
+//! those changes is to print a periodic count of the failures instead.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -28,6 +32,7 @@ pub(crate) struct ChangeLog {
 struct FailureRun {
     /// The number of failures that each member last reported.
     counters: BTreeMap<NodeId, u64>,
+    /// The failures since the last summary, whose time and work state follow.
     unreported: u64,
     reported_at: Duration,
     reported_work: Work,
@@ -42,6 +47,8 @@ impl ChangeLog {
             summaries.extend(self.summary(name, group, now).map(|text| line(name, &text)));
         }
 
+        // Report the subjects that have gone, except an overdue job that the next retry brings
+        // back.
         let facts = facts(survey);
         let mut gone = Vec::new();
         self.printed.retain(|subject, (fact, _)| {
@@ -56,7 +63,7 @@ impl ChangeLog {
 
         let mut changed = Vec::new();
         for (subject, fact) in facts {
-            if self.is_news(&subject, &fact, now) {
+            if self.should_print(&subject, &fact, now) {
                 changed.push(line(&subject, &fact.state));
                 self.printed.insert(subject, (fact, now));
             }
@@ -84,7 +91,7 @@ impl ChangeLog {
         (has_changed && now >= run.reported_at + SUMMARY_INTERVAL).then(|| run.report(group, now))
     }
 
-    fn is_news(&self, subject: &str, fact: &Fact, now: Duration) -> bool {
+    fn should_print(&self, subject: &str, fact: &Fact, now: Duration) -> bool {
         let Some((printed, printed_at)) = self.printed.get(subject) else { return true };
         match &fact.topic {
             _ if fact.state == printed.state => false,
@@ -142,6 +149,8 @@ fn counters(group: &Group) -> impl Iterator<Item = (NodeId, u64)> {
 /// Whether a run of failures accounts for who leads. A crash or a lost quorum is never folded.
 fn is_retrying(group: &Group) -> bool {
     let Some(failure) = last_failure(group) else { return false };
+
+    // A failure explains the leader of its own term, and that of the next by a handover.
     let follows_failure = group.leaders().len() <= 1
         && group.leader().is_some_and(|(_, term)| term <= failure.term.saturating_add(1));
     keeps_failing(group) && (follows_failure || failure.ago_ms < HANDOVER_MS_MAX)

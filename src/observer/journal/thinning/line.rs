@@ -1,5 +1,8 @@
 //! Parses the fields of a journal line that thinning depends on. Other fields, such as durations
 //! and progress, may differ between lines that count as repeats.
+//!
+//! *Thinning* replaces repetitive lines with markers. Lines repeat each other if they have the same
+//! *kind*, which is a *key*: a hash of the words that matter.
 
 use std::borrow::Cow;
 
@@ -45,7 +48,9 @@ pub(super) enum Parsed<'a> {
 
 pub(super) struct Line<'a> {
     pub(super) who: Who<'a>,
+    /// The wall-clock time, in Unix nanoseconds.
     pub(super) wall: u64,
+    /// The time on the process's monotonic clock, in nanoseconds.
     pub(super) at: u64,
     pub(super) term: Option<u64>,
     /// The first and last sequence number of the events that it stands for.
@@ -65,6 +70,7 @@ pub(super) enum Body {
         kind: u32,
         vote: Option<u32>,
     },
+    /// A count of events that the writer left out as repeats.
     Repeated,
     Report {
         kind: u32,
@@ -75,6 +81,7 @@ pub(super) enum Body {
     },
 }
 
+/// A sign of life: the report that a member writes every `interval` nanoseconds.
 #[derive(Clone, Copy)]
 pub(super) struct Sign {
     /// The term, a key of role and leader, and whether it is exclusive and works.
@@ -85,6 +92,7 @@ pub(super) struct Sign {
     pub(super) interval: u64,
 }
 
+/// One attempt to run a job.
 pub(super) struct Attempt {
     pub(super) job: u32,
     pub(super) kind: u32,
@@ -112,7 +120,8 @@ pub(super) struct Who<'a> {
     at: Option<u64>,
 }
 
-/// Names and texts may have escapes, so only codes are borrowed.
+/// The fields of all types of line: common ones, then those of signs of life, of other reports, and
+/// of job summaries. Names and texts may have escapes, so only codes are borrowed.
 #[derive(Deserialize)]
 struct Fields<'a> {
     v: u64,
@@ -248,6 +257,7 @@ impl<'a> Fields<'a> {
         // From this delay on, `why` names a stall or a slow link.
         let slow_ms = self.timeout_ms? / 2;
 
+        // `peers` has words such as `b=412`. After `=` come codes, or a round trip in microseconds.
         let mut health = vec![self.conditions.unwrap_or_default(), self.idle.unwrap_or_default()];
         for (peer, known) in
             self.peers.as_deref()?.split(' ').filter_map(|word| word.split_once('='))

@@ -1,5 +1,9 @@
 //! The line that stands for a thinned range. It is a `run` without a term field, which earlier
 //! releases skip. Their `check` then reports the missing events.
+//!
+//! A *thinned range* is a stretch of repetitive journal lines that were omitted, and an `Item`
+//! describes one line. The range is *steady* if none of them shows a change, and otherwise a
+//! *loop*. A `run` line is the header that identifies a member's process.
 
 use serde::Serialize;
 
@@ -55,6 +59,9 @@ impl<'a> Marker<'a> {
     ) -> Option<Marker<'a>> {
         let covered = || omitted.iter().chain([closing]);
         let is_steady = covered().all(Item::is_steady);
+
+        // A steady range must lie between two signs of life, the periodic reports of a member's
+        // state.
         if is_steady && !(opening.is_sign && closing.is_sign) {
             return None;
         }

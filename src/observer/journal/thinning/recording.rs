@@ -1,5 +1,8 @@
 //! Writes the journal lines of one member in virtual time. A real member would take too long to
 //! produce a month of them; `tests/trace/thinned.rs` has shorter runs of real ones.
+//!
+//! This is a fixture for the tests of thinning, which replaces repetitive lines with *markers*. A
+//! *loop* is a fault that keeps recurring.
 
 use std::fmt::Write;
 
@@ -66,6 +69,7 @@ impl Recording {
         self.text[start..].to_owned()
     }
 
+    /// Writes a sign of life and a `round` every five seconds.
     pub(crate) fn repeat(&mut self, seconds: u64, round: Round) {
         for _ in 0..seconds / 5 {
             self.now += 5;
@@ -83,6 +87,7 @@ impl Recording {
         });
     }
 
+    /// Writes a leader's sign of life, its periodic report.
     pub(crate) fn sign(&mut self, stall_ms: u64) {
         let [b, c, ago] = [0; 3].map(|_| self.random.random_range(100..2000));
         let peers = format!(r#""peers":"b={b} c={c}","ago_ms":[{},{ago},null]"#, self.now);
@@ -95,6 +100,7 @@ impl Recording {
         self.report(&format!(r#""work":"failed","ran_ms":4,"failure":"error","text":"{text}""#));
     }
 
+    /// Writes two commits of the job table, the second with the attempt's outcome.
     pub(crate) fn attempt(&mut self, outcome: &str) {
         for attempt in
             [String::new(), format!(r#","job":"report","attempt":1,"outcome":"{outcome}""#)]
@@ -149,6 +155,7 @@ impl Recording {
         );
     }
 
+    /// Writes a `run` line, the header that identifies the process, with extra `fields`.
     fn run(&mut self, fields: &str) {
         let (at, wall) = self.clocks();
         let (names, start) = (self.names(), self.incarnation);
@@ -172,6 +179,7 @@ impl Recording {
         )
     }
 
+    /// Returns the monotonic and the wall-clock time, in nanoseconds.
     fn clocks(&mut self) -> (u64, u64) {
         let at = self.now * SECOND + self.random.random_range(0..10_000_000_u64);
         (at, at + self.offset * SECOND + 123_456_789)

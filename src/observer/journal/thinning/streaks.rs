@@ -1,5 +1,9 @@
 //! Tracks the kinds of line that keep occurring. The archive stores this between rotations, so that
 //! a loop is still known in the next file, and after a restart. Times here are Unix seconds.
+//!
+//! A *kind* is a hash of what a journal line reports, such as "lost peer b", and a *streak* a
+//! series of its occurrences without a long pause. Thinning keeps the ends of a streak, and omits
+//! its middle.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +52,8 @@ struct Texts {
 pub(super) type StreakId = (u32, u64);
 
 impl Streaks {
-    /// Records an occurrence at `wall` nanoseconds. Returns its streak, and whether it is news.
+    /// Records an occurrence at `wall` nanoseconds. Returns its streak, and whether the line must
+    /// stay because it is early in the streak or has a new error text.
     pub(super) fn add(&mut self, kind: u32, wall: u64, text: Option<&str>) -> (StreakId, bool) {
         let now = wall / SECOND;
         let streak = self.kinds.entry(kind).or_default();
@@ -102,7 +107,8 @@ impl Streak {
         now.abs_diff(self.last) > gap_max
     }
 
-    /// Texts with changing numbers use up only the first allowance, so new words are still noticed.
+    /// Returns whether an error text is new, exactly or in its wording. The two are limited
+    /// separately, so texts that differ only in numbers cannot crowd out one with new words.
     fn add_text(&mut self, text: &str, now: u64) -> bool {
         let [exact, wording] = self.texts.get_or_insert_default();
         let words = text.split(' ').filter(|word| !word.bytes().any(|byte| byte.is_ascii_digit()));
@@ -111,6 +117,8 @@ impl Streak {
 }
 
 impl Texts {
+    /// Remembers the hash of a text. Returns `false` if it is known, or exceeds the limit of
+    /// `TEXTS_KEPT`.
     fn add(&mut self, text: u32, now: u64) -> bool {
         let is_full = self.known.len() >= TEXTS_KEPT;
         if self.known.contains(&text) || (is_full && now.abs_diff(self.added_at) < 3600) {

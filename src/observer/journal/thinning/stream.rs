@@ -1,4 +1,9 @@
 //! Decides which lines of one member in one group must stay.
+//!
+//! A journal line that shows a change has a *kind*, and a kind that keeps occurring forms a
+//! *streak*. A line is *notable* near either end of a streak, or beside a break such as a clock
+//! step or a missing *sign of life* (the member's periodic report). Notable lines stay, with those
+//! around them. A *marker* line replaces the others. Times are in nanoseconds.
 
 use std::collections::BTreeMap;
 
@@ -68,15 +73,19 @@ impl Item {
         item
     }
 
+    /// Whether the line shows no change.
     pub(super) fn is_steady(&self) -> bool {
         self.streaks.is_empty()
     }
 }
 
 impl Stream {
+    /// Adds the line with this `number`, and records its kinds in `streaks`.
     pub(super) fn add(&mut self, number: usize, line: &Line<'_>, streaks: &mut Streaks) {
         let mut item = Item::new(number, line);
         let restart = self.follow(&mut item, line);
+
+        // Not `||`: `breaks_vote` must record every vote.
         if self.misses_sign(item.wall) | self.breaks_vote(line) {
             self.interrupt();
         }
@@ -102,7 +111,8 @@ impl Stream {
 
     /// Returns the items of the first `lines` lines of the journal, with `is_kept` set.
     pub(super) fn finish(mut self, lines: usize) -> Vec<Item> {
-        // A fast loop in a small file is not known minutes ahead, and must be thinned all the same.
+        // The end of each streak stays. Limit it in lines as well as in time: a fast loop can fill
+        // a small file within `EDGE`, and would then never be thinned.
         let tail_lines = (lines / 2).max(TAIL_LINES_MIN);
         for item in &mut self.items {
             let mut ends = item.streaks.iter().filter_map(|streak| self.ends.get(streak));
@@ -145,13 +155,15 @@ impl Stream {
         Some(key(["restart", clock, if is_same_disk { "" } else { "other disk" }]))
     }
 
+    /// Whether the next sign of life is more than half an interval late.
     fn misses_sign(&self, wall: u64) -> bool {
         self.sign.is_some_and(|(sign, at)| {
             wall.saturating_sub(at) > sign.interval.saturating_add(sign.interval / 2)
         })
     }
 
-    /// Whether the term fell (S4), or the vote changed within it (S5).
+    /// Whether the term fell, or the vote changed within a term. Both violate safety rules (S4 and
+    /// S5), so `hustings check` must see these lines.
     fn breaks_vote(&mut self, line: &Line<'_>) -> bool {
         let Body::Event { vote, .. } = line.body else { return false };
         let Some((term, former)) = self.vote.replace((line.term, vote)) else { return false };
@@ -183,7 +195,8 @@ impl Stream {
     }
 }
 
-/// A loop in one group must not hide the first failure in another.
+/// Makes a kind specific to the line's member and group, so that a loop in one group does not hide
+/// the first failure in another.
 fn scoped(kind: u32, line: &Line<'_>) -> u32 {
     kind.wrapping_add(key(line.who.stream().iter().map(|name| &**name)))
 }
