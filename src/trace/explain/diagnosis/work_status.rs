@@ -56,7 +56,7 @@ impl WorkStatus {
             }
             (_, Some(run)) => (WorkState::Running, Some((run.from, run.has_start))),
             (Some(gap), None) if gap.after.is_none() && is_shown(history, gap) => {
-                (WorkState::Absent, Some((gap.from, gap.before == Some(Work::Running))))
+                (WorkState::Absent, Some(absent_since(history, gap)))
             }
             (_, None) if history.is_stopped() && history.silent().is_empty() => {
                 (WorkState::Absent, Some((end, false)))
@@ -99,4 +99,13 @@ impl WorkStatus {
 /// Whether the records show that the work is absent, and do not merely lack it.
 fn is_shown(history: &History, gap: &Gap) -> bool {
     !gap.at_least.is_zero() || !gap.failures.is_empty() || history.is_stopped()
+}
+
+/// Returns since when no work has run, and whether it is known to have run until then. A gap can
+/// join failures between which the work ran for a while.
+fn absent_since(history: &History, gap: &Gap) -> (Moment, bool) {
+    match history.work.iter().rfind(|stretch| stretch.work == Work::Running) {
+        Some(last) if last.until > gap.from => (last.until, true),
+        _ => (gap.from, gap.before == Some(Work::Running)),
+    }
 }
