@@ -3,6 +3,10 @@
 //!
 //! Counts are entries of the stored task's context, because a new field would break formats without
 //! field names, such as bincode. Earlier releases ignore the entries that they do not know.
+//!
+//! A *task* is an agent's job that the application stores, so that the next leader can resume it.
+//! It consists of named *steps*, and its *context* is a map of strings. `stored_attempt.rs` runs
+//! the attempts.
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
@@ -15,7 +19,8 @@ use crate::clock;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Failures {
     steps: Arc<Mutex<BTreeMap<String, History>>>,
-    /// Held while the application saves the task. It guards no data, so `Task` is unwind safe.
+    /// Held while the application saves the task, so that with concurrent steps an older copy
+    /// cannot overwrite a newer one. It guards no data, so `Task` is unwind safe.
     pub(super) saving: Arc<AssertUnwindSafe<tokio::sync::Mutex<()>>>,
 }
 

@@ -1,6 +1,10 @@
 //! Sends requests. Untraced heartbeats go straight to the transport. Every other request gets a
 //! short task, so that a dead peer delays no other. A *poll* is a group's vote requests or probes
 //! in flight. A *probe* is a pre-vote that the driver sends only to see who answers.
+//!
+//! Outcomes return to the driver's loop as `Mail`, and a `group` is an index into its groups. The
+//! *trace contexts* of a traced request come from the observer thread, so it waits briefly for
+//! them. A *stray* reply is one from another node or cluster than was asked.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -114,7 +118,9 @@ impl Calls {
         let resignation_guard = if ends_leadership { self.resignation_guard(group) } else { None };
         let is_ballot = Ballot::of(request.body.kind()).is_some();
         let poll = if is_ballot { Some(self.poll(group)) } else { None };
-        // `finish` waits for the tokens, and a silent leader must not delay the exit further.
+        // A follower that shuts down asks its leader whether the quorum can do without it. That
+        // call holds no token: `finish` waits for the tokens, and a silent leader must not delay
+        // the exit.
         let token = (!request.asks_to_leave()).then_some(token);
         let timer = self.round_trip_timer(group, &request);
 

@@ -34,6 +34,7 @@ pub(super) async fn execute(
             Ok(format!("{me} has resigned"))
         }
         Order::ClearJobs => {
+            // The job table is the group's proclaimed value.
             elector.proclaim("").await.map_err(|error| error.to_string())?;
             // This fails only if leadership has ended: the scheduler may have resigned first.
             let _ = elector.resign().await;
@@ -240,6 +241,7 @@ async fn apply(elector: &Elector, change: Change<'_>) -> Result<Applied, Members
     let until = clock.now() + EXCLUSIVE_WAIT;
     loop {
         let done = try_apply(elector, change).await;
+        // Whether the refusal may only mean that this leader is new.
         let is_early = match done {
             Err(
                 MembershipError::NotLeader { .. }
@@ -254,6 +256,7 @@ async fn apply(elector: &Elector, change: Change<'_>) -> Result<Applied, Members
             return done;
         }
 
+        // A former lease may last for one lease grant (`promise`), so that is added to the wait.
         if clock.now() >= until {
             let promise = elector.collective_state().await.map(|state| state.promise);
             if clock.now() >= until + promise.unwrap_or_default() {

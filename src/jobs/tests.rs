@@ -1,4 +1,7 @@
 //! Tests of the pure parts. `tests/testing/schedules.rs` runs jobs on a cluster.
+//!
+//! This file has their fixture. A `Plan` declares the jobs, the `Table` is their replicated state,
+//! and a `Machine` (`machine.rs`) is one leader's scheduling logic.
 
 mod clocks;
 mod promise;
@@ -21,6 +24,7 @@ fn at(text: &str) -> WallTime {
     humantime::parse_rfc3339(text).unwrap().into()
 }
 
+/// Returns a plan of (name, schedule) pairs, with no timeout or number of attempts set.
 fn plan(jobs: &[(&str, &str)]) -> Plan {
     let mut plan = Plan::default();
     for (name, schedule) in jobs {
@@ -48,6 +52,7 @@ impl Leaders {
         leaders
     }
 
+    /// Replaces the leader with a new one, which starts from the committed table.
     fn elect(&mut self, plan: &Plan) {
         self.term += 1;
         self.machine = Machine::new(plan, &self.committed, self.term, self.now);
@@ -65,10 +70,12 @@ impl Leaders {
         self.now = Now { wall: self.now.wall + time, monotonic: self.now.monotonic + time };
     }
 
+    /// Sets the wall clock back. The monotonic clock is unchanged.
     fn step_back(&mut self, time: Duration) {
         self.now.wall.0 -= time.as_secs() * 1000;
     }
 
+    /// Commits and returns the attempts that are due, as a leader that may start scheduled jobs.
     fn start(&mut self) -> Vec<Start> {
         let starts = self.machine.propose(self.now, true);
         self.commit();

@@ -1,6 +1,10 @@
 //! The rounds of pre-votes and votes in one election attempt, for pre-candidate and candidate. The
 //! *record* is the single replicated log entry, which holds the membership. Ids such as V6 name
 //! rules in `src/properties.md`.
+//!
+//! `Common` is the node's state that all roles share. The *succession delay* (`succession.rs`)
+//! staggers campaigns: a node waits one `succession_slot` for each rank before its own. A node
+//! *without work* is one that is not willing to lead.
 
 use std::time::Duration;
 
@@ -148,6 +152,7 @@ impl Round {
     fn free_at(&self, needed: usize) -> Option<Time> {
         let mut times: Vec<Time> =
             self.answers.iter().filter_map(|(_, answer)| answer.may_grant_at()).collect();
+        // The `needed`-th smallest.
         within(&mut times, needed)
     }
 }
@@ -298,7 +303,8 @@ impl Campaign {
 }
 
 impl Campaign {
-    /// Ends a lost campaign. The next starts at `retry_at`, or after an election timeout.
+    /// Ends a lost campaign. The next starts at `retry_at`, or after an election timeout. Returns
+    /// that time and its trigger, for the follower that this node becomes.
     pub(super) fn end(
         &self,
         common: &mut Common,

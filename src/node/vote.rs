@@ -2,6 +2,10 @@
 //! whenever the vote would be. The *record* is the single replicated log entry, which holds the
 //! membership. A *promise* is a lease grant, and a *start* is one run of a process on a disk. Ids
 //! such as S9 name rules in `src/properties.md`.
+//!
+//! An `Instance` identifies a start. A *probe* is a pre-vote without a `last` record, which is
+//! never granted. `hard` is the term, vote and record in memory, and `storage.durable` what the
+//! disk has of them.
 
 use std::time::Duration;
 
@@ -154,11 +158,14 @@ impl Common {
 impl Node {
     /// Dissertation §9.6: replies with the verdict that a vote would get.
     pub(super) fn receive_pre_vote(&mut self, request: &PendingRequest, last: Option<RecordId>) {
-        // The candidate probes a voter whose vote is late.
+        // A candidate probes a voter whose vote is late. This refusal tells it that the vote is
+        // still being written.
         if last.is_none() && self.common.is_writing_vote_for(request) {
             return self.refuse_vote(request, &Reason::StorageStalled.into());
         }
 
+        // While a slow vote is being written or on its way, a pre-vote for a later term is refused,
+        // so that the current election can finish (`slow_vote.rs`).
         let is_deferred = last.is_some() && self.common.defers_pre_vote(request);
         let candidacy = Candidacy {
             candidate: &request.sender(),

@@ -41,7 +41,8 @@ impl JobSummary {
         parsed.get_or_init(parse).as_ref()
     }
 
-    /// The jobs that the last scheduler has declared.
+    /// The jobs that the last leader's application has declared. The table also keeps jobs that are
+    /// no longer declared.
     pub(crate) fn declared(&self) -> impl Iterator<Item = (&String, &Entry)> {
         let jobs = self.table().into_iter().flat_map(|table| &table.jobs);
         jobs.filter(|(_, entry)| entry.undeclared.is_none())

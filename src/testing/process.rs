@@ -1,4 +1,7 @@
 //! A `TestCluster` member's process: tasks that are paused and killed together, on tokio's clock.
+//!
+//! The library gets its time, randomness, tasks and threads from a `Clock`. `Process` supplies them
+//! through the trait `Simulated` (`src/clock.rs`), and so controls everything that a member runs.
 
 use std::future::{Future, pending, poll_fn, ready};
 use std::panic::{AssertUnwindSafe, catch_unwind};

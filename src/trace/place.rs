@@ -9,6 +9,8 @@ pub(super) struct Place {
 }
 
 impl Place {
+    /// Returns the position of a record. `span` is its trace id and span id, if it came from a
+    /// span.
     pub(super) fn source(&self, span: Option<(u128, u64)>) -> Source {
         Source { file: self.file.clone(), line: self.line, span }
     }
@@ -18,6 +20,8 @@ impl Place {
         Flaw { file: self.file.clone(), line: self.line, reason, torn: false }
     }
 
+    /// Returns the flaw for invalid JSON. A truncated line is marked `torn`, which `check`
+    /// tolerates by default because a crash leaves one.
     pub(super) fn no_json(&self, error: &serde_json::Error) -> Flaw {
         if error.is_eof() {
             let reason = "is truncated: its writer died while writing it, or the file was cut";
@@ -26,6 +30,7 @@ impl Place {
         self.flaw(format!("is not usable JSON: {error}"))
     }
 
+    /// Returns the flaw for input in no known format.
     pub(super) fn unknown(&self) -> Flaw {
         self.flaw("is not a journal line, OTLP, or a Jaeger or Tempo response")
     }

@@ -2,6 +2,8 @@
 //!
 //! Only length-delimited fields are listed. Numbers need no limit, and the decoder ignores unknown
 //! fields. Errors call `newer_start` "outlived" and `leader_hint` "hearsay".
+//!
+//! The tables mirror the protobuf messages in `wire/proto.rs`, by field number.
 
 use super::{ADDRESSES_LEN_MAX, WireError};
 use crate::message::{ADVERTISED_LEN_MAX, STATUS_LEN_MAX};

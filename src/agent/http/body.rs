@@ -1,4 +1,8 @@
-//! A request body that fails once its leader is superseded, so no handler awaits a frozen sender.
+//! A request body that can be cut off, for the fencing middleware in `agent/http.rs`.
+//!
+//! A leader may freeze halfway through sending a request, and the handler would keep waiting for
+//! the rest. So the middleware fails the body when a newer leader supersedes the sender, or the
+//! client is gone.
 
 use std::any::Any;
 use std::pin::Pin;

@@ -1,4 +1,8 @@
 //! The admin commands `transfer`, `resign`, `campaign`, `add-member` and `remove-member`.
+//!
+//! Each becomes an `Order`, which a member executes in `elector/admin_commands.rs`. Any member's
+//! address will do: a command that needs the leader is sent there. `admin/groups.rs` handles
+//! `--all-groups`.
 
 mod groups;
 

@@ -1,4 +1,9 @@
 //! `hustings check` verifies the safety rules, and `hustings who` counts the votes of a term.
+//!
+//! `Input` (`input.rs`) reads the journals and traces, and the library's `trace/check.rs` judges
+//! them. A journal is *missing* if a member sent none, and no other input has its records. The
+//! argument `None` to `Input`'s methods means no restriction to one trace or group. `Verdict` sets
+//! the exit status.
 
 use std::io::{self, Write};
 
@@ -138,6 +143,8 @@ pub(crate) fn who(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
     })
 }
 
+/// `elected` have a quorum of the known votes, and `claimed` were recorded as leading. A vote is
+/// `confirmed` if the voter recorded it, and not only the candidate.
 fn ballots_json(ballots: &Ballots) -> Value {
     let Ballots { cluster, group, term, votes, voters, elected, claimed } = ballots;
     let names = |names: &[Name]| names.iter().map(|name| &**name).collect::<Value>();

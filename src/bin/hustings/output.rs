@@ -24,6 +24,8 @@ impl<W: Write> Escaped<W> {
     }
 
     fn write_text(&mut self, text: &str) -> io::Result<()> {
+        // `printable` decides: it escapes controls, line separators and bidirectional overrides,
+        // with a backslash.
         let is_unsafe = |c: char| match c {
             '\n' | '\t' | ' '..='~' => false,
             _ => printable(c.encode_utf8(&mut [0; 4])).starts_with('\\'),

@@ -1,4 +1,8 @@
 //! Finds the reason for each handover, which the core's events do not carry.
+//!
+//! The driver calls `plan` before it asks the core for a handover, and `record` with the events of
+//! a step. `GuardRevoked` is the event with which the leader withdraws its work's permission to
+//! act.
 
 use crate::event::{Event, EventKind, Revocation, TransferCause};
 use crate::observer::HandoverReason;
@@ -38,6 +42,7 @@ impl Handovers {
                 Revocation::WorkEnded | Revocation::WorkStalled => Some(HandoverReason::Failure),
                 Revocation::ShuttingDown => Some(HandoverReason::Shutdown),
                 Revocation::StorageStalled => Some(HandoverReason::Storage),
+                // The leadership was lost, and not handed over.
                 Revocation::LeaseLapsed => None,
             },
             _ => None,

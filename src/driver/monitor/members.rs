@@ -1,5 +1,9 @@
 //! Builds the status of all members from the peer table, and decides when to publish it. A member
 //! on *standby* is drained or a witness: it votes, but runs none of the application's work.
+//!
+//! The result is a `CollectiveState` (`observer/collective.rs`), which is published to the
+//! observers. The *status text* is a free text from the application or its work. A follower sends
+//! it to the leader in its replies to heartbeats.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -160,6 +164,7 @@ impl MemberMonitor {
             return None;
         }
 
+        // Only an established leader, whose no-op is committed, publishes changes of the members.
         let leads = node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
         if self.status_is_new || (leads && self.has_changed(now, node, peers)) {
             return Some(self.take_state(now, node, peers));

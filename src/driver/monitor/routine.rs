@@ -3,6 +3,9 @@
 //!
 //! **Invariant:** an event that could show a broken rule is never routine. The exception is
 //! `Committed`, whose record the summaries keep.
+//!
+//! The *job table* is the state of all scheduled jobs, stored as the record's proclaimed value. A
+//! *step* is one call of `Node::step`. An event that is not routine is *kept*: recorded in full.
 
 use std::sync::Arc;
 
@@ -23,7 +26,9 @@ pub(super) struct RoutineSteps {
 }
 
 /// The newest record, request, call, write and vote whose events were not routine, and so were
-/// kept. If the start of an operation was kept, its end is kept too.
+/// kept. If the start of an operation was kept, its end is kept too. Ids only rise, so an id above
+/// the one here belongs to an operation that began as routine. A request is outgoing, and a call
+/// incoming.
 #[derive(Debug, Clone, Default)]
 struct Kept {
     record: Option<RecordId>,

@@ -4,6 +4,9 @@
 //! The core asks only the listed nodes, and the list may be older than the cluster. So a member
 //! first listens for other nodes, and never bootstraps once one has shown a record. A new group
 //! beside existing ones takes their members instead of the list's.
+//!
+//! The *list* is the configured members. A *holder* is another node that has shown a record. To
+//! *probe* a node is to ask for its record with a pre-vote, which changes no state.
 
 use std::time::Duration;
 

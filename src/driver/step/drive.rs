@@ -1,5 +1,9 @@
 //! Serves a group's deadline, starts its work (the leader-only user code), reports its willingness
 //! to lead, and sends probes: pre-votes that change no state, and only show who answers.
+//!
+//! `GroupMut` (`driver/step.rs`) is one group with the I/O that all groups share. Its `step` gives
+//! the core an input and carries out the output, and `schedule` sets the group's next deadline.
+//! `Err(HasLeft)` means that the group has stopped for good.
 
 use super::{GroupMut, HasLeft};
 use crate::driver::peers::{is_member, other_members};
@@ -24,13 +28,16 @@ impl GroupMut<'_> {
             return Err(HasLeft);
         }
 
+        // A deadline that is served much too late shows that this process was paused.
+        // `notice_pause` tells the core.
         let deadline = self.io.deadlines.get(self.group.index);
         if self.group.notice_pause(now, deadline, &mut self.io.out) {
             self.io.has_paused = true;
             self.process_output(now)?;
         }
 
-        // If too many groups campaign at once, every reply comes too late.
+        // If too many groups campaign at once, every reply comes too late. So a follower without
+        // work is queued while many groups await their first reply.
         if self.group.can_wait() && self.io.calls.is_saturated() {
             self.io.deadlines.enqueue(self.group.index);
             return Ok(());
@@ -39,24 +46,31 @@ impl GroupMut<'_> {
         if self.group.drain_expired(now) {
             self.step(Input::DrainExpired)?;
         }
+        // A core without a record must know before the tick whether it may bootstrap.
         self.update_consent(now);
         if self.group.node_deadline() <= now {
             self.step(Input::Tick)?;
         }
 
+        // Forget old failures of the work. `drive_maintenance` then begins any handover that is
+        // due.
         self.group.lifecycle.expire(now);
         self.drive_maintenance()?;
         self.drive_willingness()?;
         self.drive_work()?;
 
+        // Publishes readiness and conditions.
         self.drive_diagnosis(now);
         self.schedule(now);
         Ok(())
     }
 
     /// Gives the leadership to the waiting API calls, and tells the core if that starts the work.
+    /// If work already runs, a call joins it: all work of a term shares one *guard*, whose drop
+    /// reports the end of the work (`driver/lease/guard.rs`).
     pub(in crate::driver) fn drive_work(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
+        // A shutdown may have been put off while this node was admitting a disk.
         if self.group.resumes_shutdown(now) {
             self.step(Input::Shutdown)?;
         }
@@ -74,6 +88,7 @@ impl GroupMut<'_> {
         Ok(())
     }
 
+    /// Tells the core if this member's willingness to lead has changed.
     pub(in crate::driver) fn drive_willingness(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
         match self.group.willingness_input(now) {
@@ -97,6 +112,7 @@ impl GroupMut<'_> {
     /// peer may have lost its disk, and with a list that lacks this member it might bootstrap anew.
     pub(in crate::driver) fn probe_if_added(&mut self, peer: &NodeId) {
         let node = &self.group.node;
+        // `has_own`: this member's address is among those learned from membership changes.
         let is_added = node.config().join_existing || self.io.addresses.has_own();
         let lists_peer =
             node.hard_state().record.as_ref().is_some_and(|record| record.member(peer).is_some());

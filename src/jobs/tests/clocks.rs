@@ -1,4 +1,9 @@
-//! Wrong clocks.
+//! Tests that schedules recover from a leader with a wrong wall clock, and repeat no run.
+//!
+//! `Leaders` (`jobs/tests.rs`) starts at 2026-01-01T00:00:00Z. `elect` replaces the leader,
+//! `step_back` sets the wall clock back, and `run(count, step)` advances `count` times and returns
+//! the due times that ran. `clock_fault` is the job table's note of a wrong clock, and
+//! `should_hand_over` means that the leader suspects its own.
 
 use super::{DAY, HOUR, Leaders, MINUTE, at, plan};
 

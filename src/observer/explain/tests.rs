@@ -1,4 +1,5 @@
-//! Tests the summaries and trees of scripted event sequences.
+//! Tests `Recent` (`observer/explain.rs`), the observer that summarizes a node's last elections.
+//! Each test feeds it scripted events, and checks the summary or the tree that it prints.
 
 use super::*;
 use crate::event::{
@@ -27,7 +28,8 @@ fn evidence(votes: &[(&str, VoterAnswer)]) -> ElectionEvidence {
     }
 }
 
-/// Feeds events as one node would, with microseconds for time.
+/// Feeds events as one node would, with microseconds for time. `ask` and `reply` are a candidate's
+/// side of a request, and `asked` and `answer` a voter's.
 struct Feeder {
     recent: Recent,
     who: Arc<Identity>,

@@ -21,7 +21,8 @@ pub(super) struct Summary {
     pub(super) who: Arc<Identity>,
     #[serde(skip)]
     pub(super) at: Time,
-    /// Earlier releases skip a line that has neither `term` nor `in_term`.
+    /// The term. It has its own name so that earlier releases skip the line, as they do any that
+    /// has neither `term` nor `in_term`.
     jobs_term: Term,
     /// The sequence numbers of the first and the last omitted event.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -46,6 +47,7 @@ pub(super) struct AttemptFields {
     error: Option<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     gave_up: bool,
+    /// The number of due times that were missed just before this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     missed: Option<u64>,
 }

@@ -42,8 +42,10 @@ impl LinkOptions {
     }
 }
 
+/// The behavior of one disk. A *slot* is one of the two stored copies of a node's state.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct DiskOptions {
+    /// The duration of a write.
     pub(crate) write: (Duration, Duration),
     /// The probability that a write takes longer than `write`.
     pub(crate) slow: f64,

@@ -1,5 +1,9 @@
 //! The simulated clock, random numbers and threads of a process, as implementations of `Simulated`.
 //! Each thread is a *lane* of the simulator's single executor.
+//!
+//! `Simulated` (`src/clock.rs`) is the trait through which the library uses them. The executor
+//! keeps true time. A host's `Clock` may differ: `read` converts true time to its reading, and
+//! `when` back.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -55,7 +59,8 @@ impl Machine {
             .collect()
     }
 
-    /// See [`Executor::stall_status`].
+    /// Returns whether the driver, the writer and the user's runtime are all running, and for how
+    /// long the driver has been stalled.
     pub(super) fn stall_status(&self) -> (bool, Duration) {
         self.executor.stall_status(&lock(&self.threads), self.user)
     }

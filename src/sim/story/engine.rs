@@ -26,6 +26,7 @@ pub(crate) struct Engine {
     pub(crate) et: Duration,
     /// The number of bootstrap members. The other hosts are spares.
     pub(crate) founders: usize,
+    /// The recovery times that the run has measured.
     pub(crate) figures: Figures,
     /// The number of disks that `lose` has wiped.
     pub(crate) losses: usize,
@@ -41,7 +42,7 @@ pub(crate) struct Engine {
     pub(super) links_changed: Time,
     /// Whether a leader was confirmed since the last command that could disturb it.
     pub(super) settled: bool,
-    /// The leaders and their terms at the mark, if the cluster was `settled` then.
+    /// The leaders and their terms at the last `mark` command, if the cluster was `settled` then.
     pub(super) marked: Option<Vec<(usize, Term)>>,
 }
 
@@ -141,6 +142,7 @@ impl Engine {
             Command::Inject(inject) => self.inject(inject),
             Command::Calm => self.calm(),
             Command::Run(duration) => cluster.run_for(*duration),
+            // Checks a liveness rule: see `require.rs`.
             Command::Require(require) => self.require(*require),
             Command::Mark => self.marked = self.settled.then(|| self.leaders()),
             Command::Set | Command::Show(_) | Command::RunUntil(..) | Command::Expect(_) => {}
@@ -178,6 +180,8 @@ impl Engine {
             let lost = others.filter(|other| !admitted(*other)).count();
             !voters.contains(own) || lost < voters.len() - majority(voters.len())
         };
+        // Any record that a process or a disk holds may come into force, so each must keep a
+        // quorum.
         if self.bootstrapped && self.memberships().iter().all(tolerates_loss) {
             self.cluster.wipe(at);
             self.losses += 1;

@@ -1,4 +1,6 @@
 //! Evaluates the `expect` and `run until` conditions of a *story* (a simulator script).
+//!
+//! A `Fact` (`command.rs`) is one parsed condition. It names nodes by their index in the cluster.
 
 use super::command::{Compare, EventText, Expectation, Fact};
 use crate::event::{Event, EventKind, Role};
@@ -67,6 +69,7 @@ impl Evaluator<'_> {
                 let seen = cluster.node(*node).and_then(|node| node.leader());
                 (seen == Some(cluster.name(*leader)), format!("follows {}", shown(seen)))
             }
+            // The node has learned of the leader from a peer.
             Fact::Hears(node, leader) => {
                 let seen = cluster
                     .node(*node)
@@ -82,6 +85,7 @@ impl Evaluator<'_> {
                     cluster.node(*node).and_then(|node| node.hard_state().voted_for.as_ref());
                 (seen == Some(cluster.name(*whom)), format!("voted for {}", shown(seen)))
             }
+            // `votes_above` is unset until the node's disk is admitted.
             Fact::Amnesiac(node) => {
                 let seen =
                     cluster.node(*node).is_some_and(|node| node.hard_state().votes_above.is_none());

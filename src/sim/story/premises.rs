@@ -46,6 +46,7 @@ impl Engine {
                 let writes_succeed = disk.fail + disk.full == 0.0;
                 let clock_ok = host.clock.ppm().unsigned_abs() <= drift;
                 let disk_ok = !host.failed || host.process.is_none();
+                // The host claims no false protocol version, and its work does not end by itself.
                 let healthy =
                     disk_ok && host.version.is_none() && host.user.options.length.is_none();
                 links_ok && writes_succeed && clock_ok && healthy && !cluster.is_paused(at)
@@ -107,7 +108,8 @@ impl Engine {
         on_disk.chain(in_memory).map(voters).collect()
     }
 
-    /// V4 and V5: whether no node has reached a majority for so long that all must have noticed.
+    /// Whether no node has reached a majority for so long that all must have noticed. Then terms
+    /// must not rise (V4), and no node may lead (V5).
     pub(super) fn lacks_quorum(&mut self) -> bool {
         let reached = |voters: &BTreeSet<NodeId>, at: usize| {
             let voting = |to: &usize| voters.contains(self.cluster.name(*to));

@@ -1,4 +1,7 @@
 //! Runs the commands of a *story* (a simulator script), and writes the events below each command.
+//!
+//! `Engine` (`engine.rs`) executes the commands that act on the cluster. `Runner` adds those that
+//! inspect it: `expect`, `run until` and `show`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -18,6 +21,8 @@ const LINES_MAX: usize = 50;
 const HEAD: usize = 34;
 const TAIL: usize = 12;
 
+/// Returns the script with the output below each command, and its failures. `prepare` may change
+/// the cluster before the first command.
 pub(super) fn run_with_output(story: &Story, prepare: impl FnOnce(&mut Cluster)) -> Told {
     let mut text = String::new();
     let mut failures = Vec::new();
@@ -42,7 +47,8 @@ pub(super) fn run_with_output(story: &Story, prepare: impl FnOnce(&mut Cluster))
     Told { text, failures }
 }
 
-/// Runs a story without output. Events are kept only if an expectation needs them.
+/// Runs a story without output. Events are kept only if an expectation needs them. Returns any
+/// violated rule, and a hash of the run. Unmet expectations are not reported.
 pub(super) fn run(story: &Story) -> Outcome {
     let commands = || story.lines.iter().filter_map(|line| line.command.as_ref());
     let evaluated =

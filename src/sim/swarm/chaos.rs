@@ -1,5 +1,10 @@
 //! The chaos phase of a randomized simulation, which injects the seed's *mix* (its enabled faults)
 //! at random times. `at` is the index of a host, and `et` the minimum election timeout.
+//!
+//! `mix.rs` draws the weights. Each `Action` becomes script commands, which `Swarm`
+//! (`sim/swarm.rs`) executes and records, so that a failing run can be replayed. A `Bias` narrows a
+//! run to one family of faults: `Promises` stresses leases, `Pace` also varies the heartbeat
+//! interval, and `Losses` only loses messages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,6 +48,7 @@ pub(super) enum Action {
     Flap,
     /// Drops messages, but keeps connections open.
     Stall,
+    /// Resets one connection to the host.
     Reset,
     ResetAndCut,
     /// Refuses connections to the host: evidence of a crash, which may be false.
@@ -60,6 +66,7 @@ pub(super) enum Action {
     /// Changes the lease length that the node requests, or with `Bias::Pace` its heartbeat
     /// interval.
     AskPromise,
+    /// Sends the node an invalid request, which it must refuse.
     Forge,
     /// Makes the node claim another protocol version for a while.
     Version,

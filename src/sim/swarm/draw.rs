@@ -12,6 +12,8 @@ use crate::types::{Time, nanos};
 /// A random application, whose work may start late, outlast its cancellation, finish or never run.
 pub(super) fn user(et: Duration, bias: Bias, rng: &mut Rng) -> UserOptions {
     let linger = micros(et.mul_f64([0.0, 0.1, 1.0, 5.0][rng.index(4)]));
+    // A run that stresses leases draws only from the first two choices below: work starts when the
+    // leader is exclusive, and does not finish by itself.
     let starts = if bias.is_about_promises() { 2 } else { 4 };
     let brief = !bias.is_about_promises() && rng.chance(0.1);
     UserOptions {

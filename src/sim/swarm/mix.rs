@@ -1,5 +1,10 @@
 //! Generates a seed's *mix*: the configuration, the options of links, disks and users (simulated
 //! applications), and the weights of faults. `et` is the minimum election timeout.
+//!
+//! A `Bias` (`sim/swarm.rs`) is the family of faults on which a run concentrates. Those "about
+//! promises" stress leases, and `Losses` tests message loss. A `Setting` is the cluster's
+//! configuration, and `Chaos` (`chaos.rs`) injects the faults. A value that is repeated in an array
+//! of choices is drawn more often.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -49,6 +54,7 @@ pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
         Command::Faults(faults(et, bias, &mut rng)),
     ];
     setup.extend((0..nodes).map(|at| Command::Work(vec![at], user(et, bias, &mut rng))));
+    // Each host's clock gets its own initial reading and, in some runs, its own drift.
     let drifts = rng.chance(0.6);
     for at in 0..setting.names().len() {
         let ppm = if drifts { rate(setting.timing.drift_ppm, &mut rng) } else { 0 };

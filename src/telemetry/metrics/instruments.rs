@@ -1,4 +1,7 @@
 //! Creates the OpenTelemetry counters and histograms, one set for each meter provider.
+//!
+//! `entry` looks up a metric's unit and description in `telemetry/registry.rs`. The gauges are in
+//! `observed.rs`.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -46,9 +49,11 @@ pub(super) struct Instruments {
     pub(super) interval: Histogram<f64>,
     pub(super) round_trip: Histogram<f64>,
     pub(super) persist: Histogram<f64>,
+    /// The nodes that the gauges' callbacks report on.
     pub(super) nodes: Nodes,
-    /// Whether all measurements are discarded. An application's provider may be of zero size too,
-    /// but it keeps the callbacks of the gauges.
+    /// Whether all measurements are discarded. `is_noop` alone could mistake an application's
+    /// zero-sized provider for the default, so the provider must also have dropped the gauges'
+    /// callbacks.
     pub(super) are_noop: bool,
 }
 

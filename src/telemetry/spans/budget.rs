@@ -29,7 +29,7 @@ pub(super) struct Budgets {
 pub(super) struct Budget {
     /// The nanoseconds between two tokens; 0 means no limit.
     interval: u64,
-    /// When the bucket would be full.
+    /// When the bucket will be full again. This replaces a count: each token taken adds `interval`.
     full_at: Time,
 }
 
@@ -45,6 +45,7 @@ impl Budgets {
         }
     }
 
+    /// Takes a token for tracing an election of `candidate`. Returns whether there was one.
     pub(super) fn take_for(&mut self, candidate: &NodeId, now: Time) -> bool {
         if !self.candidates.contains_key(candidate) && self.candidates.len() < CANDIDATES_MAX {
             self.candidates.insert(candidate.clone(), Budget::new(self.per_minute));

@@ -1,6 +1,10 @@
 //! Records this node's elections: `raft.election`, its rounds, and `raft.establish` (the commit of
 //! the no-op). An *instant* is all events with one timestamp; the *budget* is a rate limit.
 //! A method that returns a `TraceContext` returns the one for the event's log line.
+//!
+//! `Trace` (`trace.rs`) is the group's tracing state: `tree` holds the open spans, and `open` (an
+//! `Operations`) names the current ones. Where no election is open, `add_event` attaches the event
+//! to another span. A span's *early end* has the attributes that it gets if it is cut short.
 
 use std::collections::BTreeSet;
 
@@ -61,6 +65,7 @@ impl Votes {
 }
 
 impl Elections {
+    /// Whether the open election is only held in memory, and not exported so far.
     pub(super) fn are_held(&self, trace: &Trace) -> bool {
         trace.open.election.is_some_and(|root| trace.tree.is_held(root))
     }

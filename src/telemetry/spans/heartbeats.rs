@@ -1,5 +1,10 @@
 //! Records `raft.heartbeat` spans: sampled rounds, a leadership's first, and those that end a gap.
 //! A *round* is one heartbeat to each follower. A *gap* is a silence of more than two intervals.
+//!
+//! The driver chooses the heartbeats to trace, and reports each stage as a `HeartbeatSample`.
+//! `Trace` (`trace.rs`) is the group's tracing state, whose `tree` holds the open spans. A `Plan`
+//! describes a span to start, and a `Key` names an open one. `Requests` matches replies to the
+//! spans of their requests.
 
 use std::time::Duration;
 
@@ -22,7 +27,8 @@ pub(super) struct Heartbeats {
 }
 
 impl Heartbeats {
-    /// Records a sampled heartbeat. Its spans have the sequence of the newest event.
+    /// Records a sampled heartbeat. A sample has no sequence number, so its spans carry that of the
+    /// newest event.
     pub(super) fn record(
         &mut self,
         trace: &mut Trace,
@@ -54,6 +60,7 @@ impl Heartbeats {
                     self.end_answered_round(trace, at);
                 }
             }
+            // On a follower. A valid context means that the leader traces this heartbeat.
             SampleKind::Received { context, ends_gap, .. } => {
                 if context.is_valid() || *ends_gap {
                     receive(trace, sample);
@@ -91,6 +98,7 @@ impl Heartbeats {
         }
     }
 
+    /// Forgets the round if the tree has already ended its span.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.round.take_if(|round| !trace.tree.is_open(*round));
     }

@@ -1,4 +1,7 @@
 //! Records a span in the provider, or in memory until it is known whether to export it.
+//!
+//! The *provider* is OpenTelemetry's tracer provider. Memory is for elections beyond the rate
+//! limit, which are exported only if they turn out to matter (`elections.rs`).
 
 use std::time::SystemTime;
 
@@ -34,7 +37,8 @@ impl Draft {
         self
     }
 
-    /// Replays the span into the provider, with its original times.
+    /// Replays the span into the provider, with its original times, below a `parent` on this node.
+    /// Returns the recorder for its further data, which is `Noop` if the span has ended.
     pub(super) fn export(
         self,
         tracer: &BoxedTracer,

@@ -1,5 +1,8 @@
 //! Records outbound requests as CLIENT spans, each from the request to its reply. The methods that
 //! open or end a span return the trace context for the log line of that event.
+//!
+//! `Trace` (`trace.rs`) is the group's tracing state, whose `tree` holds the open spans by `Key`. A
+//! span's `EarlyEnd` (`tree.rs`) says how it ends if no reply comes, as when its parent ends first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -167,6 +170,7 @@ impl Requests {
         self.sent.len() > REQUESTS_MAX
     }
 
+    /// Forgets the requests whose spans have ended.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.sent.retain(|_, sent| trace.tree.is_open(sent.key));
         self.failed.retain(|_, failed| trace.tree.is_open(failed.key));

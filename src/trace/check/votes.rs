@@ -1,5 +1,10 @@
 //! Checks that a node votes at most once in a term (rule S2), that the vote is on disk before it
 //! counts (S3), and that no vote goes to a candidate with an older log (S6).
+//!
+//! `group.rs` collects each term's evidence: a `Cast` is a vote as the voter recorded it, and a
+//! `Candidacy` is one process's campaign. Processes are indexes into `Group::processes`. Each case
+//! goes to `Findings` as held (`prove`), broken (`violate`) or lacking evidence (`lack`). A term is
+//! *thinned* if a journal has omitted repetitive events of it.
 
 use std::collections::BTreeMap;
 use std::iter::repeat;
@@ -18,7 +23,7 @@ pub(super) struct GrantedVote<'t> {
 }
 
 impl Term {
-    /// A node that requests votes has voted for itself (paper §5.2).
+    /// Returns the term's votes. A node that requests votes has voted for itself (paper §5.2).
     pub(super) fn granted_votes<'t>(&'t self, group: &'t Group) -> Vec<GrantedVote<'t>> {
         let cast = self.casts.iter().filter(|cast| cast.granted).map(|cast| GrantedVote {
             voter: cast.voter,
@@ -84,6 +89,8 @@ impl Group {
 
         // Votes for two candidates break the rule only if they came from the same disk.
         for (node, votes) in &by_node {
+            // After a restart, an own vote that was never written may rightly be replaced. Within
+            // one process, no vote may.
             let both_count = |one: &GrantedVote<'_>, other: &GrantedVote<'_>| {
                 one.voter == other.voter || (one.is_counted && other.is_counted)
             };
@@ -112,7 +119,9 @@ impl Group {
         }
     }
 
-    /// Checks S6. The voter's log may have grown since the vote, by appended or adopted entries.
+    /// Checks S6. The voter's last entry is recorded with its reply, and may have arrived after the
+    /// decision: from this term's leader or a later one, or adopted from a peer. Such a `grown` log
+    /// shows no violation.
     fn check_candidate_log(&self, number: u64, term: &Term, cast: &Cast, findings: &mut Findings) {
         let voter = &self.processes[cast.voter];
         let of_candidate = || term.candidacies_of(&cast.candidate, &self.processes).next()?.last();

@@ -1,6 +1,9 @@
 //! A measured difference between the clocks of two processes.
 //! A *step* is a jump of a wall clock, a *segment* the time between two steps, and *steady time*
 //! the wall time without the steps.
+//!
+//! A `Point` (`steps.rs`) has a steady time, and in `stepped` the sum of the steps before it.
+//! Together they give its wall time.
 
 use super::steps::Point;
 use super::{MILLISECOND, Nanos};
@@ -19,7 +22,8 @@ pub(super) struct Side {
 pub(super) enum Quality {
     /// From a request and its response.
     Exact,
-    /// From a hint. Used only for a segment with nothing exact.
+    /// From evidence other than election messages (`hints.rs`). Used only for a segment with
+    /// nothing exact.
     Rough,
     /// From one message, which may have been late. Used only for a process with nothing else.
     OneWay,
@@ -63,6 +67,7 @@ impl Comparison {
         }
     }
 
+    /// Returns half the width of the bounds, rounded up.
     pub(super) fn error(&self) -> Nanos {
         (self.most - self.least + 1) / 2
     }
@@ -74,6 +79,8 @@ impl Comparison {
 
     /// Narrows the bounds by another comparison of the same processes; `None` if they conflict.
     pub(super) fn narrowed(&self, other: &Comparison) -> Option<Comparison> {
+        // The clocks may have drifted apart between the two comparisons, which widens the other's
+        // bounds.
         let drift = super::drift(self.own.point.steady - other.own.point.steady);
         let least = self.least.max(other.least - drift);
         let most = self.most.min(other.most + drift);

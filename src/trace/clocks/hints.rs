@@ -2,6 +2,12 @@
 //! by the moment at which a follower returns to its leader.
 //! A *step* is a jump of a wall clock, a *segment* the time between two steps, and *steady time*
 //! the wall time without the steps.
+//!
+//! `Hints::add` collects this evidence from one process's records. `compare` then finds the same
+//! moment in the other process, which gives a `Comparison` of two `Side`s (a process and a moment
+//! in it). Clocks within `AGREEMENT` (50 ms) count as equal, and a jump below `STEP_MIN` (250 ms)
+//! is no step. `only` returns an item if there is exactly one, so that an ambiguous match is
+//! dropped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -112,6 +118,7 @@ impl Hints {
         });
     }
 
+    /// Whether the process resumed from a pause within two seconds of `at`.
     pub(super) fn woke_near(&self, at: Stamp) -> bool {
         self.wakings.iter().any(|woke| at.since(*woke).abs() < 2 * SECOND)
     }
@@ -133,7 +140,8 @@ fn reported_offsets(text: &str) -> impl Iterator<Item = Nanos> {
     })
 }
 
-/// Matches the hints of all processes.
+/// Matches the hints of all processes. Both slices are indexed by process: `tracks` has its
+/// segments, and `predecessors` the process that its node ran before it.
 pub(super) fn compare(
     processes: &Processes,
     tracks: &[Track],
@@ -225,7 +233,8 @@ impl Matcher<'_> {
             }
         }
 
-        // If both clocks give the same length for the absence, the process inherits its offset.
+        // `gap` is the downtime by the monotonic clock. If the wall clock agrees, it was not set
+        // meanwhile: the process inherits its predecessor's offset, and needs no comparison.
         let steps = &self.tracks[index].steps;
         let before = predecessor.map(|before| &self.tracks[before].steps);
         let gap = before.and_then(|before| before.gap_to(steps));

@@ -1,6 +1,9 @@
 //! The corrections of one process over time. A *fix* is its known offset at one moment.
 //! A *step* is a jump of the wall clock, a *segment* the time between two steps, and *steady time*
 //! the wall time without the steps.
+//!
+//! *Corrected time* is the common clock of all members, for which `solve.rs` inserts the fixes. A
+//! `Point` (`steps.rs`) is a moment in the process, with the sum of the steps so far in `stepped`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -47,7 +50,9 @@ impl Track {
 
     /// Returns how far the wall clock is ahead of corrected time at `point`.
     pub(super) fn ahead(&self, point: Point) -> Nanos {
-        // Spread drift evenly, so that corrected time does not jump. A larger change is no drift.
+        // Interpolate between two fixes whose difference can be drift, so that corrected time does
+        // not jump. `drift` allows 100 ppm, and within one segment ten times that is accepted.
+        // Otherwise the nearest fix applies alone.
         if let [Some(before), Some(after)] = self.around(point) {
             let change = after.predict(point) - before.predict(point);
             let length = after.point.steady - before.point.steady;
@@ -94,6 +99,7 @@ impl Track {
         }
     }
 
+    /// Returns a bound on any correction: the largest offset, plus the range of the clock's steps.
     pub(super) fn correction_max(&self) -> Nanos {
         self.fixes.values().map(|fix| fix.ahead.abs()).max().unwrap_or(0) + self.steps.spread
     }

@@ -1,4 +1,8 @@
 //! Converts the `kind` object of a line in a member's journal to a `Fact`, the typed event.
+//!
+//! That object is a serialized `EventKind` (`src/event.rs`). Where two names are tried for one
+//! value, journals of different releases differ. `Fields::entry` reads a log entry's term and
+//! index.
 
 use std::time::Duration;
 
@@ -9,13 +13,18 @@ use super::super::value::{Fields, Value};
 use super::{Event, PENDING_VOTES_MAX};
 
 pub(super) struct KindReader<'k> {
+    /// The fields that every event has, such as its time and term.
     pub(super) event: &'k Event<'k>,
+    /// The `kind` object.
     pub(super) fields: &'k Fields<'k>,
+    /// The string interner.
     pub(super) names: &'k mut Names,
+    /// The state kept between the lines of one process, such as its unanswered vote requests.
     pub(super) process: &'k mut Process,
 }
 
 impl KindReader<'_> {
+    /// Returns `Fact::Other` for an event that has no fact of its own, or lacks a required field.
     pub(super) fn fact(&mut self) -> Fact {
         let name = self.fields.text("event").unwrap_or_default();
         self.event_fact(name).unwrap_or_else(|| Fact::Other { name: self.names.get(name) })

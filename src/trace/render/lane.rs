@@ -1,4 +1,7 @@
 //! Builds a node's lane: its row in the chart, with time ranges (bands) for roles and activities.
+//!
+//! `History` (`trace/explain/timeline/history.rs`) has the group's events, its *eras*
+//! (leaderships), and the state of its work over time. Times are Unix nanoseconds.
 
 use std::collections::BTreeMap;
 
@@ -40,6 +43,7 @@ pub(super) const DETAILS: [Mark; 7] = [
     Mark("pause", "paused", -23.0, 46.0),
 ];
 
+/// The marks of the lane that shows the whole group's work.
 pub(super) const WORK: [Mark; 5] = [
     Mark("work", "work runs", -5.0, 10.0),
     Mark("workless", "no work", -1.5, 3.0),
@@ -111,7 +115,8 @@ pub(super) fn work(history: &History) -> [Vec<Band>; 5] {
     ]
 }
 
-/// Whether the middle of `run` lies in an attempt among failures that showed no progress.
+/// Whether the middle of `run` is `Work::Unproven`: the work kept failing then, and this attempt
+/// reported no further progress.
 fn is_unproven(history: &History, run: Band) -> bool {
     let middle = run.from + run.len() / 2;
     let at = history.work.partition_point(|stretch| stretch.until.0 < middle);
@@ -145,11 +150,13 @@ impl LaneBuilder<'_> {
         let mut role = record.state.as_ref().map(|state| state.role);
         match &record.fact {
             Fact::RoleChanged { from, to } => (self.role, role) = (Some(*from), Some(*to)),
+            // The member's periodic report, which restates its role, lease and work.
             Fact::Alive(sign) => {
                 role = Some(sign.role);
                 self.switch("lease", sign.is_exclusive, at);
                 self.switch("work", sign.is_working, at);
             }
+            // Both say for how long a lease grant may still bind this node.
             Fact::Started { quarantine: bound, .. }
             | Fact::VoteCast { remaining: Some(bound), .. }
                 if !bound.is_zero() =>

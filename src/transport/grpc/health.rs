@@ -1,4 +1,9 @@
 //! The standard `grpc.health.v1.Health` service, for kubelet probes and load balancers.
+//!
+//! The service name selects the question. `readiness`: is the member ready? `work`: is it ready,
+//! and does work wait or run in every group? `liveness`: can it do without a restart? `leader`: may
+//! the application act as leader? The `Inbox`, the transport's handle to its member, has the
+//! answers. `transport/health.rs` defines the first three.
 
 use std::collections::BTreeMap;
 use std::future::{Ready, ready};

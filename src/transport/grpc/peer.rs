@@ -5,6 +5,10 @@
 //!
 //! When a connection ends, the task *reconnects* at once to the same address, to learn whether the
 //! peer has crashed. If that fails, it *dials*: it resolves the name and retries with backoff.
+//!
+//! Each connection has an `Activity` (`activity.rs`). It is *verified* once the expected peer has
+//! replied, and its *silence* is the time for which a request has waited without any byte arriving.
+//! The `Inbox` passes news of the connection to this member's driver.
 
 use std::io;
 use std::net::IpAddr;
@@ -62,8 +66,10 @@ pub(super) struct Peer {
     from: NodeId,
     to: Arc<Target>,
     resolver: Resolver,
+    /// The usual limit on the pause between connection attempts. The timeouts scale with it.
     backoff_max: Duration,
-    /// `None` if the application has set `backoff_max`, which then always applies.
+    /// The member's lease length and bootstrap timing, which tell when a pause may exceed
+    /// `backoff_max`. `None` if the application has set `backoff_max`, which then always applies.
     pacing: Option<Pacing>,
     /// The time at which this member last had a heartbeat for the peer.
     heartbeat_at: Mutex<Option<Instant>>,
@@ -180,6 +186,8 @@ impl Peer {
         self.pause(backoff, limit).await;
     }
 
+    /// Waits out the backoff, for at most `limit`. A sign of life from the peer may shorten the
+    /// wait, and its name is then resolved afresh.
     async fn pause(&self, backoff: &mut Backoff, limit: Duration) {
         let is_alive = backoff.wait(limit, &self.alive).await;
         if is_alive {
@@ -195,8 +203,9 @@ impl Peer {
         if self.is_lease_at_stake(backoff) {
             short
         } else if pacing.has_joined || self.inbox.has_address_of(&self.from) {
-            // The peer's list may lack this member. After losing its disk it would not connect
-            // here, but bootstrap a second cluster.
+            // This member was added or moved, so the peer's configured list may lack it. After
+            // losing its disk the peer would not connect here, and must be reached before it
+            // bootstraps a second cluster.
             short.max(pacing.bootstrap_pause)
         } else {
             PAUSE_MAX
@@ -323,6 +332,7 @@ impl Peer {
         let since = Instant::now();
         *self.address.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(link.route.address.ip().to_canonical());
+        // Then one group's mismatch with the peer need not close the connection for all groups.
         if inbox.admission().has_several_groups() {
             link.connection.activity.mark_shared();
         }

@@ -1,4 +1,8 @@
-//! `--json` of the agent commands. An `Act` is one span. A value that the trace lacks is `null`.
+//! `--json` of the commands that analyze traces of AI agents. A value that they lack is `null`.
+//!
+//! The types are from `trace/agents.rs`. An `Act` is one operation, such as a model or tool call. A
+//! `Request` has all acts of one task or trace. `has_loss` means that lost work may have made calls
+//! that no span shows, so that totals are lower bounds.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::CallTotals;
 
+/// Returns one named row of a table of totals.
 pub(super) fn row(name: Option<&Name>, totals: &CallTotals) -> Value {
     let mut row = sum(totals);
     row["name"] = json!(name.map(|name| &**name));
@@ -36,6 +41,7 @@ fn known_tokens([input, output]: [u64; 2]) -> [Option<u64>; 2] {
     [(input > 0).then_some(input), (input > 0 || output > 0).then_some(output)]
 }
 
+/// Returns one request in full, with the requests that it triggered.
 pub(super) fn details(found: &Request, details: &RequestDetails<'_>) -> Value {
     let triggered: Vec<Value> = details.triggered().iter().copied().map(request).collect();
     merge(merge(request(found), details.to_json()), json!({ "triggered": triggered }))
@@ -111,6 +117,7 @@ fn act(act: &Act, from: u64) -> Value {
     })
 }
 
+/// Returns who calls whom. `cascades` adds the agents in which errors and slowdowns began.
 pub(super) fn graph(graph: &Graph, cascades: &Cascades, has_loss: bool) -> Value {
     let node = |(name, node): (&Name, &Node)| {
         json!({

@@ -1,5 +1,9 @@
 //! Serves leadership to local programs on a Unix socket (`docs/socket.md`). Clients queue, and each
 //! leadership goes to one, the *holder*, which renews its lease until it releases it.
+//!
+//! A holder may outlive a killed member. So `LeaseRecord` (`socket/lease_record.rs`) stores the
+//! longest lease granted, in the socket's lock file and in the data directory. A clean exit clears
+//! it, and a member that finds it waits that long. `socket/client.rs` serves each connection.
 
 mod client;
 mod connection;
@@ -55,6 +59,7 @@ pub(super) struct Listener {
 pub(super) struct Server {
     endpoint: Endpoint,
     policy: Arc<Policy>,
+    /// Locked by the one client for which the member campaigns or leads. The others queue for it.
     slot: Arc<Mutex<LeaderSlot>>,
     clients: JoinSet<()>,
     /// The socket was removed, and could not be made again.
@@ -117,6 +122,7 @@ impl Listener {
             leases.wait_for(single_lease);
         }
 
+        // Store the expected lease length now, so that a grant seldom waits for the disk.
         let status = elector.status().await;
         let usual_lease = match status.promise_ms {
             Some(promise) if !settings.single => Duration::from_millis(promise),
@@ -219,7 +225,8 @@ impl Server {
         drop(self.slot.lock().await);
         self.policy.leases().clear();
 
-        // The next member on this socket would not know of a holder that hangs.
+        // Wait until each holder that is due to be killed has released or was killed: the next
+        // member on this socket would not know of it.
         self.policy.pending_kills.closed().await;
         self.clients.shutdown().await;
     }

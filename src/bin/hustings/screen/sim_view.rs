@@ -1,4 +1,9 @@
 //! `hustings sim watch`: a simulated cluster in slow motion, with keys that inject faults.
+//!
+//! `terminal.rs` calls the `View` methods: `advance` with the elapsed real time, `handle_key`,
+//! which returns whether to quit, and `scene` for the content of a frame. `SimCluster`
+//! (`sim_cluster.rs`) runs the simulation and keeps snapshots of it. Rewinding only shows an older
+//! snapshot.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -61,6 +66,7 @@ const SPLIT_MESSAGE: &str =
 
 /// The number of snapshots that an arrow key moves.
 const REWIND_STEP: usize = 5;
+/// The virtual time that one column of the timeline covers.
 const COLUMN_TIME: Duration = Duration::from_millis(25);
 const LOG_MAX: usize = 100;
 

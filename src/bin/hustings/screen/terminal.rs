@@ -30,6 +30,7 @@ pub(super) fn show(view: &mut impl View) -> io::Result<()> {
     shown.and(restored)
 }
 
+/// Draws frames until `quit` is set, Ctrl-C is pressed, or `handle_key` returns `true` to quit.
 fn run(terminal: &mut DefaultTerminal, view: &mut impl View, quit: &AtomicBool) -> io::Result<()> {
     let mut drawn = Instant::now();
     while !quit.load(Ordering::Relaxed) {

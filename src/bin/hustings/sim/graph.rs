@@ -3,6 +3,10 @@
 //! A graph says which links work, and a *case* is one simulated run on a graph. A leader is
 //! possible if some node is *quorum-connected*: it has two-way links to a majority, itself
 //! included. A `Survey` sums up the outcomes of the cases.
+//!
+//! A graph has several cases, which differ in the leader before the partition and in the nodes that
+//! lack its newest record. The library's `sim/graph.rs` runs and judges them. This file selects the
+//! cases, and prints the results.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -100,6 +104,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
 
     let progress = Progress::begin();
     let total = chosen.len() as u64;
+    // The callback gets the number of finished cases, and returns whether to go on.
     let results =
         outcomes(&chosen, arguments.jobs.unwrap_or_else(jobs_default), &Case::run, &|done| {
             let done = done as u64;

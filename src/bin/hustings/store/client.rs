@@ -1,4 +1,4 @@
-//! HTTP requests to a backend, with retries while it is overloaded.
+//! HTTP requests to a trace backend (Jaeger or Tempo), with retries while it is overloaded.
 
 use std::fmt::Display;
 use std::io::Read;
@@ -59,7 +59,8 @@ impl Client {
         let config = ureq::Agent::config_builder()
             .timeout_global(Some(REQUEST_TIMEOUT))
             .http_status_as_error(false)
-            // ureq would take one proxy for every scheme, and `--header` to any origin.
+            // Proxies and redirects are handled below: ureq would use one proxy for every scheme,
+            // and send the `--header` values to any origin.
             .proxy(None)
             .max_redirects(0);
         #[cfg(feature = "tls")]
@@ -93,7 +94,8 @@ impl Backend<'_> {
         }
     }
 
-    /// Follows redirects. Only the backend's own origin gets `--header` and credentials.
+    /// Follows redirects. Only the backend's own origin gets `--header` and credentials. `attempts`
+    /// is the number of this attempt, for error messages.
     fn get_following_redirects(self, path: &str, attempts: u32) -> Result<Reply, String> {
         // Errors leave out the query: it is long, and not the user's.
         let shown = format!("{}{}", self.address.url, path.split('?').next().unwrap_or_default());

@@ -27,7 +27,9 @@ pub(super) enum Page {
 
 /// Splits ranges until each part has returned a complete page.
 pub(super) struct Pager {
+    /// A range of this length or less is not split further.
     range_min: Duration,
+    /// The page size, which is halved whenever the backend rejects it.
     limit: usize,
 }
 
@@ -86,7 +88,7 @@ impl Range {
 }
 
 /// Returns the number of parts that makes each page two thirds full, at the density of `starts`.
-/// Halving alone would fetch each `raft.alive` span about three times.
+/// Halving alone would fetch each of the members' periodic `raft.alive` spans about three times.
 fn parts(len: Duration, starts: &[u64]) -> u32 {
     let (Some(first), Some(last)) = (starts.iter().min(), starts.iter().max()) else { return 2 };
     ratio(len, Duration::from_nanos(last - first) * 2 / 3).min(PARTS_MAX)

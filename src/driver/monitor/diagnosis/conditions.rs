@@ -93,6 +93,7 @@ impl Conditions {
         self.published.borrow()
     }
 
+    /// Returns when the next report is due.
     pub(super) fn next_at(&self) -> Time {
         self.next_at
     }

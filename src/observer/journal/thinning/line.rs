@@ -3,6 +3,9 @@
 //!
 //! *Thinning* replaces repetitive lines with markers. Lines repeat each other if they have the same
 //! *kind*, which is a *key*: a hash of the words that matter.
+//!
+//! A line holds an *event* of the core, a count of repeated events, or a *report* of the driver,
+//! which has a `run` object that identifies the process. `thinning.rs` decides which lines stay.
 
 use std::borrow::Cow;
 
@@ -12,8 +15,8 @@ use super::super::JOURNAL_VERSION;
 use super::{SECOND, key};
 use crate::observer::report::ALIVE_INTERVAL;
 
-/// The steps of an election or a commit. Which of them occur in a round of a loop is up to chance,
-/// so they count as one kind.
+/// The steps of an election or a commit. When elections repeat, chance decides which of them occur
+/// each time, so they count as one kind.
 const STEPS: [&str; 21] = [
     "became_exclusive",
     "call_failed",
@@ -40,7 +43,7 @@ const STEPS: [&str; 21] = [
 
 pub(super) enum Parsed<'a> {
     Line(Box<Line<'a>>),
-    /// A `run` line that holds no record.
+    /// A line that only identifies the process: its `run` object has no `start`.
     Header,
     /// A `dropped` line, a damaged one, or one of another release.
     Unknown,
@@ -63,7 +66,7 @@ pub(super) struct Line<'a> {
 
 /// Each `u32` is a [`key`].
 pub(super) enum Body {
-    /// The application's status. A busy agent changes it every second, so that counts as steady.
+    /// The application's status. A busy agent changes it every second, so that counts as no change.
     Status,
     Sign(Sign),
     Event {
@@ -75,6 +78,7 @@ pub(super) enum Body {
     Report {
         kind: u32,
     },
+    /// A summary of routine commits of the job table, or an attempt of a job, or both.
     Jobs {
         committed: Option<u64>,
         attempt: Option<Attempt>,

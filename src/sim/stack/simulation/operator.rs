@@ -1,6 +1,11 @@
 //! A simulation in which an operator changes the cluster: the configuration of hosts, and the steps
 //! that its actions consist of. A *group* is one of several independent elections (`main` is the
 //! default), *work* is the application code on its leader, and a *fence* is a fencing token.
+//!
+//! The actions themselves are in `operator/procedures.rs`. A `Schedule` (`sim/stack/actions.rs`)
+//! has a seed for each, and the `Deployment`: whether members are configured by names, by addresses
+//! or as pods. A `History` records one group's run, and any violated rule. `at` is the index of a
+//! host.
 
 mod procedures;
 
@@ -54,6 +59,7 @@ pub(super) struct Operator {
     hosts: Vec<Host>,
     /// The number of hosts used so far.
     used: usize,
+    /// Each host's current address.
     directory: Directory,
     /// The groups beside `main` that every member is to run.
     groups: Vec<GroupId>,
@@ -69,6 +75,7 @@ pub(super) struct Operator {
     faults_end: Time,
     /// The action under way.
     pub(super) busy: Option<Action>,
+    /// How often each action was begun.
     actions: Actions,
 }
 
@@ -254,6 +261,7 @@ impl Session<'_> {
         self.wait("a shutdown", |session| {
             let simulation = &session.simulation;
             let now = simulation.executor.now();
+            // The process has ended once it has released the lock on its disk.
             now >= end || !simulation.disks[at].is_held(now)
         })?;
         self.kill(at);
@@ -312,7 +320,8 @@ impl Session<'_> {
         self.wait("a pause", |session| session.simulation.executor.now() >= end)
     }
 
-    /// V1: waits until `holds`, which must happen within [`WAIT_MAX`] after the faults end.
+    /// Waits until `holds`. If that takes more than [`WAIT_MAX`] after the faults end, reports a
+    /// violation of the liveness rule V1 (`src/properties.md`).
     fn wait(&mut self, what: &str, mut holds: impl FnMut(&mut Self) -> bool) -> Outcome {
         let begin = self.simulation.executor.now();
         while !holds(self) {

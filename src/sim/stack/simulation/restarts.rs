@@ -21,6 +21,7 @@ impl Simulation {
             let lead = group.elector().and_then(|elector| elector.leadership());
             let Some(lead) = lead.filter(|lead| lead.is_exclusive()) else { continue };
             if let Some(end) = lead.lease_end().filter(|end| *end != Time::NEVER) {
+                // `when` converts the host's clock reading to the simulation's true time.
                 group.history.orphan(lead.fence().get(), self.clocks[process.at].when(end));
             }
         }
@@ -33,8 +34,10 @@ impl Simulation {
         if is_short { Timing::default() } else { self.timing.clone() }
     }
 
-    /// Kills and starts members in random order, each start with the short or the long timing.
+    /// Kills and starts members in random order, each start with the short or the long timing. This
+    /// tests that a restart with a short timing still respects a lease from the long one.
     pub(super) fn simulate_restarts(&mut self) {
+        // `short` is one minimum election timeout of the short timing.
         let (mut rng, short) = (Rng::stream(self.seed, "restarts"), self.timeouts(1));
         // The checker's bounds are those of the long timing.
         self.timing = Timing::of(self.timing.heartbeat * LONG);

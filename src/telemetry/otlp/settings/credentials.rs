@@ -35,7 +35,8 @@ pub(super) fn redacted(url: &str) -> String {
     }
 }
 
-/// The headers of a signal's variable, and `userinfo` as Basic authorization.
+/// Parses `OTEL_EXPORTER_OTLP_HEADERS`, or its variant for `signal` (traces or metrics). Adds
+/// `userinfo`, the endpoint's `user:password`, as Basic authorization. Problems are noted in `env`.
 pub(super) fn headers(
     signal: Signal,
     userinfo: Option<&str>,
@@ -79,7 +80,9 @@ fn sensitive(value: &[u8]) -> Option<HeaderValue> {
     Some(value)
 }
 
-/// The texts to hide where a collector quotes them, longest first. Very short ones would match anywhere.
+/// Returns the credentials to hide if a collector's error quotes them, longest first. Of a header
+/// that is its last word, as in `Bearer TOKEN`. Very short texts are left out: they would match
+/// anywhere.
 pub(super) fn secrets(headers: &HeaderMap, userinfo: &str, query: &str) -> Vec<String> {
     let values = headers.values().filter_map(|value| value.to_str().ok()?.rsplit(' ').next());
     let of_query = query.split('&').map(|pair| pair.split_once('=').map_or(pair, |pair| pair.1));

@@ -1,5 +1,10 @@
 //! The events and contact failures around one incident, from which it is diagnosed. A *miss* is one
 //! member's recorded failure to reach or hear a peer.
+//!
+//! An *incident* is a leader change or a member's fault, and an `Era` is one leadership (both in
+//! `timeline/`). A *sign of life* (`Fact::Alive`) is a member's periodic report. A *stall* is a
+//! pause of a process. It is *exact* if it has its own record, and does not just show in a sign of
+//! life.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -58,8 +63,8 @@ impl<'h> IncidentContext<'h> {
             _ => (None, None, incident.end().min(incident.from.after(MEMBER_FAULT_WINDOW))),
         };
 
-        // The fault began with the leader's last contact or the revocation of its guard, at most
-        // two timeouts before the incident.
+        // The fault began when a follower last heard the leader, or when the leader revoked its
+        // work's permission to act, but at most two timeouts before the incident.
         let began = before.and_then(|era| {
             era.last_contact.into_iter().chain(era.revoked.as_ref().map(|r| r.0)).min()
         });
@@ -77,12 +82,13 @@ impl<'h> IncidentContext<'h> {
             fact.misses(|peer, cause| misses.push(ContactFailure { by, peer, at, cause }));
         }
 
-        // A process that wakes from a stall finds that nobody answered it.
+        // Drop the misses that the member's own stall explains. A refused connection is not one.
         misses.retain(|miss| {
             let stalls = members.stalls(miss.by, miss.at.before(timeout), miss.at);
             miss.cause == Problem::Refused || !stalls.iter().any(|stall| stall.is_exact)
         });
-        // A process that ends after the incident is another incident, as in a rolling restart.
+        // Drop the misses of a peer that ended only after the incident, as in a rolling restart.
+        // `refused_at` is when nothing listened at its address, and `last` is its last record.
         misses.retain(|miss| {
             members.process(miss.peer, until).is_none_or(|process| {
                 let has_ended = process.is_stopped || process.refused_at.is_some();

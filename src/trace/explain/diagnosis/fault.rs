@@ -1,4 +1,7 @@
 //! A diagnosed fault: its cause, its members, its evidence and its remedy.
+//!
+//! A `Cause` (`cause.rs`) is the category that `hustings why` reports. A `Sign` (`sign.rs`) is one
+//! observation that supports it, such as a shutdown or failed work.
 
 use super::cause::Cause;
 use super::lost_steps::LostStep;
@@ -14,7 +17,7 @@ pub(crate) struct Fault {
     /// For a one-way cut: the senders, and the members that did not receive.
     pub(crate) direction: Option<[Vec<Name>; 2]>,
     pub(crate) at: Moment,
-    /// The pieces of evidence, of which there is at least one.
+    /// The pieces of evidence. There is at least one: the first, with which the fault was created.
     pub(crate) signs: Vec<Sign>,
     pub(crate) doubts: Vec<Doubt>,
     pub(crate) remedy: Remedy,
@@ -29,7 +32,7 @@ pub(crate) struct Doubt {
     pub(crate) check: Check,
 }
 
-/// The evidence that would settle an unknown cause.
+/// The evidence that would settle an unknown cause. `report/signs.rs` has the sentence for each.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Check {
     JournalOrLog,
@@ -107,6 +110,7 @@ impl Fault {
         Fault { remedy, ..self }
     }
 
+    /// Returns the possible causes of all its doubts, each once.
     pub(crate) fn candidates(&self) -> Vec<Cause> {
         let mut all = Vec::new();
         add_new(&mut all, self.doubts.iter().flat_map(|doubt| doubt.candidates.clone()));

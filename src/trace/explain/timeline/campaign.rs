@@ -1,4 +1,8 @@
 //! Campaigns, with each round and each answer, joined from what candidates and voters recorded.
+//!
+//! A `Ballot` says whether a round is a pre-vote or a vote. One exchange leaves up to three facts:
+//! the candidate's `VoteRequested`, the voter's `VoteCast`, and the candidate's `VoteCounted`.
+//! Either side's records may be missing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -215,7 +219,8 @@ impl<'h> Campaigns<'h> {
             } => {
                 let received = at.before(took.unwrap_or_default());
                 let fits = |round: &Round| (round.ballot, round.term) == (*ballot, *term);
-                // A candidate that has reached the term asked before these events.
+                // If no round matches, infer one from this vote. Not so if the candidate has
+                // recorded that term already: its round then began before these events.
                 let is_old = self.terms.get(candidate).is_some_and(|own| own >= term);
                 if !is_old && self.find(candidate, received, fits).is_none() {
                     self.begin_round(candidate, Round::new(candidate, *ballot, *term, received));
@@ -242,6 +247,8 @@ impl<'h> Campaigns<'h> {
                 request,
                 ..
             } => {
+                // Request numbers rise, so the reply is for the newest round that began at or below
+                // its number. Without numbers, the term decides.
                 let round = self.find(me, at, |round| match (round.request, request) {
                     (Some(first), Some(request)) => round.ballot == *ballot && first <= *request,
                     _ => round.ballot == *ballot && term.is_none_or(|term| round.term == term),

@@ -1,4 +1,8 @@
 //! Puts the records of all members on one clock and in one order.
+//!
+//! A *record* is one fact from a journal or, if `source.span` is set, from an exported span. An
+//! `Event` is a record with its time, which `Clocks` (`trace/clocks.rs`) corrects for skew. A
+//! process numbers its events with a *sequence*.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -75,9 +79,11 @@ fn remove_duplicate_spans(events: &mut Vec<Event>) {
     });
 }
 
-/// Makes times follow each process's sequence numbers, even after a step that nothing measured.
+/// Makes times follow each process's sequence numbers, even after an undetected jump of its wall
+/// clock.
 fn order_by_sequence(events: &mut [Event]) {
-    // Older spans do not tell two processes with one incarnation apart, except by their starts.
+    // Older spans lack the process's random id, `who.start`. Two processes with one incarnation are
+    // then told apart by the time of their `Started` events.
     let mut processes: BTreeMap<_, (Moment, Vec<(u64, usize)>)> = BTreeMap::new();
     let mut starts = BTreeMap::new();
     for (place, event) in events.iter().enumerate() {

@@ -2,6 +2,11 @@
 //! is a row of that timeline, and a *band* a time range in it.
 //! A *link* is an arrow from a cause to an act. Times are microseconds from the start of the view,
 //! and texts are indexes into the page's string table.
+//!
+//! `trace/agents.rs` defines the input. A `Request` is one task with its acts, and `Ancestors`
+//! finds the acts that enclose an act. An act's `by` is who performed it, and `about` its model,
+//! tool or worker. `Awarded` is the assignment of a step to a worker. A `Viewport` is the visible
+//! time range, and its `at` converts a time.
 
 use std::collections::HashMap;
 
@@ -68,7 +73,8 @@ type LinkData = (usize, u64, usize, u64, &'static str, Option<usize>);
 struct Lanes<'s> {
     group: &'s GroupChart,
     since: Viewport,
-    /// The listed request of each span, by trace and id. An act's parent counts as its request's.
+    /// Maps a span (trace id, span id) to the index of its task in the list. The parent spans of
+    /// acts are included, since a span link may point at one.
     places: HashMap<(u128, u64), usize>,
 }
 
@@ -183,6 +189,7 @@ impl Lanes<'_> {
 
     /// Links a resumption to the former leader's last act, or else to the start of the stall.
     fn resumption(&self, task: &Request, act: &Act, ancestors: &Ancestors<'_>) -> Option<LinkData> {
+        // A resumption's `detail` begins with the name of the former leader.
         let former = Name::from(act.detail.as_ref()?.split('/').next()?);
         let before = || task.acts.iter().take_while(|other| other.start < act.start);
         let did = before().filter(|other| other.by.as_ref() == Some(&former)).last();

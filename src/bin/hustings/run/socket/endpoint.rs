@@ -1,5 +1,8 @@
 //! The Unix socket on which `hustings run` grants leases to local clients, and the lock file that
 //! keeps other members off it. Both are made again if a cleaner of temporary files removes them.
+//!
+//! The lock file also stores the `LeaseRecord` (`lease_record.rs`): the longest lease granted to a
+//! client, for which the next member waits after a crash.
 
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io;
@@ -33,6 +36,7 @@ pub(super) struct Endpoint {
 type FileId = (u64, u64);
 
 impl Endpoint {
+    /// Takes the lock, and listens at `path` with the permissions `mode`. Replaces a stale socket.
     pub(super) fn open(path: &Path, mode: u32) -> io::Result<(Endpoint, LeaseRecord)> {
         // Before the lock file is created, so that a refused path changes nothing.
         let path = std::path::absolute(path)?;
