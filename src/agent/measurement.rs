@@ -1,4 +1,6 @@
-//! Records duration, token and error metrics from the spans of agents.
+//! Records duration, token and error metrics from the `tracing` spans of an application's AI
+//! agents. An invocation's *self time* is its duration without its waits and its calls to other
+//! agents.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

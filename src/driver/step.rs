@@ -39,6 +39,8 @@ pub(super) struct HasLeft;
 impl GroupMut<'_> {
     /// Steps the core, applies the policies, and starts the work if it may start now.
     pub(super) fn receive(&mut self, input: Input) -> Result<(), HasLeft> {
+        // A drained member or a witness that is asked for a vote probes its leader, which learns
+        // from this that the candidate is cut off from it.
         if let Some(leader) = self.group.maintenance.leader_to_notify(&self.group.node, &input) {
             self.probe(&leader);
         }
@@ -55,13 +57,15 @@ impl GroupMut<'_> {
         self.step_once(input)
     }
 
-    /// A step whose input is a transfer or a resignation.
+    /// A step whose input is a transfer or a resignation. `reason` is kept for the report of the
+    /// handover.
     fn step_for(&mut self, input: Input, reason: HandoverReason) -> Result<(), HasLeft> {
         self.revoke_lapsed()?;
         self.group.handovers.plan(reason);
         self.step_once(input)
     }
 
+    /// Tells the core if the work has already seen its lease end, which ends the leadership.
     fn revoke_lapsed(&mut self) -> Result<(), HasLeft> {
         if let Some(cause) = self.group.lapsed() {
             // E11: revoke first, or an acknowledgement would renew a lease that the work saw end.
@@ -95,8 +99,10 @@ impl GroupMut<'_> {
         self.update_consent(now);
 
         let GroupMut { group, io } = self;
+        // The text that the leader's application advertises, if this input carries it.
         let announcement = Advertisement::announced_in(&input);
-        // A command that was queued during a pause requests its tick before the pause is detected.
+        // After a pause of its process, a follower first listens for the next heartbeat. A tick
+        // would start a campaign, so drop one that a command queued during the pause has asked for.
         if !(matches!(input, Input::Tick) && group.is_listening(now)) {
             group.node.step(now, input, &mut io.out);
         }
@@ -117,6 +123,7 @@ impl GroupMut<'_> {
 
     /// Executes the core's output, in the order that [`Output`] requires.
     pub(super) fn process_output(&mut self, now: Time) -> Result<(), HasLeft> {
+        // Discard what the shorter step for heartbeats (`step/steady.rs`) has cached.
         self.group.steady = None;
         let mut out = std::mem::take(&mut self.io.out);
 
@@ -158,8 +165,9 @@ impl GroupMut<'_> {
         }
     }
 
-    /// A hung disk is reported like a failed one. But it has lost nothing, so the core treats it
-    /// as stalled: the member still grants leases, and as leader stays unless it can be replaced.
+    /// Handles the result of checking the disk. A hung disk is reported like a failed one. But it
+    /// has lost nothing, so the core treats it as stalled: the member still grants leases, and as
+    /// leader stays unless it can be replaced.
     pub(super) fn receive_disk_check(&mut self, check: DiskCheck) -> Result<(), HasLeft> {
         let Group { index, node, diagnosis, .. } = &mut *self.group;
         diagnosis.record_disk_check(node, check);
@@ -170,7 +178,8 @@ impl GroupMut<'_> {
                 node.set_storage_blocked(self.io.clock.now(), true);
                 self.io.note_storage_failed(*index);
 
-                // The other disks may hang too. A leader tests them by repeating its value.
+                // The other disks may hang too. A leader finds out by proclaiming its value again,
+                // which makes every follower write.
                 if let Some(value) = node.newest_proposal().cloned() {
                     self.step(Input::Proclaim(value))?;
                 }
@@ -204,7 +213,9 @@ impl GroupMut<'_> {
             }
             group.advertisement.attach(&mut request);
 
-            // An unsampled heartbeat has no trace context, and waits for none.
+            // The observer thread builds the spans, so a request gets its trace context from ids
+            // that were reserved in advance, or else asks that thread. An unsampled heartbeat needs
+            // none.
             let is_unsampled = is_heartbeat && !group.heartbeats.is_sampled(request.id);
             let contexts = if is_unsampled {
                 None
@@ -216,6 +227,7 @@ impl GroupMut<'_> {
                 io.observers.query_contexts(group.index, request.id, begins_trace)
             };
 
+            // Other calls may wait for a disk, so a shortened heartbeat must not cut their timeout.
             let timing = if is_heartbeat { group.node.timing() } else { group.slowest_timing() };
             io.calls.send(&group.route, request, contexts, now, timing);
         }
@@ -262,7 +274,8 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Updates the inbox's member list, which decides priority, if the record has changed.
+    /// Updates the inbox's member list if the record has changed. The inbox queues the requests of
+    /// members apart from those of other senders.
     fn publish_members(&mut self) {
         let record = self.group.node.hard_state().record.as_ref().map(|record| record.id);
         if self.group.published_members != record {

@@ -5,6 +5,12 @@
 //!
 //! A job is *held* while a handover keeps it from starting. Its due times are then made up one by
 //! one. After other delays only the newest runs, and the rest are *missed*.
+//!
+//! An `Entry` (`job_table.rs`) is one job's row in that replicated table. `next` is its earliest
+//! due time that has not started, and `ran` has the sorted ranges. `term` is that of the last
+//! attempt, `at` is when its outcome was set, and `held` is when a hold was last confirmed. Each
+//! range has the `term` in which it began, and the number of due times `missed` just before it. A
+//! *draining* leader is handing over, and starts no more runs.
 
 use std::time::Duration;
 
@@ -117,6 +123,8 @@ impl Entry {
     /// about as much, its runs were early, and are forgotten so that they run at their real time.
     pub(super) fn undo_jump(&mut self, schedule: &Schedule, ahead: Duration, now: WallTime) {
         let period = schedule.period_at(now);
+        // A forward jump left a long gap with missed due times, made by the last run's leader. It
+        // begins no later than about now, and is about as long as that run is ahead.
         let is_jump = |pair: &[DueRange]| {
             let gap = pair[1].first.since(pair[0].last);
             pair[0].last <= now + FAR
@@ -140,13 +148,14 @@ impl Entry {
         }
     }
 
-    /// Whether `now` is before every run, although several leaders have started runs.
+    /// Whether `now` is before every run, although several leaders have started runs. This clock is
+    /// then more likely wrong than all of theirs.
     pub(super) fn contradicts_several_leaders(&self, now: WallTime) -> bool {
         self.ran.first().is_some_and(|range| now < range.first && range.term != self.term)
     }
 
-    /// Closes the smallest gaps until `max` ranges are left. The last gap goes last, since it may
-    /// be a jump that a later leader undoes.
+    /// Closes the smallest gaps until `max` ranges are left. The newest gap is closed only if there
+    /// is no other, since it may be a jump that a later leader undoes.
     pub(super) fn merge_ranges(&mut self, max: usize) {
         while self.ran.len() > max {
             let gap_before = |at: &usize| self.ran[*at].first.since(self.ran[at - 1].last);

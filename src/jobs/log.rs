@@ -1,4 +1,8 @@
 //! Writes the log lines of jobs. They are deferred, so that a blocked log delays no run.
+//!
+//! A *run* is a job's execution for one due time, and may take several *attempts*. It *gives up* if
+//! it ends without success. `Session` is the leadership under which the jobs run, `Table` their
+//! replicated state, and `Plan` the jobs that this process declares.
 
 use super::machine::Report;
 use super::plan::Plan;
@@ -28,6 +32,7 @@ pub(super) fn describe(job: &str, due: Option<WallTime>, attempt: u32) -> String
     }
 }
 
+/// Logs how an attempt ended, and the earlier due times that its run skipped.
 pub(super) fn outcome(session: &Session, report: &Report) {
     let attempt = describe(&report.job, report.due, report.attempt);
     if report.missed > 0 {

@@ -40,6 +40,7 @@ pub(super) struct Common {
     pub(super) identity: Arc<Identity>,
     /// Term, vote and record as decided in memory; the disk may be behind (S12).
     pub(super) hard: HardState,
+    /// The durable state, the pending writes, and the replies that wait for them.
     pub(super) storage: Storage,
     /// The largest bound on clock drift that this node has seen, including its own.
     pub(super) drift_ppm: u32,
@@ -49,6 +50,7 @@ pub(super) struct Common {
     pub(super) promises: Promises,
     /// The candidate process that got this term's vote; `None` if the vote predates a restart.
     pub(super) voted_instance: Option<Instance>,
+    /// The disk write that this node's newest vote depends on: see `slow_vote.rs`.
     pub(super) vote_write: Option<VoteWrite>,
     /// Evidence of a crash, which permits a vote before the lease grant has ended (E2).
     pub(super) evidence: Option<CrashEvidence>,
@@ -66,6 +68,7 @@ pub(super) struct Common {
     /// The willingness that the user last set. [`Common::willingness`] is the effective one.
     pub(super) wants_to_lead: Willingness,
     pub(super) stopping: bool,
+    /// Set while a follower delays its shutdown because the leader needs its grants (`linger.rs`).
     pub(super) linger: Option<Linger>,
     pub(super) now: Time,
     pub(super) next_request: RequestId,
@@ -156,8 +159,9 @@ pub(super) struct NewerStartState {
 
 impl Common {
     pub(super) fn new(config: Config, hard: HardState, seed: u64, now: Time) -> Common {
-        // E3: if the cluster already exists, an empty disk may replace one that gave the longest
-        // permitted lease grant (D2).
+        // E3: after a start, a node does not vote until any earlier lease grant has expired. The
+        // disk stores their longest length. An empty disk may replace a lost one, so assume the
+        // longest permitted grant (D2).
         let forgotten = match hard.record {
             Some(_) => Duration::ZERO,
             None => config.timing.promise_max,
@@ -254,6 +258,8 @@ impl Common {
         let id = self.next_request;
         self.next_request.0 += 1;
 
+        // If an outdated start of the receiver's disk was recently active, tell it of the newer
+        // one.
         let newer_start = self.newer_start_of(&to);
         let from = self.identity.clone();
         self.out.requests.push(Request { from, to, id, term, body, newer_start });

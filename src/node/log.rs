@@ -1,6 +1,9 @@
 //! The replicated log: a single entry, the *record*, which holds the membership. Every new record
 //! replaces the one before, so that there is nothing to compact and no snapshot to install. Ids
 //! such as L2 name rules in `src/properties.md`.
+//!
+//! `hard` is the term, vote and record in memory, and `storage.changed` schedules their write.
+//! `hard.last()` is the record's id, ordered by term and then index; `None` without a record.
 
 use std::sync::Arc;
 
@@ -79,6 +82,7 @@ impl Common {
     pub(super) fn join_cluster(&mut self, cluster_hash: ClusterHash) {
         if self.hard.cluster_hash.0 == 0 && cluster_hash.0 != 0 {
             self.hard.cluster_hash = cluster_hash;
+            // Earlier requests lacked the hash, so their refusals do not indicate another cluster.
             self.joined_at = self.next_request;
             self.refresh_identity();
         }

@@ -1,4 +1,8 @@
 //! Checks the data directory and the journal's path. Nothing is written.
+//!
+//! `Member` has the validated names of the cluster and the node. `error` blames a key, `suggest`
+//! and `advise` add a value to set, and `cite` names a key with its source. The setting `single`
+//! runs a cluster of one member.
 
 use std::path::Path;
 
@@ -57,6 +61,7 @@ impl Settings {
         recovery::read(self.data.as_ref()?).ok()?.states.into_iter().next()
     }
 
+    /// Checks that the journal file can be written or created.
     pub(super) fn check_journal(&self) -> Result<(), SettingsError> {
         let Some(file) = &self.journal else { return Ok(()) };
         let parent = file.parent().filter(|parent| !parent.as_os_str().is_empty());

@@ -1,4 +1,5 @@
-//! Reads and writes the value of one key. Every value may arrive as text.
+//! Converts the value of one settings key to its field's type, and back to JSON. Flags and
+//! environment variables are text, so every type also parses from text.
 
 use std::fmt;
 use std::path::{Path, PathBuf};

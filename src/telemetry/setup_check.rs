@@ -169,6 +169,8 @@ pub(super) fn has_provider(tracer: &BoxedTracer) -> bool {
 /// Returns why the exporter of `telemetry::init` is not delivering, if the spans go there.
 fn exporter_problem(origin: Origin, finding: Finding) -> Option<String> {
     let export_problem = EXPORT_PROBLEM.get().filter(|_| origin != Origin::Given)?;
+    // The argument says that a provider records the spans, and that it may be the application's
+    // own. A built-in exporter that was dropped is then no problem.
     export_problem(origin != Origin::Init && finding != Finding::NoProvider)
 }
 

@@ -1,5 +1,8 @@
 //! A running `TestCluster` member: an elector, and the main loop that runs the *work* (the
 //! application code under test) while the member leads.
+//!
+//! A `Process` (`process.rs`) owns one member's tasks. The `Host` is shared by the whole cluster,
+//! and records a panic.
 
 use std::future::{Future, pending};
 use std::pin::{Pin, pin};
@@ -74,6 +77,7 @@ impl Service {
         work.begun.notify_waiters();
         match self.process.catch(async move { function(lead).await }).await {
             Some(result) => result,
+            // The work has panicked, and the main loop in `run` is about to kill this member.
             None => pending().await,
         }
     }

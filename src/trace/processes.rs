@@ -2,6 +2,11 @@
 //!
 //! Clusters with the same name differ in their bootstrap hash. A node lacks it at its first start,
 //! so its records are buffered until a later one has the hash, or the input ends.
+//!
+//! The readers of journals and spans call `select` with the writer's identity, build a record with
+//! `record`, and pass it to `emit`. `each` is the callback that gets the records and warnings. A
+//! `Who` names a cluster, group and node, and its `start` is a random process id, which older spans
+//! lack. In a record, `local` is monotonic time and `wall` is wall-clock time.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -53,8 +58,10 @@ pub(super) struct Process {
     pub(super) offset: Option<i128>,
     pub(super) pending: VecDeque<PendingVote>,
     environment: Option<Name>,
-    /// Hash, identity, first and last time. Several if spans do not distinguish processes.
+    /// For each bootstrap hash seen: the hash, the identity in that cluster, and the wall times of
+    /// its first and last record. Several only if spans do not distinguish processes.
     bootstraps: Vec<(u64, Arc<Who>, u64, u64)>,
+    /// The buffered records.
     waiting: Vec<Record>,
 }
 
@@ -96,7 +103,8 @@ impl Processes {
         known.unwrap_or(id)
     }
 
-    /// The first cluster of a name keeps the plain name of its group, and later ones get a suffix.
+    /// Returns the process's identity in the cluster with `hash`. The first cluster of a name keeps
+    /// the plain name of its group, and later ones get a suffix, which keeps their records apart.
     fn in_cluster(&mut self, process: usize, hash: u64) -> Arc<Who> {
         let Process { who, environment, .. } = &self.processes[process];
         let clusters = self.clusters.entry((who.cluster.clone(), who.group.clone())).or_default();
@@ -133,6 +141,7 @@ impl Processes {
         self.processes.get_mut(self.current.0)
     }
 
+    /// Builds a record of the selected process.
     pub(super) fn record(&self, wall: Option<u64>, fact: Fact, source: Source) -> Record {
         let process = &self.processes[self.current.0];
         let who = Arc::clone(self.current.1.map_or(&process.who, |at| &process.bootstraps[at].1));
@@ -170,6 +179,7 @@ impl Processes {
         }
     }
 
+    /// Emits all buffered records, at the end of the input.
     pub(super) fn end(&mut self, each: Each<'_>) {
         (0..self.processes.len()).for_each(|process| self.release(process, None, each));
         self.reported.clear();
@@ -186,6 +196,7 @@ impl Processes {
             }
             let process = &self.processes[at];
             let who = match who {
+                // This record already has its cluster's identity.
                 _ if !Arc::ptr_eq(&record.who, &process.who) => Some(&record.who),
                 None if process.bootstraps.is_empty() => {
                     Some(&*guess_cluster.get_or_insert_with(|| self.guess_cluster(at, &record)))

@@ -86,6 +86,7 @@ enum Verdict {
 }
 
 fn main() -> ExitCode {
+    // `hustings run` starts this binary again, as its guard and as the command's launcher.
     #[cfg(unix)]
     if let Some(code) = run::helper_process() {
         return code;

@@ -1,4 +1,8 @@
 //! Derives the results of waiting API calls, such as `resign`, from a group's state and events.
+//!
+//! A `Waiter` (`lease/waiter.rs`) is one such call, and is checked after a step of the core. Its
+//! `lease` identifies the leadership under which it was made. `group.holds_lease` says whether that
+//! is still the current one, even if its work was already told to stop.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +37,8 @@ impl Waiter {
             }
             Waiter::Change { lease, change, node, caller } => caller
                 .answer_if_decided(change_outcome(group, lease.as_ref(), *change, node, events)),
+            // A change of a member's address is complete once the record proclaimed with it
+            // commits.
             Waiter::Move { lease, index, caller } => {
                 *index = index.or_else(|| proclaimed_at(events));
                 let ended = |_| MembershipError::LeadershipEnded;
@@ -69,6 +75,7 @@ fn verify_outcome(
     on_handover: OnHandover,
     since: Time,
 ) -> Option<Result<(), LossCause>> {
+    // `on_handover` says whether the start of a handover fails the call, or only the lease's end.
     if let Some(cause) = lease.stop_cause_for(on_handover) {
         return Some(Err(cause));
     }
@@ -96,6 +103,7 @@ fn transfer_outcome(
         None if group.node.is_transferring() => None,
         // The transfer passed its check, but the core refused it a moment later.
         None if lease.is_some_and(|lease| group.holds_lease(lease)) => {
+            // Ask again, for any successor (`None`), to learn the reason.
             let refused = group.node.can_transfer(None).err();
             let refused = refused.unwrap_or(TransferRefused::NoSuccessor);
             Some(Err(TransferError::refused(refused, group.other_leader())))
@@ -121,6 +129,7 @@ fn change_outcome(
 
     match ended {
         Some(ChangeOutcome::Completed) => Some(Ok(())),
+        // A removal times out while it waits for a quorum of the remaining voters to answer.
         Some(ChangeOutcome::TimedOut) if wanted == Change::Remove => {
             Some(Err(MembershipError::Refused(MembershipRefused::WouldLoseQuorum)))
         }

@@ -4,6 +4,10 @@
 //! version. It overrides the list until the list names it, or names an address that is new to this
 //! member, which means that the operator has edited it. From then on the list wins, even after a
 //! rollback. Addresses are not in the Raft log: no safety rule depends on them (D1).
+//!
+//! For example, the list has `c:1`, and `add_member` sets `c:2`. A list that still has `c:1` is
+//! *stale*, and loses. Once it has had `c:2` or `c:3`, it wins, even if it goes back to `c:1`. An
+//! `AddressRule` derives an address from a node's name, and stands in for a missing list entry.
 
 mod stored;
 
@@ -140,7 +144,8 @@ impl Addresses {
         self.yield_to_list(&node);
     }
 
-    /// Forgets the node's former addresses if the list is not stale. Returns whether there were any.
+    /// Forgets the node's former addresses if the list is not stale. Returns whether there were
+    /// any. Without them, `in_force` lets any listed address win.
     fn yield_to_list(&mut self, node: &NodeId) -> bool {
         let Some(listed) = self.configured(node) else { return false };
         let Some(learned) = self.learned.get_mut(node) else { return false };

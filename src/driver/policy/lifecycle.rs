@@ -2,6 +2,9 @@
 //!
 //! After a failure, leadership moves on at once. The next leader backs off only if its own work has
 //! been failing. So a healthy member never waits, and more members do not mean more attempts.
+//!
+//! A *run* is one execution of the work. `backoff.rs` has the delays: `RETRY_MAX` is the longest, a
+//! run of `FULL_RUN` repeats without one, and a failure counts against its member for `RECENT`.
 
 mod application;
 
@@ -23,6 +26,7 @@ const RECOVERY_MIN: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
 pub(crate) struct Lifecycle {
+    /// Shows each change of `summary` to other threads.
     published: Arc<RunningWork>,
     summary: WorkSummary,
     last_run: Option<LastRun>,
@@ -33,7 +37,9 @@ pub(crate) struct Lifecycle {
     streak: Option<Streak>,
     /// Consecutive short runs that finished and were to run again in the same term.
     short_runs: u32,
+    /// A separate backoff, for work that keeps giving up its leadership at once without failing.
     pub(crate) short_terms: ShortTerms,
+    /// Judges whether the application is there to run the work, also while this member follows.
     pub(crate) application: Application,
     /// The last verdict on the application, kept to detect a change.
     verdict: Option<Verdict>,
@@ -55,10 +61,12 @@ struct Streak {
     /// An estimate for the whole group, since other members try between two local attempts.
     attempts: u32,
     backoff: Duration,
-    /// The previous leader's time in excess of [`RETRY_MAX`]. It counts towards the backoff.
+    /// How long the previous leader lasted beyond [`RETRY_MAX`], the most that it can have spent on
+    /// its own backoff. This time is deducted from `backoff`.
     credit: Duration,
-    /// This member may hand over to one without a failure instead of backing off. Only once, since
-    /// an older release, or a transport that uses serde, reports no failures.
+    /// This member may hand over to one without a failure instead of backing off. Only once per
+    /// failure: a peer on an older release, or behind a transport that uses serde, cannot report
+    /// its failures, and so always looks healthy.
     may_yield: bool,
     /// The time that one leader must last to end the streak.
     recovery: Duration,

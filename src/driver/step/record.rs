@@ -1,5 +1,11 @@
 //! Records each input and output of the Raft core in the peer table, policies and monitors. Then
 //! publishes the diagnosis: readiness, and conditions (lasting problems, such as `no_quorum`).
+//!
+//! The parts of `Group` that are fed here live in `driver/policy/` and `driver/monitor/`.
+//! `heartbeats` samples heartbeats and holds the group's gauges, `applicants` are nodes that ask to
+//! join, `maintenance` plans handovers, and `lifecycle` tracks the work. A `PeerCause` is the
+//! outcome of the last call to a peer. A *probe* is a request that only finds out whether a node is
+//! reachable or holds a record.
 
 use std::time::Duration;
 
@@ -50,12 +56,15 @@ impl GroupMut<'_> {
         }
     }
 
+    /// `clock` compares the sender's wall clock with this node's, if the reply allowed that.
     fn record_reply(&mut self, now: Time, reply: &Reply, clock: Option<ClockReading>) {
         let Group { node, peers, heartbeats, .. } = &mut *self.group;
         let offset = clock.map(|clock| clock.offset);
+        // A gap is a silence of the follower that lasted longer than `gap_min`.
         let gap = peers.record_append_reply(now, reply, offset, gap_min(node));
         heartbeats.record_gap(gap);
 
+        // The refusal of a request from before this node joined would look like another cluster's.
         if !node.is_outdated_refusal(reply) {
             self.record_reply_outcome(now, reply);
         }
@@ -66,6 +75,7 @@ impl GroupMut<'_> {
         {
             diagnosis.record_clock(now, &reply.from.node, clock.offset);
         }
+        // Failback needs to know for how long the peer has answered without a break: its streak.
         if maintenance.has_failback() {
             peers.record_streak(now, node, reply);
         }
@@ -103,6 +113,7 @@ impl GroupMut<'_> {
         }
 
         diagnosis.record_output(now, node, out);
+        // Whether to measure the round trips of these heartbeats.
         let is_timed = diagnosis.reports.starts_timing(now, node, &out.requests);
         peers.record_sent(now, &out.requests, is_timed);
 
@@ -135,6 +146,8 @@ impl GroupMut<'_> {
         group.diagnosis.is_stale |= group.peers.take_contact_changed();
         if group.diagnosis.may_change_readiness() {
             let reason = group.diagnosis.unready(now, &group.node, &group.peers);
+            // A new group that other members do not run yet is left out of the member's readiness.
+            // It would otherwise block the rolling update that adds it.
             io.inbox.condition().waive(group.index, group.diagnosis.awaits_rollout());
             io.inbox.condition().set_unready(group.index, reason);
         }
@@ -178,6 +191,7 @@ impl GroupMut<'_> {
             }
         }
 
+        // The sign of life is the member's periodic report of its state, due at `alive_at`.
         if now >= diagnosis.reports.alive_at() {
             let contacts = peers.take_contacts(now, node);
             let progress = heartbeats.gauges().running_work().progress(now);

@@ -1,4 +1,7 @@
 //! The forms of a schedule, daylight saving, and invalid declarations.
+//!
+//! `at` parses a UTC time, and `plan` declares jobs by name and schedule (`jobs/tests.rs`).
+//! `Schedule::after` is the next due time, and `newest` the last one that has been reached.
 
 use super::*;
 use crate::jobs::schedule::Schedule;
@@ -93,6 +96,7 @@ fn an_invalid_schedule_is_refused_with_its_cause() {
     }
 }
 
+/// `add` takes a name, a schedule (`None` for a continuous job), a timeout and a limit on attempts.
 #[test]
 fn an_invalid_job_is_refused_and_changes_nothing() {
     let mut plan = plan(&[("a", "1m")]);

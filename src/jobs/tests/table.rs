@@ -1,9 +1,15 @@
-//! The table across releases, and at its limits.
+//! Tests the job table, the jobs' replicated state: across releases, and at its size limit.
+//!
+//! `Leaders` (`jobs/tests.rs`) simulates successive leaders that share only the `committed` table.
+//! `elect` begins a term with a `Plan`, the jobs that a release declares. `start` starts the due
+//! attempts. `run(count, step)` advances the clock `count` times, lets each run succeed, and
+//! returns the due times. A job is `excluded` if the table has no room for it.
 
 use super::*;
 use crate::job_table::Unreadable;
 use crate::types::TraceContext;
 
+/// Returns `count` jobs that are due every minute, with no timeout and one attempt per run.
 fn many(prefix: &str, count: usize) -> Plan {
     let mut plan = Plan::default();
     for number in 0..count {

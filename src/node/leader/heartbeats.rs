@@ -17,6 +17,7 @@ impl Leader {
     /// Starts a round of heartbeats. They carry no record, so a dead follower costs little. A
     /// follower that lacks the record shows that in its reply.
     pub(crate) fn send_heartbeats(&mut self, common: &mut Common) {
+        // With `TimeoutNow`, this leader has given up its lease for the rest of the term.
         if self.has_handed_over() {
             return;
         }
@@ -29,6 +30,7 @@ impl Leader {
         }
         self.repeat_at = common.now + interval / REPEATS;
 
+        // Note the round's first request id and its time, to date the lease grants in the replies.
         self.rounds.begin(common.next_request, common.now);
         // A follower that has been silent for an election timeout gets no resends.
         let cutoff = common.now.before(common.timing.election_timeout_max);
@@ -58,6 +60,7 @@ impl Leader {
         }
     }
 
+    /// When the next round is due, or the next resend if a follower's reply is still `awaited`.
     pub(super) fn heartbeat_due(&self) -> Time {
         let awaits = self.followers.iter().any(|follower| follower.awaited);
         if awaits { self.next_heartbeat.min(self.repeat_at) } else { self.next_heartbeat }
@@ -68,7 +71,8 @@ impl Leader {
         common.send(to.node.clone(), common.hard.term, body);
     }
 
-    /// Sends the newest record in a separate request, which unlike a heartbeat has an event.
+    /// Sends the newest record in a separate request, which unlike a heartbeat has an event. The
+    /// follower's `append` remembers that request while it is unanswered.
     pub(super) fn send_record(&mut self, common: &mut Common, to: &NodeId) {
         let Some(follower) = self.followers.get(to) else { return };
         let body = self.append_entries(common, follower, common.hard.record.clone());
@@ -78,6 +82,9 @@ impl Leader {
         }
     }
 
+    /// Builds the request. `promise` is the length of the lease grant that it asks for, and `rank`
+    /// the number of followers that campaign before this one if the leader is lost. The driver
+    /// fills in `election` and `advertised`.
     fn append_entries(
         &self,
         common: &Common,

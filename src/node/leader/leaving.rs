@@ -24,14 +24,18 @@ impl Leader {
             return None;
         }
 
-        // A voter that has just exited still has a lease grant, so only newer replies count.
+        // It may leave once a quorum without the leaving voters has been in contact since it first
+        // asked. Older contact proves nothing: those voters may have exited meanwhile.
         if self.followers.contact_with_staying_quorum() >= since {
             return None;
         }
+        // Ask for that contact now, instead of at the next heartbeat.
         if is_first {
             self.send_heartbeats(common);
         }
 
+        // With a revoked lease the work is already stopping, and the follower waits for its end.
+        // Otherwise the follower waits only briefly, in case this leader is being stopped too.
         Some(if self.lease.revoked { Reason::WorkRunning } else { Reason::LeaderAlive })
     }
 }

@@ -1,4 +1,9 @@
 //! Renders an election summary as a text tree.
+//!
+//! An `ElectionSummary` (`observer/explain.rs`) is one node's view of an election. A candidate's is
+//! a `Campaign`: its rounds, with a `Question` for each request, and after a win `Establishing`,
+//! the commit of the no-op. A voter's is `Asked`: the answers that it gave. An answer's `remainder`
+//! is the time left of a lease grant to another node, or of the reason for a refusal.
 
 use std::fmt;
 use std::time::Duration;
@@ -89,6 +94,7 @@ struct Branch {
 fn branches_of_campaign(node: &NodeId, campaign: &Campaign) -> Vec<Branch> {
     let mut branches: Vec<Branch> =
         campaign.rounds.iter().map(|round| round_branch(node, round)).collect();
+    // A long campaign keeps only its first and last rounds, so the gap is in the middle.
     if campaign.rounds_left_out > 0 {
         let text = format!("{} in between", campaign.rounds_left_out);
         let at = branches.len() / 2;

@@ -10,6 +10,9 @@
 //! A line is *steady* if it shows no change, and a *loop* is a stretch of recurring changes, such
 //! as work that fails again and again. A *sign of life* is a member's periodic report. A *marker*
 //! is one line that says what was omitted.
+//!
+//! A `Stream` (`thinning/stream.rs`) turns the lines of one member and group into an `Item` each,
+//! and sets `is_kept` on the notable ones and those around them. This file omits the rest.
 
 mod line;
 mod marker;
@@ -38,6 +41,7 @@ const CONTEXT: u64 = 5 * SECOND;
 const LOOP_CHANGES_MIN: usize = 50;
 /// The signs of life under one marker: an hour's, for a member with one group.
 const SIGNS_MAX: usize = 720;
+/// The fewest lines that are worth a marker.
 const OMITTED_MIN: usize = 2;
 
 /// Thins a journal of any length in bounded memory.
@@ -105,6 +109,7 @@ fn thin(lines: &[u8], ahead: &[u8], streaks: &mut Streaks) -> Vec<u8> {
                     .add(number, &line, streaks);
             }
             Parsed::Header => fates[number] = Fate::AsNext,
+            // No marker may span a line that is not understood.
             Parsed::Unknown => streams.values_mut().for_each(Stream::interrupt),
         }
     }

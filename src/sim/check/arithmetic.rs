@@ -12,14 +12,15 @@ pub(crate) fn majority(voters: usize) -> usize {
     (1..=voters).find(|count| 2 * count > voters).unwrap_or(1)
 }
 
-/// The end of a lease grant on the leader's clock, for a heartbeat sent at `sent`.
+/// The end of a lease grant on the leader's clock, for a heartbeat sent at `sent`. It assumes the
+/// worst case: the voter's clock is fast, and the leader's slow.
 pub(super) fn lease_end(timing: &Timing, sent: Time, promised: Duration) -> Time {
     let (slow, fast) = rates(timing);
     sent + scaled(promised, slow, fast)
 }
 
-/// The grant that a former leader must report for the time `left` of its own lease (E5), less one
-/// nanosecond for rounding.
+/// The shortest grant that a former leader must report in its vote while `left` of its own lease
+/// remains (E5 in `src/properties.md`): lengthened for drift, less one nanosecond for rounding.
 pub(super) fn owed(timing: &Timing, left: Duration) -> Duration {
     let (slow, fast) = rates(timing);
     scaled(left, fast, slow).saturating_sub(Duration::from_nanos(1))

@@ -3,6 +3,10 @@
 //! committed record lists; the node then stores `votes_above`, the term (*floor*) above which it
 //! may vote. A node *adopts* a record if it takes it from a refused vote, not from a leader. A
 //! leader is *exclusive* once no other can act as leader. A `usize` is the index of a host.
+//!
+//! A `Step` (`sim/check.rs`) is one input to one node: `before` is the node before it, `node` after
+//! it, and `out` its output. `last()` is the id of a state's record. `hold!` returns a violation of
+//! the named rule unless its condition is true.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -59,6 +63,7 @@ impl Records {
         Ok(())
     }
 
+    /// Checks all that one step did to the node's record. `disk` is that node's disk.
     pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk) -> CheckResult {
         let (before, after) = (&step.before, step.node.hard_state());
         self.check_origin(step)?;

@@ -128,6 +128,8 @@ impl Disk {
     }
 
     /// Ends `write`, if in progress. A failure leaves the old state, the new one, or a torn slot.
+    /// Returns `None` if it is not in progress. A write `afresh` replaces the whole file, and so
+    /// fills both slots.
     pub(crate) fn end(&mut self, write: WriteId) -> Option<Result<(), &'static str>> {
         let persist = self.writing.take_if(|persist| persist.write == write)?;
         if self.rng.chance(self.options.full) {

@@ -1,5 +1,9 @@
 //! Starts and ends the leader-only *work* of the *users* (simulated applications) of a [`Cluster`].
 //! Work is *exclusive* if it relies on no other node acting as leader.
+//!
+//! `at` is a host's index. `self.now` and the schedule are in true time, while leases and
+//! `work.until` are on the host's drifting clock, which `clock.when` converts. A scheduled event
+//! has the `start_id` of its process, so that it is ignored after a restart.
 
 use super::Cluster;
 use super::host::StartId;
@@ -9,7 +13,8 @@ use crate::node::{Input, Node};
 use crate::types::{Term, Time};
 
 impl Cluster {
-    /// Shows the node's current lease to its user and to the checker.
+    /// Shows the node's current lease to its user and to the checker. Schedules the start or the
+    /// end of work that the user decides on.
     pub(super) fn publish_guard(&mut self, at: usize) {
         let host = &mut self.hosts[at];
         let Some(process) = &host.process else { return };
@@ -31,6 +36,8 @@ impl Cluster {
         self.checker.publish_claims(self.now, at, &self.hosts[at]);
     }
 
+    /// Handles `WorkStarts`, unless the process is gone or paused, or the lease no longer allows
+    /// it.
     pub(super) fn start_work(&mut self, at: usize, start_id: StartId, term: Term) {
         let host = &mut self.hosts[at];
         let local = host.clock.read(self.now);
@@ -79,7 +86,8 @@ impl Cluster {
         }
     }
 
-    /// Ends the work when its lease ends, as the elector does by dropping its future.
+    /// Ends the work when its lease ends, as the elector does by dropping its future. If the lease
+    /// was renewed, checks again at its new end.
     pub(super) fn watch_work(&mut self, at: usize, start_id: StartId) {
         let host = &self.hosts[at];
         let local = host.local(self.now);

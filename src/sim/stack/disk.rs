@@ -140,6 +140,7 @@ impl Disk {
     pub(super) fn votes_in(&self, group: &GroupId, node: &NodeId, members: &[Member]) -> bool {
         let content = lock(&self.0);
         let Some(state) = content.states.get(group) else { return false };
+        // `votes_above` is set once the disk is admitted.
         let record = state.record.as_ref().filter(|_| state.votes_above.is_some());
         record.is_some_and(|record| record.members == members && record.has_voter(node, state.disk))
     }
@@ -182,7 +183,8 @@ pub(super) struct OpenDisk {
 }
 
 impl OpenDisk {
-    /// Stalls the calling thread for the duration of a storage call, and returns that duration.
+    /// Stalls the calling thread for the duration of a storage call, and returns that duration. The
+    /// call itself returns at once: the stall delays what the simulated thread (lane) does next.
     fn take_time(&self) -> Duration {
         let mut content = lock(&self.disk.0);
         let options = content.options.clone();

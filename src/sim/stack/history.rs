@@ -2,6 +2,8 @@
 //! not the library's reports. A user's *work* runs on the leader, and *acts* as if it wrote to a
 //! shared resource with its *fence* (fencing token). It is *exclusive* if it relies on no other
 //! member acting as leader. Rule ids refer to `src/properties.md`.
+//!
+//! `at` is a member's index, and a *lane* is a simulated thread (`executor.rs`).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -124,6 +126,7 @@ impl History {
         lock(&self.entries).log.note(self.executor.now(), name, what);
     }
 
+    /// A hash of the log, which is equal for identical runs.
     pub(super) fn fingerprint(&self) -> u64 {
         lock(&self.entries).log.fingerprint()
     }
@@ -185,7 +188,8 @@ impl History {
         lock(&self.entries).has_failed[at] = true;
     }
 
-    /// The longest backoff for short work, if each leadership of this process has been short.
+    /// The longest delay that `driver/policy/short_terms.rs` may put before this member's work: the
+    /// one that applies if the work gave up each leadership of this process at once.
     pub(super) fn short_work_backoff(&self, at: usize) -> Duration {
         let runs = lock(&self.entries).leaderships[at].len();
         let Some(doublings) = runs.checked_sub(2) else { return Duration::ZERO };
@@ -261,6 +265,7 @@ impl History {
         let now = self.executor.now();
         let entries = &mut *lock(&self.entries);
         entries.log.user_action(now, at, fence, "acts");
+        // Work on a stalled thread is no rival: it cannot act, nor have seen its cancellation yet.
         let rival = |work: &&Work| {
             work.at != at && work.exclusive && work.acts && self.executor.is_running(work.lane)
         };
@@ -282,6 +287,7 @@ impl History {
         true
     }
 
+    /// Counts a user task that waits for leadership or holds it, until the entry is dropped.
     pub(super) fn contend(&self, at: usize) -> Entry {
         lock(&self.entries).contenders[at] += 1;
         Entry { history: self.clone(), what: Kind::Contender(at) }

@@ -1,6 +1,11 @@
 //! One run of the full-stack simulator: real electors start, faults come and end, and all shut
 //! down. Each has a *user*, a simulated application. In some runs a simulated *operator* scales,
 //! restarts and repairs the cluster. `at` is a host's index. Rule ids refer to `src/properties.md`.
+//!
+//! The `Executor` runs all tasks in virtual time, on *lanes* (simulated threads), and a `Machine`
+//! has the lanes and the clock of one process. Users record their actions in the `History`, which
+//! also keeps the first violation. The `Checker` inspects the whole state whenever no task is
+//! ready.
 
 mod broken_work;
 mod endure;
@@ -79,6 +84,7 @@ impl Plan {
         names.filter_map(|name| NodeId::new(name).ok()).collect()
     }
 
+    /// A plan without faults, with this longest message delay and with slow observers.
     pub(super) fn steady(delay: Duration, observer_takes: Duration) -> Plan {
         Plan {
             options: Options::steady(delay, observer_takes),
@@ -135,6 +141,8 @@ impl Simulation {
         let operator =
             plan.schedule.as_ref().map(|schedule| Operator::new(schedule, options.members, &names));
 
+        // Each clock gets a random offset and, with `options.clocks`, a rate within the drift
+        // bound.
         let mut rates = Rng::stream(seed, "clock rates");
         let drift = i64::from(timing.drift_ppm);
         let clocks = (0..count).map(|_| {
@@ -149,6 +157,7 @@ impl Simulation {
             )
         });
 
+        // In a quarter of the runs, a hang lasts as long as the slowest write that V1 covers.
         let disk_options = DiskOptions {
             hangs: options.disk_hangs,
             hang: if seed.is_multiple_of(4) { WRITE_MAX } else { timing.election_timeout_min * 8 },
@@ -218,6 +227,7 @@ impl Simulation {
 
         self.end_faults();
         self.run(self.timeouts(20));
+        // Members whose work always fails must not keep a healthy member from running its own.
         self.check_good_work_runs();
         if self.history.violation().is_none() {
             self.checker.check_settled(&self.snapshot());
@@ -396,6 +406,7 @@ impl Simulation {
     fn kill(&mut self, at: usize) {
         let Some(process) = self.processes[at].take() else { return };
         self.history.note(&self.names[at], "dies");
+        // Its work may go on until the lease ends, as a command of `hustings run` can.
         self.leave_orphans(&process);
         self.network.kill(&self.names[at]);
         process.machine.kill();

@@ -81,7 +81,8 @@ impl Keyed for FaultOptions {
     ];
 }
 
-/// Variants of `options` with one fault removed, or with one range replaced by its maximum.
+/// Variants of `options` with one fault removed, or with one range replaced by its maximum. The
+/// shrinker tries them to find the simplest script that still fails.
 pub(crate) fn simpler<T: Keyed>(options: &T) -> Vec<T> {
     let without = |key: &Key<T>| {
         let mut changed = options.clone();

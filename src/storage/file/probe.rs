@@ -1,4 +1,8 @@
 //! Checks that an idle disk still accepts writes, with a temporary file or in a state file.
+//!
+//! `store.rs` first tries `write_new_file`. If that fails, as on a full disk, it tries
+//! `touch_spare`: a save only overwrites existing bytes, so the member may still be able to vote.
+//! If both fail, the store is *poisoned*: it refuses saves until `start_over` succeeds.
 
 use std::path::Path;
 
@@ -23,7 +27,8 @@ pub(super) fn write_new_file(directory: &mut impl Directory) -> Result<(), Stora
     written.and(removed)
 }
 
-/// Rewrites the last byte of the spare slot: the copy that the next save would overwrite anyway.
+/// Rewrites the last byte of the spare slot: the copy that the next save would overwrite anyway. A
+/// state file has two slots, and `newest` (0 or 1) is the one with the current state.
 pub(super) fn touch_spare(
     file: &mut impl BlockFile,
     path: &Path,

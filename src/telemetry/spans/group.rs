@@ -1,6 +1,11 @@
 //! Dispatches the events of one group (an independent election) to trackers, each of which owns one
 //! kind of span. An *instant* is all events with one timestamp. To *settle* is to end the spans of
 //! past instants; to *sweep* is to end stale spans and forget them.
+//!
+//! The trackers share `Trace` (`trace.rs`): its `tree` holds the open spans, and `open` those of
+//! the current operations. Events reach `observe` through `group/routine.rs`, which omits routine
+//! commits of the job table. While no tracer provider records spans, the group is *dormant*: it
+//! `skips` the spans, and `follow` only updates the state (`group/dormant.rs`).
 
 mod dormant;
 mod routine;
@@ -83,6 +88,7 @@ impl Group {
         }
     }
 
+    /// Takes the context of the newest root span, which shows whether the provider records spans.
     pub(super) fn take_newest_root(&mut self) -> Option<TraceContext> {
         self.trace.tree.newest_root.take()
     }
@@ -100,6 +106,7 @@ impl Group {
         self.trace.newest_election
     }
 
+    /// Returns the trace context to send with an outbound request.
     pub(super) fn request(&self, id: RequestId) -> TraceContext {
         self.requests.context(id)
     }
@@ -224,6 +231,7 @@ impl Group {
         self.trace.open.call = None;
         let links = self.campaign_links(*attempt, *trigger, *call);
         let is_timeout = matches!(trigger, Trigger::ElectionTimeout | Trigger::Startup);
+        // The wait before the campaign is reported as a fired timeout only if it was the trigger.
         let fired = waited.filter(|_| is_timeout);
         self.leaderless.detect(event);
         self.elections.start(&mut self.trace, event, links, fired)
@@ -281,6 +289,8 @@ impl Group {
         self.elections.establish(&mut self.trace, event, durations)
     }
 
+    /// Notes the two times from which the leadership's delays are measured: its establishment, and
+    /// the start of the time without work.
     fn record_established(&mut self, at: Time, leaderless: Option<Duration>) {
         if let Some(leadership) = &mut self.trace.leadership {
             leadership.established_at = Some(at);

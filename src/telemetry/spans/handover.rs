@@ -1,5 +1,9 @@
 //! Records the end of a leadership: `raft.transfer`, a resignation, and `raft.leadership`. An
 //! *instant* is all events with one timestamp; a *transition* span holds events of no operation.
+//!
+//! `group.rs` calls these trackers: `settle` as time advances, and `sweep` to forget spans that
+//! were ended as stale. In `Trace` (`trace.rs`), `tree` holds the open spans by `Key`, and a *plan*
+//! describes a span before it starts. A returned `TraceContext` is for the event's log line.
 
 use std::time::Duration;
 
@@ -16,7 +20,7 @@ use crate::types::{NodeId, Time, TraceContext};
 /// The wait for replies to `Resign`. No event reports that such a call failed.
 const RESIGN_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The transfer that this node began. Its span is `Operations::transfer`.
+/// The transfer that this node began. Its span is `trace.open.transfer`.
 #[derive(Debug, Default)]
 pub(super) struct Transfer {
     /// The time of the outcome. The span stays open through that instant, to take the link to the

@@ -1,6 +1,10 @@
 //! The state that the span trackers of one group share: the open spans, the node's identity, and
 //! the *operations* (election, transfer, inbound request) that new spans and events attach to.
 //! Other events go into a *transition* span, one per *instant*: all events with one timestamp.
+//!
+//! A *tracker* builds one kind of span, and `group.rs` passes it the events. `Tree` (`tree.rs`)
+//! holds the open spans by `Key`, and starts one from its description, a `Plan`. `Budgets`
+//! (`budget.rs`) are token buckets that limit the rate of traces.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +66,8 @@ pub(super) struct Operations {
 pub(super) struct Leadership {
     pub(super) term: Term,
     pub(super) election: TraceContext,
-    /// The start of `raft.workless.duration`.
+    /// Since when the group has run no work. `workless` is the time from then to this leader's
+    /// work.
     pub(super) workless_since: Time,
     pub(super) workless: Option<Duration>,
     pub(super) established_at: Option<Time>,
@@ -115,8 +120,8 @@ impl Trace {
         }
     }
 
-    /// Reserves trace and span ids for the next election, if it is sure to be exported with them.
-    /// Only the start of an election takes a token from `budgets.elections`, so the token remains.
+    /// Reserves trace and span ids for the next election, if it is sure to be exported with them. A
+    /// token that `budgets.elections` has now is still there then, since nothing else takes one.
     pub(super) fn reserve(&mut self, now: Time) -> Option<Reservation> {
         if !self.tree.accepts_reserved_ids() || !self.budgets.elections.has_token(now) {
             return None;
@@ -243,6 +248,7 @@ impl Trace {
         }
     }
 
+    /// Ends stale spans, and forgets the transitions among them.
     pub(super) fn sweep(&mut self, now: Time) {
         self.tree.sweep(now);
         let tree = &self.tree;

@@ -2,6 +2,11 @@
 //! and its response bound the difference from both sides.
 //! Such a pair is an *exchange*. *Steady time* is wall time without the jumps of a clock that was
 //! set. *Thinning* drops terms to bound memory.
+//!
+//! `Messages::add` collects one process's timestamps, and `compare` pairs them. Each resulting
+//! `Comparison` (`comparison.rs`) bounds the steady time of `peer` minus that of `own` by `least`
+//! and `most`. Its `error` is half that range, and it *shows skew* if the clocks differ. Clocks
+//! within `AGREEMENT` count as equal. `steps.locate` converts a timestamp to steady time.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +19,7 @@ use super::{AGREEMENT, MILLISECOND, Nanos, SECOND};
 use crate::trace::time::nanos;
 use crate::trace::{Ballot, Fact, LogId, Name, Record, Role};
 
-/// A process's terms are thinned whenever it has this many more.
+/// A process's terms are thinned when they number twice those kept last time, plus this many.
 const THIN_EVERY: usize = 256;
 /// Thinning keeps [`TERMS_PER_PERIOD`] terms in each such period, in nanoseconds.
 const PERIOD: u64 = 600_000_000_000;
@@ -56,7 +61,8 @@ struct Call {
     request: Option<Stamp>,
     /// When the first and the last response were sent or received.
     responses: Option<(Stamp, Stamp)>,
-    /// The leader's first sign of life that has a round trip to the peer.
+    /// The time of the leader's first periodic report that has a round trip to the peer. By then,
+    /// the peer had answered a heartbeat.
     timed: Option<Stamp>,
     is_granted: bool,
 }
@@ -132,8 +138,9 @@ impl Messages {
         self.terms.entry(term).or_insert_with(|| Term { period, ..Term::default() })
     }
 
-    /// Thins busy periods only, so that a failure loop costs no other time its estimates. It keeps
-    /// the roundest term numbers, since both sides of an exchange must choose alike.
+    /// Keeps a few terms of each period, so that a burst of elections does not crowd out quiet
+    /// times. It prefers the term numbers with the most trailing zero bits, so that both sides of
+    /// an exchange keep the same terms.
     fn thin(&mut self) {
         let rank = |(number, term): (&u64, &Term)| {
             (term.period, Reverse(number.trailing_zeros()), *number)
@@ -242,6 +249,7 @@ pub(super) fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
 
 /// Pairs the first request of a kind with the first response.
 fn round_trip(term: u64, from: Half<'_>, to: Half<'_>, tracks: &[Track]) -> Option<Exchange> {
+    // AppendEntries has no send time here. Use that of the no-op's append, if the peer accepted it.
     let sent = match (from.call.ballot, from.term.appended) {
         (None, Some((at, entry))) if to.term.accepted == Some(entry) => at,
         _ => from.call.request?,
@@ -256,6 +264,7 @@ fn round_trip(term: u64, from: Half<'_>, to: Half<'_>, tracks: &[Track]) -> Opti
     let (sender, receiver) = (&tracks[from.process].steps, &tracks[to.process].steps);
     let own = Side { process: from.process, point: sender.locate(returned) };
     let peer = Side { process: to.process, point: receiver.locate(answered) };
+    // The response was sent before it returned, and the request arrived after it was sent.
     let least = peer.point.steady - own.point.steady;
     let most = receiver.locate(to.call.request?).steady - sender.locate(sent).steady;
     let comparison = Comparison { term, own, peer, least, most, quality: Quality::Exact };
@@ -299,6 +308,7 @@ fn broadcast(
     };
     let (own, peer) = (arrival(voters[0])?, arrival(voters[1])?);
     let comparison = Comparison::one_way(term, own, peer, BROADCAST_SPREAD);
+    // A smaller difference may be a delayed request, and needs confirmation by a neighbour.
     Some(Exchange { comparison, is_certain: comparison.ahead().abs() > DELAY_MAX })
 }
 

@@ -1,6 +1,11 @@
 //! Decides which clocks are right. Comparisons give only differences, which leaves one constant
 //! open for each island (a set of processes whose clocks were compared).
 //! A *step* is a jump of a wall clock, and a *segment* the time between two steps.
+//!
+//! A process is an index into `tracks`. Its `Track` (`track.rs`) has the measured offsets, or
+//! *fixes*: `ahead` is wall time minus corrected time, and `is_known` says that it rests on
+//! evidence. An island inherits its constant from a restarted node's earlier or later process if it
+//! can. Otherwise the largest set of agreeing clocks is taken to be right.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -90,7 +95,8 @@ impl<'a> Reference<'a> {
         }
         island.iter().for_each(|process| self.is_settled[*process] = true);
 
-        // A clock that was right passes on no error of measurement.
+        // Prefer the neighbour with the smallest offset: a clock that needed no correction passes
+        // on no measurement error.
         let best = inherited.into_iter().min_by_key(|(known, shift)| (*known, shift.abs()));
         best.map_or_else(|| -self.elect(island, tracks), |(_, shift)| shift)
     }
@@ -110,6 +116,8 @@ impl<'a> Reference<'a> {
         // A party is a set of clocks that agree. The one with the most nodes wins.
         let parties = votes
             .chunk_by(|one, next| next.ahead - one.ahead <= AGREEMENT + one.error + next.error);
+        // Ties go to the party least named in `clocks_differ`, then to the one whose records end
+        // with the other members', to a clock that was not set again later, and to the median.
         let winner = parties.min_by_key(|party| {
             let nodes: BTreeSet<&Name> = party.iter().map(|vote| vote.node).collect();
             let suspicion = nodes.iter().map(|node| self.suspicion(node)).min();
@@ -158,13 +166,15 @@ fn discontinuity(before: &Track, after: &Track) -> Option<Nanos> {
     let unchanged = before.ahead(end) - after.ahead(start);
     let Some(gap) = before.steps.gap_to(&after.steps) else { return Some(unchanged) };
 
+    // `gap` is the monotonic time between the two processes. Any further wall time is a step.
     let step = start.wall() - end.wall() - gap;
     if step.abs() < STEP_MIN {
         return Some(unchanged);
     }
 
-    // A reboot or another host's uptime looks like a step. But it cannot put a start before the
-    // previous end, and after a long absence it will hardly continue a long uptime to the minute.
+    // A reboot or a move to another host changes the monotonic clock, and also looks like a step.
+    // So accept only two cases: the new process starts before the old one ended, or wall time leaps
+    // ahead while a long uptime continues within a minute.
     let is_set_back = start.wall() < end.wall() && (0..RESTART_MAX).contains(&gap);
     let is_set_forward =
         step.min(before.steps.uptime()) > RESTART_MAX && (0..60 * SECOND).contains(&gap);

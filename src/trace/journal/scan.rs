@@ -27,7 +27,8 @@ const ENDS: [bool; 256] = {
 /// The unread rest of a line. Its methods return `None` if serde must parse the line.
 struct Scanner<'a>(&'a str);
 
-/// Parses an event line into the raw `who` object, the common fields and the `kind` object.
+/// Parses an event line into the raw `who` object, the common fields and the `kind` object. `who`
+/// identifies the writing process, and `previous_who` is its text in the previous line.
 pub(super) fn event<'a>(
     line: &'a str,
     previous_who: Option<&str>,
@@ -82,6 +83,7 @@ impl<'a> Scanner<'a> {
         line.get(..line.len() - self.0.len())
     }
 
+    /// Reads the literal `before`, and then a string, or `null` as `Some(None)`.
     #[expect(clippy::option_option, reason = "none could be read, or there is none")]
     fn name(&mut self, before: &str) -> Option<Option<&'a str>> {
         self.take(before)?;
@@ -127,6 +129,7 @@ impl<'a> Scanner<'a> {
     }
 
     fn object(&mut self, depth: u8) -> Option<Value<'a>> {
+        // Durations and log entry ids have their own variants, which need no allocation.
         if let Some((secs, nanos)) = self.pair("{\"secs\":", ",\"nanos\":") {
             let nanos = Duration::from_nanos(u32::try_from(nanos).ok()?.into());
             return Some(Value::Duration(Duration::from_secs(secs).checked_add(nanos)?));

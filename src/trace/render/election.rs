@@ -1,5 +1,8 @@
 //! Groups campaigns (one node's attempts to become leader) into elections for display, one per
 //! incident (a leader change or member fault).
+//!
+//! `History` is the timeline of `trace/explain`. An `Era` is one leadership, and a `Band` a time
+//! range in nanoseconds. An incident without `until` is *open*: it lasts to the end of the records.
 
 use std::time::Duration;
 
@@ -147,6 +150,8 @@ impl Election {
     }
 }
 
+/// Whether the incident is a member's recorded shutdown, after which it did not return with a lost
+/// disk (`amnesiac`).
 fn is_clean_stop(history: &History, incident: &Incident) -> bool {
     let IncidentKind::Member(member) = &incident.kind else { return false };
     let own_facts = |until| {
@@ -162,7 +167,8 @@ fn is_clean_stop(history: &History, incident: &Incident) -> bool {
     has_shut_down && !has_lost_disk
 }
 
-/// A member also stops when it finds a duplicate of itself. Spans record no cause.
+/// Whether this is a requested shutdown, unlike the stop of a member that found a duplicate of
+/// itself. Spans record no cause, so each of their stops counts.
 fn is_orderly_stop(fact: &Fact) -> bool {
     matches!(fact, Fact::Stopped { cause } if cause.as_deref().is_none_or(|it| it == "shutdown"))
 }

@@ -5,10 +5,12 @@ use std::fmt::Write;
 use crate::trace::time::{Band, clock, date, length};
 use crate::trace::{Name, printable};
 
+/// The style sheet of every drawing. A `class` argument names CSS classes, such as those in it.
 pub(super) const MARKS: &str = include_str!("marks.css");
 /// The average character width, as a fraction of the font size.
 const CHARACTER: f64 = 0.56;
 
+/// Maps `time`, in Unix nanoseconds, to the `width` pixels from `left` on.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Axis {
     pub(super) time: Band,
@@ -35,7 +37,9 @@ impl Axis {
         strips
     }
 
-    /// Keeps only mostly covered buckets if bands are dense, so brief states do not fill a lane.
+    /// If there are very many bands, divides the axis into `PLACES` buckets and returns those that
+    /// are more than half covered. `strips` gives each band at least a pixel, so many brief states
+    /// would otherwise fill a lane (one node's row).
     pub(super) fn downsample(&self, bands: &[Band]) -> Vec<Band> {
         const PLACES: u64 = 800;
         let bucket_width = self.time.len() / PLACES;

@@ -1,4 +1,7 @@
 //! Tracks whether the other end of a connection responds, and whether it is the expected peer.
+//!
+//! `peer.rs` gives up an outbound connection that has a wrong peer, or whose silence outlasts a
+//! ping.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -111,6 +114,8 @@ impl Activity {
             && reply.from.cluster_hash == ClusterHash(0)
             && me.cluster_hash != ClusterHash(0);
 
+        // A wrong node or cluster counts as a wrong peer at once. `OtherBootstrap` has the right
+        // names but another cluster hash, which may concern this group only.
         match PeerCause::of_wrong_identity(me, expected, &reply.from) {
             Some(PeerCause::OtherBootstrap) if self.serves_other_groups() => {}
             Some(_) => self.invalid_replies.store(INVALID_REPLIES_MAX, Ordering::Relaxed),

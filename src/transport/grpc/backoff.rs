@@ -22,7 +22,8 @@ const QUIET_PERIOD: Duration = Duration::from_secs(3);
 /// The time allowed to connect to a peer and send it a request while it listens for a cluster.
 const CONTACT_TIME: Duration = Duration::from_millis(250);
 
-/// The facts about a member that decide when it may pause for longer than `backoff_max`.
+/// The facts about a member from which the dialer computes the `limit` of `Backoff::wait`. They
+/// decide when it may exceed the transport's usual longest pause, `backoff_max`.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pacing {
     /// The longest time for which a lease outlasts a broken connection.

@@ -46,7 +46,7 @@ pub(super) const DURATION_MAX: Duration = Duration::from_secs(300);
 pub(super) struct Downloads {
     /// Shared by all connections.
     permits: Arc<Semaphore>,
-    /// Notified whenever a chunk leaves.
+    /// Notified whenever a chunk leaves, so that the server does not close the connection as idle.
     pub(super) progress: Notify,
     /// Notified when the connection must be closed: only that frees a stalled client's buffers.
     pub(super) overdue: Notify,
@@ -58,6 +58,7 @@ impl Downloads {
     }
 }
 
+/// Answers the request, if the caller's `rights` allow reading and the member runs `group`.
 pub(super) async fn answer(
     inbox: &Inbox,
     rights: &Rights,
@@ -68,6 +69,7 @@ pub(super) async fn answer(
         return text_response(StatusCode::FORBIDDEN, reason);
     }
 
+    // `leads` is `None` for an unknown group. The member need not be the leader.
     let admin_service =
         inbox.admin_service().filter(|admin_service| admin_service.leads(group).is_some());
     let (Some(admin_service), Some(identity)) =
@@ -131,6 +133,7 @@ async fn stream(source: Source, downloads: &Arc<Downloads>) -> io::Result<Respon
     let Ok(Ok(open_result)) = timeout_at(deadline, open_result).await else {
         return Err(io::Error::other("the disk does not respond"));
     };
+    // The member's own failure to write its journal, if any: the download may then lack events.
     let write_error = open_result?;
 
     let mut response = respond(StatusCode::OK, JSON_LINES, String::new());

@@ -1,6 +1,9 @@
 //! Decides which requests reach the core (the Raft state machine), and in which lane (queue). The
 //! checks are cheap, so a flood of *foreign* requests, those for another cluster, group or node,
 //! costs little. A group is one independent election, and its *record* lists its members.
+//!
+//! Members and non-members have separate lanes, so that a flood of the latter delays no heartbeat.
+//! `transport/inbox.rs` owns the queues, and limits each member's `QueuedCount`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -219,7 +222,9 @@ impl Admission {
         }
     }
 
-    /// The lane of a request. `peer`: the sender, if the transport has authenticated it.
+    /// The lane of a request. `peer`: the sender, if the transport has authenticated it. Foreign
+    /// and unlisted senders are refused here, except for a few each second, so that the core can
+    /// still report a misconfiguration or hear a newly added member.
     pub(super) fn lane(&self, request: &Request, peer: Option<&NodeId>) -> Lane {
         let mut state = self.state();
         let Some(first) = &state.first else { return Lane::Unknown };
@@ -237,9 +242,9 @@ impl Admission {
             && is_authentic
             && state.members.contains_key(&from.node)
         {
-            // The reply carries this node's identity in another group, which shows that the
-            // requested group does not run here. Every release knows `Stopping`, and no server
-            // delays it.
+            // The reply carries this node's identity in another group, from which the sender sees
+            // that its group does not run here. The reason is `Stopping` only because every release
+            // can decode that, and servers send it without a delay.
             return Lane::NoSuchGroup(Box::new(refusal(first.clone(), request, Reason::Stopping)));
         }
 

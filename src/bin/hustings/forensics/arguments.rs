@@ -4,7 +4,8 @@
 const SELECTORS: [&str; 2] = ["--at", "--term"];
 
 /// Returns the arguments after the subcommand, quoted for a POSIX shell. Leaves out those that
-/// select an incident or a format, and replaces credentials with placeholders.
+/// select an incident or a format, and replaces credentials with placeholders. `trace` is the trace
+/// id that the user gave as an argument, if any; it selects an incident too.
 pub(super) fn of_evidence(arguments: impl Iterator<Item = String>, trace: Option<u128>) -> String {
     let mut arguments = arguments.skip_while(|it| !matches!(&**it, "why" | "explain")).skip(1);
     let mut kept = Vec::new();

@@ -10,7 +10,8 @@ use rustix::io::Errno;
 use rustix::process::{Pid, getpid, getppid};
 use tracing::warn;
 
-/// Refuses sockets that nothing would accept on, because their clients would hang.
+/// Refuses sockets that nothing would accept on, because their clients would hang. `is_standby`:
+/// the command runs on every member (`--standby`), not only on the leader.
 pub(super) fn check(runs_command: bool, is_standby: bool) -> Result<(), &'static str> {
     if !has_sockets() {
         return Ok(());
@@ -43,8 +44,9 @@ pub(super) fn explain_busy_port(error: String) -> String {
     )
 }
 
-/// Makes the variables that name this process's parent name this process instead, in `command`.
-/// The guard and the launcher each do so, and the launcher then becomes the user's command.
+/// Sets `LISTEN_PID` and `WATCHDOG_PID` to this process in `command`, if they name its parent. The
+/// member starts the guard, which starts the launcher, and both call this. The launcher then
+/// executes the user's command under its own process id.
 pub(super) fn pass_on(command: &mut Command) {
     let parent = Some(Pid::as_raw(getppid()));
     let own = std::process::id().to_string();

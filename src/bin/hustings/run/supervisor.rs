@@ -1,6 +1,10 @@
 //! Runs the command under each leadership, and reports to the elector how it ended. The elector
 //! decides what follows: a handover, a backoff or another start. The command's parent is the
 //! *guard*, a child process that kills it before the lease ends, even if this process hangs.
+//!
+//! `Runner` (`attempt.rs`) performs one run through the guard, and returns its `Ending`
+//! (`channel.rs`). An *orphan* is a command or guard that has outlived its supervisor. The command
+//! touches the *alive file* to show progress.
 
 mod scheduled;
 
@@ -41,6 +45,7 @@ pub(super) struct Supervisor {
     enters_pwd: bool,
     advertise: String,
     data: Option<PathBuf>,
+    /// The start of the names of this member's temporary directories, by which orphans are found.
     prefix: Prefix,
     runner: Runner,
     /// Dropped after the guard.
@@ -116,7 +121,8 @@ impl Supervisor {
     }
 
     /// Campaigns and runs the command until a stop signal arrives, the elector stops, or `until`
-    /// completes while no command runs. The command has ended on return.
+    /// completes while no command runs. The command has ended on return. With a `plan`, the command
+    /// runs on that schedule, instead of throughout the leadership.
     pub(super) async fn run(
         &mut self,
         elector: &Elector,
@@ -222,6 +228,7 @@ impl Supervisor {
     async fn work_end_of(&self, lead: &Leadership, ending: Ending) -> WorkEnd {
         let fence = lead.fence().get();
         let cause = if lead.is_valid() { None } else { Some(lead.lost().await.code()) };
+        // Nothing asked the command to stop. Only then can its end be a failure or a completion.
         let unprompted = cause.is_none() && !self.runner.is_shutting_down;
 
         match ending {
@@ -304,6 +311,7 @@ impl Supervisor {
         Ok(())
     }
 
+    /// Returns the command's environment under `lead`. Its spans become children of `parent`.
     fn launch(&self, member: &Status, lead: &Leadership, parent: TraceContext) -> Launch {
         // An election that is not traced gives the command a new trace, never an inherited one.
         let fresh = || TraceContext { trace_id: rand::random(), span_id: rand::random(), flags: 1 };

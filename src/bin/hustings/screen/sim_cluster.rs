@@ -111,6 +111,8 @@ impl SimCluster {
         self.cluster.contend(at, Willingness::Willing);
     }
 
+    /// Collects the new events, and stores what the screen shows of this moment, so that the user
+    /// can rewind to it.
     fn take_snapshot(&mut self) {
         let events = self.cluster.take_events();
         let has_events = !events.is_empty();

@@ -1,5 +1,9 @@
 //! Describes members that could not be queried, as the *reporter* sees them: the leader if it
 //! replied, or else another member that did.
+//!
+//! `Group` (`survey.rs`) has the `statuses` of the members that replied. Its `partial` is set if a
+//! missing reply does not mean that the member is down: with `--alone`, or behind a forwarded port.
+//! `heard_ms` is the time since the reporter last heard from a member.
 
 use hustings::NodeId;
 use hustings::status::{MemberStatus, Status};
@@ -59,7 +63,7 @@ pub(crate) fn state(group: &Group, node: &NodeId) -> String {
     }
 }
 
-/// Returns the member's table cells from `role` on.
+/// Returns the member's cells in the columns role, term, ready, disk, traces, work and note.
 pub(super) fn cells(group: &Group, node: &NodeId) -> Vec<String> {
     let is_in_contact = contact(group, node) == Contact::Recent;
     let member = member_view(group, node).filter(|_| is_in_contact).map(|(_, member)| member);

@@ -4,6 +4,10 @@
 //! A *thinned range* is a stretch of repetitive journal lines that were omitted, and an `Item`
 //! describes one line. The range is *steady* if none of them shows a change, and otherwise a
 //! *loop*. A `run` line is the header that identifies a member's process.
+//!
+//! In an `Item` (`stream.rs`), `start_id` identifies the process, `sequences` are the numbers of
+//! the line's first and last event, and `offset` is wall time minus monotonic time. It `has_events`
+//! if it stands for more than *routine commits*, the regular commits of the job table.
 
 use serde::Serialize;
 
@@ -22,9 +26,12 @@ pub(super) struct Marker<'a> {
     failures: usize,
     restarts: usize,
     terms: (u64, u64),
+    /// Whether events are lost that `hustings check` needs to prove its rules.
     lacks_events: bool,
+    /// The sequence numbers of the first and the last omitted event of the last process.
     #[serde(skip_serializing_if = "Option::is_none")]
     omitted: Option<(u64, u64)>,
+    /// The index of the newest record that those events committed.
     #[serde(skip_serializing_if = "Option::is_none")]
     committed: Option<u64>,
     /// Omitted processes leave no gap in any sequence, so the `check` of earlier releases would

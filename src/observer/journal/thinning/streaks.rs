@@ -37,7 +37,7 @@ struct Streak {
     count: u64,
     /// The longest pause.
     gap: u64,
-    /// The texts as they are, and without the words that have digits.
+    /// The hashes of its error texts: first as they are, then without the words that have digits.
     #[serde(skip_serializing_if = "Option::is_none")]
     texts: Option<[Texts; 2]>,
 }
@@ -99,7 +99,7 @@ impl Streak {
     }
 
     fn has_ended(&self, now: u64) -> bool {
-        // Once its pace is known, a much longer pause is a recovery.
+        // An old streak's usual pause is known. Four times its longest one means that it has ended.
         let gap_max = match self.age() < GAP_MAX {
             true => GAP_MAX,
             false => self.gap.saturating_mul(4).clamp(EDGE, GAP_MAX),

@@ -1,4 +1,7 @@
 //! The main loop of an endurance run: varies network delay and CPU throttling, without crashes.
+//!
+//! `Surroundings` (`stack/endurance.rs`) names the network and CPU conditions. They may change in
+//! turn, so `after` returns those in effect at a time. A *lane* is a simulated thread.
 
 use std::time::Duration;
 
@@ -15,6 +18,7 @@ const SPIKE: (Duration, Duration) = (Duration::from_millis(300), Duration::from_
 impl Simulation {
     /// Runs for `length` without injected faults. Returns the number of heartbeats sent.
     pub(in super::super) fn endure(&mut self, surroundings: Surroundings, length: Duration) -> u64 {
+        // A long run would exceed the limit on polls that detects a livelock.
         self.polls_max = u64::MAX;
         self.shape(surroundings.after(Duration::ZERO), false);
         for at in 0..self.plan.options.members {

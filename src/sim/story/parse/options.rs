@@ -9,7 +9,8 @@ use crate::sim::cluster::options::UserOptions;
 use crate::sim::story::command::Require;
 use crate::sim::story::keys::{Field, Key, Keyed};
 
-/// Parses the rest of the line as `key=value` pairs, and applies them to `options`.
+/// Parses the rest of the line as `key=value` pairs, and applies them to `options`. `T::KEYS`
+/// (`story/keys.rs`) lists the valid keys, each with an accessor for its field.
 pub(super) fn keyed<T: Keyed>(tokens: &mut Tokens<'_>, mut options: T) -> Parsed<T> {
     let keys: Vec<String> = T::KEYS.iter().map(|key| format!("{}=", key.name)).collect();
     let expected = format!("one of {}", keys.join(", "));
@@ -33,6 +34,8 @@ fn set<T>(options: &mut T, key: &Key<T>, value: &str) -> Option<()> {
 }
 
 /// Parses the application's leader-only work: `[elected] hold 500ms [after 0ms..50ms] [for 1s]`.
+/// `elected` starts it without waiting for former leases, `hold` is how long it keeps running once
+/// told to stop, `after` delays its start, and `for` makes it end by itself.
 pub(super) fn work(tokens: &mut Tokens<'_>) -> Parsed<UserOptions> {
     let start = if tokens.take("elected") { StartWhen::Elected } else { StartWhen::Exclusive };
     tokens.keyword("hold")?;
@@ -48,6 +51,7 @@ pub(super) fn work(tokens: &mut Tokens<'_>) -> Parsed<UserOptions> {
 }
 
 /// Parses a rule of `src/properties.md` to check: `V1 within 1s`, `V2 for 1s`, `V3 since mark`.
+/// `marked` says whether the script has had a `mark` command, to which `since mark` refers.
 pub(super) fn require(tokens: &mut Tokens<'_>, marked: bool) -> Parsed<Require> {
     const PROPERTIES: &str = "a property (V1, V2, V3, V4, V5, V6, V7, V8, V9, V10, V11, V12, D2)";
     let property = tokens.word(PROPERTIES)?;

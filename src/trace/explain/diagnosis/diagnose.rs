@@ -1,6 +1,13 @@
 //! Selects an incident's cause from the findings about members and links. A *finding* is one fault
 //! with its evidence. An *obstacle* is a fault that prolonged the outage: it becomes the cause, and
 //! the first fault becomes the trigger.
+//!
+//! An *incident* is a leader change (`Change`), one member's loss of contact with the leader
+//! (`Apart`), or a member's fault under a leader that stays (`Member`). In `IncidentContext`
+//! (`context.rs`), `before` and `after` are the *eras* (leaderships) around a change, `from` is
+//! when the fault began, and `timeout` is the smallest election timeout. A `Sign` is one piece of
+//! evidence. For an unknown cause, `one_of` lists the possible causes and a `Check` that tells them
+//! apart. A process `has_start` if its start is recorded, and `is_stopped` if its shutdown is.
 
 use std::time::Duration;
 
@@ -112,6 +119,7 @@ impl IncidentContext<'_> {
         // Stalls lengthen round trips too, which then say nothing about the network.
         let is_stalling =
             found.iter().any(|f| matches!(f.cause, Cause::Paused | Cause::StarvedCpu));
+        // `cut` looks for broken links, and does not blame them for the calls of `faulty` members.
         let network = self.slow_network().filter(|_| !is_stalling).or_else(|| self.cut(&faulty));
         found.extend(network);
 
@@ -133,8 +141,9 @@ impl IncidentContext<'_> {
         // A lone member campaigns in this way after its lease has lapsed.
         let before = self.before.filter(|era| era.lapsed.is_none())?;
 
-        // Failed work is handed over in the same way. Releases without periodic status reports
-        // resigned instead.
+        // Without the leader's own record of its end, the transfer may also be due to failed work.
+        // That does not hold for releases without periodic status reports (no `interval`): they
+        // resigned after a failure, so their transfers were planned.
         if before.end.is_none() && self.members.interval().is_some() && self.has_resigned() {
             let leader = &before.leader;
             let sign = Sign::UnrecordedHandover { leader: leader.clone(), to: candidate.clone() };
@@ -185,6 +194,7 @@ impl IncidentContext<'_> {
             return self.finding(Cause::Unknown, &[node], sign).one_of(&candidates, check);
         }
 
+        // In a runoff, a rival's higher term deposed the previous winner right after its election.
         if let Some(era) = self.before.filter(|_| self.incident.is_runoff(self.history)) {
             let sign = Sign::Deposed(era.leader.clone());
             return self.finding(Cause::SplitVote, &[], sign);
@@ -260,6 +270,8 @@ impl IncidentContext<'_> {
         };
         let mut slow = self.slow_writes();
         slow.retain(|node, _| self.members.stalls(node, self.from, self.until).is_empty());
+        // Blame the slowest write if it took half of an outage without failed elections, if the
+        // winner waited for it, or if elections failed on late votes or an uncommitted no-op.
         if let Some((node, took)) = slow.into_iter().max_by_key(|(_, took)| *took)
             && first.is_none_or(|first| first.cause != Cause::SlowDisk)
             && (failed == 0 && took * 2 >= outage
@@ -275,8 +287,8 @@ impl IncidentContext<'_> {
         // Then comes any other fault that can block an election, or else split votes.
         let split = count([ElectionOutcome::SplitVote, ElectionOutcome::Lost]);
         let sign = Sign::SplitVotes { split, failed };
-        // A lone candidate also loses while voters hear their leader, and members that start
-        // together often split their first vote.
+        // One `Lost` is no split vote, since a lone candidate also loses while voters hear their
+        // leader. A brief split is normal after a routine fault: a start or a planned change.
         let is_routine = first.is_some_and(Fault::is_routine);
         let is_split = !(is_routine && lost < 2 * self.timeout)
             && (split > 1 || failures.contains_key(&ElectionOutcome::SplitVote))
@@ -304,6 +316,7 @@ impl IncidentContext<'_> {
     fn hidden_obstacle(&self, began: Moment, sign: Sign) -> Option<Fault> {
         let silent = self.history.silent();
         self.after.filter(|_| !self.is_prompt_start())?;
+        // `silent` voters have no records. One that refuses connections was down, and took no part.
         silent.iter().find(|node| !self.is_refusing(node))?;
         let candidates = [Cause::SlowDisk, Cause::Paused, Cause::Cut, Cause::SplitVote];
         let check = Check::JournalsOf(silent);

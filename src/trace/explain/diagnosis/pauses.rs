@@ -2,6 +2,10 @@
 //!
 //! The leader's log gives the same advice from the same events, in `driver/monitor/stalls.rs`.
 //! `trace` imports no other module, so `tests/testing/advice.rs` keeps the two equal.
+//!
+//! An `Era` is one leadership, and `lapsed` is when its leader noticed that the lease had run out.
+//! A *stall* is a pause of a process, and its `lag` is how late the timers fired. It `is_exact` if
+//! it has a record of its own, and is not only inferred from a periodic report.
 
 use std::time::Duration;
 
@@ -30,11 +34,13 @@ fn stall_behind_lapse(history: &History, era: &Era) -> Option<Duration> {
     let lapsed = era.lapsed?;
     let timeout = history.members.timeout(lapsed).max(DEFAULT_ELECTION_TIMEOUT);
 
-    // The stall began up to one heartbeat interval before the deadline that it missed.
+    // The stall began up to one heartbeat interval before the deadline that it missed. That
+    // interval is taken to be a third of the election timeout.
     let interval = timeout / 3;
     let own = history.members.stalls(&era.leader, lapsed.before(interval), lapsed);
     match own.iter().rfind(|stall| stall.is_exact && stall.until.since(lapsed) < interval) {
         Some(stall) => Some(stall.lag + interval),
+        // The voters had been silent for up to an election timeout when the lease lapsed.
         None => Some(timeout + silence_of_stalled_voters(history, era)?),
     }
 }

@@ -2,6 +2,11 @@
 //!
 //! A voter is *down* while it provably has no process, and *silent* while it is stalled or does not
 //! answer. A *sign of life* is a member's periodic status report.
+//!
+//! In `IncidentContext` (`context.rs`), `before` is the previous leadership, `timeout` the smallest
+//! election timeout, and `misses` the members' failures to reach each other. `incident.until` is
+//! `None` if the incident has not ended. A `Process` (`timeline/process.rs`) has records from
+//! `first` to `last`, and `has_start` if its start is among them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -51,7 +56,8 @@ pub(crate) fn shortages<'h>(context: &IncidentContext<'h>) -> Vec<Shortage<'h>> 
     found
 }
 
-/// Finds a loss of quorum that a running voter lived through.
+/// Reports the longest shortage during which some voter kept running. Returns `None` for a brief
+/// outage, and if the whole group was shut down.
 pub(crate) fn no_quorum(context: &IncidentContext<'_>) -> Option<Fault> {
     let outage = context.history.outage(context.incident)?;
     let is_brief = outage.is_over && outage.at_most < context.timeout;
@@ -105,7 +111,8 @@ fn is_lived_through(context: &IncidentContext<'_>, shortage: &Shortage<'_>) -> b
         return false;
     }
 
-    // If all went down, the reason for that is the cause. Members never return at the same moment.
+    // If all voters went down, the reason for that is the cause. They never return at the same
+    // moment, so one that was down itself counts only if it then waited long for the others.
     let is_lasting = context.incident.until.is_none() || lasted > START_SPREAD;
     context.voters().iter().filter(|node| !down.contains(node)).any(|node| {
         let has_run =
@@ -129,6 +136,9 @@ fn down_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Moment
             break;
         }
         let back = processes.get(at + 1).map(|next| next.first);
+        // Proof of its end is a recorded shutdown, a refused connection or a later process. Records
+        // are incomplete if a leader heard the process well after them, so they do not date its
+        // end.
         if !process.is_incomplete
             && (process.is_stopped || process.refused_at.is_some() || back.is_some())
         {
@@ -143,6 +153,7 @@ fn down_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Moment
 
 /// Returns the parts of the incident in which `node` was stalled, or has been silent ever since.
 fn silent_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Moment)> {
+    // An exact stall has its own record. `lag` is how late the member's timers fired.
     let stalls = context
         .members
         .stalls(node, context.from, context.until)
@@ -152,6 +163,7 @@ fn silent_times(context: &IncidentContext<'_>, node: &Name) -> Vec<(Moment, Mome
         stalls.map(|stall| (stall.from.max(context.from), stall.until.min(context.until))),
     );
 
+    // Silent ever since: its sign of life is overdue, and a call failed after its last record.
     let process = context.members.processes(node).last();
     let mut misses = context.failures_to_reach(node).filter(|miss| miss.cause != Problem::Refused);
     if context.incident.until.is_none()
@@ -181,6 +193,7 @@ fn down_before_records(context: &IncidentContext<'_>, node: &Name) -> Option<Mom
     if first.is_some_and(|process| !process.has_start) {
         return None;
     }
+    // Its records begin with a restart, and no earlier leader is known: it was down until then.
     if let Some(first) = first
         && first.incarnation > 1
         && context.before.is_none()
@@ -188,7 +201,8 @@ fn down_before_records(context: &IncidentContext<'_>, node: &Name) -> Option<Mom
         return Some(first.first);
     }
 
-    // A wrong address is refused too, but was never reached.
+    // Otherwise only a refused connection shows that it was down. A wrong address is refused too,
+    // so except at the first start, the member must have been reached at some time.
     if !is_first_start(context) && !context.was_reached(node) {
         return None;
     }

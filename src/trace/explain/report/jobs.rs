@@ -1,4 +1,8 @@
-//! The text and JSON of the problems of jobs.
+//! Formats `JobProblems` (`diagnosis/jobs.rs`) as text and JSON: the conditions that members
+//! reported about scheduled jobs, each job's last failure, and its missed due times.
+//!
+//! A run *gives up* if none of its attempts succeeds. Its `Failure` *holds* until it is *cleared*,
+//! when the job succeeds again or the members stop reporting it. A condition holds until it ends.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -33,7 +37,9 @@ const REMEDIES: [(Problem, &str); 5] = [
 const LINES_MAX: usize = 8;
 
 impl JobProblems {
-    /// Returns the remedy for each problem that holds. Another step covers the failures of `explained`.
+    /// Returns the remedy for each problem that holds. `explained` are the failed jobs that the
+    /// report's faults already give advice for (`steps.rs`). With any, that for `JobFailing` is
+    /// left out.
     pub(crate) fn advice(&self, explained: &BTreeSet<&Name>) -> Vec<&'static str> {
         let is_due = |problem: &Problem| {
             self.holds(problem) && (*problem != Problem::JobFailing || explained.is_empty())

@@ -1,4 +1,7 @@
-//! The sentences for the evidence of a fault.
+//! Puts the evidence of a fault into words, for `hustings why`. A `Sign` (`diagnosis/sign.rs`) is
+//! one observation. A `Doubt` (`diagnosis/fault.rs`) lists the causes that remain possible, with
+//! the `Check` that tells them apart. `spoken` formats a duration, `clock` a time of day, and
+//! `plain` a code.
 
 use super::words::list;
 use crate::trace::explain::diagnosis::cause::Cause;
@@ -246,6 +249,7 @@ fn describe_handover(reason: &Reason) -> String {
     }
 }
 
+/// Describes a handover's reason that is known only from the member that received it.
 fn describe_received(reason: &Reason, has_stalled: bool) -> String {
     match reason {
         Reason::Failure if has_stalled => {
@@ -309,6 +313,8 @@ fn describe_idle(leader: &Name, standby: Option<Standby>) -> String {
     }
 }
 
+/// Describes `count` failed runs of the work or of jobs, from the run `first` to the run `last`. A
+/// run lasts from `from` to `until`, which are exact only with `has_start` and `has_end`.
 fn describe_failures(failures: &Failures) -> String {
     let Failures { nodes, jobs, errors, has_stalled, count, is_partial, first, last } = failures;
     let what = match (errors.is_empty(), has_stalled) {

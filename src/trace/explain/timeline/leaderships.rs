@@ -1,4 +1,6 @@
-//! The first results of the timeline, from which incidents, intervals and the work are derived.
+//! A borrowed view of one group's events, members and *eras* (terms that had a leader). The
+//! timeline computes these first, and passes this view to the code that derives the rest, such as
+//! incidents and the runs of the work.
 
 use super::eras::Era;
 use super::event::Event;
@@ -14,11 +16,13 @@ pub(crate) struct Leaderships<'h> {
 }
 
 impl<'h> Leaderships<'h> {
+    /// Returns the times of the first and the last event; zero if there is none.
     pub(crate) fn span(self) -> (Moment, Moment) {
         let at = |event: Option<&Event>| event.map_or(Moment(0), |event| event.at);
         (at(self.events.first()), at(self.events.last()))
     }
 
+    /// Returns the events in that time, both ends included.
     pub(crate) fn during(self, from: Moment, until: Moment) -> &'h [Event] {
         let start = self.events.partition_point(|event| event.at < from);
         let end = self.events.partition_point(|event| event.at <= until);

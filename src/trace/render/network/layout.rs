@@ -163,6 +163,7 @@ impl Layout {
 
         let mut at = (from.x + from.width, from.y + from.height / 2.0);
         let mut path = format!("M{:.1} {:.1}", at.0, at.1);
+        // Curves to `(x, y)`, and continues horizontally to `on`.
         let mut bend = |(x, y): (f64, f64), on: f64| {
             let (half, from) = ((x - at.0) / 2.0, at.1);
             let (left, right) = (at.0 + half, x - half);

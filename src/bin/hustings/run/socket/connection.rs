@@ -1,4 +1,5 @@
-//! One client's connection: reads bounded lines, and writes without blocking.
+//! One client's connection to the Unix socket of `hustings run`: reads lines of bounded length,
+//! each one request of `protocol.rs`, and writes responses without blocking.
 
 use std::io::ErrorKind;
 
@@ -48,7 +49,8 @@ impl Connection {
         }
     }
 
-    /// Returns the requests that have arrived. Bypasses tokio, whose readiness may be stale.
+    /// Returns the valid requests that a client sent just before its process ended. Reads the
+    /// socket directly, since tokio may not have noticed yet that it is readable.
     pub(super) fn last_requests(&mut self) -> impl Iterator<Item = Request> {
         let mut bytes = [0; 2 * LINE_MAX];
         let len = self.stream.as_ref().and_then(|stream| rustix::io::read(stream, &mut bytes).ok());

@@ -3,6 +3,13 @@
 //!
 //! Renewals are long polls: the client renews as soon as it has a response, and the member holds
 //! the next response back until the lease has grown or there is an order for the client.
+//!
+//! An *order* concerns an attempt of one of the client's jobs (`jobs.rs`). A lease is a `Deadline`
+//! (`run/deadline.rs`): the client is told that it ends at `terminate`, and the member assumes that
+//! the work may run until the later `kill`. So only a release or the end of the client's process
+//! ends the work sooner; a closed connection does not. `Response::Idle` says that the client does
+//! not lead. `lead.is_valid()` is false once the work is asked to stop, while `holds_lease()` stays
+//! true as it drains.
 
 use std::future::pending;
 use std::time::Duration;
@@ -136,6 +143,8 @@ pub(super) async fn hold(
 }
 
 impl Holder<'_> {
+    /// Serves the client until its work has ended, and then answers a request that is still
+    /// pending.
     async fn serve(mut self, process: &Process) -> WorkEnd {
         self.lead.report_work(WorkEvent::Renewed);
         let end = self.run(process).await;
@@ -159,6 +168,7 @@ impl Holder<'_> {
         end
     }
 
+    /// Answers renewals until the client releases, its process ends, or its last lease expires.
     async fn run(&mut self, process: &Process) -> WorkEnd {
         loop {
             if let Err(error) = self.respond(Respond::OnChange) {
@@ -209,6 +219,7 @@ impl Holder<'_> {
         let Some(requested_at) = self.requested_at else { return Ok(()) };
 
         let end = self.lead.lease_end().map(|end| match end {
+            // A single member's lease never ends, but its client must stop if the member dies.
             Time::NEVER => hustings::clock::now() + self.policy.single_lease,
             end => end,
         });
@@ -269,7 +280,8 @@ impl Holder<'_> {
         requested_at < granted.terminate && granted.terminate.remaining() <= self.last_stretch
     }
 
-    /// Records a lost lease if that is why the client ends, whatever the client says.
+    /// Called when the client's work ends. If the member extended the lease too late, reports that
+    /// as the cause, whatever reason the client gives.
     fn check_lapse(&self) {
         let has_run_out = self.renewals == Renewals::AnsweredLate || self.is_response_overdue();
         if has_run_out && self.lead.is_valid() {
@@ -325,6 +337,7 @@ impl Holder<'_> {
         self.renewals = Renewals::Timely;
     }
 
+    /// Passes on what a renewal reports: progress, the wish to leave (`stop`), and job attempts.
     fn record(&mut self, renewal: Renewal) {
         self.lead.report_work(WorkEvent::Renewed);
         // A client renews as soon as it has a response. If it is later, it was blocked, and its
@@ -346,6 +359,7 @@ impl Holder<'_> {
         self.connection.send(refusal);
     }
 
+    /// Handles the client's word that its work has ended: failed, `finished`, or else given up.
     fn release(&mut self, error: Option<String>, finished: bool) -> WorkEnd {
         cancel_kill(self.pending_kill);
         self.check_lapse();
