@@ -1,6 +1,11 @@
 //! One election group: its core (the Raft state machine), its published state, and the API calls
 //! that wait for it. The *record* is the one replicated log entry, and lists the members. A *guard*
 //! is the hold that the application's work has on a leadership. Rule ids: see src/properties.md.
+//!
+//! `Group` holds the state, and the loop in `step.rs` acts on it: it calls `publish` after a step
+//! of the core, and sleeps until `deadline`. The work reads its lease from a `LeaseCell`. A
+//! *revoked* lease asks the work to stop and is still renewed, whereas a *lost* one is gone. A
+//! *pause* or *stall* is a time in which the driver's thread did not run.
 
 mod outcomes;
 mod work;
@@ -89,16 +94,20 @@ pub(super) struct Group {
     pub(super) id: GroupId,
     pub(super) node: Node,
     pub(super) peers: Peers,
+    /// Posts the outcomes of this group's requests to the loop's mailbox.
     pub(super) route: Arc<ReplyRoute>,
     pub(super) heartbeats: HeartbeatSampler,
     pub(super) members: MemberMonitor,
     pub(super) diagnosis: Diagnosis,
+    /// The value, such as a URL, that the leader advertises on its heartbeats.
     pub(super) advertisement: Advertisement,
+    /// The non-members that ask to join.
     pub(super) applicants: Applicants,
     /// The state of planned handovers: requested transfers, drains and failback.
     pub(super) maintenance: Maintenance,
     /// The work's state, failures and backoff.
     pub(super) lifecycle: Lifecycle,
+    /// The reason for each handover, which the core's events do not carry.
     pub(super) handovers: Handovers,
     pub(super) pace: Option<Pace>,
     pub(super) stalls: Stalls,
@@ -129,6 +138,7 @@ pub(super) struct Group {
     pub(super) shutdown_deadline: Time,
     /// A shutdown waits until then for the admission of a disk.
     admission_wait_until: Option<Time>,
+    /// The API calls that wait for leadership, or for the outcome of a command.
     waiters: Vec<Waiter>,
     willingness: WillingnessTracker,
 }
@@ -233,6 +243,7 @@ impl Group {
         if lease.revoked && !cell.is_over() {
             cell.revoke(revocation_cause(events).unwrap_or(LossCause::Stopped));
         }
+        // Notes the previous leader and the time without one, for telemetry.
         cell.takeover.observe(events, self.had_leader_at_start);
         cell.publish(lease, timing.margin());
     }
@@ -275,6 +286,7 @@ impl Group {
     }
 
     /// Whether no API call, transfer or shutdown waits for something that a heartbeat may bring.
+    /// Only then may heartbeats take the short step in `step/steady.rs`.
     pub(super) fn is_at_rest(&self) -> bool {
         if self.is_leaving || self.maintenance.requested.is_some() {
             return false;
@@ -327,12 +339,13 @@ impl Group {
         true
     }
 
-    /// A follower's own deadline is up to two election timeouts away, and would hide a stall of
-    /// that length. This one detects every stall longer than an election timeout. Each heartbeat
-    /// postpones it, so it never wakes an idle member.
+    /// Sets an extra deadline, because a stall is noticed only as a missed deadline. A follower's
+    /// own is up to two election timeouts away. This one reveals every stall longer than one
+    /// timeout. Each heartbeat postpones it, so it never wakes an idle member.
     fn schedule_stall_check(&mut self, now: Time) {
         if self.index < WATCHED_GROUPS_MAX {
             let timing = self.node.timing();
+            // `is_late` allows half a lease grant, so the two add up to one election timeout.
             let silence = timing.election_timeout_min.saturating_sub(timing.promise / 2);
             self.stall_check_at = now + silence.max(timing.heartbeat + timing.heartbeat / 4);
         }
@@ -343,7 +356,8 @@ impl Group {
         now.since(deadline) > self.node.timing().promise / 2
     }
 
-    /// Whether the group's deadline may be queued: a campaign can wait, the end of work cannot.
+    /// Whether the loop may postpone this group's deadline while too many groups campaign at once.
+    /// A campaign can wait, but the end of work and a shutdown cannot.
     pub(super) fn can_wait(&self) -> bool {
         self.node.role() == Role::Follower && self.work.is_none() && !self.is_leaving
     }
@@ -432,6 +446,7 @@ impl Group {
 
     /// Sets the shutdown deadline: the drain limit for the work, plus time for the handover.
     pub(super) fn begin_shutdown(&mut self, now: Time, signalled_at: Time) {
+        // A follower stays while the leader's work needs its lease grants (`node/linger.rs`).
         self.node.linger_at_shutdown(signalled_at, now + self.drain_limit);
 
         let limit = self.drain_limit.saturating_add(self.slowest_timing().election_timeout_max * 2);

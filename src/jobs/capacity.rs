@@ -1,4 +1,8 @@
 //! Keeps the job table within the size of a proclaimed value.
+//!
+//! The table (`job_table.rs`) is replicated as that value. `admit` reserves room for each job's
+//! essential fields, and `encode` drops the optional ones if needed. A job is `undeclared` since
+//! the time that the leader's application stopped listing it.
 
 use std::time::Duration;
 
@@ -38,7 +42,9 @@ impl Table {
         HEADER_LEN + self.jobs.keys().map(|name| name.len() + ENTRY_LEN).sum::<usize>()
     }
 
-    /// Serializes the table. While it is too large, the least important parts are dropped.
+    /// Serializes the table. While it is too large, the least important parts are dropped: error
+    /// texts, schedule texts and trace contexts. Then `merge_ranges` reduces each job's history of
+    /// started due times to two ranges, and then to one.
     pub(super) fn encode(&mut self) -> Bytes {
         const REDUCTIONS: [fn(&mut Entry); 5] = [
             |entry| entry.error = None,

@@ -1,4 +1,8 @@
 //! Parses schedules, and computes their due times.
+//!
+//! A job's schedule is a cron expression, in UTC unless it names a zone, or a period. A period is
+//! due at its multiples since the Unix epoch, so every leader computes the same times. A `WallTime`
+//! is in milliseconds since that epoch.
 
 use std::time::Duration;
 
@@ -125,7 +129,8 @@ fn parse_rule(text: &str, zone: Option<&str>) -> Result<Rule, String> {
     }
     check_steps(fields)?;
 
-    // As in Vixie cron, lists and ranges of times are fixed times when daylight saving changes.
+    // When daylight saving changes, jobs at fixed times are treated differently from wildcard jobs.
+    // As in Vixie cron, a list or a range of times counts as fixed.
     let parser = CronParser::builder().fixed_time_rule(FixedTimeRule::NoWildcard).build();
     let cron = parser.parse(fields).map_err(|error| {
         format!(

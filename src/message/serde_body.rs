@@ -1,8 +1,9 @@
-//! Carries every willingness in a reply that is serialized as JSON.
+//! Serializes a `ReplyBody` so that earlier releases can read it, although `Willingness` has gained
+//! variants. That enum tells the leader whether a follower is available to lead, or why not.
 //!
-//! Earlier releases refuse a value that they do not know, but skip an unknown field. So the field
-//! `willingness` holds the nearest value that they know, and a further field holds the exact one.
-//! A positional format cannot skip a field, and is written as before.
+//! Earlier releases refuse a value that they do not know, but skip an unknown field. So in JSON,
+//! `willingness` holds the nearest value that they know, and `exact_willingness` the exact one.
+//! Other formats may be positional and unable to skip a field, so they get only the nearest value.
 
 use std::any::type_name;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use super::{LeaderHint, ReplyBody, Willingness};
 use crate::record::{Record, RecordId};
 use crate::types::{NodeId, TraceContext};
 
-/// [`ReplyBody`] with the further field.
+/// [`ReplyBody`] with the additional field `exact_willingness`.
 #[derive(Serialize, Deserialize)]
 enum JsonBody {
     None,
@@ -75,6 +76,7 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<ReplyBo
     })
 }
 
+/// Writes the field `willingness` for the derived `Serialize` of `ReplyBody`.
 pub(super) fn serialize_released<S: Serializer>(
     willingness: &Willingness,
     serializer: S,
@@ -82,6 +84,7 @@ pub(super) fn serialize_released<S: Serializer>(
     nearest_released(*willingness).serialize(serializer)
 }
 
+/// Returns the nearest variant that every earlier release can read.
 fn nearest_released(willingness: Willingness) -> Willingness {
     match willingness {
         Willingness::WorkFailed => Willingness::Willing,

@@ -2,6 +2,10 @@
 //! the protocol applies. A refused message changes no state (S11). The *record* is the single
 //! replicated log entry, which holds the membership. Ids such as S11 name rules in
 //! `src/properties.md`.
+//!
+//! The *cluster hash* tells apart clusters of one name that were bootstrapped separately, and is 0
+//! before the first record. A *volatile* node has storage that a restart erases. An identity's
+//! `timing` is a hash of the node's timing settings.
 
 use super::Node;
 use super::claims::SenderError;
@@ -31,6 +35,9 @@ impl Node {
         let from = &request.from;
         common.validate_request(request, peer)?;
 
+        // A sender may *claim* a newer record than this node's, which anyone could forge. It is
+        // refused until `verify` has got that record from a known member (`claims.rs`). An
+        // `Unknown` sender is no member, and makes no such claim.
         let unverified = match self.claims.check(common, request) {
             Ok(()) => None,
             // Without a record, this node must not tell a member that it was removed.
@@ -46,6 +53,7 @@ impl Node {
             Err(SenderError::Unverified(claim)) => Some(claim),
         };
 
+        // A later start of the sender's disk is known: this is a late message, or an old copy.
         if common.is_superseded(from) {
             return Err((Reason::DuplicateNode, None));
         }

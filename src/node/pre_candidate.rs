@@ -1,6 +1,9 @@
 //! The pre-candidate role: checks that it could win (dissertation §9.6), and adopts newer records.
 //! The *record* is the single replicated log entry, which holds the membership. Ids such as S9 name
 //! rules in `src/properties.md`.
+//!
+//! `Common` is the state that all roles share: `hard` is the persistent state as held in memory,
+//! and `storage.durable` is what has reached the disk. Handlers return the role change as a `Next`.
 
 use std::sync::Arc;
 
@@ -35,6 +38,7 @@ enum Stage {
 }
 
 impl PreCandidate {
+    /// Returns a pre-candidate without an open round. `start_round` opens the first.
     pub(super) fn new(campaign: Campaign) -> PreCandidate {
         PreCandidate { campaign, stage: Stage::Learning, bootstrapping: 0 }
     }
@@ -177,6 +181,7 @@ impl PreCandidate {
         }
     }
 
+    /// Tallies the open round, and moves on to the real vote if it is won.
     fn count(&mut self, common: &mut Common) -> Next {
         if !self.is_asking() {
             return Next::Stay;
@@ -196,7 +201,9 @@ impl PreCandidate {
         }
     }
 
+    /// Handles a lost round: pauses before another round, or ends the campaign.
     fn lose(&mut self, common: &mut Common) -> Next {
+        // This node has seen signs of the leader's crash, and the voters should see them shortly.
         if let Some(until) = self.campaign.evidence_retry_at(common) {
             self.campaign.end_round(common, RoundOutcome::NotWon);
             self.stage = Stage::Pausing { until };
@@ -230,6 +237,7 @@ impl PreCandidate {
         }
     }
 
+    /// Classifies the loss, and raises an alarm if no election can succeed any more.
     fn why_lost(&self, common: &mut Common, unreachable: usize) -> Outcome {
         let voters = common.voters();
         let quorum = common.quorum();
@@ -247,7 +255,8 @@ impl PreCandidate {
         }
     }
 
-    /// Starts the next round after a pause, or ends a round that timed out. A retry is free.
+    /// Starts the next round after a pause, or ends a round that timed out. A pre-vote changes no
+    /// state, so it may be retried at once, or at `free_at` if only lease grants prevent a quorum.
     pub(super) fn tick(&mut self, common: &mut Common) -> Next {
         match self.stage {
             Stage::Pausing { until } if common.now >= until => self.start_round(common),
@@ -261,6 +270,7 @@ impl PreCandidate {
         }
     }
 
+    /// Ends the campaign. The next starts at `retry_at`, or with `None` after an election timeout.
     pub(super) fn end(
         &mut self,
         common: &mut Common,
@@ -289,6 +299,7 @@ fn own_answer(common: &Common, term: Term) -> Answer {
     let last = common.hard.last();
     let candidacy = Candidacy { candidate: &me, amnesiac: false, term, last, transfer: None };
 
+    // `Time::ZERO`: this node does not lead. `own_barrier` is when its lease grants to others end.
     match common.check_vote(&candidacy, Time::ZERO) {
         Ok(()) => Answer::Granted { free_at: common.own_barrier() },
         Err(refusal) => Answer::Refused {

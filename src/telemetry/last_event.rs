@@ -1,5 +1,9 @@
 //! Notes, per thread, which of the application's observers recorded the current event, so that an
 //! elector's default telemetry does not record it twice.
+//!
+//! An application may install its own `Spans` and `Metrics` observers. They call `note_spans` and
+//! `note_metrics`. When the default telemetry (`automatic.rs`) gets the same event on that thread,
+//! `take_recorders` tells it which of the two already exist.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -13,7 +17,8 @@ pub(super) type WeakSpans = Weak<dyn Any + Send + Sync>;
 /// The observers that recorded the newest event on this thread.
 #[derive(Default)]
 struct Recorders {
-    /// The address of the event's identity, and its sequence number.
+    /// Identifies the event: the memory address of its member's `Identity`, and its sequence
+    /// number.
     event: (usize, u64),
     spans: Option<WeakSpans>,
     metrics: bool,

@@ -37,6 +37,7 @@ impl Storage for Disk {
         Ok(*lock(&self.is_drained))
     }
 
+    /// Returns `true`, which means that the flag is stored and survives a restart.
     fn save_drained(&mut self, drained: bool) -> Result<bool, StorageError> {
         *lock(&self.is_drained) = drained;
         Ok(true)

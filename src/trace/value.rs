@@ -1,4 +1,8 @@
 //! A JSON value that borrows from the input where possible.
+//!
+//! Journal lines and exported spans are read into it. The accessors are lenient, because trace
+//! backends and tools write the same value in different ways. An OTLP typed value, such as
+//! `{"intValue":"3"}`, is replaced by its content while parsing.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -138,6 +142,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
     }
 }
 
+/// A string that borrows from the input unless it has escapes. A plain `Cow` would always copy.
 #[derive(Deserialize)]
 #[serde(transparent)]
 pub(super) struct Text<'a>(#[serde(borrow)] pub(super) Cow<'a, str>);

@@ -16,7 +16,7 @@ pub(crate) const ADDRESSES_LEN_MAX: usize = 4096;
 #[derive(Debug, Clone)]
 pub(crate) struct Envelope {
     pub(crate) request: Request,
-    /// [`TraceContext::NONE`] without one.
+    /// The sender's trace context, or [`TraceContext::NONE`] if the request is not traced.
     pub(crate) context: TraceContext,
     /// The addresses of added or moved members.
     pub(crate) addresses: Option<Arc<str>>,
@@ -30,8 +30,9 @@ impl Envelope {
         Envelope { request, context, addresses: None, handover: None }
     }
 
-    /// The envelope's fields follow the request's, under other numbers. So a transport that uses
-    /// `encode_request` and `decode_request` can share a cluster with one that carries envelopes.
+    /// Encodes the request, and appends the envelope's protobuf fields. Their field numbers differ,
+    /// and each decoder skips the other's. So a transport that uses only `encode_request` and
+    /// `decode_request` can share a cluster with one that carries envelopes.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let Envelope { request, context, addresses, handover } = self;
         let fields = proto::Envelope {

@@ -190,6 +190,8 @@ impl CallTotals {
 
         // Index 0 has the input tokens, and index 1 the output tokens.
         let tokens = |at: usize| match (cost.tokens, without_usage) {
+            // The row uses no tokens, as for a tool. After a loss, only a successful call shows
+            // that.
             ([0, 0], 0) if cost.calls > cost.failed || !has_loss => "-".to_owned(),
             (tokens, _) if *has_loss => format!("{bound}{}", tokens[at]),
             (tokens, 0) => tokens[at].to_string(),
@@ -373,6 +375,7 @@ fn graph(arguments: &GraphArgs, out: &mut dyn Write) -> io::Result<Verdict> {
                 writeln!(out, "{LOSS_NOTE}")?;
             }
             graph.findings().iter().try_for_each(|finding| writeln!(out, "{finding}"))?;
+            // Name the agents in which errors and slowdowns began.
             write!(out, "{}", Cascades::of(&acts))?;
         }
     }

@@ -44,6 +44,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         (None, None) => Part::All,
     };
     let mut timeline = Timeline::new(part);
+    // Election events go straight into the timeline. The *acts* are the operations of LLM agents.
     let acts = match input.records_and_acts(&mut timeline, Timeline::add) {
         Ok((acts, _)) => acts,
         Err(reason) => return reject_input(out, &reason),
@@ -90,6 +91,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     for remark in chart.remarks() {
         writeln!(out, "{remark}")?;
     }
+    // Names the members whose journal could not be fetched. `None` stands for all groups.
     input.note_missing(None, out)?;
     Ok(Verdict::Success)
 }

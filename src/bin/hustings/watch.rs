@@ -2,6 +2,10 @@
 //!
 //! Each poll becomes a set of *facts*, which is compared with the previous one. The text output
 //! *folds* the changes that retries of failing work cause: it prints a periodic summary instead.
+//!
+//! `ChangeLog` does that folding. A `Survey` (`survey.rs`) has the statuses of one poll, by group.
+//! A group's `reporter` is its leader's status, or else another member's. A group is `partial` if a
+//! missing reply does not mean that the member is down, as through a forwarded port.
 
 mod change_log;
 pub(crate) mod work;

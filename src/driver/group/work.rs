@@ -1,5 +1,11 @@
 //! Decides when a group's work (the application's leader-only code) may start, and which waiting
 //! API calls get the term's guard. The work has ended when the last of them drops that guard.
+//!
+//! If `can_start_work` holds, the loop tells the core that work starts, and then calls
+//! `deliver_guard`. `lifecycle` (`policy/lifecycle.rs`) tracks the work's failures and backoff. A
+//! member on `standby` is drained or a witness. A lease's `committed_at` is when the leadership was
+//! established. It `has_begun` once former leases have ended, and work `may_begin` while it is
+//! valid and not about to lapse.
 
 use std::sync::Arc;
 
@@ -137,7 +143,8 @@ impl Group {
         self.work.as_ref().is_some_and(|work| work.lease.term == term)
     }
 
-    /// Like [`Group::end_work`], for work whose guard no call has claimed.
+    /// Like [`Group::end_work`], for work whose guard no call has claimed. The member then reports
+    /// at once that its application does not wait to lead.
     pub(in crate::driver) fn decline_work(&mut self, term: Term, now: Time) -> bool {
         let ended = self.end_work(term);
         if ended {

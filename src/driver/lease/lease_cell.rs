@@ -7,6 +7,11 @@
 //!    and `loss_token` is cancelled.
 //!
 //! Ids such as E11 are rules in src/properties.md.
+//!
+//! Without a renewal, `tick` loses the lease two *margins* before its `end`, and the work is
+//! dropped one margin before it (`Phase::Expired`). The driver calls `tick`, and so does the
+//! *watchdog* thread, in case the driver is blocked. To *latch* is to set `over` for good, so that
+//! a late renewal cannot revive a lease that was once seen to be invalid.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -126,9 +131,10 @@ impl LeaseCell {
             self.revoke(LossCause::LeaseLapsed);
         }
 
-        // After a change of timing, a longer lease is requested before it is granted, and a short
-        // one extends the old, long one only just before it ends. So the margin follows the actual
-        // lease.
+        // `margin` suits the current timing, but the lease may have been granted under another. A
+        // longer margin could use up a lease that is still short, so it needs a renewal, and is
+        // capped by the time left. A shorter one applies at once, because short grants extend an
+        // old, long lease only just before it ends.
         let is_renewed = lease.end != self.end();
         let margin =
             if is_renewed { margin.min(margin_of(lease.end.since(self.now()))) } else { margin };

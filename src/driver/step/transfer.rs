@@ -2,6 +2,12 @@
 //!
 //! A member's last report may be a heartbeat old, or hidden by its restart quarantine. So the
 //! leader first sends a round of heartbeats, and applies the rule of `policy::target` to the replies.
+//!
+//! `transfer` sends that round, `drive_transfer` waits for it, and `decide_transfer` picks the
+//! successor or refuses. `asked_after` is the last request before the round, so a reply to a later
+//! one is fresh. An `Obstacle` is why a member cannot take over: `Starting`, for example, means
+//! that it may not vote yet. `has_work` holds if any voter runs work or waits to, and `HasLeft`
+//! means that the group has stopped for good.
 
 use super::{GroupMut, HasLeft};
 use crate::driver::command::Transfer;
@@ -102,9 +108,11 @@ impl GroupMut<'_> {
         };
 
         self.group.maintenance.record_handover(reason);
+        // Tell the observers of the user's command. The balancer's moves are not such commands.
         if reason != HandoverReason::Balance {
             self.push_command(UserCommandKind::Transfer, context);
         }
+        // `None` selects the current lease, whatever its term. The caller waits for the outcome.
         let lease = self.group.lease_in(None);
         self.group.wait(Waiter::Transfer { lease, caller });
         self.step_for(Input::Transfer(Some(successor)), reason)
@@ -130,7 +138,8 @@ impl GroupMut<'_> {
         transfer: &Transfer,
         asked_after: Option<RequestId>,
     ) -> Option<NodeId> {
-        // A leader that is being removed has to leave, so any replica will do.
+        // A leader that is being removed has to leave, so it accepts a successor whose only
+        // obstacle is its application: idle, unfit or recently failed.
         let must_leave = transfer.reason == HandoverReason::Removal;
 
         let Group { node, peers, .. } = &*self.group;
@@ -153,7 +162,7 @@ impl GroupMut<'_> {
             .map(|member| member.node.clone())
     }
 
-    /// Returns this group's input to the balancing of leaders.
+    /// Returns this group's input to `elector/groups/balancer.rs`, which evens out the leaders.
     pub(super) fn group_report(&self) -> GroupReport {
         GroupReport {
             state: self.member_states(),

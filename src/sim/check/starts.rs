@@ -1,6 +1,9 @@
 //! Checks that each *start* (one run of a process on a disk) and each fencing token is unique (D1,
 //! F1), that a new disk outwaits the leases that the lost one granted (D2), and the age of *leader
 //! hints*, with which voters name a leader they know of (V6). Ids refer to `src/properties.md`.
+//!
+//! The simulator calls these checks. `at` is a host's index, and `hold!` returns a violation of the
+//! named rule if its condition is false.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -42,6 +45,8 @@ impl Starts {
         least: Duration,
     ) -> CheckResult {
         self.contacts[at].clear();
+        // A disk is new if it has no earlier start and no record. `promise_max` is the time for
+        // which the node refuses votes after its start.
         let started = self.incarnations.insert((name.clone(), state.disk), state.incarnation);
         hold!(
             started.is_none_or(|before| before < state.incarnation),

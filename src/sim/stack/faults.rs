@@ -62,6 +62,8 @@ struct Source {
 
 impl Source {
     fn draw(seed: u64, name: &str, share: f64, most: f64) -> Source {
+        // Each source has its own random stream. The label only seeds it, so changing the text
+        // would change the faults of every seed.
         let mut rng = Rng::stream(seed, &format!("whim: {name}"));
         let probability = if rng.chance(share) { rng.fraction() * most } else { 0.0 };
         Source { rng, probability }
@@ -88,6 +90,7 @@ pub(super) fn draw(seed: u64, options: &Options, timing: &Timing) -> (Vec<Fault>
     let timeout = timing.election_timeout_min;
     let mut pace = Rng::stream(seed, "whims");
     let length = timeout * (20 + u32::try_from(pace.below(30)).unwrap_or(0));
+    // The values in `Cut` and `Flood` are placeholders, which `add_details` replaces.
     let mut sources = [
         (FaultKind::Driver, Source::draw(seed, "driver", 0.4, 0.5)),
         (FaultKind::Writer, Source::draw(seed, "writer", 0.2, 0.4)),

@@ -1,4 +1,8 @@
 //! Formats commands as the text of a *story* (a simulator script): the inverse of parsing.
+//!
+//! The `Setting` describes the simulated cluster, and commands refer to its nodes by index. An
+//! `Edge` is a one-way link, `(from, to)`. `sim/story.rs` lists the syntax, and ids such as V3 name
+//! rules in `src/properties.md`.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -94,6 +98,7 @@ impl Printer<'_> {
     fn command(&self, command: &Command) -> Vec<String> {
         let name = |at: &usize| self.names[*at];
         vec![match command {
+            // This stands for a line of the setting, which is printed first.
             Command::Set => return Vec::new(),
             Command::Start(nodes) => format!("start {}", self.nodes(nodes)),
             Command::Kill(nodes, Death::Killed) => format!("crash {}", self.nodes(nodes)),
@@ -245,8 +250,10 @@ fn link(change: &LinkChange) -> (&'static str, String) {
     }
 }
 
-/// ` key=value` for each option that has an effect.
+/// Returns ` key=value` for each option in `T::KEYS` (`keys.rs`) that has an effect: it is not a
+/// probability of 0, and does not depend on one through `only_with`.
 fn keyed<T: Keyed>(options: &T) -> String {
+    // The accessors are shared with the parser, so they need a mutable value.
     let mut copy = options.clone();
     let mut text = String::new();
     let matters = |key: &&Key<T>| key.only_with.is_none_or(|chance| chance(options) > 0.0);

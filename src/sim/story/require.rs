@@ -6,6 +6,10 @@
 //! In each check, `applies` says whether the premises are met. The cluster is `settled` if a leader
 //! was confirmed and no command has disturbed it since. `marked` holds the leaders at the last
 //! `mark` command, and `figures` the measurements for the run's report.
+//!
+//! The premises are in `premises.rs`. The cluster is *calm* if it has no faults but cut links. A
+//! node is *quorum-connected* if it may vote and reaches a majority. `at` is a host's index, `et`
+//! the minimum election timeout, and `losses` the number of lost disks.
 
 use std::time::Duration;
 
@@ -300,6 +304,7 @@ impl Engine {
             let record = committed.filter_map(|at| cluster.node(at)?.committed()).next()?;
             let unadmitted = |at: &usize| {
                 cluster.durable(*at).is_none_or(|state| {
+                    // A restored disk must get a new id first. Admission sets `votes_above`.
                     let is_backup = restored.get(at) == Some(&state.disk);
                     is_backup || state.votes_above.is_none()
                 })

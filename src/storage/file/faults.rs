@@ -2,6 +2,8 @@
 //!
 //! The page cache and the disk are modelled separately. A write goes to the cache, and a sync moves
 //! it to the disk. [`Unsynced`] decides what a power loss does to the rest.
+//!
+//! Tests run the file storage on it, through the traits `Directory` and `BlockFile`.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,10 +54,12 @@ struct Inode {
 #[derive(Debug, Clone, Default)]
 struct State {
     inodes: Vec<Inode>,
+    /// The directory as cached: each file name with its index in `inodes`.
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
     /// A snapshot of `names` after each change since the last sync of the directory.
     name_changes: Vec<BTreeMap<String, usize>>,
+    /// The remaining budget until the crash: one per written byte or other operation.
     crash_after: Option<usize>,
     space: Option<usize>,
     /// Whether the next sync of a file fails. With `fail_syncs`, every such sync fails.

@@ -2,6 +2,10 @@
 //!
 //! The file has two slots, which are written in turn: the *newest*, and the *spare* that is written
 //! next. Each holds every state as a [log](super::log), so a save appends only what changed.
+//!
+//! A crash can therefore tear only the spare. This *log* is a list of encoded states, not Raft's
+//! log, and its `Head` has a sequence number, length, capacity and checksum. `store.rs` saves with
+//! `prepare` and `write`, and later calls `copy`, so that both slots have the newest states.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -103,6 +107,7 @@ impl<F: BlockFile> SharedFile<F> {
         match other {
             OtherSlot::Copy => {}
             OtherSlot::Older | OtherSlot::Unreadable(_) => self.uncopied = log,
+            // The log was pieced together from both slots, so neither may be overwritten.
             OtherSlot::HoldsPrefix => {
                 tracing::warn!(file = %path, slot = at, "one copy in the state file is damaged: recovered from the other copy");
                 self.require_new_file();
@@ -124,6 +129,7 @@ impl<F: BlockFile> SharedFile<F> {
         self.next = NextSave::Replace;
     }
 
+    /// Keeps cleaners of temporary files from deleting the file as unused.
     pub(super) fn refresh_mtime(&mut self) {
         self.file.iter_mut().for_each(BlockFile::refresh_mtime);
     }
@@ -134,6 +140,7 @@ impl<F: BlockFile> SharedFile<F> {
         Some(probe::touch_spare(file, &self.path, self.newest))
     }
 
+    /// Fails if the file is *lost*: its name no longer leads to the file that is open.
     pub(super) fn check_not_lost(
         &self,
         directory: &impl Directory<File = F>,

@@ -1,4 +1,10 @@
 //! Collects acts (agent operations, read from spans), links them, and keeps one per real call.
+//!
+//! `add` takes spans in any order, and `take` does the linking. In an `Act` (`trace/agents.rs`),
+//! `by` is the performer, `about` the model, tool or worker, and `tokens` is `[input, output]`. For
+//! a model call, `detail` is the span's name. `Worked` is an agent's own work, and `Asked` its call
+//! to another agent. An *orphan* has an ancestor span that was not exported. A *request* is the
+//! acts that served one task.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -21,10 +27,12 @@ const CONCURRENT_MAX: usize = 256;
 #[derive(Debug, Default)]
 pub(in crate::trace) struct Collector {
     acts: Vec<Act>,
+    /// The parents of the spans, including the spans that are no acts.
     ancestry: Ancestry,
     /// The cancelled spans of leaders' work that are no agent's operations, and failed jobs.
     unfinished: Vec<Act>,
     lost_attempts: Vec<lost_steps::Report>,
+    /// The work that was killed or cancelled.
     losses: Losses,
     /// The end of the newest span.
     until: u64,
@@ -34,7 +42,7 @@ pub(in crate::trace) struct Collector {
 }
 
 impl Collector {
-    /// Returns a warning the first time that a limit is reached.
+    /// Adds a span. Returns a warning the first time that a limit is reached.
     pub(in crate::trace) fn add(
         &mut self,
         span: &Span<'_>,
@@ -120,6 +128,7 @@ impl Collector {
             }
         };
         let mut tree = Tree(acts.iter().map(|act| nearest(act.trace, act.parent)).collect());
+        // Give each act the election and job of its ancestors, and mark the orphans.
         ancestry.attribute(&mut acts, &tree.0);
 
         // Several instrumentations may record one call. Reduce their spans to one act.
@@ -164,13 +173,15 @@ fn add_unfinished(
         return;
     }
 
-    // In any other trace, the span would become a request of its own.
+    // Only traces that have acts and no task qualify. In any other, the added span would show up as
+    // a request of its own.
     let mut traces: HashSet<u128> = acts.iter().map(|act| act.trace).collect();
     for act in acts.iter().filter(|act| act.task.is_some()) {
         traces.remove(&act.trace);
     }
 
-    // A bad release may fail before its first call. Other attempts show that the job runs agents.
+    // An attempt of a job may fail before its first call, and leave no act. It still counts if
+    // other attempts show that the job runs agents.
     let jobs = ancestry.jobs_in(&traces);
     let is_failed_request = |work: &Act| {
         !work.is_cut_short() && work.detail.as_deref().is_some_and(|job| jobs.contains(job))
@@ -275,7 +286,8 @@ impl Tree {
                 || self.0[inner].is_none_or(|parent| self.above(outer).any(|at| at == parent));
         }
 
-        // With no span around the agent, it starts a trace. LangChain names its span by the class.
+        // With no span around the agent, the SDK's span is the root of another trace. Accept that
+        // only for LangChain, which names its span after the model's class, such as `ChatOpenAI`.
         let (outer, inner) = (&acts[outer], &acts[inner]);
         let is_of_langchain = |name: &str| name.contains("Chat") && name != "ChatCompletion";
         inner.parent == 0
@@ -283,7 +295,8 @@ impl Tree {
             && outer.detail.as_deref().is_some_and(is_of_langchain)
     }
 
-    /// Whether each act repeats its parent's call. Another model with other usage does not.
+    /// Returns for each act whether it records the same call as its parent. A model call does,
+    /// unless both its model and its stated input tokens differ from the parent's.
     fn repeats(&self, acts: &[Act]) -> Vec<bool> {
         // `sums` has the input tokens of the model calls directly below each act.
         let (mut sums, mut repeats) = (vec![0_u64; acts.len()], vec![false; acts.len()]);
@@ -328,7 +341,7 @@ impl Tree {
     /// away.
     fn merge(&self, acts: &mut [Act], repeats: &[bool]) -> Vec<bool> {
         for (inner, outer) in self.pairs() {
-            // ADK 1 leaves a model's span open while the tools run that the model asked for.
+            // Version 1 of Google's ADK leaves a model's span open while the requested tools run.
             if acts[outer].kind == Kind::Model && acts[inner].kind != Kind::Model {
                 acts[outer].end = acts[outer].end.min(acts[inner].start).max(acts[outer].start);
             }

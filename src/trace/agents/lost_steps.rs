@@ -3,6 +3,11 @@
 //! which the leader (`by`) assigns the step (`detail`) to a worker (`about`), the leader's span of
 //! the step, and the worker's own span. An *orphan* is an act with an ancestor span that was not
 //! exported.
+//!
+//! `mark` infers lost attempts from the acts that are missing. `mark_reported` uses the reports of
+//! a new leader, whose *takeover* of a task is a `Resumed` act. `Act::step` is `Some` for the
+//! leader's span, and a `Worked` act without it is the worker's. An act's `election` identifies the
+//! leadership under which it ran.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -69,6 +74,7 @@ pub(super) fn mark_reported(acts: &mut [Act], mut reports: Vec<Report>) -> Vec<N
 
 /// Marks the award of each lost attempt, and gives its election to the calls that survived it.
 pub(super) fn mark(acts: &mut [Act]) {
+    // Only a worker that has exported some span can be expected to have one for each attempt.
     let agents = acts.iter().filter(|act| act.kind == Kind::Worked && act.step().is_none());
     let traced: HashSet<Name> = agents.filter_map(|act| act.about.clone()).collect();
     let lost = Name::from(marks::LOST);
@@ -115,7 +121,8 @@ fn irregular_traces(acts: &[Act], traced: &HashSet<Name>) -> HashSet<u128> {
     workers.into_keys().map(|(trace, _)| trace).chain(with_orphans).collect()
 }
 
-/// Returns the positions of the awards of lost attempts. `traced` has workers that export spans.
+/// Returns the positions of the awards of lost attempts. `task` has the positions of one task's
+/// acts, and `traced` the workers that export spans.
 pub(super) fn lost_awards(acts: &[Act], task: &[usize], traced: &HashSet<Name>) -> Vec<usize> {
     let mut awards = Vec::new();
     let mut steps: HashMap<_, Vec<&Act>> = HashMap::new();
@@ -133,6 +140,7 @@ pub(super) fn lost_awards(acts: &[Act], task: &[usize], traced: &HashSet<Name>) 
     }
 
     // Newest first, so that the spans of a retry are not taken for those of the lost attempt.
+    // `next` is the leader's action after an award: the next award, or the report of the outcome.
     let mut next = task.iter().map(|at| &acts[*at]).find(|act| act.kind == Kind::Reported);
     awards.reverse();
     awards.retain(|at| {
@@ -151,8 +159,10 @@ pub(super) fn lost_awards(acts: &[Act], task: &[usize], traced: &HashSet<Name>) 
             return step.is_none() && !went_on;
         }
         match work {
+            // The worker has spans in this task, and `span` is the one left for this award.
             Some(span) => span.is_none() && !is_answered,
-            // A worker can die between its answer and its export.
+            // It has none in this task. If it exports spans elsewhere, even an answered attempt is
+            // lost: a worker can die between its answer and its export.
             None => !is_answered || award.about.as_ref().is_some_and(|it| traced.contains(it)),
         }
     });
@@ -172,7 +182,8 @@ fn adopt(acts: &mut [Act], task: &[usize], lost: &[usize]) {
         children.entry((acts[*at].trace, acts[*at].parent)).or_default().push(*at);
     }
 
-    // The first call dates all its siblings: a worker may go on after its leader is replaced.
+    // Orphans with one parent all go by the start of the earliest, because a worker may go on after
+    // its leader is replaced. The last lost award before that start is preferred to other awards.
     let mut orphans: Vec<usize> = task.iter().copied().filter(|at| acts[*at].is_orphan()).collect();
     orphans.sort_by_key(|at| acts[*at].start);
     for at in orphans {

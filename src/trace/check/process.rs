@@ -2,6 +2,11 @@
 //! never decreases (rule S4), and that its vote does not change within a term (S5).
 //! It also answers whether a vote was on disk before it counted (S3), and in which terms events are
 //! missing.
+//!
+//! Rule ids refer to `src/properties.md`. A `Record` is one event from a journal or a span. A
+//! process numbers its events, so a hole in the *sequence numbers* shows that some are missing.
+//! Journals also omit repetitive events on purpose: `RoutineCommits` and `Thinned` give the omitted
+//! range, and a `repeated` line only a count. `findings.lack` notes that a rule cannot be checked.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -120,6 +125,7 @@ impl Process {
         }
     }
 
+    /// Takes a record of this process, in any order, and reports violations of S4 and S5.
     pub(super) fn add(&mut self, record: &Record, findings: &mut Findings) {
         // A summary stands for a range of events, none of which concerns a vote.
         let first = match record.fact {
@@ -188,7 +194,8 @@ impl Process {
         for (other, number) in
             fallen.into_iter().chain(later.map(|entry| (entry.term, entry.first)))
         {
-            // A replacement disk restarts the incarnation count.
+            // A replacement disk restarts the incarnation count. Without a disk id, these events
+            // may therefore be of two processes.
             if who.disk.is_none() {
                 let what = format!("the disks of {}, which these spans do not name", who.node);
                 findings.lack("S4", what, term);
@@ -253,7 +260,8 @@ impl Process {
             for durable in &entry.durable {
                 match durable.is_before(at) {
                     Some(true) => return Some(true),
-                    // Times prove it within one trace; sequence numbers only if none is missing.
+                    // This write ended after `at`. If times within one trace say so, that is proof.
+                    // Sequence numbers are judged below, as an earlier write may be missing.
                     Some(false) => {
                         is_proven_late |= entry.term == term && durable.sequence.is_none();
                     }
@@ -324,7 +332,8 @@ impl Process {
         self.terms_seen.iter().any(|entry| entry.vote.is_some())
     }
 
-    /// Whether both processes ran on one disk; `None` if unknown.
+    /// Whether both processes ran on one disk; `None` if unknown. Several `starts` under one
+    /// identity suggest that the records of several disks are mixed.
     pub(super) fn shares_disk_with(&self, other: &Process) -> Option<bool> {
         match (self.who.disk, other.who.disk) {
             // Volatile storage (disk 0) is not shared between processes.

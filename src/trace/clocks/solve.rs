@@ -1,6 +1,13 @@
-//! Carries offsets from process to process along the comparisons. A *meeting* is one process's
-//! comparisons with its peers at one time. An *island* is a set of processes that meetings connect.
-//! A *fix* is a process's known offset at one moment, and a *track* all of its fixes.
+//! Computes the offset of each process's wall clock, so that all events fit on one timeline.
+//!
+//! An *offset* (`ahead`) is wall time minus corrected time. A *comparison* measures two clocks
+//! against each other, so one known offset gives the next. A *meeting* is one process's comparisons
+//! with its peers at one time. An *island* is a set of processes that meetings connect. A *fix* is
+//! a process's known offset at one moment, and a *track* all of its fixes.
+//!
+//! From `steps.rs`: a *segment* is the time between two jumps of a clock, `stepped` the sum of its
+//! jumps so far, and `steady` the time without them. `Fix::predict` carries an offset across jumps.
+//! Clocks within `AGREEMENT` count as synchronized.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -19,6 +26,7 @@ struct Meeting {
 /// A wall clock, relative to the first of its meeting.
 #[derive(Clone, Copy)]
 struct Clock {
+    /// The process, and the moment at which its clock was read.
     side: Side,
     /// The middle of the measured range, which extends by `error` to each side.
     ahead: Nanos,
@@ -57,7 +65,10 @@ pub(super) fn tracks(processes: &Processes) -> Vec<Track> {
         }
     }
 
-    // The island with the most clocks knows best which are right. Its neighbours in time follow it.
+    // The second pass shifts each island by the constant that `settle` (`reference.rs`) picks. The
+    // island with the most nodes goes first, as it shows best which clocks are right. Islands with
+    // earlier or later processes of those nodes inherit from it: a clock continues across a
+    // restart.
     let mut order: Vec<usize> = (0..islands.len()).collect();
     order.sort_by_cached_key(|index| reference.nodes(&islands[*index]).len());
     let mut neighbours = VecDeque::new();
@@ -152,6 +163,9 @@ impl Meeting {
         for clock in &self.clocks {
             let Side { process, point } = clock.side;
             let known = tracks[process].nearest(point).copied();
+            // `Exact` comes from a request and its response, and is always used. `Rough` only
+            // serves a segment without a fix, and `OneWay` (a single message) a process without
+            // any.
             let has_better = known.is_some_and(|fix| match self.quality {
                 Quality::Exact => false,
                 Quality::Rough => fix.point.segment == point.segment,
@@ -166,6 +180,7 @@ impl Meeting {
             let error = if process == anchor.side.process { 0 } else { clock.error + anchor.error };
             let predicted = known.map(|fix| fix.predict(point));
 
+            // The clock is right, is unchanged, agrees with the anchor, or is off by its own jumps.
             let simple = [Some(0), predicted, Some(anchor_ahead), Some(point.stepped)];
             let fitting = simple.into_iter().flatten().find(|it| (it - measured).abs() <= error);
             let ahead = fitting.unwrap_or(anchor_ahead + clock.likely - anchor.likely);

@@ -1,6 +1,9 @@
 //! Finds the steps of one process's wall clock. The *origin* is wall time minus monotonic time,
 //! which changes when the wall clock is set. A *segment* is the time between two steps.
 //! *Steady time* is wall time without the steps.
+//!
+//! A *step* is a jump of the wall clock. `Readings::add` takes each `Record` (an event from a
+//! journal or a span), `Readings::steps` finds the jumps, and `Steps::locate` converts timestamps.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +12,7 @@ use crate::trace::{Fact, Record};
 
 /// A smaller change is left alone: a journal follows a slewed clock in jumps of about 100 ms.
 pub(super) const STEP_MIN: Nanos = 250 * MILLISECOND;
-/// The two clocks are not read at the same instant.
+/// Origins this close count as equal, because the two clocks are not read at the same instant.
 const JITTER: Nanos = 20 * MILLISECOND;
 
 /// The clock readings of one record.
@@ -38,7 +41,7 @@ pub(super) struct Readings {
     walls: Option<(u64, u64)>,
     /// The least and the greatest origin, including those of spans that are in no run.
     origins: Option<(Nanos, Nanos)>,
-    /// The last start and sign of life read from a journal, kept to detect `is_ambiguous`.
+    /// The last start and periodic report (`Fact::Alive`) from a journal, to detect `is_ambiguous`.
     started: Option<Stamp>,
     last_sign: Option<Stamp>,
     /// One event has two wall times, as in an edited journal. Monotonic times then prove nothing.
@@ -124,7 +127,8 @@ impl Readings {
         let (least, most) = self.origins.unwrap_or((origin, origin));
         self.origins = Some((least.min(origin), most.max(origin)));
 
-        // A trace keeps the origin that it began with, so only some spans show the present one.
+        // A trace's wall times use the origin that it began with, even after a step. So only
+        // journal lines and the facts that begin a trace show the present origin.
         let begins_trace = matches!(
             record.fact,
             Fact::Alive(_)
@@ -201,7 +205,8 @@ impl Steps {
             return nearest.unwrap_or(&self.segments[0]).at_wall(wall);
         };
 
-        // A span may show a step before the first reading of the next run does.
+        // Between two runs, a stamp belongs to the one whose origin it has. If it has neither, its
+        // wall time is recomputed from its monotonic time.
         let next = self.runs.partition_point(|(run, _)| run.first <= local);
         let around = &self.runs[next.saturating_sub(1)..self.runs.len().min(next + 1)];
         match around.iter().find(|(run, _)| (wall - local - run.origin).abs() < STEP_MIN) {

@@ -24,6 +24,7 @@ struct Diagram<'d> {
 }
 
 impl Diagram<'_> {
+    /// Writes one group: its members, notes on its worst downtimes, and its first few elections.
     fn write(&mut self) {
         let (elections, rest) = self.group.first();
         for name in &self.group.nodes {
@@ -59,6 +60,7 @@ impl Diagram<'_> {
 
     fn election(&mut self, election: &Election) {
         self.note(&describe::title(election));
+        // `rows` merges identical consecutive rounds, and counts them.
         for (round, times) in election.rows() {
             if times > 1 {
                 self.line(&format!("loop {times} times"));
@@ -75,6 +77,8 @@ impl Diagram<'_> {
         self.line(&format!("Note over {}: {text}", self.id(&led.leader)));
     }
 
+    /// Draws a round's requests, then its replies. `handled` is when the voter received and
+    /// answered. Without it, the arrow ends in a cross (`-x`), and a note replaces the reply.
     fn round(&mut self, round: &Round) {
         let (candidate, ballot) = (self.id(&round.candidate), describe::ballot(round.ballot));
         for vote in &round.votes {

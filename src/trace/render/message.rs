@@ -13,12 +13,14 @@ pub(super) struct Message {
     pub(super) from: usize,
     pub(super) to: usize,
     pub(super) sent: u64,
+    /// `None` if no arrival is recorded.
     pub(super) arrived: Option<u64>,
     /// The CSS class: `ask` for a vote request, `yes` or `no` for its response, otherwise `say`.
     pub(super) class: &'static str,
     pub(super) note: String,
 }
 
+/// Returns the election's arrows in the order of sending. Nodes without a lane are skipped.
 pub(super) fn messages(group: &GroupChart, election: &Election) -> Vec<Message> {
     let mut found = Vec::new();
     let mut add = |from, to, sent: Moment, arrived: Option<Moment>, class, note: &str| {
@@ -27,7 +29,8 @@ pub(super) fn messages(group: &GroupChart, election: &Election) -> Vec<Message> 
         found.push(Message { from, to, sent: sent.0, arrived, class, note });
     };
 
-    // Vote requests and their responses.
+    // Vote requests and their responses. `asked` and `returned` are the candidate's times, and
+    // `handled` is when the voter received and answered, if that is recorded.
     for round in election.rounds() {
         for vote in &round.votes {
             let (received, (_, why)) =

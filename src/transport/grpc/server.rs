@@ -2,6 +2,12 @@
 //!
 //! The first bytes of a connection select its protocol: the members' compact
 //! [frames](super::frames), HTTP/2 (gRPC and plain routes) or HTTP/1 (plain routes only).
+//!
+//! Election requests go to the driver through the `Inbox`. Each connection has a `Client`
+//! (`server/client.rs`), which tells members from other callers and limits the latter. `client.run`
+//! and `scheduler::run` make tasks take turns, so that a flood cannot delay the election loop,
+//! which may share the thread. `Downloads` are a connection's journal downloads: an `overdue` one
+//! closes the connection, to free its buffers.
 
 mod bodies;
 mod client;
@@ -119,6 +125,7 @@ async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity:
 
         let mut framed = Framed::new(MeteredStream::new(stream, activity, inbox.traffic().clone()));
         let session = Session { inbox, peers, caller, refusals: Mutex::default() };
+        // `OFFER` is HTTP/2's `PREFACE` followed by a private setting that asks for frames.
         match tokio::time::timeout(HANDSHAKE_MAX, framed.begins_with(OFFER)).await {
             Ok(Ok(true)) => frame_server::serve(framed, session, client.clone()).await,
             Ok(Ok(false)) if framed.unread().starts_with(PREFACE) => {
@@ -133,7 +140,8 @@ async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity:
     };
 
     client.run(serving).await;
-    // `Connections` may keep the `Client` alive until the next connection arrives.
+    // A *claim* lets one connection from a member's IP address count as that member. Free it now,
+    // because `Connections` may keep the `Client` alive until the next connection arrives.
     client.release_claim();
 }
 
@@ -222,7 +230,7 @@ struct Router {
     rights: Rights,
     session: Arc<Session>,
     downloads: Arc<Downloads>,
-    /// See [`MeteredStream::is_uncounted`].
+    /// Keeps `/metrics` pages out of the traffic counters: see [`MeteredStream::is_uncounted`].
     is_uncounted: Arc<AtomicBool>,
     client: Arc<Client>,
 }
@@ -338,6 +346,7 @@ impl Session {
         !refused || refusals.allows(self.inbox.admission().now(), REFUSALS_PER_SECOND)
     }
 
+    /// Passes a request and its metadata to the driver, and waits for the reply.
     async fn handle(
         &self,
         request: tonic::Request<Request>,
@@ -365,7 +374,9 @@ impl Session {
         reply.map(tonic::Response::new).map_err(status_of_handle)
     }
 
-    /// Returns the sender if it is authenticated, and notifies its `Peer` that it is alive.
+    /// Returns the sender that the certificate names, or `None` for an unverified caller. The core
+    /// refuses a request that claims another name. Otherwise the request shows that the peer is
+    /// alive, which prompts a dial if this node's connection to it is down.
     fn authenticate(&self, request: &Request) -> Result<Option<NodeId>, Status> {
         if !self.peers.carries_elections() {
             return Err(Status::unavailable("this is the admin port of a custom transport"));

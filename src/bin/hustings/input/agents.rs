@@ -1,4 +1,8 @@
 //! Reads the spans of LLM agents and their tasks, each as an `Act`, from files and trace backends.
+//!
+//! `Input` (`input.rs`) holds the command line's sources and filters, and its `stores` are the
+//! backends, Jaeger and Tempo. `Notes` has all that is not an act: the *losses* (work that was
+//! killed or cancelled), and agents' plans and events. A `Flaw` is a piece of unusable input.
 
 use hustings::trace::agents::{Act, Notes};
 use hustings::trace::explain::Moment;
@@ -24,6 +28,7 @@ impl Input {
         self.read_agents(Reader::new().with_notes(), trace)
     }
 
+    /// Reads all sources, applies the filters, and explains an empty result.
     fn read_agents(
         &self,
         reader: Reader,
@@ -65,6 +70,7 @@ impl Input {
             }
             _ => Some(no_agent_spans_error(&scan)),
         };
+        // Prints the flaws as warnings, and fails with `not_found` if that is set.
         scan.finish(flaws, not_found)?;
         Ok((acts, notes))
     }
@@ -112,7 +118,8 @@ fn no_agent_spans_error(scan: &Scan<'_>) -> String {
     format!("{}; {CONVENTIONS}", scan.not_found_error("agent spans", &others))
 }
 
-/// Whether a span of the call is in trace `id`, or its task's name parses as `id`.
+/// Whether the act is in trace `id`, or its task's name parses as `id`. A `same_call` link counts
+/// too: it names a span of another trace that recorded the same call, and was merged into the act.
 pub(crate) fn matches_trace_id(act: &Act, id: u128) -> bool {
     act.trace == id
         || act.links.iter().any(|link| link.trace == id && link.relation == "same_call")

@@ -1,4 +1,8 @@
 //! Opens files and directories, and unpacks them until there is text for the reader.
+//!
+//! The `Reader` (`trace/input.rs`) parses journals and exported spans. It passes each record, and
+//! each `Flaw` (unusable input), to the callback `each`. The returned `Visit`s list the files, so
+//! that the caller can say which were skipped and why.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, File};
@@ -37,7 +41,7 @@ pub(super) fn read(paths: &[PathBuf], reader: &mut Reader, each: Each<'_>) -> Ve
     files.visited
 }
 
-/// Frees each downloaded journal before it reads the next.
+/// Like `read`, for journals downloaded from members. Frees each before it reads the next.
 pub(super) fn read_fetched(
     journals: Vec<(String, Vec<u8>)>,
     reader: &mut Reader,
@@ -65,7 +69,8 @@ pub(super) fn is_member_file(path: impl AsRef<Path>) -> bool {
         )
 }
 
-/// A member is writing this file, or died while it did. Its lines are in the journal's other files.
+/// Whether this is a journal archive that a member is writing, or died while writing. Its lines are
+/// still in the journal's other files.
 fn is_unfinished_archive(path: &Path) -> bool {
     path.to_string_lossy().ends_with(".archive.new")
 }
@@ -261,6 +266,7 @@ impl Walker<'_> {
         }
     }
 
+    /// Notes that a file was skipped because of `what`. With `is_required`, that counts as a flaw.
     fn skip_file(&mut self, name: &str, what: &str, is_required: bool) {
         self.visited.push(Visit {
             name: name.to_owned(),

@@ -87,8 +87,9 @@ impl<F: FnMut(&mut [u8]) -> io::Result<usize>> Read for ReadFn<F> {
     }
 }
 
-/// Skips the four-byte length that the collector's file exporter writes before a message, and
-/// returns whether there was one. No message begins with a byte below 8.
+/// Skips the four-byte length that the OpenTelemetry Collector's file exporter writes before a
+/// message, and returns whether there was one. The length is big-endian, so it begins with a byte
+/// below 8, which no message does.
 pub(super) fn skip_length(from: &mut impl BufRead) -> io::Result<bool> {
     let has_length = from.fill_buf()?.first().is_some_and(|first| *first < 8);
     if has_length {
@@ -147,7 +148,8 @@ impl<R: BufRead> Read for Zstd<R> {
                 if stored.is_some() && stored != self.frame.get_calculated_checksum() {
                     return Err(damaged(&"wrong checksum"));
                 }
-                // An export in JSON has no line feed of its own.
+                // The Collector writes one JSON export per frame, without a line feed. Add one, so
+                // that each export is a line.
                 if self.is_export.take() == Some(true) && self.first == Some(b'{') {
                     into[0] = b'\n';
                     return Ok(1);

@@ -18,6 +18,7 @@ use tokio::net::UnixStream;
 
 use super::deadline::Deadline;
 
+/// The environment variable that gives the guard its secret.
 pub(super) const SECRET_VAR: &str = "HUSTINGS_GUARD_SECRET";
 
 /// A message from the supervisor to the guard.
@@ -28,6 +29,7 @@ pub(super) enum GuardCommand {
         stop: StopPolicy,
         deadline: Deadline,
     },
+    /// The lease was extended: these are the new times for the stop signal and for SIGKILL.
     Renew(Deadline),
     /// Ask the command to stop with this signal, and send SIGKILL at the drain limit.
     Stop(i32),
@@ -63,6 +65,7 @@ pub(super) enum GuardReport {
     Hello(String),
     /// The command's process ID, which is also the ID of its process group.
     Started(i32),
+    /// Confirms that the guard now enforces this deadline.
     Renewed(Deadline),
     /// Sent once the command's processes are gone, or `survivors` could not be killed.
     Ended {

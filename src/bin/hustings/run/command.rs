@@ -45,7 +45,8 @@ pub(super) fn this_program(role: &str) -> io::Result<Command> {
     Ok(command)
 }
 
-/// Starts the command in a process group of its own, unless `expires_at` passes first.
+/// Starts the command in a process group of its own. Runs in the guard. The launcher gives up if
+/// the lease deadline `expires_at` passes first.
 pub(super) fn spawn(
     command: &[OsString],
     launch: Launch,
@@ -54,21 +55,23 @@ pub(super) fn spawn(
     let mut launcher = this_program(ROLE)?;
     launcher.args([std::process::id().to_string(), expires_at.0.to_string()]).args(command);
 
-    // An inherited TRACESTATE belongs to another trace.
+    // An inherited TRACESTATE belongs to another trace. The other two are meant for the guard.
     launcher
         .env_remove("TRACESTATE")
         .env_remove(SECRET_VAR)
         .env_remove(super::runtime_dir::DATA_VAR);
     if launch.environment.iter().any(|(name, _)| name == super::socket::ENV_VAR) {
-        // A standby command reports its progress on the socket instead.
+        // A `--standby` command reports progress on the member's socket, not by touching a file.
         launcher.env_remove(super::alive_file::ENV_VAR);
     }
     for name in NOT_INHERITED {
         launcher.env_remove(name);
     }
+    // systemd's `LISTEN_PID` and `WATCHDOG_PID` are passed down until they name the command.
     activation::pass_on(&mut launcher);
     launcher.envs(launch.environment).process_group(0);
 
+    // Resolving `$PWD` again follows a symbolic link to the current release.
     if launch.enters_pwd
         && let Some(pwd) = pwd()
         && pwd.is_dir()

@@ -4,6 +4,10 @@
 //! out admin commands. `LiveView` keeps a sample of each survey for the *lanes*, the timelines of
 //! the members and the work. A group's *reporter* is its leader, or else another member that
 //! replied.
+//!
+//! A group is `partial` if a missing reply does not mean that the member is down, as through a
+//! forwarded port. The terminal loop calls the `View` methods (`screen.rs`): `advance` takes the
+//! poller's updates, `handle_key` returns whether to quit, and `scene` describes what to draw.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, Write};
@@ -57,6 +61,7 @@ among failures shows as retrying until it has outlasted them.
 t and r ask for confirmation. They are admin commands: a member accepts them if
 it listens on loopback, has local_admin set, or lists your TLS certificate.";
 
+/// The time that one column of a lane covers.
 const COLUMN_MS: u64 = 1_000;
 /// The number of samples kept per group: a quarter of an hour.
 const HISTORY_MAX: usize = 3_600;
@@ -137,6 +142,7 @@ impl Poller {
 struct GroupSample {
     /// In milliseconds since the screen was opened.
     at: u64,
+    /// Each member's state, as its lane draws it.
     marks: BTreeMap<NodeId, Mark>,
     /// The leader and its term.
     leader: Option<(NodeId, u64)>,
@@ -152,6 +158,7 @@ struct LiveView {
     has_polled: bool,
     /// The recent samples, by group name.
     history: BTreeMap<String, VecDeque<GroupSample>>,
+    /// Compares successive surveys, and produces the lines in `changes`.
     change_log: ChangeLog,
     changes: VecDeque<String>,
     /// The index of the shown group, modulo the number of groups.
@@ -278,7 +285,8 @@ impl LiveView {
 
         let elections = group.reporter().map(|reporter| reporter.elections.iter().rev());
         let elections = elections.into_iter().flatten();
-        // The newest election's outcome is already shown above the member table.
+        // `told` is a line with the outcome, followed by the requests and replies. If the newest
+        // election's outcome is already shown above the member table, show its replies instead.
         let describe = |(at, one): (usize, &ElectionStatus)| {
             let (outcome, answers) = one.told.split_once('\n').unwrap_or((&one.told, ""));
             match at {
@@ -307,6 +315,7 @@ impl LiveView {
         if !problems.is_empty() {
             let mut panel = panel("Problems and remedies", lines(&problems));
             panel.kind = PanelKind::Problems;
+            // On a small screen, reserve enough lines to show each distinct remedy once.
             panel.min_lines =
                 lines(&problems[..remedies]).len().max(panel.min_lines).max(PANEL_MIN - 1);
             panels.insert(0, panel);
@@ -402,7 +411,8 @@ impl View for LiveView {
     }
 }
 
-/// Corrects earlier samples, since only its outcome shows whether an attempt was healthy work.
+/// Corrects the work's lane in hindsight. An *attempt* is the work of one term, and only its
+/// outcome shows whether it was healthy (`Running`) or one of a series of failures (`Retrying`).
 fn revise_attempts(polls: &mut VecDeque<GroupSample>, newest: &GroupSample, group: &Group) {
     let failed_terms: Vec<u64> = repeated_failures(group).map(|failure| failure.term).collect();
     for poll in polls.iter_mut().filter(|poll| poll.work == Work::Running) {

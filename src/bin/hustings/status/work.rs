@@ -1,4 +1,7 @@
 //! The lines of `hustings status` about the *work*: the application code that only the leader runs.
+//!
+//! A `Group` has the `Status` of each member that replied. In it, `working` says whether work runs
+//! there (`no`, `yes` or `stalled`), and `work.state` gives the detail.
 
 use hustings::status::Status;
 use hustings::trace::printable;
@@ -61,6 +64,7 @@ pub(super) fn notes(group: &Group) -> Vec<String> {
         .collect()
 }
 
+/// Describes the exits of the command that `hustings run --standby` keeps running, if any.
 fn command_exits(status: &Status) -> Option<String> {
     let command = status.work.as_ref()?.command.as_ref()?;
     let last = command.last_exit.as_ref()?;

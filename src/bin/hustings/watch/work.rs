@@ -1,4 +1,8 @@
 //! Derives the state of a group's work from its members' statuses.
+//!
+//! A status lists its member's conditions by code. `work_failing`: the work fails repeatedly.
+//! `command_failing`: the standby command or socket client of `hustings run` keeps exiting.
+//! `job_table`: no scheduled job runs, because their replicated state is unusable.
 
 use hustings::message::CallError;
 use hustings::status::{FailureStatus, JobStatus, Status};
@@ -39,7 +43,9 @@ impl Work {
         }
     }
 
-    /// A leader's work counts as running even while its jobs fail or cannot start.
+    /// Returns the worst state among the work and its scheduled jobs, because a leader reports that
+    /// it works even while its jobs fail or cannot start. A job that is no longer `declared` by the
+    /// application stays listed for a week, and is ignored.
     fn while_running(group: &Group, leader: &Status) -> Work {
         if reports(leader, "job_table") {
             return Work::Absent;
@@ -78,7 +84,8 @@ fn reports(status: &Status, kind: &str) -> bool {
     status.conditions.iter().any(|condition| condition.kind == kind)
 }
 
-/// Whether the silent members could form a quorum. One that refuses connections is down.
+/// Whether the silent members could form a quorum. One that refuses connections is down, except in
+/// a `partial` view, such as through a forwarded port, where a failed call proves nothing.
 fn may_hide_a_leader(group: &Group) -> bool {
     let refusing = group.unreachable.values().filter(|(_, error)| *error == CallError::Refused);
     let down = if group.partial.is_some() { 0 } else { refusing.count() };

@@ -1,4 +1,9 @@
-//! Records the progress of a session's work, and the news of work in another process.
+//! Records the progress of work, so that a stall is noticed. A `Session` is one call of
+//! `while_leader` or `campaign` while it leads (a *run*), or one attempt of a job within that run.
+//!
+//! A session's `Liveness` (`observer/work.rs`) keeps two things apart: `renew` restarts its stall
+//! timeout, and `reported` has the times of real progress, for reports. A *holder* is a program
+//! that has the lease through the socket of `hustings run`, and must keep renewing it.
 
 use std::time::Duration;
 
@@ -9,12 +14,14 @@ use crate::observer::{HandoverReason, Progress, ReportKind};
 use crate::types::Time;
 
 impl Session {
+    /// Records that work in this process has just made progress.
     pub(crate) fn record_progress(&self) {
         let now = self.lease.now();
         self.liveness.renew(now);
         self.run().liveness.reported.record_progress(now);
     }
 
+    /// Applies an event of work that `hustings run` supervises in another process.
     pub(crate) fn record(&self, event: WorkEvent) {
         let now = self.lease.now();
         match event {
@@ -22,13 +29,19 @@ impl Session {
                 self.liveness.renew(now);
                 self.run().liveness.reported.record_progress(at);
             }
+            // The work need not show progress at present.
             WorkEvent::Excused => self.liveness.renew(now),
+            // The holder has renewed its lease. That is no progress, so the timeout runs on.
             WorkEvent::Renewed => self.liveness.reported.record_renewal(now),
+            // The holder has let its lease run out while the member still leads, or renews again.
             WorkEvent::FellSilent | WorkEvent::Resumed => {
                 let silent_for = self.progress(now).renewed_ago.unwrap_or_default();
                 self.report_silence(now, silent_for, event == WorkEvent::FellSilent);
             }
+            // The holder leaves without being asked to.
             WorkEvent::Released => self.resign(HandoverReason::Released),
+            // The work was ended because the member did not extend its lease in time. `Recheck`
+            // makes the driver notice the lost lease, and end the leadership.
             WorkEvent::LeaseRanOut => {
                 self.lease.lose(LossCause::LeaseLapsed);
                 self.send(Command::Recheck);
@@ -36,6 +49,7 @@ impl Session {
         }
     }
 
+    /// Returns how long before `now` the run reported progress and renewed its lease.
     pub(super) fn progress(&self, now: Time) -> Progress {
         self.run().liveness.reported.before(now)
     }
@@ -50,7 +64,8 @@ impl Session {
         }));
     }
 
-    /// The session of the whole run, to which the progress of a job's attempt counts.
+    /// Returns the session that progress is reported for: the parent of a job's attempt, else
+    /// `self`.
     fn run(&self) -> &Session {
         self.parent.as_deref().unwrap_or(self)
     }

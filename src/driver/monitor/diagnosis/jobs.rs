@@ -1,5 +1,11 @@
 //! Derives the conditions of jobs from the job table. It needs no scheduler, so it also notices
 //! that none runs. The table is scanned only after a change, or once one of its times has passed.
+//!
+//! The table (`job_table.rs`) is the group's proclaimed value. A scheduled job has a *run* for each
+//! due time, made of *attempts*, and *gives up* after the last. In an `Entry`, `next` is the first
+//! due time that has not started (`None` for a continuous job), `at` is when the last outcome was
+//! set, and `failures` counts attempts since the last success. `now` is monotonic time, and `date`
+//! wall time. Results are published in `RunningWork`, which other threads read.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,8 +26,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The bounds of the *grace*: the time by which a run may be late before it is overdue.
 const GRACE_MIN: Duration = Duration::from_secs(10);
 const GRACE_MAX: Duration = Duration::from_secs(60);
-/// The end of the grace is measured on the monotonic clock, so that the scheduler can catch up
-/// after a clock step or an election.
+/// The last part of the grace. It is measured on the monotonic clock, so that the scheduler can
+/// catch up after a clock step or an election.
 const CONFIRMATION: Duration = Duration::from_secs(3);
 /// These conditions can last for days.
 const REPORT_EVERY: Duration = Duration::from_secs(3600);
@@ -90,7 +96,7 @@ impl Jobs {
         }
     }
 
-    /// From when a step makes the next check.
+    /// The time from which `update` makes the next check, if the loop happens to call it.
     pub(super) fn due_at(&self) -> Time {
         match self.check {
             Check::Never => Time::NEVER,
@@ -154,6 +160,7 @@ impl Jobs {
             if self.keeps_failing(name, entry) {
                 failing.push((name.clone(), String::new()));
             }
+            // A leader has found that this job ran for a due time far ahead of its own clock.
             if let Some(fault) = clock_fault
                 && fault.job == *name
                 && date < fault.until

@@ -1,5 +1,9 @@
 //! Tracks this node's own problems from its events, and derives the conditions (lasting problems to
 //! log) that hold. The *record* is the replicated member list, *work* the leader-only user code.
+//!
+//! The `record_*` methods collect facts, and `findings` turns them into one `Finding`
+//! (`conditions.rs`) for each condition. On a finding, `after` sets how long it must last before it
+//! is reported, and `about` names the peers concerned.
 
 use std::time::Duration;
 
@@ -33,7 +37,7 @@ pub(super) struct Symptoms {
     storage_error: Option<String>,
     /// The durations of the last two writes to the storage, the older one first.
     writes: [Duration; 2],
-    /// A check of the storage has not returned within this time, and still runs.
+    /// A call to the storage has not returned within this time, and still runs.
     hang: Option<Duration>,
     leaderless_since: Option<Time>,
     /// Since when this node has led without running work, and why.
@@ -43,6 +47,7 @@ pub(super) struct Symptoms {
     campaigns: u64,
     /// While the work keeps failing: its last failure, and how long a leader must last to end that.
     pub(super) failing: Option<(WorkFailure, Duration)>,
+    /// Why the standby command or socket client of `hustings run` could not take over the work.
     pub(super) application: Option<ApplicationFault>,
 }
 
@@ -66,6 +71,7 @@ impl Symptoms {
         }
     }
 
+    /// Clears the symptoms that time or a known leader has ended, after a step of the core.
     pub(super) fn record_step(&mut self, now: Time, node: &Node) {
         self.stalled_at.take_if(|at| now.since(*at) > STALL_MEMORY);
 
@@ -84,6 +90,7 @@ impl Symptoms {
         }
     }
 
+    /// Records a hung disk, or the duration of the periodic check in `driver/disk_check.rs`.
     pub(super) fn record_disk_check(&mut self, node: &Node, check: DiskCheck) {
         match check {
             DiskCheck::Hangs(limit) => self.hang = Some(limit),
@@ -99,6 +106,7 @@ impl Symptoms {
         }
     }
 
+    /// Whether the last write was so slow that the leader should prefer other successors.
     pub(super) fn has_slow_disk(&self, node: &Node) -> bool {
         is_close_to_stalling(node, self.writes[1])
     }
@@ -149,6 +157,8 @@ impl Symptoms {
             findings.push(Finding::new(ConditionKind::WorkStalled).since(self.work_stalled_since));
         }
 
+        // An anomaly is an unexpected message from a peer: of another cluster, for another node, or
+        // with a different timing.
         for kind in ConditionKind::ALL {
             let of_kind = anomalies.of_kind(*kind);
             let states: Vec<PeerState> = of_kind
@@ -206,6 +216,7 @@ impl Symptoms {
                     .after(timing.election_timeout_max)
                     .about(peers.unresponsive_or_all(node)),
             ),
+            // This node expected to bootstrap a cluster, but its peers already have one.
             None if !holders.is_empty() => {
                 let states =
                     holders.iter().map(|holder| peers.state_with(holder, PeerCause::HoldsRecord));
@@ -214,7 +225,8 @@ impl Symptoms {
                 Some(finding.about(states.collect()))
             }
             None => {
-                // If all peers answer, they are only listening for an existing cluster.
+                // The bootstrap is pending. If all peers answer, none is missing: allow for the
+                // time in which they first listen for an existing cluster.
                 let states = peers.unresponsive_or_all(node);
                 let grace = if states.iter().all(|peer| peer.cause == PeerCause::Answers) {
                     LISTEN_TIME_WITH_RULE + timing.election_timeout_max
@@ -252,7 +264,8 @@ impl Symptoms {
     /// while no leader is known.
     fn leaderlessness(&self, node: &Node, peers: &Peers) -> Option<Finding> {
         let (kind, grace) = if self.quorum_unreachable {
-            // A round that is shorter than the election timeout may have met a tolerated pause.
+            // A round can time out while the voters are in a pause that the timing tolerates. So
+            // wait for the rest of the election timeout.
             let timing = node.timing();
             (ConditionKind::NoQuorum, timing.election_timeout_min - timing.round_timeout())
         } else if node.hard_state().record.is_some() && self.leaderless_since.is_some() {
@@ -268,7 +281,7 @@ impl Symptoms {
     }
 }
 
-/// Whether such a write stalls if it queues behind another.
+/// Whether two such writes in a row reach `storage_stall`, at which a node stops campaigning.
 fn is_close_to_stalling(node: &Node, write: Duration) -> bool {
     write >= node.config().storage_stall / 2
 }

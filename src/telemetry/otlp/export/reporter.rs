@@ -1,4 +1,8 @@
 //! Logs failed exports at a limited rate, and counts the lost items.
+//!
+//! A *signal* is a kind of OpenTelemetry data, such as spans or metrics. An `Outage`
+//! (`otlp/outage.rs`) is the rate limiter: `fail` returns `Some` only when a line is due, and
+//! `succeed` only if a logged failure has now ended.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -185,6 +189,7 @@ impl Reporter {
             let problem = problem.unwrap_or_else(|| "no response in time".to_owned());
             self.record_loss(abandoned, &format!("still queued at shutdown: {problem}"));
         }
+        // Reset the rate limit, so that this last line is logged.
         self.state().losses = Outage::default();
         self.report_losses();
     }

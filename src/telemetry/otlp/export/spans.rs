@@ -1,5 +1,9 @@
-//! Delivers spans. All providers share one queue, and a task per provider sends until the collector
-//! accepts or refuses. Ending a span takes a short lock, and never waits for the network.
+//! Exports spans to an OpenTelemetry collector, in place of the SDK's batch processor. All tracer
+//! providers share one queue, and a task per provider sends until the collector accepts or refuses.
+//! Ending a span takes a short lock, and never waits for the network.
+//!
+//! A span stays in the `Queue` (`queue.rs`) while it is sent, and may be evicted at its memory
+//! limit. The `reporter` (`reporter.rs`) logs failures and losses.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -309,6 +313,8 @@ impl SpanProcessor for SpanSender {
         let sender = &mut state.senders[self.index];
         sender.pending += 1;
         sender.fresh += 1;
+        // `routine_max` limits the queued heartbeat and application spans, and may be below a
+        // batch.
         let is_batch_full =
             sender.fresh >= settings.batch_max.min(settings.routine_max.unwrap_or(usize::MAX));
         let evicted = state.queue.push(self.index, span);
@@ -336,7 +342,8 @@ impl SpanProcessor for SpanSender {
     }
 }
 
-/// Whether a span is exported sooner, because it shows what a killed process did or paid for.
+/// Whether a span gets the shorter batching delay. A killed process loses its queue, and the spans
+/// of elections, tasks and paid model calls are the ones that must not be missing.
 fn is_urgent(span: &SpanData) -> bool {
     let mut keys = span.attributes.iter().map(|pair| pair.key.as_str());
     ["raft.", "task.", "agent.state"].iter().any(|prefix| span.name.starts_with(prefix))

@@ -1,5 +1,6 @@
-//! Follows a group while no provider records spans. A *dormant* group builds no span. It keeps only
-//! the facts that later spans report, because a provider may be installed at any time.
+//! Tracks a group's events while no OpenTelemetry tracer provider is installed. Such a *dormant*
+//! group builds no span. It keeps only the facts that later spans report, because a provider may be
+//! installed at any time. `skips` decides for each event, and `follow` takes the skipped ones.
 
 use super::Group;
 use crate::event::{Event, EventKind};
@@ -9,10 +10,11 @@ use crate::types::TraceContext;
 impl Group {
     /// Whether to build no span for `event`.
     pub(super) fn skips(&mut self, event: &Event) -> bool {
-        // `stays_dormant` looks for a new provider, so tracing can begin at that event.
-        // `is_dormant` does not look.
+        // `is_dormant` (`spans/tree.rs`): no span is open, and the last one found no provider.
+        // `stays_dormant` first looks for a new provider, so it is used where tracing may begin.
         let is_skipped = match &event.kind {
-            // The log lines of an answer name the caller's trace, even without a provider.
+            // The log lines about a traced request carry the caller's trace id, even without a
+            // provider.
             EventKind::RequestReceived { context, .. } if context.is_valid() => false,
             EventKind::Stopped { .. } => false,
             EventKind::ElectionStarted { .. } => {
@@ -34,7 +36,9 @@ impl Group {
         is_skipped
     }
 
-    /// Updates the state as [`Group::observe`] does, but without spans.
+    /// Updates the state as [`Group::observe`] does, but without spans. `leaderless` collects the
+    /// facts of the current time without a leader, `leaders_election` is the trace context of the
+    /// last known leader's election, and `leadership` describes this member's own term as leader.
     pub(super) fn follow(&mut self, event: &Event) {
         use EventKind as E;
         match &event.kind {

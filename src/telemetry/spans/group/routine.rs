@@ -1,6 +1,9 @@
 //! Reduces a routine commit of the job table to one span on the leader, and none on a follower.
 //! The driver announces which events are *routine* before they arrive. Of those that are omitted,
 //! the newest commit and an unfinished write are kept, and recorded if any other event follows.
+//!
+//! The *job table* (`job_table.rs`) is the replicated state of scheduled jobs. Each run changes it,
+//! so tracing its commits in full would produce many spans of little use.
 
 use super::Group;
 use crate::event::{Event, EventKind, Role};
@@ -10,8 +13,10 @@ use crate::types::TraceContext;
 /// The omitted events that matter if anything else happens next.
 #[derive(Debug, Default)]
 pub(super) struct Omitted {
+    /// The driver's last announcement, which covers events up to a sequence number.
     announced: Option<RoutineEvents>,
-    /// A follower's newest commit: a leader that is killed does not export its last spans.
+    /// A follower's newest commit. It may be the only evidence of that commit, because a leader
+    /// that is killed does not export its last spans.
     commit: Option<Box<Event>>,
     /// The start of the write in progress, which may turn out slow, or fail.
     write: Option<Box<Event>>,
@@ -22,7 +27,7 @@ impl Group {
         self.omitted.announced = Some(events.clone());
     }
 
-    /// Like [`Group::observe`], but omits routine events.
+    /// Turns an event into spans with [`Group::observe`], unless it is routine.
     pub(in crate::telemetry::spans) fn record_event(&mut self, event: &Event) -> TraceContext {
         if !self.omitted.announced.as_ref().is_some_and(|routine| routine.contains(event)) {
             self.record_omitted();
@@ -51,7 +56,8 @@ impl Group {
             self.observe(&commit);
         }
         if let Some(write) = self.omitted.write.take() {
-            // A write's span needs a parent.
+            // A write's span needs a parent: the *transition* span, which groups the events of one
+            // instant. `settle` ends that of an earlier instant, and `transition` opens this one's.
             self.settle(&write);
             self.trace.transition(&write);
             self.observe(&write);

@@ -1,6 +1,8 @@
-//! Names the steps of tasks that were running when their process ended.
+//! Finds the steps of LLM agents' tasks that were running when their process ended, because such a
+//! step may be what kills it.
 //!
-//! Tasks are those of agents. A *gap* is a time in which no work ran.
+//! A *gap* is a time in which no work ran. A later leader reports `Fact::StepLost` when it finds a
+//! stored attempt without an outcome, so the search extends past the gap, up to the next one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,7 +12,7 @@ use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::{Fact, Name};
 
-/// The most steps that are named. Those beside the one at fault are lost with it.
+/// The most steps that are named. Steps that run beside the one at fault are lost just as often.
 const NAMED_MAX: usize = 3;
 /// A successor finds a lost step once it reaches that task in its queue.
 const FOUND_WITHIN: Duration = Duration::from_secs(60);

@@ -3,6 +3,11 @@
 //!
 //! An *episode* is a *gap* (a time without work), or a fault that cost no work. A *stretch* is a
 //! part of a gap in which one thing blocked the work.
+//!
+//! A `Fault` (`fault.rs`) is one diagnosed problem: its kind (`cause`), the members concerned, the
+//! evidence (`signs`) and a remedy. It is *routine* if it is the cluster's start (`ColdStart`) or a
+//! planned change, and needs no action. An `Incident` is an election or a member's fault. A gap is
+//! *open* if it lasts to the end of the evidence.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,6 +30,7 @@ use crate::trace::explain::timeline::incident::Incident;
 pub(crate) struct Verdict {
     /// The cause, followed by the trigger if there is one.
     pub(crate) causes: Vec<Fault>,
+    /// The faults that are neither the cause nor the trigger.
     pub(crate) others: Vec<Fault>,
     pub(crate) stretches: Vec<Blocked>,
     /// The faults that the stretches refer to.
@@ -67,6 +73,8 @@ impl Verdict {
 
     /// Picks the cause and the trigger from the faults behind the stretches of `gap`.
     fn of_gap(history: &History, gap: &Gap, changes: &[&Incident]) -> Verdict {
+        // `all` has the stretches, and `changes` the diagnosed leader changes. Both refer to
+        // `faults` by index, as do `cause`, `first` and `trigger` below.
         let Stretches { all, faults, changes, .. } = Stretches::of(history, gap, changes);
         let Some(cause) = main_fault(&all, &faults, gap.after.is_none()) else {
             return Verdict::of_fault(
@@ -75,7 +83,8 @@ impl Verdict {
             );
         };
 
-        // A first stretch without a leader may have had a trigger of its own.
+        // The trigger is the gap's first fault. If that fault caused the first leader change, and
+        // the diagnosis of that change found a trigger, that one is taken instead.
         let first = all
             .iter()
             .filter_map(|stretch| stretch.fault)
@@ -139,15 +148,16 @@ impl Verdict {
         self.causes.push(joined);
     }
 
-    /// Adds the steps of agents' tasks that were cut off, as evidence for the exit or else the
-    /// cause.
+    /// Adds the interrupted steps of agents' tasks as evidence: to the cause or trigger that is a
+    /// crash or a failure of the work, or else to the cause.
     fn name_lost_steps(&mut self, steps: Vec<LostStep>) {
         use Cause::{Crash, RestartLoop, WorkFailed};
         let exit =
             self.causes.iter().position(|it| matches!(it.cause, Crash | RestartLoop | WorkFailed));
         let fault = &mut self.causes[exit.unwrap_or(0)];
 
-        // Any step may be running at one crash. One that alone runs at each is a suspect.
+        // One crash may hit any step by chance. A step is suspected of causing the crashes if no
+        // other was lost as often, and it was lost repeatedly or given up.
         if let [step] = &*steps
             && (step.count > 1 || step.gave_up)
             && (exit.is_some() || fault.cause == Cause::Unknown)
@@ -162,7 +172,8 @@ impl Verdict {
     }
 }
 
-/// Returns the fault of the last stretch if the gap is open, or else of the cause that blocked longest.
+/// Returns the index of the main fault: that of the last stretch if the gap is open, or else the
+/// longest fault of the cause that blocked longest in total.
 fn main_fault(stretches: &[Blocked], faults: &[Fault], is_open: bool) -> Option<usize> {
     let mut by_fault = BTreeMap::<usize, Duration>::new();
     let mut by_cause = BTreeMap::<Cause, Duration>::new();
@@ -172,7 +183,8 @@ fn main_fault(stretches: &[Blocked], faults: &[Fault], is_open: bool) -> Option<
         *by_cause.entry(faults[at].cause).or_default() += stretch.lasted();
     }
 
-    // The evidence can end in a handover, or in the shutdown of a group that did not work.
+    // A routine or brief last fault is not the cause: the evidence may just end in a handover, or
+    // in the shutdown of a group that was already failing.
     let last = stretches.last().and_then(|stretch| stretch.fault);
     if is_open
         && last
@@ -191,7 +203,8 @@ fn main_fault(stretches: &[Blocked], faults: &[Fault], is_open: bool) -> Option<
     by_fault.keys().copied().max_by_key(weight)
 }
 
-/// Whether the gap's first fault differs enough from its cause to be named too.
+/// Whether the gap's first fault differs enough from its cause to be named too: it is of another
+/// kind, or is not routine and concerns further members. A drain's own handover does not count.
 fn is_trigger(first: &Fault, cause: &Fault) -> bool {
     if cause.cause == Cause::Drained && first.is_handover_only() {
         return false;

@@ -1,4 +1,7 @@
-//! The advice for each cause and remedy.
+//! The advice that `hustings why` and `explain` print for a diagnosed `Fault`.
+//!
+//! Each `Cause` (the kind of fault) has general advice. The diagnosis sets a `Remedy` other than
+//! `General` if the evidence supports something more specific, which then replaces it.
 
 use std::time::Duration;
 
@@ -10,6 +13,7 @@ use crate::trace::explain::diagnosis::lost_steps::LostStep;
 use crate::trace::explain::diagnosis::pauses::TOLERANCE_RECOMMENDED;
 use crate::trace::explain::timeline::gaps::Loss;
 
+/// The upper limit of the setting `tolerate_pauses`.
 const TOLERANCE_MAX: Duration = Duration::from_secs(300);
 
 const RECOVERY: &str = "bring back the lost disks if they still exist. Otherwise run `hustings disk recover` on one \
@@ -105,7 +109,8 @@ impl Cause {
 }
 
 impl Fault {
-    /// `general`: the usual advice for its cause.
+    /// Returns the advice for this fault. `general` is that of its cause, with the members filled
+    /// in.
     // tidy: a table, one arm each
     pub(crate) fn advice(&self, general: String) -> String {
         let members = list(&self.members);
@@ -174,7 +179,7 @@ impl Fault {
         }
     }
 
-    /// Replaces advice that would end a fault which is over.
+    /// Returns advice for a fault that is over, if the general advice only says how to end it.
     fn advice_for_next_time(&self) -> Option<String> {
         let advice = match self.cause {
             Cause::NoQuorum => {

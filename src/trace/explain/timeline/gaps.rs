@@ -1,6 +1,11 @@
 //! Finds the times without work, and joins those in which one fault repeats.
 //!
 //! A *stretch* is a time in which the work had one state. An *era* is a term that had a leader.
+//!
+//! A *run* is one execution of the work, or a failed attempt of a job. Of the states in `work.rs`,
+//! `Idle` is proven time without work, and counts towards `at_least`. `Unobserved` and `Unproven`
+//! count only towards `at_most`. `Unrecorded` (a leader whose records are missing) is no gap.
+//! *Records* here are the events read from journals and spans.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -54,7 +59,9 @@ pub(crate) fn find(known: Leaderships<'_>, work: &[Stretch], jobs: &[FailingJob]
         }
     }
 
-    // The records of the members never begin and end at the same moment.
+    // Members' records never begin and end at the same moment, which looks like a gap at each edge.
+    // Drop it unless it has proven idle time or a failure. At the end it must also be short: at
+    // most two intervals between the members' periodic reports.
     let ragged_max = known.members.interval().map_or(SILENCE_MAX, |interval| 2 * interval);
     gaps.retain(|gap| {
         let is_ragged_edge =
@@ -76,7 +83,9 @@ pub(crate) fn find(known: Leaderships<'_>, work: &[Stretch], jobs: &[FailingJob]
 
 /// Returns one gap for each sequence of stretches without proven work.
 fn single_gaps(known: Leaderships<'_>, work: &[Stretch]) -> Vec<Gap> {
-    // The recorded end of a run shows that work ran just before, even if nothing else does.
+    // The recorded end of a run shows that work ran just before, even if nothing else does. That
+    // excludes an era that ended over a failure whose run is missing (`hides_failure`), and a run
+    // that failed within a second (not `is_work`).
     let eras = known.eras.iter().filter(|era| !era.hides_failure());
     let ended =
         eras.flat_map(|era| &era.runs.all).filter(|run| run.end != End::Open && run.has_end);
@@ -102,7 +111,8 @@ fn single_gaps(known: Leaderships<'_>, work: &[Stretch]) -> Vec<Gap> {
     gaps
 }
 
-/// Adds each failed run to the gap at its end. A job that failed alone gets a gap of its own.
+/// Adds each failed run to the gap at its end. Skips a job that failed while others worked
+/// (`is_alone`): `Gap::of_job` makes a separate gap for it.
 fn add_failures(gaps: &mut [Gap], known: Leaderships<'_>, jobs: &[FailingJob]) {
     let mut failures = Vec::new();
     for (at, era) in known.eras.iter().enumerate() {
@@ -130,6 +140,7 @@ fn add_failures(gaps: &mut [Gap], known: Leaderships<'_>, jobs: &[FailingJob]) {
 impl Loss {
     /// Returns how the leader was lost, if it crashed or stalled while its work ran.
     fn of(era: &Era, members: &Members) -> Option<Loss> {
+        // A journal may omit repetitive elections, and then does not show how this era ended.
         let is_thinned = members.hides_elections(era.since, era.led_until().after(CLOCK_ERROR));
         if era.until.is_none() || !era.runs.is_open() || is_thinned {
             return None;
@@ -137,11 +148,14 @@ impl Loss {
         let (process, next) = members.process_at(&era.leader, era.since);
         let process = process?;
 
+        // Look up to one election timeout past the era. An *exact* stall has a record of its own.
         let horizon = era.led_until().after(members.timeout(era.since));
         if members.stalls(&era.leader, era.led_until(), horizon).iter().any(|stall| stall.is_exact)
         {
             return Some(Loss::Stall);
         }
+        // Its records end, and it was restarted or its port refused connections. A recorded
+        // shutdown (`is_stopped`) is no crash.
         let has_exited =
             process.last <= horizon && (next.is_some() || process.refused_at.is_some());
         (has_exited && !process.is_stopped).then_some(Loss::Exit)
@@ -226,7 +240,8 @@ impl Gap {
         self.workless()
     }
 
-    /// Whether it begins with a lone error, and nothing shows how long the work had waited for it.
+    /// Whether the gap begins with a single error of work that reported no progress. That work may
+    /// have been blocked for any length of time before it failed, unlike a process that died.
     pub(crate) fn follows_unknown_wait(&self) -> bool {
         let [(_, run)] = &*self.failures else { return false };
         let is_error = matches!(&run.end, End::Failed(how) if !is_death(how));

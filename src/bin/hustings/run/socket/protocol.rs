@@ -1,4 +1,8 @@
 //! The JSON lines by which a local program gets, renews and releases leadership (`docs/socket.md`).
+//!
+//! The client sends `lead`, and gets `Leading` once this member leads. It may then work for
+//! `lease_ms`, repeats `renew` to extend that, and ends with `release`. If it has declared jobs,
+//! the responses tell it which attempts to start or cancel, and its renewals report on them.
 
 use std::time::Duration;
 

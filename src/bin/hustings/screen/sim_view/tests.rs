@@ -1,4 +1,8 @@
 //! Tests of the simulation view's keys and layout.
+//!
+//! The keys of `hustings sim watch`: a digit selects a member, `k` kills it, `r` restarts it, and
+//! `t` transfers leadership to it. `p` partitions the network, `o` cuts a link one way, `h` heals,
+//! `s` forces a split vote, `e` exports a page, and space pauses or resumes.
 
 use hustings::event::Role;
 use ratatui::Terminal;
@@ -44,10 +48,12 @@ fn press(view: &mut SimView, keys: &str) {
     }
 }
 
+/// Returns the key that selects the member with index `at`.
 fn digit(at: usize) -> String {
     (at + 1).to_string()
 }
 
+/// Draws the view on a test terminal, and returns its rows as text.
 pub(in super::super) fn drawn(view: &impl View, width: u16, height: u16) -> Vec<String> {
     let mut terminal = Terminal::new(TestBackend::new(width, height)).expect("a terminal");
     let scene = view.scene(usize::from(width));

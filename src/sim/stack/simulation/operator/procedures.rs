@@ -1,6 +1,11 @@
 //! The simulated operator's actions, step by step as the operations and recovery guides describe
 //! them. The *record* is the single log entry, which holds the membership. *Work* is the
 //! application code that runs on the leader, and *pods* are members deployed as a `StatefulSet`.
+//!
+//! `at` is a host's index. Deployments other than pods give each host a list of its peers.
+//! `write_configuration(at, joins)` in `operator.rs` writes the current list and groups: with
+//! `true` the host only joins an existing cluster, and with `false` it may bootstrap one.
+//! `first_members` is the number of bootstrap members, and `change` adds or removes a member.
 
 use std::time::Duration;
 
@@ -258,6 +263,8 @@ impl Session<'_> {
     /// Makes the survivor a cluster of one, and adds the other members back with empty disks.
     fn recover_alone(&mut self, survivor: usize) -> Outcome {
         self.begin(Action::RecoverAlone);
+        // As `hustings disk recover`, with or without `--fence-floor`. Each group gets a new
+        // cluster hash, which sets it apart from the old cluster.
         let floor = if self.rng.chance(0.5) { self.highest_fence() } else { 0 };
         let (groups, name) = (self.groups(), self.name(survivor));
         for group in &groups {
