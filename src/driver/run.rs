@@ -1,5 +1,10 @@
 //! The driver's event loop for all groups: receive, step, serve deadlines, wait.
 //! The *record* is the replicated member list. A *drained* member votes but runs no work.
+//!
+//! *Mail* is any message to the loop: a request, a reply, an API command or a finished write
+//! (`mailbox.rs`). `at` is the index of a group. A *steady* group handles heartbeats on a fast path
+//! (`step/steady.rs`); `steady = None` makes its next step a full one. `receive_any` and
+//! `drive_any_deadline` choose between the two. A *pause* is a time in which the loop did not run.
 
 mod startup;
 
@@ -70,6 +75,8 @@ struct Driver {
     /// By group: see [`Handle::ended`](super::Handle::ended).
     ended: Vec<CancellationToken>,
     by_name: HashMap<GroupId, usize>,
+    /// Holds vote requests while this node reconnects to its leader. If the reconnect shows that
+    /// the leader is dead, they can be granted.
     reconnect: Reconnect,
     /// A buffer for the indexes of the groups that are due, reused by `drive_deadlines`.
     due: Vec<usize>,
@@ -83,6 +90,7 @@ impl Driver {
         while self.groups.iter().any(Option::is_some) {
             self.flush_observers().await;
             let deadline = self.next_deadline();
+            // Publish when the loop must wake, so that a stalled loop can be detected.
             self.io.inbox.condition().set_deadline(deadline);
             let mail = self.mailbox.next(&mut self.timer, deadline).await;
 
@@ -142,6 +150,7 @@ impl Driver {
         quota
     }
 
+    /// Handles one message, and passes any change of the peers' addresses on to all groups.
     fn receive(&mut self, mail: Mail) {
         self.dispatch(mail);
         if std::mem::take(&mut self.io.addresses_are_new) {
@@ -164,6 +173,7 @@ impl Driver {
                 group.receive_probe_reply(&reply);
                 Ok(())
             }),
+            // A request for the node `asked` was answered by `who`.
             Mail::Stray { group, asked, who } => self.with_group(group, |group| {
                 group.receive_stray(&asked, &who);
                 Ok(())
@@ -254,6 +264,7 @@ impl Driver {
             return self.reconnect.hold(inbound, until);
         }
 
+        // The inbox limits each member's queued requests. This one no longer counts.
         self.io.inbox.admission().release(&inbound.envelope.request.from.node);
         match at {
             Some(at) => self.receive_request(at, inbound),
@@ -299,7 +310,8 @@ impl Driver {
         self.groups.get(at)?.as_ref()
     }
 
-    /// Runs `action` on a group unless it has stopped, and removes the group if it stops.
+    /// Runs `action` on a group unless it has stopped, and ends its steady state first.
+    /// `Err(HasLeft)` means that the group has stopped for good, and removes it.
     fn with_group(
         &mut self,
         at: usize,
@@ -376,6 +388,8 @@ impl Driver {
     /// While some group has no record, updates the members that it would bootstrap with.
     fn review_bootstrap(&mut self) {
         let bootstrap = &mut self.io.bootstrap;
+        // `is_open`: some group had no record at the last review. `is_stale`: a group may have
+        // changed since. See `policy/bootstrap.rs`.
         if !bootstrap.is_open || !bootstrap.is_stale {
             return;
         }
@@ -412,6 +426,7 @@ impl Driver {
     }
 
     /// Serves the groups that queue to campaign, and then those that are due, earliest first.
+    /// Campaigns queue while too many vote requests are unanswered (`is_saturated`).
     fn drive_deadlines(&mut self) {
         while !self.io.calls.is_saturated()
             && let Some(at) = self.io.deadlines.dequeue()
@@ -424,6 +439,7 @@ impl Driver {
         due.extend(self.io.deadlines.due(now).map(|(_, at)| at));
         due.sort_unstable_by_key(|at| (self.io.deadlines.get(*at), *at));
 
+        // The earliest next heartbeat of the groups that send one now.
         let mut next_round = Time::NEVER;
         for at in due.drain(..) {
             self.with_steady_group(at, |group| {

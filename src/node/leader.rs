@@ -4,6 +4,11 @@
 //! checks the lease through a *guard*. A leader is *established* once its no-op is committed, and
 //! *exclusive* once all former leases have ended too. Ids such as E6 name rules in
 //! `src/properties.md`.
+//!
+//! The *barrier* is the time at which the voters' grants to former leaders end. A planned end has
+//! up to three phases (`leader/state.rs`): `Preparing` brings the successor up to date, `Draining`
+//! waits for the work to end, and `HandedOver` follows `TimeoutNow`. `Common` is the state that all
+//! roles share, and a returned `Next` is the role change that the caller must apply.
 
 mod commit;
 mod ending;
@@ -49,6 +54,7 @@ pub(super) struct Leader {
     next_heartbeat: Time,
     /// When to resend the unanswered heartbeats of the newest round.
     repeat_at: Time,
+    /// The send times of recent rounds of heartbeats, from which lease grants are counted.
     rounds: Rounds,
     followers: Followers,
     /// The first request of this leadership. Replies to earlier ones are ignored.
@@ -106,7 +112,8 @@ impl Leader {
         // A cluster of one needs no lease grants.
         lease.end = followers.promised_by_quorum();
 
-        // Volatile followers grant no lease before their earlier grants have ended.
+        // With `volatile` storage, which a restart erases, followers grant no lease before their
+        // earlier grants have ended.
         let promises_from = if common.config.volatile { now.max(*barrier) } else { now };
         Leader {
             election: Election {
@@ -183,6 +190,8 @@ impl Leader {
         self.check_transfer_deadline(common);
         self.check_change_deadline(common);
 
+        // Once the work has ended, complete the handover or step down. Otherwise give way if this
+        // leader is idle or unfit, or its disk is stalled (`leader/idle.rs`).
         let next = match self.drained_at {
             Some(_) => self.finish_drain(common),
             None => self.yield_if_needed(common),
@@ -277,6 +286,8 @@ impl Leader {
 
         if let ReplyBody::Append { promised, durable, willingness, .. } = reply.body {
             self.record_answer(common, reply, willingness, promised, durable);
+            // An *amnesiac* disk is not admitted yet. Note the record that it has stored, to tell
+            // it when that is committed.
             if answers_record && let Some(durable) = durable {
                 self.record_amnesiac(common, reply, durable);
             }
@@ -331,6 +342,7 @@ impl Leader {
         let (round_start, _) = self.rounds.newest();
         let sent = self.rounds.sent_at(reply.id);
         let Some(follower) = self.followers.get_mut(&reply.from.node) else { return };
+        // A reply to the newest round means that its heartbeat need not be resent.
         follower.awaited &= reply.id < round_start;
         follower.has_same_timing = reply.from.timing == common.identity.timing;
 
@@ -431,6 +443,7 @@ impl Leader {
         self.followers.quorum_contact(now)
     }
 
+    /// Whether the voter's lease grant is in force, and it could campaign.
     pub(super) fn reaches(&self, voter: &NodeId, now: Time) -> bool {
         self.followers.get(voter).is_some_and(|follower| follower.is_reachable(now))
     }

@@ -1,4 +1,7 @@
 //! Explains a lost election from the voters' answers, for events only. No decision depends on it.
+//!
+//! `has_reached` (`campaign.rs`) means that a voter answered this campaign's pre-vote. An answer
+//! `is_open` while it is awaited or its call has failed.
 
 use super::campaign::{Answer, Campaign};
 use super::common::Common;
@@ -8,7 +11,8 @@ use crate::quorum::Tally;
 use crate::types::NodeId;
 
 impl Campaign {
-    /// Collects the answers and the lost leader for `ElectionEnded`.
+    /// Collects the details for the event `ElectionEnded`: each voter's answer, the leader that
+    /// this node last lost, and the winner (`lost_to`) if known.
     pub(super) fn evidence(&self, common: &Common, lost_to: Option<NodeId>) -> ElectionEvidence {
         let others = self.round.answers().filter(|(voter, _)| **voter != common.config.node);
         let vote = |(voter, answer): (&NodeId, &Answer)| Vote {
@@ -46,6 +50,9 @@ impl Campaign {
 
         let round = &self.round;
         let late = round.answers().filter(|(voter, answer)| self.is_late(voter, answer)).count();
+        // No winner is known. In order: the late votes would have made a quorum; votes went to
+        // rivals, which is a split only if the strongest cannot have won; refusals alone ruled out
+        // a quorum; or too few voters answered.
         let outcome = if round.granted() + late >= common.quorum() {
             Outcome::VotesLate
         } else if round.refused_for(Reason::AlreadyVoted) > 0 {
@@ -80,6 +87,7 @@ impl Campaign {
         self.round.answers().filter(|(voter, answer)| self.is_vote_unknown(voter, answer)).count()
     }
 
+    /// Whether the voter refused without naming its choice, or is silent but probably running.
     fn is_vote_unknown(&self, voter: &NodeId, answer: &Answer) -> bool {
         match answer {
             Answer::Refused { reason: Reason::AlreadyVoted, voted_for, .. } => voted_for.is_none(),

@@ -58,6 +58,7 @@ impl Common {
             });
         }
 
+        // Tell a sender that runs from an old copy of its disk which later start this node knows.
         let newer_start = match verdict {
             Verdict::Refused(Reason::DuplicateNode) => self.newer_start_of(&request.from.node),
             _ => None,
@@ -77,14 +78,16 @@ impl Common {
         self.out.replies.push((request.call, reply));
     }
 
-    /// Whether the reply gets an event. Heartbeats are too frequent for one, unless refused.
+    /// Whether the reply gets an event: it does if its request had one (`announced`). Heartbeats
+    /// are too frequent for one, unless refused.
     fn announces_answer(&self, request: &PendingRequest, verdict: &Verdict) -> bool {
         let refused_heartbeat = request.kind == RequestKind::AppendEntries && !verdict.is_granted();
         request.announced || (refused_heartbeat && self.role != Role::Stopped)
     }
 
     /// The identity to reply with. S13: a non-member gets the cluster hash and timing only if it
-    /// sent them itself, because it could use them to pose as a member.
+    /// sent them itself, because it could use them to pose as a member. The hash identifies the
+    /// cluster's first record, and `timing` is a fingerprint of the timing settings.
     fn identity_for(&self, request: &PendingRequest) -> Arc<Identity> {
         let own = &self.identity;
         // A node without a record has no hash to hide, and must not look like another cluster.

@@ -1,5 +1,8 @@
 //! The roles of a node, each with its own data. The *record* is the single replicated log entry,
 //! which holds the membership.
+//!
+//! The methods pass an input on to the current role. `Common` is the state that all roles share. A
+//! role never replaces itself: it returns a `Next` (`next.rs`), which `Node::enter` applies.
 
 use super::candidate::Candidate;
 use super::common::Common;
@@ -64,6 +67,7 @@ impl Role {
     pub(super) fn receive_persisted(&mut self, common: &mut Common) -> Next {
         match self {
             Role::Follower(_) => {
+                // A new disk may vote once it has stored a committed record that lists it.
                 common.admit_disk();
                 Next::Stay
             }
@@ -118,7 +122,7 @@ impl Role {
     }
 
     /// Stops leading or campaigning for now: a leader steps down with `cause`, a candidate gives
-    /// up, and a follower waits.
+    /// up, and a follower waits. Used when the disk stalls, or the node is removed or shuts down.
     pub(super) fn give_up(&mut self, common: &mut Common, cause: LeadershipEnd) -> Next {
         match self {
             Role::Follower(follower) => {

@@ -7,6 +7,10 @@
 //!
 //! The *record* is the single replicated log entry, which holds the membership. A *witness* is a
 //! member that votes, but does not want to lead.
+//!
+//! A vote is *slow* once its write has lasted `round_timeout`, the time that a vote may normally
+//! take. Write ids rise, and `covering_write` is the id of the write, started or not, that stores
+//! all changes so far.
 
 use super::common::Common;
 use super::request::PendingRequest;
@@ -51,8 +55,9 @@ impl Common {
             && self.hard.voted_for.as_ref() == Some(&request.from.node)
     }
 
-    /// Returns whether a slow vote forbids this pre-vote. Notes if it comes from the candidate of
-    /// that vote, which has then given up.
+    /// Returns whether to refuse this pre-vote for a later term: during a slow vote's write, and
+    /// for one round timeout after it. If the sender is the candidate that got the vote, it has
+    /// stopped waiting for it, so the vote is marked as abandoned.
     pub(super) fn defers_pre_vote(&mut self, request: &PendingRequest) -> bool {
         self.time_pending_record();
         let Some(vote) = &mut self.vote_write else { return false };
@@ -80,7 +85,9 @@ impl Common {
         }
         vote.finished_at = Some(self.now);
 
-        // A candidate of release 0.1.1 never waits for a slow vote, so this node must go first.
+        // If no other candidate waits for the vote, campaign after a short random delay. That
+        // matters with candidates of release 0.1.1, which never wait for a slow vote. Otherwise
+        // give the candidate a whole election timeout to win.
         let is_own = self.hard.voted_for.as_ref() == Some(&self.config.node);
         if vote.is_abandoned || is_own {
             return Some(Wait::until(Trigger::ElectionTimeout, self.now + self.random_slot()));

@@ -3,6 +3,10 @@
 //! Each heartbeat gives every member a rank. When the leader is gone, rank 0 campaigns at once and
 //! each further rank one slot later, so that votes seldom split. Without a rank the slot is random.
 //! Rank, priority and unwillingness delay a campaign but never forbid one.
+//!
+//! A *slot* is the fixed delay `timing.succession_slot`. A new cluster has no ranks yet. If its
+//! members run several groups, each has a *place* in every group's order of first campaigns. That
+//! order rotates from group to group, to spread the leaders (`driver/policy/spread.rs`).
 
 use std::time::Duration;
 
@@ -58,6 +62,8 @@ impl Common {
         }
 
         let is_quarantined = self.promises.quarantine_until() > self.now;
+        // `working` is the term of the work that runs here, which may outlive its leadership.
+        // `wants_to_lead` is the willingness that the driver last set.
         match (self.working, self.wants_to_lead) {
             (Some(term), _) if !self.leads(term) => Willingness::WorkRunning,
             (_, standby @ (Willingness::Drained | Willingness::Witness)) => standby,
@@ -102,6 +108,7 @@ impl Common {
     /// Schedules the first campaign of a newly admitted disk. A new cluster has no ranks yet, so
     /// its members campaign in the order of their names, a slot apart.
     pub(super) fn first_campaign(&mut self) -> Wait {
+        // `votes_above` is the term in which the disk was admitted: 0 at the bootstrap.
         let is_new_cluster = self.storage.durable.votes_above == Some(Term(0));
         if is_new_cluster && let Some(place) = self.first_place {
             return self.first_campaign_in_place(place);
@@ -117,19 +124,22 @@ impl Common {
 
     /// Schedules the first campaign of one of several groups, whose orders differ.
     fn first_campaign_in_place(&self, place: usize) -> Wait {
-        // A volatile node cannot tell a first start from a restart, so it listens for a leader.
+        // A volatile node keeps nothing on disk. It cannot tell a first start from a restart, so it
+        // listens for a leader.
         let listen_for =
             if self.config.volatile { self.timing.election_timeout_min } else { Duration::ZERO };
         let earliest = (self.now + listen_for).max(self.promises.quarantine_until());
 
-        // Members become ready more than a slot apart, and the first would win every group.
+        // Members become ready more than a slot apart, and the first to be ready would win every
+        // group. So all places but 0 wait an extra round timeout.
         let head_start = if place == 0 { Duration::ZERO } else { self.timing.round_timeout() };
         let slots = u32::try_from(place + 1).unwrap_or(u32::MAX);
         Wait::until(Trigger::Startup, earliest + head_start + self.timing.succession_slot * slots)
     }
 
-    /// Puts this node's first campaign after that of a member whose priority is higher by more
-    /// than the offsets that spread the groups.
+    /// Moves this node behind all regular places, once, if the user has given `other` a higher
+    /// priority. To spread the groups, `start_groups` (`elector/builder/start.rs`) adds up to
+    /// `count - 1` to each priority, so only a difference of `count` or more shows that.
     pub(super) fn defer_first_campaign_to(&mut self, other: &Identity) {
         let count = self.config.members.len();
         if let Some(place) = &mut self.first_place

@@ -5,6 +5,9 @@
 //! each lease grant states its length, and the leader counts only what was granted.
 //!
 //! The bound on clock drift is independent of the leader: the largest one seen applies.
+//!
+//! `config.timing` is this node's configuration, and `timing` the one in force. That may be faster
+//! than any configured one, because a leader can shorten its heartbeat interval.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,9 +20,9 @@ use crate::event::PersistCause;
 const SLOW_DISK_WAIT: Duration = Duration::from_secs(60);
 
 impl Common {
-    /// Adopts the leader's timing, and returns whether the timing changed. `has_same` is whether
-    /// both nodes are configured with the same timing. `received` is `None` if the leader knows
-    /// that, and uses its configured timing.
+    /// Adopts the leader's timing, and returns whether the timing changed. `has_same`: both nodes
+    /// are configured with the same timing. `received` is the timing in the heartbeat. The leader
+    /// omits it if it uses its configured timing, and knows that this node has the same.
     pub(super) fn follow_timing(&mut self, has_same: bool, received: Option<&Timing>) -> bool {
         let fallback = if has_same { &self.config.timing } else { &*self.timing };
         let leader_timing = received.unwrap_or(fallback);
@@ -39,6 +42,8 @@ impl Common {
         if self.drift_ppm <= self.timing.drift_ppm {
             return given;
         }
+        // `lease_of` shortens the grant to the lease that is safe under the larger bound.
+        // `outlasting` is its inverse: the grant from which the leader computes that lease.
         self.timing.outlasting(self.own_timing().lease_of(given)).min(given)
     }
 
@@ -80,6 +85,7 @@ impl Common {
 
     /// Keeps the stored `promise_max` at or above every lease grant in force, since a restart must
     /// wait that long (E3). It rises before a longer grant is given, and falls once none remains.
+    /// `asked` is the length of the grant that the leader requests.
     pub(super) fn adjust_promise_max(&mut self, asked: Duration) {
         let stored = self.hard.promise_max;
         let permitted = self.timing.promise_max;

@@ -1,5 +1,9 @@
 //! `Deserialize` and `Serialize` for [`Settings`]. Errors are raised while their key is read, so
 //! that the format can add the line number.
+//!
+//! Both directions use the list of keys in `keys.rs`. A key's name is a dotted path, such as
+//! `timing.promise`, whose first part is a *table* (a nested map). `Key::named` also accepts
+//! aliases, and `Key::in_table` returns the first key of a table, if there is such a table.
 
 use std::fmt;
 
@@ -29,6 +33,7 @@ impl Serialize for Settings {
         }
         let mut document = json!({});
         for key in Key::all() {
+            // `write` returns the key's value as JSON, if it is set.
             if let Some(value) = (key.write)(self) {
                 *key.name.split('.').fold(&mut document, |table, part| &mut table[part]) = value;
             }
@@ -47,11 +52,13 @@ impl<'de> DeserializeSeed<'de> for Entry<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        // A name that is not a key is a table, which `visit_map` reads.
         let Some(key) = Key::named(&self.name) else { return deserializer.deserialize_any(self) };
         let value = Value::deserialize(deserializer)?;
         if matches!(value, Value::Null) {
             return Ok(());
         }
+        // `origins` has the spelling of each key that is set. Two spellings may name one key.
         if let Some(first) = self.settings.origins.0.get(key.name) {
             let (first, second) = (&first.spelled, &self.name);
             let problem = format!("it is set twice, as {first} and as {second}; remove one");

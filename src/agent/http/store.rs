@@ -1,4 +1,8 @@
 //! Persists each new leader's fencing token before `FenceLayer` handles a request that carries it.
+//!
+//! `FenceLayer` is HTTP middleware that rejects requests with an older token (`Fence`) than the
+//! newest seen. Without the stored token, a restarted server would accept a former leader again.
+//! The application supplies the function that saves it.
 
 use std::fmt;
 use std::pin::Pin;
@@ -28,7 +32,9 @@ impl Store {
         Store { save: Box::new(move |fence| Box::pin(save(fence))), saved: Arc::default() }
     }
 
-    /// Returns whether `fence` is saved within `wait_max`. The caller's `Pass` blocks other fences.
+    /// Saves `fence` unless it is saved already, and returns whether that succeeded within
+    /// `wait_max`. The caller holds a `Pass` (`elector/gate/admission.rs`), so no request with
+    /// another fence is admitted meanwhile.
     pub(super) async fn ensure(&self, fence: Fence, wait_max: Duration) -> bool {
         tokio::select! {
             biased;
@@ -54,7 +60,8 @@ impl Store {
             }
             saved.is_some()
         };
-        // A save that was dropped halfway could still overwrite the next one.
+        // A save that was dropped halfway could still overwrite the next one. So after a timeout,
+        // `Completion` finishes it in a task, which keeps the lock. Nothing listens to the token.
         Completion::of(saving, CancellationToken::new()).await
     }
 }

@@ -32,6 +32,7 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
     }
 }
 
+/// The default number of threads that run simulations: one for each CPU.
 fn jobs_default() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }

@@ -3,6 +3,9 @@
 //! A group's *reporter* is its leader, or else another member that replied. Its view is *partial*
 //! if the other members were not queried or cannot be reached from here, so that their silence is
 //! no fault.
+//!
+//! A `Survey` (`survey.rs`) has the replies to one poll of the members, by group. A member is
+//! *absent* if it did not reply. The `Verdict` becomes the exit status.
 
 mod jobs;
 pub(crate) mod partial;
@@ -120,7 +123,8 @@ pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io
     Ok(())
 }
 
-/// Summarizes the leader's own election, or else the newest one.
+/// Summarizes the leader's own election, or else the newest one. `told` is an election's
+/// description, whose first line is its summary.
 pub(crate) fn last_election(group: &Group) -> Option<String> {
     let status = group.reporter()?;
     let own = status.elections.iter().rev().find(|election| election.candidate == status.node);
@@ -290,7 +294,8 @@ fn is_fault(status: &Status, condition: &ConditionStatus) -> bool {
         "other_timing" | "job_gave_up" | "job_clock" => false,
         // Nothing depends on the application of a drained member.
         "command_failing" | "work_failing" if status.drained => false,
-        // A failed run can count as failed work too, and must not block the rollout of its fix.
+        // A failed run of a scheduled job can count as failed work too. It must not fail this
+        // command, which would block the rollout of its fix.
         "work_failing" => !jobs::only_single_runs_failed(status),
         _ => true,
     }

@@ -1,4 +1,7 @@
 //! A leader's data on its followers: their metrics (gauges), and how long each has been healthy.
+//!
+//! The healthy time is a *streak*. Failback (`policy/maintenance.rs`) uses it to hand over only to
+//! a member that has been stable. `node` is this member's own Raft core.
 
 use std::time::Duration;
 
@@ -37,6 +40,7 @@ impl Peers {
     pub(crate) fn record_streak(&mut self, now: Time, node: &Node, reply: &Reply) {
         let ReplyBody::Append { willingness, .. } = reply.body else { return };
         let from = &reply.from;
+        // The follower reports that it is willing to lead, and its disk is admitted.
         let is_fit = Obstacle::reported_as(willingness).is_none() && !from.amnesiac;
         if !is_fit || !reply.verdict.is_granted() || !is_member(node, &from.node) {
             if let Some(peer) = self.row_mut(&from.node) {
@@ -90,6 +94,8 @@ impl Peers {
     /// ends. A new follower's silence is counted from `now`. Call after each step.
     pub(crate) fn sync_followers(&mut self, now: Time, node: &Node, out: &Output, gauges: &Gauges) {
         let leads = node.role() == Role::Leader;
+        // `led_term` is the term whose gauges are kept. If those of an earlier term remain, replace
+        // them only in a step that begins a round of heartbeats.
         let is_first_round = leads
             && self.led_term != Some(node.term())
             && out.requests.iter().any(Request::is_heartbeat)

@@ -1,4 +1,7 @@
 //! Each member's role, term, disk and status, according to its latest messages.
+//!
+//! `node` is always this member's own Raft core. A member's *status* is a text that its application
+//! sets. Its disk is *amnesiac* until it is admitted, and may not vote until then.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -67,6 +70,8 @@ impl Peers {
         }
     }
 
+    /// The id of the last request sent. Ids rise, so a handover can note it and use
+    /// `has_replied_after` to wait for fresh news of its successor.
     pub(crate) fn newest_request(&self) -> RequestId {
         self.newest_request
     }
@@ -85,7 +90,8 @@ impl Peers {
         other_members(node).all(|name| self.last_state(name).is_some_and(|state| state.has_called))
     }
 
-    /// On a leader: whether the member would accept leadership now.
+    /// On a leader: whether the member would accept leadership now. It must have a good disk, be
+    /// past its wait after a restart (`Quarantined`), and be a voter in contact (`reaches`).
     pub(crate) fn can_lead(&self, node: &Node, name: &NodeId) -> bool {
         self.last_state(name).is_some_and(|state| state.disk == DiskState::Good)
             && node.willingness_of(name) != Some(Willingness::Quarantined)
@@ -95,6 +101,7 @@ impl Peers {
     /// Updates the state of the member that sent `input`. Call before the step.
     pub(crate) fn record_sender(&mut self, now: Time, node: &Node, input: &Input) {
         match input {
+            // `peer` is the name that the transport has authenticated, if any.
             Input::Request { request, peer, .. }
                 if peer.as_ref().is_none_or(|peer| *peer == request.from.node) =>
             {
@@ -108,7 +115,7 @@ impl Peers {
     fn record_request(&mut self, now: Time, node: &Node, request: &Request) {
         // A pre-vote carries a term that its sender has not entered.
         let (role, term) = match request.body {
-            // From a node without a record, or a probe.
+            // No campaign: the sender has no record yet, or only tests whether this node answers.
             RequestBody::PreVote { last: None } => (Role::Follower, None),
             RequestBody::PreVote { .. } => (Role::PreCandidate, None),
             RequestBody::RequestVote { .. } => (Role::Candidate, Some(request.term)),
@@ -198,7 +205,8 @@ impl Peers {
             restarted_at: None,
         });
 
-        // Only a grant or a restart shows that a failed disk has recovered.
+        // Only a granted request (see `record_reply`) or a restart shows that a failed disk has
+        // recovered.
         let failed = state.disk == DiskState::Failed && state.incarnation == from.incarnation;
         if !failed {
             state.disk = if from.amnesiac { DiskState::Amnesiac } else { DiskState::Good };
@@ -214,7 +222,8 @@ impl Peers {
         Some(state)
     }
 
-    /// Records the newest outgoing request, and those that carry a record.
+    /// Records the newest outgoing request, and those that carry a record. The latter become the
+    /// peer's `pending_append`, whose reply measures its disk latency.
     pub(crate) fn record_appends(&mut self, requests: &[Request]) {
         for request in requests {
             self.newest_request = request.id;

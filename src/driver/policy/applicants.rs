@@ -1,4 +1,6 @@
 //! Tracks the non-members that ask to join. They do so with a probe: a pre-vote with no log entry.
+//!
+//! `elector/autopilot.rs` reads the list, and decides which of them to add.
 
 use std::time::Duration;
 
@@ -58,7 +60,8 @@ impl Applicants {
     }
 }
 
-/// Whether the sender is of this cluster or of none, and only lacks membership.
+/// Whether the sender only lacks membership. It must name this cluster and group, and have no
+/// record from another bootstrap. `peer` is its authenticated name, if the transport knows one.
 fn could_join(node: &Node, request: &Request, peer: Option<&NodeId>) -> bool {
     let me = node.identity();
     let from = &request.from;

@@ -1,5 +1,7 @@
 //! Chooses the member that a leader hands over to, by how likely it is to run the application's
 //! work. A member on *standby* (drained, or a witness) votes but runs none.
+//!
+//! `node` is the leader's own Raft core, and `peers` has each member's last reported state.
 
 use std::cmp::Reverse;
 
@@ -12,9 +14,11 @@ use crate::types::NodeId;
 /// A member's likelihood of running the work, from least to most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Suitability {
+    /// Its application is not waiting to lead.
     Idle,
-    /// Runs the work if no other member does.
+    /// Its application reports itself unhealthy. It runs the work if no other member does.
     Unfit,
+    /// It waits to lead, but its work has failed recently.
     Failed,
     Willing,
 }
@@ -30,6 +34,8 @@ pub(crate) fn best_of<'a>(
     peers: &Peers,
     voters: impl Iterator<Item = &'a NodeId>,
 ) -> Option<NodeId> {
+    // Without a target, `can_transfer` returns the core's choice. It fails if no transfer can
+    // begin.
     let by_core = node.can_transfer(None).ok()?;
     let able = voters.filter_map(|name| {
         let rank = (suitability(node, peers, name)?, *name == by_core);
@@ -56,8 +62,9 @@ pub(crate) fn after_failure(node: &Node, peers: &Peers, is_first: bool) -> Optio
         return Some(name.clone());
     }
 
-    // Through a member on standby, leadership can reach a replica that this one cannot. So this
-    // member names itself only if it reaches all voters.
+    // No reachable member can run the work. One that is cut off from this leader might, and could
+    // get the leadership by way of a member on standby. So this member names itself only if it
+    // reaches all voters, and otherwise names no successor.
     if all_are_reachable(node) { Some(node.config().node.clone()) } else { None }
 }
 

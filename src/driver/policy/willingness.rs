@@ -14,10 +14,12 @@ pub(crate) struct WillingnessTracker {
     reported: Willingness,
     /// The reason, while the application is unfit.
     unfit: Option<String>,
+    /// Set on a drained member or a witness. It overrides whatever the application wants.
     standby: Option<Standby>,
     /// This member's work has failed recently.
     pub(crate) has_failed: bool,
-    /// When `Idle` is reported. The delay hides a short gap between two calls.
+    /// When to report `Idle`, which means that no call waits or works. The delay hides a short gap
+    /// between two calls. `NEVER` if none is pending; `ZERO` at the start, for no delay.
     idle_at: Time,
 }
 

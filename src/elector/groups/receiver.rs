@@ -2,6 +2,9 @@
 //! how many at once. That member must first have been *able* to run their work for a while. It then
 //! gets growing batches, and waits longer each time that it does not keep them. Its *load* is the
 //! number of groups that it leads.
+//!
+//! `balancer.rs` keeps a `Receiver` for each other member, and updates it after each *survey*, a
+//! reading of the state of all local groups.
 
 use std::time::Duration;
 
@@ -9,7 +12,7 @@ use crate::types::Time;
 
 /// A member that loses a group this soon after a move has not kept it.
 const PROBATION: Duration = Duration::from_secs(10);
-/// The wait doubles at most this often, as that of failback does.
+/// Each setback doubles the time for which the member must be able, at most this many times.
 const DOUBLINGS_MAX: u32 = 5;
 /// The number of groups that a member gets in successive rounds. The first one tests its work.
 const BATCHES: [usize; 3] = [1, 8, 64];
@@ -38,7 +41,8 @@ impl Receiver {
 
     /// Records that the member can take groups, except for `unable_in` of them.
     pub(super) fn record_able(&mut self, now: Time, unable_in: usize, restarted_at: Option<Time>) {
-        // A member that stops its groups one by one still looks able in the rest.
+        // Start the wait again if the member has restarted, or is unable in more groups than
+        // before: one that stops its groups one by one still looks able in the rest.
         if unable_in > self.unable_in || restarted_at > self.able_since {
             self.reset();
         }

@@ -1,5 +1,9 @@
 //! Collects the state of this member's groups (independent elections), and finds the members that
 //! each group's leadership may move to. It asks only the local event loop, and sends no message.
+//!
+//! `balancer.rs` uses the result. Each `GroupReport` (`driver/policy/spread.rs`) has a group's view
+//! of all members in `state`, where `state.who.node` is this member. An `Obstacle` is a reason why
+//! a member cannot take over the work.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -80,6 +84,7 @@ impl Survey {
 
 /// Returns the other voters of a group that this member leads, and what keeps each from taking it.
 pub(super) fn obstacles(group: &GroupReport) -> impl Iterator<Item = (&NodeId, Option<Obstacle>)> {
+    // `None`: no particular successor is asked for.
     target::candidates(&group.state, None).map(|member| {
         let failure = reports_failure(group, &member.node).then_some(Obstacle::Failed);
         (&member.node, Obstacle::of(&group.state, member).or(failure))
@@ -103,8 +108,9 @@ pub(super) fn automatic_targets(group: &GroupReport, has_failback: bool) -> Vec<
     allowed.copied().cloned().collect()
 }
 
-/// Whether `node` has a higher priority than `other`, by more than the offsets that `start_groups`
-/// adds to spread the groups. Failback uses the same margin.
+/// Whether the user has given `node` a higher priority than `other`. To spread the groups,
+/// `start_groups` (`elector/builder/start.rs`) adds up to `offset_max` to each priority, so only a
+/// larger difference counts. Failback uses the same margin.
 pub(super) fn outranks(group: &GroupReport, node: &NodeId, other: &NodeId) -> bool {
     let priority = |node: &NodeId| {
         // A node that is not a peer is this member.

@@ -1,6 +1,10 @@
 //! The leader's view of each follower: its lease grant, replication progress and succession rank. A
 //! *promise* is a lease grant: a voter's agreement to elect no other leader for a limited time. The
 //! *record* is the single replicated log entry, which holds the membership.
+//!
+//! The *rank* is the order in which followers campaign if this leader is lost. A parameter `last`
+//! is the id of the leader's newest record. `Time::NEVER` is later than any time, so it stands for
+//! the leader's own grant, which does not expire. `Time::ZERO` stands for no grant or contact.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -141,7 +145,8 @@ impl Progress {
         LastContact { voter: self.node.clone(), at }
     }
 
-    /// Times the follower's disk, to within a heartbeat interval. Call before `acknowledge`.
+    /// Times the follower's disk, to within a heartbeat interval. `durable` is the stored record
+    /// that its reply reports. Call before `acknowledge`, which overwrites the previous one.
     pub(super) fn time_writes(
         &mut self,
         durable: Option<RecordId>,
@@ -375,6 +380,7 @@ impl Followers {
 impl Progress {
     /// Whether the follower can take over at once.
     pub(super) fn is_ready(&self, last: Option<RecordId>, now: Time) -> bool {
+        // `Quarantined`: it has just restarted, and must wait out any earlier lease grant.
         let would_refuse = self.amnesiac || self.willingness == Willingness::Quarantined;
         self.is_reachable(now) && !would_refuse && self.durable >= last
     }

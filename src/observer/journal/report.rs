@@ -1,6 +1,9 @@
 //! Serializes a member report (liveness, peer contact, work outcome) for the journal. It becomes a
 //! `run` line, the header that identifies a node, with extra fields that earlier releases ignore.
 //! Default values are omitted, because these lines are all that an idle member writes.
+//!
+//! `observer/report.rs` defines the reports and their fields. An `Anchor` converts their monotonic
+//! time to wall-clock time.
 
 use std::time::{Duration, SystemTime};
 
@@ -23,7 +26,8 @@ pub(super) struct ReportLine<'a> {
     run: RunWithStartId,
     #[serde(flatten)]
     body: Body<'a>,
-    /// The work's first and last progress, and its holder's last renewal.
+    /// The time since the work's first progress, its last progress, and the last lease renewal by
+    /// the socket client that runs it.
     #[serde(skip_serializing_if = "Option::is_none")]
     ago_ms: Option<[Option<u64>; 3]>,
     #[serde(flatten)]
@@ -36,6 +40,7 @@ pub(super) struct ReportLine<'a> {
     vote: Option<&'a Option<NodeId>>,
 }
 
+/// The line that replaces the events of a routine commit of the job table: see `summary.rs`.
 #[derive(Serialize)]
 pub(super) struct SummaryLine<'a> {
     v: u64,
@@ -44,7 +49,8 @@ pub(super) struct SummaryLine<'a> {
     summary: &'a Summary,
 }
 
-/// Has no term, so earlier releases take it for a plain header.
+/// The line for the application's status text. It has no term, so earlier releases take it for a
+/// plain header.
 #[derive(Serialize)]
 pub(super) struct StatusLine<'a> {
     v: u64,
@@ -52,14 +58,16 @@ pub(super) struct StatusLine<'a> {
     status: &'a str,
 }
 
-/// The term's field name. Newer kinds of report use `in_term`, because the reader in the released
-/// commit b7a8ccd (0.1.0) complains of an unknown report that has `term`.
+/// The term's field name. An older reader complains of an unknown report if it recognizes the
+/// term's field, and otherwise skips it. So newer kinds of report use a new name: release 0.1.0
+/// (commit b7a8ccd) knows only `term`.
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
 enum TermField {
     Term(Term),
     InTerm(Term),
-    /// Release 0.1.1 likewise complains of `in_term`. Readers skip an unknown report with this name.
+    /// For the kinds added after release 0.1.1, which knows `in_term`. Readers skip an unknown
+    /// report with this name.
     AtTerm(Term),
 }
 

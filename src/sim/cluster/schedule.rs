@@ -8,7 +8,9 @@ use crate::event::WriteId;
 use crate::message::{CallError, Reply, Request};
 use crate::types::{Term, Time};
 
-/// A scheduled event. A `usize` is the index of a host.
+/// A scheduled event. A `usize` is the index of a host. A `StartId` names one process on it, so
+/// that the event does not reach a restarted one. A `Caller` is a process and the id of its
+/// request.
 #[derive(Debug, Clone)]
 pub(crate) enum SimEvent {
     /// A node's deadline is due.
@@ -49,6 +51,7 @@ pub(crate) enum SimEvent {
     WorkEnds(usize, StartId, Term),
     /// The simulated application checks whether the lease under which it works has ended.
     WorkWatched(usize, StartId),
+    /// A paused process continues.
     Resumes(usize, StartId),
     /// A process starts, unless one runs.
     Starts(usize),

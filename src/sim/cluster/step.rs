@@ -15,6 +15,7 @@ use crate::types::Time;
 
 // ---- time ----
 impl Cluster {
+    /// Handles the events due by `end`, until `proceed` returns false or a rule is violated.
     pub(super) fn run_while(&mut self, end: Time, mut proceed: impl FnMut(&Cluster) -> bool) {
         while self.checker.violation().is_none() {
             let Some((at, event)) = self.schedule.pop(end) else { break };
@@ -181,6 +182,7 @@ impl Cluster {
         for (call, reply) in out.replies.drain(..).take(sent) {
             self.send_reply(at, call, reply);
         }
+        // `dropped` lists the incoming requests that the node will never answer.
         self.drop_calls(at, &out.dropped);
         out.clear();
         self.spare_output = out;
@@ -195,6 +197,7 @@ impl Cluster {
         self.schedule_tick(at);
     }
 
+    /// Schedules a tick for the node's deadline, converted from its drifting clock to true time.
     pub(super) fn schedule_tick(&mut self, at: usize) {
         let host = &mut self.hosts[at];
         let Some(process) = host.process.as_mut().filter(|process| process.paused.is_none()) else {
@@ -230,6 +233,7 @@ impl Cluster {
         }
     }
 
+    /// Moves the recorded triggers into `empty`, by swapping buffers.
     pub(crate) fn take_triggers(&mut self, empty: &mut Vec<TriggerEvent>) {
         if let Some(triggers) = &mut self.triggers {
             triggers.swap(empty);

@@ -1,5 +1,8 @@
 //! A simulated application (*user*). It starts its leader-only *work* when the *guard* (its handle
 //! to the node's lease) permits it, and ends the work some time after the guard is revoked.
+//!
+//! The cluster calls `read_guard` after each step, and schedules the returned `Intent`. When a
+//! start is due, it calls `may_start` and then `start`.
 
 use std::time::Duration;
 
@@ -76,11 +79,14 @@ impl User {
             return None;
         }
         work.cancelled = true;
+        // The work takes a random time to react to its cancellation.
         let linger = self.rng.between(self.options.linger);
         Some(Intent::End(now + linger))
     }
 
-    /// Plans the start of work, once the leader's no-op is committed.
+    /// Plans the start of work, once the leader's no-op is committed. With `StartWhen::Exclusive`
+    /// it also waits for `lease.begin()`, when all former leases have ended. A user without
+    /// `options.start` never works.
     fn plan(&mut self, now: Time, term: Term, lease: &Lease) -> Option<Intent> {
         let when = self.options.start?;
         if self.planned == Some(term) || lease.revoked || lease.committed_at == Time::NEVER {

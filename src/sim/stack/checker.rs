@@ -1,6 +1,11 @@
 //! The full-stack simulator's checks, which run over all members whenever no task is ready. *Work*
 //! is the application code that runs on the leader; it *drains* from its cancellation until it
 //! ends. A *contender* is a member that waits to lead. Rule ids refer to `src/properties.md`.
+//!
+//! `at` is the index of a member. `History` (`history.rs`) is the ground truth: the work and API
+//! calls that the simulated applications really have in progress. `history.report` records a
+//! violation. Liveness rules add up the idle intervals in which a bad state lasts, and fail beyond
+//! a bound.
 
 mod reports;
 
@@ -246,7 +251,8 @@ pub(super) struct Snapshot<'a> {
 }
 
 impl Snapshot<'_> {
-    /// E1: exclusive work runs on at most one member. Work on a stalled thread does not count.
+    /// E1: exclusive work runs on at most one member. Work on a stalled thread does not count. Nor
+    /// does work that only waits for the library (`acts` is false).
     fn check_exclusive_work(&self) {
         let works =
             |work: &&Work| work.exclusive && work.acts && self.executor.is_running(work.lane);

@@ -209,7 +209,8 @@ impl Executor {
     }
 
     /// Returns whether the driver, the writer and the user's runtime are all running, and for how
-    /// long the driver has been stalled.
+    /// long the driver has been stalled. `threads` are one process's lanes, and `user` is that of
+    /// its simulated application.
     pub(super) fn stall_status(&self, threads: &[LaneId], user: LaneId) -> (bool, Duration) {
         let core = self.core();
         let is_stalled = |lane: &LaneId| core.lanes[lane.0].stalled_until > core.now;
@@ -339,7 +340,8 @@ impl Executor {
         Until { executor: self.clone(), at, key: None }
     }
 
-    /// Completes once the running lane is no longer stalled.
+    /// Completes once the running lane is no longer stalled. A blocking call is simulated by
+    /// stalling the lane, and then awaiting this.
     pub(super) fn after_blocking_call(&self) -> CaughtUp {
         CaughtUp { executor: self.clone(), lane: self.running() }
     }

@@ -1,4 +1,7 @@
 //! A simulated member's transport, which records traffic for the checker and can inject panics.
+//!
+//! It wraps `MemoryTransport`, which delivers by name. Addresses are only simulated: a call fails
+//! if the caller's address for the peer is not the one in the shared `Directory`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
@@ -130,7 +133,8 @@ impl Transport for RecordingTransport {
 
     fn send_heartbeat(&self, heartbeat: PendingHeartbeat, deadline: Duration) {
         self.may_panic();
-        // Only `call` records responders, so leave heartbeats to it until the peer has replied.
+        // Only `call` records responders, so leave heartbeats to it until the peer has replied. A
+        // heartbeat that is dropped here is resent through `call`.
         let to = &heartbeat.request().to;
         if lock(&self.responders).contains(to) && self.finds(to) {
             lock(&self.traffic).note_request(heartbeat.request());

@@ -1,5 +1,10 @@
 //! The phases of a randomized simulation, and the liveness rules of `src/properties.md` that each
 //! checks. `et` is the minimum election timeout, and `Calm` ends most faults.
+//!
+//! Each phase executes commands of the scenario language (`sim/story/command.rs`). A `Require`
+//! command checks a rule, most of them over the given time, and fails with `Violated`. Nodes are
+//! indexes; the first `founders` of them bootstrap the cluster. `micros` rounds a duration to the
+//! resolution of a script.
 
 use std::time::Duration;
 
@@ -19,6 +24,8 @@ use crate::sim::story::require::WRITE_MAX;
 use crate::types::Term;
 
 impl Swarm {
+    /// Runs one seed: random faults (`chaos.rs`), and then controlled situations in which progress
+    /// can be required.
     pub(super) fn run_phases(&mut self, setup: Vec<Command>) -> Result<(), Violated> {
         self.start_founders(setup)?;
         self.run_chaos()?;
@@ -51,7 +58,8 @@ impl Swarm {
         let et = self.engine.et;
         let everything = all_edges(self.engine.cluster.len());
         self.execute(Command::Links(everything, LinkChange::Open))?;
-        // Retry until a node is quorum-connected; `isolate_all` covers the other case.
+        // Draw random sets of cut links until some node keeps two-way links to a quorum.
+        // `isolate_all` covers the other case.
         for _ in 0..20 {
             let cuts = self.graph();
             let open = |a: usize, b: usize| {
@@ -74,6 +82,7 @@ impl Swarm {
         let et = self.engine.et;
         let everything = all_edges(self.engine.cluster.len());
         self.execute(Command::Links(everything, LinkChange::Cut))?;
+        // The time in which any leader notices the loss of its quorum, plus a margin of 0.05 `et`.
         let noticed = self.engine.notices_within(0.05);
         self.run_for(micros(noticed))?;
         self.execute(Command::Require(Require::NoLeader))?;

@@ -145,7 +145,8 @@ impl BlockFile for LockedFile {
     fn refresh_mtime(&mut self) {
         let changed = self.0.metadata().and_then(|metadata| metadata.modified());
         if changed.is_ok_and(|at| at.elapsed().is_ok_and(|age| age >= DAY)) {
-            // Fails unless this user owns the file. If a cleaner then deletes it, `verify` notices.
+            // Fails unless this user owns the file. If a cleaner then deletes it, `Store::verify`
+            // in `store.rs` notices.
             let _ = self.0.set_modified(SystemTime::now());
         }
     }
@@ -202,6 +203,7 @@ impl Drop for Claim {
 const LOCK: &str = "lock";
 
 impl OsDirectory {
+    /// Creates the directory if it is missing, and locks it. Fails if another member has the lock.
     pub(super) fn open(path: PathBuf) -> Result<OsDirectory, StorageError> {
         if path.as_os_str().is_empty() {
             let source = io::Error::new(ErrorKind::InvalidInput, "the path is empty");

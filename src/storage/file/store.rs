@@ -2,6 +2,10 @@
 //!
 //! A save writes the *spare* slot, which then becomes the *newest*; `settle` copies it to the
 //! other. After a failed write a group is *poisoned*: unusable until `start_over` succeeds.
+//!
+//! Each save raises a *sequence* number, by which a restart finds the newer slot. Once one save has
+//! more than `SEPARATE_GROUPS_MAX` groups, those without a file go into a single *shared* file
+//! (`shared.rs`), so that one sync serves them all.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -86,6 +90,8 @@ impl<D: Directory> Store<D> {
         })
     }
 
+    /// Returns the group's stored state; `None` if it has none. Fails if both kinds of file have
+    /// one.
     pub(super) fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
         self.check_not_poisoned([group])?;
         self.open_shared(group)?;
@@ -103,6 +109,7 @@ impl<D: Directory> Store<D> {
         Ok(self.groups.get(group).map(|group| group.state.clone()))
     }
 
+    /// Makes each state durable in at least one slot, and creates the files of new groups.
     pub(super) fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
         self.check_not_poisoned(states.iter().map(|(group, _)| group))?;
         let (own_batch, shared_batch) = self.partition(states)?;
@@ -207,6 +214,8 @@ impl<D: Directory> Store<D> {
         Ok(())
     }
 
+    /// Copies each newest state to its spare slot. It is separate from `save`, so that a vote waits
+    /// for only one sync.
     pub(super) fn settle(&mut self) -> Result<(), StorageError> {
         let mut settled = Ok(());
         let failed = &self.failed;

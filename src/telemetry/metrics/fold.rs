@@ -1,4 +1,8 @@
 //! Records events and sampled heartbeats in the counters and histograms.
+//!
+//! `to` is always the set of OpenTelemetry instruments to record in. The *downtime* is the time in
+//! which no leader ran the work: from the last contact with the old leader to the start of work on
+//! the new one.
 
 use std::sync::Arc;
 
@@ -22,9 +26,11 @@ pub(super) struct Fold {
     is_discarded: bool,
     /// When the node started, while no leader has been known since.
     started: Option<Time>,
+    /// The total time without a known leader. `observed.rs` reads it at each export.
     leaderless: Arc<Stopwatch>,
     /// On a leader: the start of the downtime, until work starts.
     workless_since: Option<Time>,
+    /// Finds the start of the downtime, also on a node that never heard the old leader.
     downtime: Downtime,
     /// The newest leader that was counted.
     leader: Option<(NodeId, Term)>,
@@ -154,6 +160,8 @@ impl Fold {
             EventKind::Established { time_to_leadership, leaderless, .. } => {
                 self.count_leader(event, to);
                 to.time_to_leadership.record(time_to_leadership.as_secs_f64(), &self.attributes);
+                // `leaderless` is the time since the last contact with the previous leader. If
+                // there was none, count from this node's start.
                 let began = self.started.take();
                 if let Some(gap) = leaderless.or(began.map(|began| event.at.since(began))) {
                     to.leaderless.record(gap.as_secs_f64(), &self.attributes);
@@ -213,6 +221,8 @@ impl Fold {
         self.with([keys::code("raft.alarm", alarm.code())])
     }
 
+    /// `role` is this node's side of the vote: `voter` or `candidate`. `counted` is `No` only for a
+    /// reply that the candidate ignored, such as a late one.
     fn vote_attributes(
         &self,
         role: &'static str,

@@ -1,4 +1,8 @@
 //! Observable instruments, whose callbacks read each node's gauges when metrics are exported.
+//!
+//! A *node* is one member in one group. Its `Gauges` (`observer/gauges.rs`) are shared values that
+//! the driver keeps current. `entry` looks up a metric's unit and meaning in
+//! `telemetry/registry/metrics.rs`.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -333,6 +337,7 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
         meter,
         "raft.work.running",
         nodes.reader(|node, running| {
+            // The time of the work's last progress, or of its start. `None` if no work runs.
             let silent_since = node.gauges.running_work().silent_since();
             running.put(f64::from(u8::from(silent_since.is_some())));
         }),
@@ -344,7 +349,8 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// A group without jobs exports none of these.
+/// Registers the metrics of jobs. A group without jobs exports none of these. Only a scheduled job
+/// has a `next` due time, so a continuous job gets only `raft.job.failing`.
 fn observe_jobs(meter: &Meter, nodes: &Nodes) {
     for (metric, kind, needs_schedule) in [
         ("raft.job.gave_up", ConditionKind::JobGaveUp, true),
@@ -375,6 +381,7 @@ fn observe_jobs(meter: &Meter, nodes: &Nodes) {
         let jobs = node.gauges.running_work().jobs().clone();
         for kind in [ConditionKind::JobClock, ConditionKind::JobTable] {
             let holds = jobs.problem(kind).is_some();
+            // Report 0 only for a group that has a job table.
             if holds || jobs.stored.is_some() {
                 fault.put_with(f64::from(holds), &[keys::code("raft.condition.kind", kind.code())]);
             }

@@ -19,7 +19,9 @@ pub(super) struct Live {
 }
 
 impl Live {
+    /// Adds an exporter. It stays live until the returned value is dropped.
     pub(super) fn register(providers: Option<Arc<Providers>>, off: Option<Off>) -> Arc<Live> {
+        // `telemetry/setup_check.rs` calls this hook when it needs the reason for missing spans.
         EXPORT_PROBLEM.get_or_init(|| export_problem);
         let live = Arc::new(Live { providers, off });
         let mut started = started();
@@ -34,6 +36,7 @@ impl Live {
             Some(Off::NoEndpoint) => {
                 Some("only metrics have an endpoint: set OTEL_EXPORTER_OTLP_TRACES_ENDPOINT".into())
             }
+            // `traces.0` is the queue of spans to export, which knows why its exports fail.
             None => self.providers.as_ref()?.traces.as_ref()?.0.problem(),
         }
     }
@@ -52,8 +55,9 @@ fn export_problem(are_recorded: bool) -> Option<String> {
     live.iter().rev().find_map(|live| live.problem())
 }
 
-/// Returns [`Exporter::spans_for`](super::Exporter::spans_for) of the newest live span exporter.
-/// One that only lacks a traces endpoint counts, so that a member's metrics keep their resource.
+/// Returns the span configuration for a member whose application has set none. It uses the newest
+/// live exporter that no setting has switched off. One that only lacks a traces endpoint counts, so
+/// that the member's metrics keep their OpenTelemetry resource.
 pub(crate) fn default_spans(cluster: &str, node: &str) -> Option<SpansBuilder> {
     let started = started().clone();
     let all = started.iter().rev().filter_map(Weak::upgrade);

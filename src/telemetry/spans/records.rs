@@ -1,12 +1,17 @@
 //! Traces the replication of a *record*, the single log entry, which holds the membership. A new
 //! leader's no-op joins `raft.establish`; any other gets a `raft.transition` span until it commits.
+//!
+//! `Trace` (`trace.rs`) is one group's tracing state. `trace.open` has the keys of the spans of
+//! operations in progress, such as `establish`, which covers a new leader's first commit.
+//! `add_event_to` adds an event to a given span, and `add_event` finds or opens one for it. Both
+//! return the trace context for the event's log line.
 
 use super::trace::Trace;
 use crate::event::{Event, RecordCause};
 use crate::record::RecordId;
 use crate::types::{Time, TraceContext};
 
-/// The record that is being replicated. Its span is `Operations::record`.
+/// The record that is being replicated. Its span is `trace.open.record`.
 #[derive(Debug, Default)]
 pub(super) struct Replication {
     record: Option<RecordId>,
@@ -25,6 +30,7 @@ impl Replication {
             return trace.add_event_to(key, event);
         }
         self.end(trace, event.at);
+        // A transition span normally covers one instant. Take it over, to keep it open.
         let key = trace.take_transition(event);
         (self.record, trace.open.record) = (Some(id), Some(key));
         trace.add_event_to(key, event)
@@ -43,6 +49,7 @@ impl Replication {
         }
     }
 
+    /// Traces the commit of record `id`, and ends the span of the replication that it completes.
     pub(super) fn commit(
         &mut self,
         trace: &mut Trace,
@@ -69,7 +76,8 @@ impl Replication {
         }
     }
 
-    /// Forgets a record whose span was abandoned. That has ended, so the time is not used.
+    /// Forgets the record if the span tree has already ended its span, for example as stale. The
+    /// time passed to `end` is then unused.
     pub(super) fn sweep(&mut self, trace: &mut Trace) {
         if trace.open.record.is_some_and(|key| !trace.tree.is_open(key)) {
             self.end(trace, Time::ZERO);

@@ -1,5 +1,10 @@
 //! Tracks a group's open spans with their parents, and starts and ends them. A *held* trace stays
 //! in memory until it proves worth exporting. An *anchor* maps protocol time to wall-clock time.
+//!
+//! *Protocol time* is the monotonic clock of the events. `Source` (`source.rs`) selects the
+//! OpenTelemetry provider: the global one, a given one, or one for each start of the node
+//! (`ByIdentity`). Each span's `Recorder` sends its data to that provider, to memory while the
+//! trace is held, or nowhere.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -67,7 +72,8 @@ impl<const N: usize> From<[KeyValue; N]> for EarlyEnd {
 }
 
 pub(super) struct Tree {
-    /// The builder's source. `source` differs only after `select_provider` resolves `ByIdentity`.
+    /// The source as the user configured it. `source` is the one in use, and differs only after
+    /// `select_provider` has resolved `ByIdentity`.
     configured: Source,
     source: Source,
     clocks: Clocks,
@@ -289,6 +295,7 @@ impl Tree {
         }
     }
 
+    /// Discards the held trace, whose root has ended without an export.
     fn forget_held(&mut self) {
         Drops::count(&self.drops.elections);
         self.held.clear();

@@ -1,5 +1,10 @@
 //! Checks that at most one leader is exclusive at a time (rule E1), and that fencing tokens rise
 //! (F1). A leader is exclusive once its voters' lease grants to former leaders have expired.
+//!
+//! The input is one group's recorded events, sorted into terms by `group.rs`. A *candidacy* is one
+//! process's campaign in a term, and the leadership that followed. `exclusive.after` and
+//! `elected.barrier` are durations since its election. Each case of a rule in `src/properties.md`
+//! is proven, violated, or undecided because evidence is missing (`lack`).
 
 use std::time::Duration;
 
@@ -16,6 +21,8 @@ struct ExclusiveLeader<'g> {
 }
 
 impl Group {
+    /// Checks each exclusive leader in two independent ways: against the grants that its voters
+    /// reported, and against the recorded times of earlier leaders.
     pub(super) fn judge_leases(&self, findings: &mut Findings) {
         let mut before: Vec<ExclusiveLeader<'_>> = Vec::new();
         for (number, term) in &self.terms {
@@ -31,7 +38,8 @@ impl Group {
                 let Some(exclusive) = &candidacy.exclusive else { continue };
                 let leader = ExclusiveLeader { term: *number, candidacy, exclusive };
                 self.check_lease_grants(&leader, findings);
-                // Also finds a leader that is still exclusive two leaderships later.
+                // Compare with the last three exclusive leaders, since one may outlast several
+                // short leaderships.
                 for former in before.iter().rev().take(3) {
                     self.check_overlap(former, &leader, findings);
                 }
@@ -62,7 +70,8 @@ impl Group {
             return findings.violate("E1", says, [&exclusive.source]);
         }
 
-        // When each voter's earlier grant expired, counted from the election.
+        // When each voter's earlier grant expired, counted from the election. `grants()` are the
+        // granted votes. Each states the time `remaining` of that lease grant, and arrived at `at`.
         let free_after = |remaining: Duration, at: Option<u64>| {
             let before = Duration::from_nanos(elected.at.time?.saturating_sub(at?));
             Some(remaining.saturating_sub(before))
@@ -81,6 +90,10 @@ impl Group {
                 findings.prove("E1");
                 findings.prove("F1");
             }
+            // The known voters were free too late. That is a violation only if no unrecorded vote
+            // could have completed the quorum sooner. Either the leader's events have no gap from
+            // the start of the round to the election (`is_complete`), or the election's span lists
+            // every vote (`with_votes`) and each has its expiry (`all_known`).
             Some(last) if is_complete || (elected.with_votes && all_known) => {
                 let says = format!(
                     "{who} was exclusive in T{term} after {:?}, but its voters had granted a former leader a lease for {last:?}",
@@ -92,7 +105,8 @@ impl Group {
         }
     }
 
-    /// Checks E1 and F1 against the records of both leaders, on corrected clocks.
+    /// Checks that `former` became exclusive (F1), and ceased to be (E1), before `later` became
+    /// exclusive. `is_later` allows for the offsets between clocks, and is true only if certain.
     fn check_overlap(
         &self,
         former: &ExclusiveLeader<'_>,
@@ -119,6 +133,9 @@ impl Group {
             findings.violate("F1", says, [&later.exclusive.source, &former.exclusive.source]);
         }
 
+        // `held` is the last evidence that the former lease was valid. In a *thinned* term, the
+        // journal has replaced repeated events with a summary. A revocation may then be missing, so
+        // the end of the leadership does not count as such evidence.
         let is_thinned = self.thinned.covers(&one.node, former.term);
         let Some((held, source)) = former.candidacy.held(is_thinned) else { return };
         if clocks.is_later(moment(former, *held), began) {

@@ -1,5 +1,9 @@
 //! Checks that a leader has all committed entries (rule L3) and commits one before it works (E8),
 //! and that a restart keeps the vote (S3) and the term (S4).
+//!
+//! The input is one group's recorded events, sorted into terms by `group.rs`. A *candidacy* is one
+//! process's campaign in a term, and the leadership that followed. Each case of a rule in
+//! `src/properties.md` is proven, violated, or undecided because evidence is missing (`lack`).
 
 use std::collections::BTreeMap;
 
@@ -9,12 +13,14 @@ use super::process::Process;
 use crate::trace::{LogId, Source, Who};
 
 impl Group {
+    /// Checks L3 and E8, in the order of the terms.
     pub(super) fn judge_log(&self, findings: &mut Findings) {
         let mut committed: Option<(LogId, &Source)> = None;
         for (number, term) in &self.terms {
             // L3: compare each winner's log with the newest entry committed in earlier terms.
             for candidacy in term.candidacies.iter().filter(|c| !c.elected.is_empty()) {
                 let who = self.who(candidacy.process);
+                // `elected_with` is the winner's last log entry at its election, if recorded.
                 match (candidacy.elected_with(), committed) {
                     (_, None) => {}
                     (Some(last), Some((entry, _))) if last >= entry => findings.prove("L3"),
@@ -36,6 +42,8 @@ impl Group {
                 let works = candidacy.exclusive.as_ref().map(|exclusive| &exclusive.source);
                 let Some(source) = candidacy.established.as_ref().or(works) else { continue };
                 let who = self.who(candidacy.process);
+                // A missing commit is a violation only if the leader's journal has every event of
+                // the term. Spans never show that they are complete.
                 if term.committed.is_some() {
                     findings.prove("E8");
                 } else if self.processes[candidacy.process].is_whole_journal_in(*number) {
@@ -55,7 +63,8 @@ impl Group {
 
     /// Checks that a restart keeps the highest term voted in (S4), and that term's vote (S3).
     pub(super) fn judge_restarts(&self, findings: &mut Findings) {
-        // The newest counted vote of each process.
+        // The newest vote of each process that must be on its disk (`is_counted`). That excludes an
+        // unelected candidate's own vote, which a crash may undo before it is written.
         let mut voted: BTreeMap<usize, Vote<'_>> = BTreeMap::new();
         for (number, term) in &self.terms {
             for given in term.granted_votes(self).iter().filter(|given| given.is_counted) {
@@ -91,6 +100,8 @@ impl Group {
 /// A vote's term, the process that cast it, and its position in the input.
 type Vote<'g> = (u64, &'g Who, Option<&'g Source>);
 
+/// Reports a violation if `process` started without the vote that `former`, an earlier process on
+/// its disk, had cast.
 fn check_recovered_vote(
     process: &Process,
     &(term, former, source): &Vote<'_>,

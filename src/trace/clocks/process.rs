@@ -1,4 +1,8 @@
 //! Collects the evidence about clocks for each process of a group.
+//!
+//! The offline tools use it to put the records (events from journals or spans) of different
+//! machines on one time axis. A *process* is one start of a node, identified by a `Who`. A `Stamp`
+//! has a record's wall-clock and monotonic time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +16,8 @@ use crate::trace::{Name, Record, Who};
 pub(super) struct Processes {
     pub(super) all: Vec<Process>,
     pub(super) by_node: BTreeMap<Name, Vec<usize>>,
-    /// Keyed by the numbers first, which are faster to compare than the name.
+    /// Indexes into `all`, by start id, incarnation, disk id and name. The numbers come first,
+    /// since they are faster to compare.
     by_start: BTreeMap<(Option<u64>, u64, Option<u128>, Name), usize>,
     /// The process of the previous record, which is usually that of the next.
     recent: Option<(Arc<Who>, usize)>,
@@ -23,8 +28,11 @@ pub(super) struct Process {
     pub(super) who: Arc<Who>,
     /// Its lowest and highest term, other than the 0 of an empty disk.
     pub(super) terms: Option<(u64, u64)>,
+    /// Its own clock readings, which show when its wall clock jumped.
     pub(super) readings: Readings,
+    /// The times of its election messages, which bound its offset from other clocks.
     pub(super) messages: Messages,
+    /// Evidence of offsets between elections, such as those that a leader reports.
     pub(super) hints: Hints,
 }
 
@@ -64,6 +72,7 @@ impl Processes {
         let mut predecessors = vec![None; self.all.len()];
         for processes in self.by_node.values() {
             let mut order = processes.clone();
+            // By terms first, because incarnations start again on a new disk.
             order.sort_by_key(|index| (self.all[*index].terms, self.all[*index].who.incarnation));
             for pair in order.windows(2) {
                 predecessors[pair[1]] = Some(pair[0]);

@@ -1,5 +1,10 @@
 //! Renders the SVG image: an overview of the whole time, and each election in detail. A *lane* is
 //! the row of one node, and a *card* the detailed view of one election. Sizes are pixels.
+//!
+//! A `GroupChart` (`render.rs`) has one group's data as *bands* (time ranges), which an `Axis`
+//! turns into *strips* (ranges of x). A `Mark` (`lane.rs`) is a band's style: CSS class, legend
+//! text, offset from the lane's middle, and height. Each drawing call takes CSS classes first;
+//! `text` then takes x, y and the maximum width.
 
 use super::election::Election;
 use super::lane::{DETAILS, Mark, OUTAGES, ROLES, WORK};
@@ -38,6 +43,7 @@ struct Picture {
 
 impl Picture {
     fn group(&mut self, group: &GroupChart) {
+        // The first few elections get a card. `rest` counts the others.
         let (elections, rest) = group.first();
 
         // An overview adds nothing if one election's card covers the same time.
@@ -67,6 +73,7 @@ impl Picture {
         self.y += 18.0;
     }
 
+    /// Draws the whole time: a bar for each leadership (*era*), above low lanes.
     fn overview(&mut self, group: &GroupChart) {
         let axis = Axis { time: group.shown, left: LEFT, width: WIDTH - LEFT - RIGHT };
         let top = self.y + 14.0;
@@ -124,6 +131,7 @@ impl Picture {
         }
     }
 
+    /// Lists the worst times without work, each with its start, length and description.
     fn downtimes(&mut self, group: &GroupChart) {
         const FIGURE: f64 = 104.0;
         const TEXT: f64 = 360.0;
@@ -242,6 +250,7 @@ impl Picture {
     /// Draws a legend of the marks that the image uses.
     fn legend(&mut self) {
         let mut x = RIGHT;
+        // The two marks from `WORK` are "no work" and "work failed".
         for Mark(class, name, _, height) in
             [&ROLES[..], &OUTAGES, &DETAILS, &[WORK[1], WORK[4]]].concat()
         {

@@ -1,4 +1,8 @@
 //! Selects the tasks of agents, with their acts (operations), to draw beside a group's elections.
+//!
+//! A `Request` (`trace/agents/request.rs`) is one task of AI agents with its acts, not an RPC. An
+//! act is performed `by` an agent or a leader, and `about` is its subject. A `Band` is a time range
+//! in nanoseconds.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -24,7 +28,8 @@ pub(super) struct Tasks {
     pub(super) all: usize,
 }
 
-/// Corrects the clocks of the acts as for the elections, and groups them into requests.
+/// Groups the acts into requests. First corrects each act's times by the clock offset of the member
+/// that performed it, so that it lines up with the elections.
 pub(super) fn corrected(mut acts: Vec<Act>, histories: &[History]) -> Vec<Request> {
     const HOUR: u64 = 3_600_000_000_000;
 
@@ -44,8 +49,8 @@ pub(super) fn corrected(mut acts: Vec<Act>, histories: &[History]) -> Vec<Reques
 }
 
 impl Tasks {
-    /// Removes a group's tasks from `requests`. The only group also gets those without a leader.
-    /// `group` is `None` for a trace without elections, and gets all.
+    /// Moves the tasks of `group` out of `requests`. Tasks that name no group are taken if
+    /// `is_only_group`. `group` is `None` for a trace without elections, and matches every name.
     pub(super) fn take(
         requests: &mut Vec<Request>,
         group: Option<&str>,
@@ -63,6 +68,7 @@ impl Tasks {
             for act in &request.acts {
                 let band = Band::new(act.start, act.end);
                 match (act.kind, &act.about) {
+                    // A wait that no agent performs is a stall of the whole task.
                     (Kind::Waited, _) if act.by.is_none() => waits.push(band),
                     (Kind::Worked, Some(agent)) => {
                         worked.entry(agent.clone()).or_default().push(band);
@@ -85,6 +91,7 @@ impl Tasks {
         Tasks { agents, open, waits, listed, all }
     }
 
+    /// Keeps only the tasks that overlap the time range `shown`.
     pub(super) fn keep(&mut self, shown: Band) {
         self.listed.retain(|request| time(request).meets(shown));
         self.open.retain(|band| band.meets(shown));

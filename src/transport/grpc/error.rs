@@ -11,6 +11,7 @@ use crate::message::CallError;
 use crate::transport::HandleError;
 use crate::wire::WireError;
 
+/// On the server: the status for a message that could not be decoded or encoded.
 pub(super) fn status_of_wire(error: &WireError) -> Status {
     match error {
         WireError::UnknownKind(_) => Status::unimplemented(error.to_string()),
@@ -19,6 +20,7 @@ pub(super) fn status_of_wire(error: &WireError) -> Status {
     }
 }
 
+/// On the server: the status for a request that got no reply from the local node.
 pub(super) fn status_of_handle(error: HandleError) -> Status {
     match error {
         HandleError::Overloaded => Status::resource_exhausted(error.to_string()),

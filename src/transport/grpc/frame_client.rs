@@ -3,6 +3,9 @@
 //! Requests are buffered until the connection's task runs, so the heartbeats of all election
 //! groups, which are sent together, leave in one write. No task waits for a heartbeat's reply: the
 //! connection's task completes it, and each new heartbeat expires the overdue ones.
+//!
+//! Frames are the members' compact alternative to gRPC. Each request has a *call number*, which its
+//! reply repeats.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -40,7 +43,7 @@ struct Calls {
     is_closed: bool,
     last_call: u64,
     encoder: Encoder<Request>,
-    /// The addresses of added members, as last sent to the peer.
+    /// The addresses of members that were added at run time, as last sent to the peer.
     added_peers: Option<Arc<str>>,
     /// The bytes of the next write, and the waker of the task that writes them.
     send_buffer: Vec<u8>,
@@ -83,7 +86,7 @@ impl FrameClient {
 
     /// Sends a request and waits for the reply, without a timeout.
     pub(super) async fn call(&self, envelope: &Envelope) -> Outcome {
-        // Earlier releases read these fields as frames of their own.
+        // `send` writes each field as a separate frame, which is how earlier releases read them.
         let Envelope { request, context, addresses, handover } = envelope;
 
         let (sender, outcome) = oneshot::channel();
@@ -96,7 +99,8 @@ impl FrameClient {
         outcome.await.unwrap_or(Err(CallError::Closed))
     }
 
-    /// Sends an empty message, and waits for its rejection or for the end of the connection.
+    /// Tests the connection with an empty message, which the server of every release rejects at
+    /// once. Returns on that rejection, or when the connection ends.
     pub(super) async fn ping(&self) {
         let (sender, outcome) = oneshot::channel();
         let _guard = {
@@ -116,6 +120,7 @@ impl FrameClient {
         let _ = outcome.await;
     }
 
+    /// Queues a heartbeat that times out after `deadline`. Its outcome goes to `heartbeat.end`.
     pub(super) fn send_heartbeat(
         &self,
         heartbeat: PendingHeartbeat,
@@ -200,6 +205,7 @@ impl Calls {
         if let Some(waiter) = self.waiters.remove(&call) {
             let _ = waiter.send(outcome);
         } else if let Some(heartbeat) = self.take_heartbeat(call) {
+            // Record whether the intended peer has answered, or another node at its address.
             if let Ok(reply) = &outcome {
                 let Request { from, to, .. } = heartbeat.request();
                 activity.check_responder(from, to, reply);
@@ -257,11 +263,14 @@ impl FrameIo {
                     calls.complete(header.call, reply, &self.activity);
                 }
                 Kind::FAILURE => calls.complete(header.call, Err(failure(content)), &self.activity),
+                // The server has recognized this client as a member, so both ends may use all
+                // *slots*. A slot caches one group's last heartbeat or reply, so that the next can
+                // be a short `REPEAT` frame (`frames/repeats.rs`).
                 Kind::WELCOME => {
                     calls.encoder.slots_max = SLOTS_MAX;
                     self.decoder.slots_max = SLOTS_MAX;
                 }
-                // Any other queued frame also answers the ping.
+                // The server's keepalive. Any frame answers it, so echo it only if none is queued.
                 Kind::PING if calls.send_buffer.is_empty() => {
                     Header::of(Kind::PING).write(&[], &mut calls.send_buffer);
                     calls.wake_writer();
@@ -276,6 +285,7 @@ impl Drop for FrameIo {
     fn drop(&mut self) {
         let mut calls = self.client.lock();
         calls.is_closed = true;
+        // A dropped heartbeat is resent through `Transport::call`. A dropped waiter gets `Closed`.
         calls.heartbeats.clear();
         calls.waiters.clear();
     }

@@ -20,7 +20,9 @@ pub(super) const READ_LEN_MAX: usize = 2 * 1024;
 #[derive(Debug)]
 pub(super) struct MeteredStream {
     stream: Stream,
+    /// This connection's liveness: any received byte shows that the peer is there.
     activity: Arc<Activity>,
+    /// The byte counters of the metric `raft.rpc.bytes`.
     traffic: Arc<Traffic>,
     /// Set while the connection serves `/metrics`, whose pages would outweigh the elections'
     /// traffic. Its sent bytes are then not counted.
@@ -42,7 +44,8 @@ impl MeteredStream {
         }
     }
 
-    /// Puts bytes back, so that the next reads return them first.
+    /// Puts bytes back, so that the next reads return them first. `frames.rs` reads a connection's
+    /// first bytes to detect its protocol, and returns them if it does not use frames.
     pub(super) fn preceded_by(self, unread: Bytes) -> Self {
         MeteredStream { unread, ..self }
     }

@@ -2,6 +2,10 @@
 //!
 //! A *worker* is an agent that is not a member, and is known only from its spans. An *impasse* is a
 //! deadlock or livelock among agents.
+//!
+//! The states are reconstructed offline, from journals and spans. An *agent* is an AI agent that
+//! reports its state through `hustings::agent`. A `History` has one group's recorded events, and
+//! `span().1` is the time of its last.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -95,6 +99,7 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
         if history.is_some_and(|history| may_lack_agents(history, &first)) {
             writeln!(out, "Note: {NO_AGENT_STATES}")?;
         }
+        // Name the members whose records are missing from the input.
         input.note_missing(group, out)?;
     }
     Ok(Verdict::Success)

@@ -52,8 +52,9 @@ pub(super) struct Deadline {
 }
 
 impl Deadline {
-    /// Returns the deadlines for a lease that ends at `end` on the elector's clock. The margins are
-    /// the library's, so a pause that the lease survives does not stop the command.
+    /// Returns the deadlines for a lease that ends at `end` on the elector's clock. All lie just
+    /// before `end`, so that the command is gone before another leader starts. The margins are as
+    /// small as the library's, so a pause that the lease survives does not stop the command.
     pub(super) fn of_lease(end: Time) -> Deadline {
         if end == Time::NEVER {
             let never = Timestamp::NEVER;

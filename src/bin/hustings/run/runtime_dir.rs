@@ -10,6 +10,9 @@
 //! | the temporary directory | the supervisor | a running member is not taken for an orphan |
 //! | its subdirectory `guard` | the guard | a successor finds the guard without the data directory |
 //! | `command.lock` in the data directory | the guard | a successor finds the guard without the temporary directory |
+//!
+//! The *command* is the user's program, which `hustings run` runs on the leader. An *orphan* is a
+//! guard whose supervisor has died.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -50,6 +53,7 @@ impl RuntimeDir {
     }
 
     /// Creates the directory under another name, and gives it the prefix only once it is locked.
+    /// Otherwise another process could take it for abandoned, and remove it.
     fn create_in(parent: &Path, prefix: &Prefix) -> io::Result<RuntimeDir> {
         let parent = std::path::absolute(parent)?;
         let unique = rand::random::<u64>();

@@ -1,5 +1,9 @@
 //! Lays out a [`Scene`] as lines, and omits the least important parts when space is short. A *lane*
 //! is the timeline of one member's roles.
+//!
+//! A scene (`screen.rs`) is the content of one frame of the terminal UI. From the top: title,
+//! headline, explanation, member table, note, lanes, *panels* (titled blocks of text, such as a log
+//! or the problems), and footer.
 
 use std::borrow::Cow;
 
@@ -27,6 +31,7 @@ pub(super) fn panel_width(width: usize) -> usize {
     if width >= SIDE_BY_SIDE_WIDTH_MIN { width / 2 - 2 } else { width }
 }
 
+/// Draws the scene. Control characters are escaped, since text may come from remote members.
 pub(super) fn draw(frame: &mut Frame<'_>, scene: &Scene) {
     let area = frame.area();
     let mut lines = lines(scene, usize::from(area.width), usize::from(area.height));
@@ -66,12 +71,14 @@ impl Heights {
         let members = scene.rows.len();
         let first_panel = scene.panels.first();
         let panel = first_panel.map_or(0, |panel| panel.min_lines + 1);
+        // The lane that shows when the work ran, and its legend.
         let work_lane = if scene.lanes.has_work() { 2 } else { 0 };
 
         // The table's header, the note and the line of leaders are always shown.
         let mut left = room.saturating_sub(3 + work_lane + panel);
         let mut explanation = explanation.min(EXPLANATION_LINES_MAX);
         let mut table_rows = members;
+        // A panel of problems takes space from the explanation first, and then from the table.
         if first_panel.is_some_and(|panel| panel.kind == PanelKind::Problems) {
             table_rows = members.min(left.max(TABLE_ROWS_MIN));
             explanation = explanation.min(left.saturating_sub(table_rows));
@@ -99,8 +106,7 @@ fn body(scene: &Scene, width: usize, room: usize, lines: &mut Vec<Line<'static>>
     }
     lines.extend(explanation.into_iter().map(|line| Line::raw(format!(" {line}"))));
 
-    // A separator appears only with `spare_min` spare lines, so the lowest number is the last to
-    // go.
+    // A blank separator needs at least `spare_min` spare lines, so `blank(1)` is omitted last.
     let blank = |spare_min: usize| (heights.spare >= spare_min).then(Line::default);
     let dimmed = |text: &str| Line::styled(ellipsize(&format!("  {text}"), width), DIM);
     lines.extend(blank(2));

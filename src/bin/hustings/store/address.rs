@@ -1,4 +1,4 @@
-//! Splits a backend's URL from the credentials in it.
+//! Splits the URL of a trace backend, from which the CLI reads spans, from the credentials in it.
 
 use std::fmt;
 

@@ -1,4 +1,8 @@
 //! Tests of plain `hustings watch`, and the fabricated surveys that the screen's tests share.
+//!
+//! A `Survey` is the result of one poll of all members. `ChangeLog::lines` takes one with the time
+//! since the start, and returns the lines to print for what has changed. While the work keeps
+//! failing in the same way, the log *folds* the retries into a periodic count.
 
 use hustings::NodeId;
 use hustings::message::CallError;
@@ -45,6 +49,7 @@ pub(crate) fn changed(mut survey: Survey, change: impl FnMut(&mut Status)) -> Su
     survey
 }
 
+/// Makes `nodes` unreachable with `error`.
 fn without(mut survey: Survey, nodes: &[&str], error: &CallError) -> Survey {
     let group = survey.groups.get_mut("demo/main").expect("the group");
     for node in nodes {

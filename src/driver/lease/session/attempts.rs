@@ -1,6 +1,13 @@
-//! Gives each attempt of a job a session of its own, below that of the work that schedules it. It
-//! has its own progress and can be cancelled alone, and it shares the guard, so that the leadership
-//! outlasts it.
+//! The parts of a session that only jobs need: child sessions for their attempts, and the
+//! scheduler's access to an attempt's state and to the job table.
+//!
+//! A *session* (`session.rs`) is one piece of work under a leadership, and ends when its
+//! `OwnedSession` is dropped. The job scheduler runs in one. Each attempt gets a child, which has
+//! its own progress timeout and can be cancelled alone.
+//!
+//! All sessions of a term share one reference-counted *guard* (`lease/guard.rs`). The driver learns
+//! that the work has ended only when the last reference is dropped. So a handover waits for every
+//! attempt, up to the drain limit, even if the scheduler has returned.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
@@ -15,7 +22,9 @@ use crate::driver::lease::lease_cell::OnHandover;
 use crate::types::Time;
 
 impl OwnedSession {
-    /// Starts a session below `parent`. Returns `None` if that has ended.
+    /// Starts a session below `parent`. Returns `None` if that has ended. `timeout` is the longest
+    /// time without progress, and the action after it. A sleep longer than `sleep_limit` is logged,
+    /// because it would count as a stall.
     pub(crate) fn of_attempt(
         parent: &Arc<Session>,
         on_handover: OnHandover,
@@ -23,11 +32,15 @@ impl OwnedSession {
         sleep_limit: Option<Duration>,
     ) -> Option<OwnedSession> {
         let guard = parent.guard.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        // The parent's stop token fires when a handover begins, and its loss token only when the
+        // lease is gone. A scheduled run (`Finish`) is asked to stop only by the latter: it could
+        // otherwise return half done, and count as a success.
         let stop_token = match on_handover {
             OnHandover::Stop => parent.stop_token.child_token(),
             OnHandover::Finish => parent.loss_token.child_token(),
         };
 
+        // The `None` is the `owner` field, which only a session of `campaign` needs.
         let session = Arc::new(Session {
             parent: Some(parent.clone()),
             on_handover,
@@ -38,6 +51,7 @@ impl OwnedSession {
         });
         // The parent logs a slow drain for all attempts.
         session.slow_drain_logged.store(true, Ordering::Relaxed);
+        // The watchdog thread checks its lease and its progress from now on.
         session.watch();
         Some(OwnedSession(session))
     }
@@ -58,24 +72,28 @@ impl Session {
             return false;
         }
 
+        // Bring the drain limit forward to now, and wake the driver to act on it.
         self.lease.end_drain();
         self.send(Command::Recheck);
         true
     }
 
+    /// When the work last reported progress, or else when it began.
     pub(crate) fn alive_at(&self) -> Time {
         self.liveness.alive_at()
     }
 
+    /// The work's outcome, if one is known before the session ends.
     pub(crate) fn work_end(&self) -> Option<&WorkEnd> {
         self.work_end.get()
     }
 
-    /// The committed proclaimed value.
+    /// The committed proclaimed value, in which the scheduler stores the job table.
     pub(crate) fn proclaimed(&self) -> Bytes {
         self.handle.proclaimed.borrow().clone().unwrap_or_default()
     }
 
+    /// Sets or clears the text of the condition `job_table`, and wakes the driver to publish it.
     pub(crate) fn set_job_table_problem(&self, problem: Option<String>) {
         self.running_work.set_job_table_problem(problem);
         self.send(Command::Recheck);

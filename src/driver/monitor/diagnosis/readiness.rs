@@ -1,6 +1,11 @@
 //! Computes whether a member is ready, and if not, why: see [`Unready`]. The *record* is the
 //! replicated member list. The *quarantine* is the time after a restart in which a member does not
 //! vote. A *probe* is a pre-vote that only tests whether a peer answers.
+//!
+//! A member is *ready* if it is a voter with an admitted disk in the committed record, is past its
+//! quarantine, and has seen a leader and reached a quorum at some time since its start. A *rollout*
+//! is a rolling restart that adds a group. The new group may be unable to elect until more members
+//! have restarted, so it must not make this member unready and block their restarts.
 
 use crate::driver::peers::Peers;
 use crate::event::Role;
@@ -31,6 +36,7 @@ impl Readiness {
         Readiness { is_new, ..Readiness::default() }
     }
 
+    /// Notes whether the node is an established leader, or follows a leader, after a step.
     pub(super) fn record_step(&mut self, node: &Node) {
         let leads = node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
         self.leader_seen |= leads || (node.role() == Role::Follower && node.leader().is_some());
@@ -85,10 +91,14 @@ impl Readiness {
         let lacks_group = |name: &NodeId| peers.cause_of(name) == PeerCause::NoSuchGroup;
         let config = node.config();
         self.awaits_rollout = match &node.hard_state().record {
+            // Not bootstrapped here. Begin to wait if the group is new to this disk or unknown to a
+            // peer, unless it was bootstrapped elsewhere.
             None => {
                 let is_new = self.is_new || config.members.iter().any(lacks_group);
                 self.awaits_rollout || (is_new && !exists)
             }
+            // Wait while too few voters run the group. After that, an admitted voter goes on
+            // waiting until the group is ready.
             Some(record) => {
                 let running =
                     record.members.iter().filter(|one| one.voter && !lacks_group(&one.node));
@@ -99,6 +109,7 @@ impl Readiness {
         };
     }
 
+    /// Returns the first requirement that the node does not meet, apart from the quarantine.
     fn unready_reason(
         &self,
         node: &Node,

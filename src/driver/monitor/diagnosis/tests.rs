@@ -1,4 +1,9 @@
 //! Tests of when conditions are reported, and of the messages that raise them.
+//!
+//! `Diagnosis::new(1, false)` is for a process with one group, which was not added later.
+//! `update_conditions` returns the conditions that began, ended or are due to be repeated. Its last
+//! argument is the reason why this node leads without work, if it does. An *anomaly* is an
+//! unexpected message: from another cluster, for another node, or with another timing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -186,6 +191,7 @@ fn each_kind_of_anomaly_raises_its_own_condition() {
     assert_eq!(ended, 3, "nothing more of the kind has come");
 }
 
+/// A refusal by the transport's inbox has 0 for both the start id and the timing's fingerprint.
 #[test]
 fn a_refusal_without_a_start_id_is_not_a_timing_mismatch() {
     use crate::message::ReplyBody;

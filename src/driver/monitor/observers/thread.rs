@@ -1,4 +1,8 @@
 //! The thread that runs the user's observers and trace propagator. Any that panics is dropped.
+//!
+//! The *propagator* (`observer.rs`) supplies the trace contexts that outgoing requests carry. The
+//! driver's loop must not call it. It queues an `Item` instead, or reads the `Tracing` that this
+//! thread last published for the group.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,9 +16,11 @@ use crate::types::{GroupId, TraceContext};
 /// The propagator's last reported state for a group.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Tracing {
+    /// The context of this node's newest election.
     pub(super) election: TraceContext,
     /// The propagator records nothing.
     pub(super) is_off: bool,
+    /// The trace and span ids that the next election will use, if they can be fixed in advance.
     pub(super) next_election: Option<Reservation>,
 }
 
@@ -58,6 +64,7 @@ impl ObserverThread {
         match item {
             Item::Event(event) => self.notify_all(|observer| observer.observe(&event)),
             Item::Notice(notice) => self.notify_all(|observer| observer.notice(&notice)),
+            // Gives a lease the context of the election that led to it.
             Item::SetElection(group, lease) => lease.set_election(self.publish_election(group)),
             Item::ContextQuery(query) => self.answer(query),
             Item::Refresh(group) => {
@@ -78,6 +85,7 @@ impl ObserverThread {
         });
     }
 
+    /// Sends the trace contexts that an outgoing request is waiting for.
     fn answer(&mut self, query: ContextQuery) {
         let ContextQuery { group, request, answer } = query;
         let election = self.publish_election(group);

@@ -100,7 +100,8 @@ impl Recording {
         self.report(&format!(r#""work":"failed","ran_ms":4,"failure":"error","text":"{text}""#));
     }
 
-    /// Writes two commits of the job table, the second with the attempt's outcome.
+    /// Writes one attempt of a job: two commits of the replicated job table, the second with the
+    /// outcome. Each is a summary line that stands for 12 omitted events.
     pub(crate) fn attempt(&mut self, outcome: &str) {
         for attempt in
             [String::new(), format!(r#","job":"report","attempt":1,"outcome":"{outcome}""#)]
@@ -130,6 +131,7 @@ impl Recording {
         self.sign(0);
     }
 
+    /// Writes a member's report, which the journal stores as a `run` line with extra JSON `fields`.
     pub(crate) fn report(&mut self, fields: &str) {
         self.run(&format!(r#"{fields},"term":{}"#, self.term));
     }
@@ -145,6 +147,7 @@ impl Recording {
         );
     }
 
+    /// Writes the line that stands for 20 repeated events, as of failed campaigns.
     fn repeated(&mut self) {
         self.sequence += 20;
         let (at, wall) = self.clocks();
@@ -196,7 +199,7 @@ pub(crate) fn total(text: &str, field: &str) -> usize {
     markers(text).iter().map(|marker| marker[field].as_u64().expect("a number") as usize).sum()
 }
 
-/// The number of lines before thinning.
+/// The number of lines before thinning. A marker's `lines` is the number that it replaced.
 pub(crate) fn original_lines(text: &str) -> usize {
     text.lines().count() - markers(text).len() + total(text, "lines")
 }

@@ -1,5 +1,10 @@
 //! Divides a history into *episodes*, and selects the one to explain. An episode is a gap in the
 //! work with the leader changes in it, or a fault that cost no work.
+//!
+//! The inputs come from `timeline/`. An *era* is one leadership, and a *run* one execution of the
+//! work. A *gap* is a time without work; its `before` or `after` is `None` if it reaches that end
+//! of the evidence. An *incident* is a leader change or a fault of one member. Severities rise from
+//! `Start` through `Planned`, `MemberFault` and `Fault` to `Ongoing` (`ranking.rs`).
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -37,7 +42,8 @@ pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
     let mut found: Vec<Episode<'_>> = history.gaps.iter().map(Episode::of_gap).collect();
     let mut others: Vec<Episode<'_>> = history.job_gaps.iter().map(Episode::of_gap).collect();
 
-    // In a group that runs no work, one gap would swallow every election.
+    // In a group that records neither work nor an idle leader, the whole history is one gap. Drop
+    // it, so that each election becomes an episode.
     let has_work = history.eras().iter().any(|era| !era.runs.all.is_empty());
     if !has_work
         && history.eras().iter().all(|era| era.runs.idle.is_empty())
@@ -48,6 +54,7 @@ pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
     }
 
     // A leader change joins the last gap that it overlaps. Any other incident is its own episode.
+    // Skip changes of which a journal has omitted records (`is_thinned`): one may stand for many.
     for incident in history.incidents().iter().filter(|it| !it.is_thinned(&history.members)) {
         let next =
             found.partition_point(|episode| episode.is_over && episode.until <= incident.from);
@@ -77,7 +84,8 @@ pub(crate) fn worst<'e, 'h>(episodes: &'e [Episode<'h>], now: Moment) -> Option<
         }
     }
 
-    // The handover of a deploy says more than the restarts of followers after it.
+    // Take the newest, and a mere start only if there is nothing else. An outage counts as `NEAR`
+    // (a minute) newer, so that a deploy's handover wins over the restarts of followers after it.
     episodes.iter().max_by_key(|it| {
         (
             it.severity > Severity::Start,
@@ -108,7 +116,8 @@ pub(crate) fn other_faults<'e, 'h>(
         newest.extend(episode.member().map(|member| (member, (at, episode.until))));
     }
 
-    // A report has a line for each fault of a member around its incident.
+    // Leave out a series that the report of `explained` already shows. That report includes the
+    // faults of members within `NEAR` of it.
     let is_shown = |it: &&Episode<'_>| {
         explained.is_some_and(|explained| {
             std::ptr::eq(*it, explained)
@@ -202,7 +211,9 @@ fn gap_severity(history: &History, gap: &Gap, of_incidents: Option<Severity>) ->
         return Some(if goes_on { Severity::Ongoing } else { Severity::Fault });
     }
 
-    // A leader that has just been elected, or whose work has just finished, may be about to start it.
+    // The gap's last leader is idle if it was exclusive without work for `PASSING` (2 s), reported
+    // idleness, or is drained or a witness while the gap is still open. A shorter time is no fault:
+    // the work may be about to start.
     let led = history.eras_until(gap.until).last().filter(|era| era.led_until() > gap.from);
     let is_idle = led.is_some_and(|era| {
         let since = era.exclusive.unwrap_or(era.led_until()).max(gap.from);

@@ -2,6 +2,10 @@
 //!
 //! A *sign of life* is a member's periodic status report. A run *gives up* when it gets no further
 //! attempt.
+//!
+//! A scheduled job has one *run* for each `due` time, with one or more *attempts*. A *continuous*
+//! job has no due time. Outcomes are *committed* to the replicated job table, from which the next
+//! leader continues.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,6 +47,7 @@ pub(crate) fn is_job_condition(code: &Name) -> bool {
 }
 
 impl JobProblems {
+    /// Replays a group's recorded events in time order.
     pub(crate) fn of(history: &History) -> JobProblems {
         let mut problems = JobProblems::default();
         for event in &history.events {
@@ -60,7 +65,8 @@ impl JobProblems {
             }
         }
 
-        // A continuous job records no success.
+        // A continuous job records no success. Its failure is cleared at the end of the gap (time
+        // without work) that contains it, if the work ran again after that gap.
         let gaps = history
             .job_gaps
             .iter()
@@ -77,6 +83,7 @@ impl JobProblems {
         problems
     }
 
+    /// Counts the due times that were missed, and records or clears the job's failure.
     fn add_attempt(&mut self, event: &Event, attempt: &JobAttempt) {
         if attempt.missed > 0 {
             let (count, at) = self.missed.entry(attempt.job.clone()).or_default();
@@ -89,7 +96,8 @@ impl JobProblems {
         let has_failed = match JobOutcome::of(&attempt.outcome) {
             JobOutcome::Failed | JobOutcome::TimedOut => true,
             JobOutcome::Interrupted => attempt.due.is_some(),
-            // Its own leader may have recorded more, without committing it.
+            // The leader was lost during the attempt, and committed no outcome. If it did record
+            // the attempt's failure, keep that, since it says more.
             JobOutcome::Unknown => known.as_ref().is_none_or(|known| {
                 (&known.attempt.due, known.attempt.attempt) != (&attempt.due, attempt.attempt)
             }),
@@ -123,7 +131,8 @@ impl JobProblems {
             self.conditions.entry((code.clone(), event.node().clone())).or_default();
         }
 
-        // The leader also speaks for members that died with a condition.
+        // Drop this member's conditions that it no longer lists. A leader's sign also drops those
+        // of other members, which may have died before they could report the end.
         let leads = sign.role == Role::Leader;
         let is_settled = |since: Moment| event.at.since(since) >= CONDITION_LAG;
         self.conditions.retain(|(code, node), (reported, _)| {
@@ -157,6 +166,7 @@ impl JobProblems {
 }
 
 impl Failure {
+    /// Whether a run gave up, and nothing has cleared that since.
     pub(crate) fn holds(&self) -> bool {
         self.attempt.gave_up && self.cleared.is_none()
     }

@@ -1,4 +1,9 @@
-//! Chooses the steps of `Do:`: first what is still wrong, then what prevents a repeat.
+//! Chooses the advice that `hustings why` prints after `Do:`: first what is still wrong, then what
+//! prevents a repeat.
+//!
+//! It draws on three results of `diagnosis/`. `Health` is the group's state at its last record.
+//! `Verdict` has the faults of the explained incident, the main cause first. `Surroundings` has the
+//! work that was ended by force (`dropped`), and the longest stall that cost a lease (`pause`).
 
 use std::collections::HashSet;
 
@@ -13,9 +18,11 @@ use crate::trace::explain::diagnosis::verdict::Verdict;
 
 const STEPS_MAX: usize = 3;
 
-/// Returns the advice that `hustings why` prints after `Do:`, the most urgent step first.
+/// Returns at most `STEPS_MAX` steps, the most urgent first. The advice for faults is interleaved
+/// with the rest, so that many faults do not crowd it out.
 pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) -> Vec<String> {
-    // The advice for the state covers the end of all records.
+    // Skip starts and planned changes. Also skip the fault that only says that all members' records
+    // end, since `state.advice()` covers it.
     let faults =
         verdict.all().filter(|fault| !fault.is_routine() && fault.signs != [Sign::RecordsEnd]);
     let mut faults = Vec::from_iter(faults);
@@ -23,14 +30,15 @@ pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) ->
     faults.sort_by_key(|fault| fault.cause == Cause::NoQuorum && fault.is_past);
     let mut of_faults = faults.iter().map(|fault| Finding::of(fault).advice);
 
-    // A rollout that is still under way makes this the most urgent step.
+    // Members whose application is down come first: a bad deploy may still be spreading.
     let mut steps = Vec::new();
     if !state.down.nodes().is_empty() {
         steps.push(application_advice(&state.down.nodes()));
     }
     steps.extend(of_faults.next());
 
-    // The advice for a merely unknown status is given only if there is no other.
+    // If the status is unknown but no status report is overdue (`silent_for`), its advice is vague.
+    // Give it only if there is no step yet.
     let is_vague = state.status == Status::Unknown && state.silent_for.is_none();
     if steps.is_empty() || !is_vague {
         steps.extend(state.advice());
@@ -41,7 +49,8 @@ pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) ->
     steps.extend(around.pause.map(|pause| pause_advice(pause) + "."));
     steps.extend(of_faults.next());
 
-    // A measured pause has given the advice for a lost lease, with a value.
+    // Advise on work that lost its lease only if a longer lease could have helped, and
+    // `pause_advice` has not already said so with a measured value.
     let could_tolerate = around.pause.is_none() && !verdict.causes.iter().any(is_lasting);
     let dropped = around.dropped.iter().filter(|work| could_tolerate || !work.has_lost_lease());
     steps.extend(dropped.map(|work| work.advice().to_owned()));

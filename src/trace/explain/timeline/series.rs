@@ -4,6 +4,11 @@
 //! reported progress tells them apart.
 //!
 //! Such times are *unproven*. A run's *wait* is the time from its last progress to its failure.
+//!
+//! A `Run` (`runs.rs`) is one execution of the work, and an *attempt* is a run within a series.
+//! `progress` has the times of its first and last reported progress, and `waited` its wait, if that
+//! was recorded. For example, if each retry fails after 5 s, the last 5 s before the first failure
+//! are unproven, as are the retries and the first 5 s of the run that recovers.
 
 use std::time::Duration;
 
@@ -14,7 +19,8 @@ use super::runs::{End, Run};
 pub(crate) const PAIR_WITHIN: Duration = Duration::from_secs(15);
 /// Replaces `PAIR_WITHIN` in a series of three or more failures.
 pub(crate) const STREAK_WITHIN: Duration = Duration::from_secs(600);
-/// Replaces it if an attempt repeats an error without progress. Linux gives up a connect by then.
+/// Replaces `PAIR_WITHIN` if an attempt repeats an error without progress. Linux gives up a connect
+/// by then.
 const ATTEMPT_MAX: Duration = Duration::from_secs(150);
 /// The time that an attempt may take to start, before it waits.
 const START_MAX: Duration = Duration::from_secs(1);
@@ -78,7 +84,9 @@ impl Unproven<'_> {
             return;
         }
 
-        // The attempts show how long the work can wait before it fails. The first may have worked for long.
+        // Estimate the wait as the longest among the attempts. The first run may have worked for
+        // long before it failed, so it counts only if its wait was recorded, or follows from
+        // progress reports. `is_work` excludes starts that failed within a second.
         let has_own_wait = series[0].waited.is_some()
             || self.proof == Proof::Reports
                 && (series[0].progress.is_some() || series[0].lasted() <= ATTEMPT_MAX);
@@ -97,13 +105,15 @@ impl Unproven<'_> {
             }
         }
 
-        // Another stall would have been recorded.
+        // For the recovery, ignore the waits of stalled runs: if the next run had stalled too, that
+        // would have been recorded.
         let errors = attempts.filter(|run| run.end != End::Stalled);
         self.add_recovery(last, errors.map(|run| wait_of(run)).max().unwrap_or_default());
     }
 
-    /// The trouble began after the last progress, and up to `wait` before a run's end. If that leaves
-    /// nothing of the run, it may have begun in the one before, which a restart cut short.
+    /// Adds the unproven time before the first failure: up to `wait`, but not before the run's last
+    /// progress. If that covers nearly the whole run, the fault may have begun in the run before,
+    /// which a restart cut short, so that one is treated likewise.
     fn add_onset(&mut self, first: usize, wait: Duration) {
         for run in self.runs[..=first].iter().rev().take_while(|run| run.end != End::Finished) {
             let onset = run.until.before(wait).max(last_progress(run));

@@ -3,6 +3,10 @@
 //!
 //! Non-members have the same limits as with gRPC. Reading pauses while a client is at its request
 //! limit or does not read its replies.
+//!
+//! Frames are the members' compact alternative to gRPC. `Session` (`server.rs`) authenticates
+//! requests and leads to the driver's inbox. `Client` (`client.rs`) enforces the limits: a *permit*
+//! counts a request or some bytes against them until it is dropped.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -68,6 +72,7 @@ struct FrameServer {
     encoder: Encoder<Reply>,
     /// The trace context of the next request.
     context: TraceContext,
+    /// The addresses of members that were added at run time. They apply to all later requests.
     added_peers: Option<Arc<str>>,
     /// The reason for the change of leader that the next request announces.
     handover: Option<HandoverNote>,
@@ -119,7 +124,9 @@ impl FrameServer {
         Ok(())
     }
 
-    /// Sends `WELCOME` once the client is identified as a member.
+    /// Sends `WELCOME` once the client is identified as a member. Both ends may then use all
+    /// *slots*. A slot caches one group's last heartbeat or reply, so that the next can be a short
+    /// `REPEAT` frame (`frames/repeats.rs`).
     fn welcome(&mut self) {
         self.client.identify_by_address();
         if self.decoder.slots_max < SLOTS_MAX && self.client.is_member() {
@@ -169,6 +176,8 @@ impl FrameServer {
         Ok(())
     }
 
+    /// Authenticates a request, and queues it for the driver. `call` is the number that its reply
+    /// must carry.
     fn receive(&mut self, call: u64, request: Result<Request, WireError>) -> Result<(), Status> {
         // Take these before anything can fail, so that they never apply to a later request.
         let context = std::mem::take(&mut self.context);
@@ -183,6 +192,8 @@ impl FrameServer {
         Ok(())
     }
 
+    /// Encodes the replies that are ready. Refusals such as `NotAMember` and `Overloaded` are
+    /// rate-limited (`may_reply_now`); those over the limit wait for `REFUSAL_DELAY`.
     fn write_answers(&mut self, context: &mut Context<'_>) {
         while !self.is_full()
             && let Poll::Ready(Some((call, reply))) = self.answers.poll_recv(context)

@@ -3,6 +3,9 @@
 //! The number is in milliseconds, and is erased at a clean exit. A member that finds one waits that
 //! long before it grants a lease. There are two copies, because either directory may be replaced at
 //! a restart: one in the socket's lock file, and one in the data directory.
+//!
+//! A *client* is an application process that asks `hustings run` for leadership over a Unix socket.
+//! It acts as leader until its lease expires, so without the wait two clients could lead at once.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -93,7 +96,8 @@ impl LeaseRecord {
         Ok(())
     }
 
-    /// Empties the files. Call it once all leases of this process have ended.
+    /// Empties the files. Call it once all leases of this process have ended. Does nothing while a
+    /// lease of the previous process may still run.
     pub(super) fn clear(&mut self) {
         if self.free_at.has_passed() {
             for file in self.data_file.iter().chain([&self.lock_file]) {

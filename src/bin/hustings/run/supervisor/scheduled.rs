@@ -1,4 +1,9 @@
 //! `hustings run --schedule`: runs the command once for each attempt that the scheduler hands out.
+//!
+//! A *run* is one due time of the schedule, and may take several *attempts*. There are three kinds
+//! of outcome: `Ending` says how the command's process ended, `jobs::Ending` tells the scheduler
+//! about one attempt, and `WorkEnd` tells the elector about the whole work of this leadership.
+//! `attempt.lead` is a child of `lead` that is also lost if only the attempt is cancelled.
 
 use std::time::Duration;
 
@@ -29,6 +34,7 @@ impl Supervisor {
 
         let run_attempts = async {
             let mut end = WorkEnd::Stopped;
+            // `idle` handles signals while it waits, and returns `None` on shutdown.
             while let Some(attempt) = self.idle(attempts.recv()).await.flatten() {
                 end = self.run_attempt(elector, member, lead, attempt).await;
             }
@@ -43,7 +49,8 @@ impl Supervisor {
             end
         };
 
-        // Waiting for a due time is no stall. Each attempt is timed separately.
+        // Waiting for a due time is no stall, so `Excused` keeps restarting the leadership's
+        // `work_timeout`. Each attempt is timed separately.
         let excuse_waiting = async {
             loop {
                 lead.report_work(WorkEvent::Excused);
@@ -73,6 +80,8 @@ impl Supervisor {
         launch.environment.push(("HUSTINGS_ATTEMPT".into(), attempt.number.to_string().into()));
 
         let ending = self.runner.run(elector, lead, Purpose::Run(&attempt.lead), launch).await;
+        // A service manager may have signalled this process too. That begins the shutdown, and is
+        // no failure of the command.
         if let Ending::Signaled(signal) = ending {
             self.notice_shared_signal(elector, signal).await;
         }
@@ -94,8 +103,9 @@ impl Supervisor {
             }
             Ending::Stopped | Ending::Killed if attempt.lead.is_valid() => {
                 drop(attempt);
-                // If the drain limit stopped the run, the member's own limit is about to pass. Only
-                // then is the work recorded as dropped for that reason.
+                // The run may have been stopped at its drain limit. The elector's limit is
+                // `RUN_CLEANUP` longer. Wait for it, so that the elector records the work as
+                // dropped at the drain limit.
                 let _ = timeout(RUN_CLEANUP, lead.lease_lost()).await;
                 return if lead.holds_lease() { WorkEnd::Stopped } else { WorkEnd::Killed };
             }

@@ -1,4 +1,8 @@
 //! Tests of `hustings watch --tui` with fabricated member statuses.
+//!
+//! A `Survey` is the result of one poll of all members. `drawn` renders the view as lines of text.
+//! `attempt(term, error)` is a survey in which the work runs in `term`, and has failed in each
+//! earlier one.
 
 use hustings::message::CallError;
 use hustings::status::Status;
@@ -103,6 +107,7 @@ fn members_their_leader_and_their_elections_are_shown() {
 fn an_admin_command_is_sent_only_after_confirmation() {
     let (mut view, _updates, mut request_rx) = view();
     view.apply_survey(survey_of("b", 4));
+    // A digit selects a member, `t` asks to transfer, `r` asks to resign, and only `y` confirms.
     for (keys, order) in [
         ("1ty", Some(Order::Transfer { to: Some(name("a")) })),
         ("2ty", Some(Order::Transfer { to: None })),
@@ -143,7 +148,8 @@ fn without_replies_the_error_is_shown_and_no_command_is_sent() {
     assert!(request_rx.try_recv().is_err());
 }
 
-/// Polls once a second, and returns the lane of the work.
+/// Applies one survey a second, and returns the work's timeline: `█` running, `▒` retrying, `x`
+/// failing, `_` no work, `?` unknown.
 fn work_lane(view: &mut LiveView, surveys: impl IntoIterator<Item = Survey>) -> String {
     for survey in surveys {
         view.apply_survey(survey);
