@@ -1,4 +1,7 @@
 //! One warning for each mistake in an application's set-up that loses agent spans.
+//!
+//! Agent spans are `tracing` spans, which reach OpenTelemetry only through a
+//! `tracing-opentelemetry` *layer* of the matching version in the application's subscriber.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,12 +16,16 @@ use crate::telemetry::{OPENTELEMETRY_VERSION, has_batch_processor};
 /// Sets the first attribute of a new span, and warns if OpenTelemetry is in use but does not get it.
 pub(super) fn set_first(span: &Span, key: &'static str, value: &str) {
     static CHECKED: AtomicBool = AtomicBool::new(false);
-    // The layer does not say whether it has kept an attribute, but a kept value is shared.
+    // The layer does not say whether it has kept an attribute. If it has, it holds a clone of this
+    // `Arc`, which the reference count shows.
     let value: Arc<str> = value.into();
     span.set_attribute(key, StringValue::from(Arc::clone(&value)));
     if Arc::strong_count(&value) > 1 || !is_first(&CHECKED) {
         return;
     }
+
+    // With a layer, a filter must have hidden the span. Without one, warn only if the export thread
+    // of some OpenTelemetry SDK is running: otherwise the application may want no traces.
     if has_layer(span) {
         tracing::warn!(
             name: "agent.telemetry.spans_filtered",
@@ -74,6 +81,7 @@ fn is_first(checked: &AtomicBool) -> bool {
 
 /// Whether the subscriber has an OpenTelemetry layer. `span` is one that no such layer records.
 fn has_layer(span: &Span) -> bool {
+    // `set_parent` is called only for its error, which tells whether it found the layer.
     let ask = |span: &Span| {
         let answer = span.set_parent(Context::new());
         !matches!(answer, Err(SetParentError::LayerNotFound | SetParentError::SpanDisabled))

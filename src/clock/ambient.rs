@@ -1,5 +1,8 @@
 //! The clocks of the test clusters that were started on this thread. A thread-local is enough,
 //! because tokio pauses time only on a single-threaded runtime.
+//!
+//! Objects that belong to no member, such as a gate for fenced writes, get simulated time from here
+//! through `Clock::ambient` in `clock.rs`.
 
 use std::cell::RefCell;
 use std::sync::{Arc, Weak};

@@ -33,7 +33,7 @@ impl Timer {
         Timer::Sleep
     }
 
-    /// Returns at `at` or soon after. Cancel-safe.
+    /// Returns at `at` or soon after. The fallback returns after `SLEEP_MAX` at most. Cancel-safe.
     pub(crate) async fn until(&mut self, at: Time) {
         #[cfg(feature = "testing")]
         if let Timer::Simulated(simulated) = self {
@@ -95,7 +95,8 @@ mod descriptor {
 
         pub(super) async fn until(&mut self, at: Time) -> io::Result<()> {
             while clock::now() < at {
-                // Rearm for a later deadline too: a needless wake-up costs a hundred times more.
+                // Rearm even if the deadline has only moved later: letting the old one wake the
+                // thread costs a hundred times more than this call.
                 if self.armed != Some(at) {
                     arm(self.fd.as_fd(), at)?;
                     self.armed = Some(at);

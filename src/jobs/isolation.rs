@@ -1,5 +1,8 @@
 //! Keeps a job that kills its process from using up the attempts of the others. Nobody knows which
 //! job caused a crash, so every job that it interrupted is a *suspect*, and suspects take turns.
+//!
+//! A *scheduled* job has a *run* for each due time, with at most `Spec::attempts` attempts. A
+//! *continuous* job has no schedule, and no last attempt.
 
 use std::time::Duration;
 
@@ -23,15 +26,20 @@ enum Suspicion {
     Continuous,
     /// A scheduled run was interrupted.
     Once,
-    /// It had been unsuccessful before, too. This outlasts a run that gives up.
+    /// A scheduled run was interrupted, and the job's attempt before that was unsuccessful too.
+    /// This also applies to the next run, if the interrupted one has given up.
     Repeated,
 }
 
 impl Risk {
+    /// Assesses a job from its declaration, and its `entry` in the replicated `job_table.rs`.
     pub(super) fn of(spec: &Spec, entry: &Entry) -> Risk {
         let is_scheduled = spec.schedule.is_some();
+        // A run is unfinished until it succeeds or gives up.
         let is_retry = entry.unfinished().is_some();
 
+        // A crash leaves one of these two outcomes. `failures` counts the unsuccessful attempts in
+        // a row.
         let suspicion = if !matches!(entry.outcome, Some(Outcome::Unknown | Outcome::Interrupted)) {
             Suspicion::None
         } else if !is_scheduled {
@@ -51,14 +59,18 @@ impl Risk {
     /// Whether this attempt must wait for another, which has run for `elapsed`.
     pub(super) fn waits_for(self, running: Risk, elapsed: Duration) -> bool {
         let has_turn = elapsed < TURN_MAX;
+
+        // Two scheduled suspects do not overlap, so that the next crash hits only one. If either
+        // has no attempt to spare, the wait outlasts `TURN_MAX`.
         if self.suspicion >= Suspicion::Once && running.suspicion >= Suspicion::Once {
             return has_turn || self.is_last_attempt || running.is_last_attempt;
         }
         has_turn && (self.avoids(running) || running.avoids(self))
     }
 
-    /// After repeated crashes, a job may be the victim of a continuous one, or may cost another its
-    /// last attempt.
+    /// Whether this job has crashed repeatedly, and so must not overlap with `other`: an
+    /// interrupted continuous job may be the real cause, and a last attempt would be lost in the
+    /// next crash.
     fn avoids(self, other: Risk) -> bool {
         self.suspicion == Suspicion::Repeated
             && (other.suspicion == Suspicion::Continuous || other.is_last_attempt)

@@ -1,4 +1,8 @@
 //! Runs each attempt of a Rust job as a task, so that a busy or panicking job leaves the others alone.
+//!
+//! `scheduler.rs` decides when an attempt starts. Each attempt has its own `Leadership`, which
+//! shares the member's lease but can be cancelled alone. A *continuous* job has no schedule, and so
+//! no `due` time. A job *gives up* by returning the error `GiveUp`.
 
 use std::any::Any;
 use std::future::pending;
@@ -44,12 +48,14 @@ pub(super) async fn run(jobs: Jobs, lead: Leadership) -> Result<(), BoxError> {
         (Err(_), Err(failure)) => failure.to_string().into(),
         (Err(_), Ok(())) => return Ok(()),
     };
-    // A handle from `campaign` that is only dropped would count as finished work.
+    // Report the failure explicitly: a `lead` from `Elector::campaign` that is only dropped would
+    // count as finished work.
     lead.fail(&error);
     Err(error)
 }
 
-/// Keeps the wait for a due time from counting as a stall. Each attempt is timed separately.
+/// Keeps restarting the scheduler's `work_timeout`, so that its wait for a due time does not count
+/// as a stall. Each attempt is timed separately. Never returns.
 async fn excuse_waiting<T>(lead: &Leadership) -> T {
     let limit = lead.session.timeout.map_or(Duration::MAX, |(limit, _)| limit);
     let interval = (limit / 4).min(PROGRESS_INTERVAL_MAX);
@@ -70,6 +76,8 @@ async fn run_attempt(work: Work, attempt: Attempt, fatal: UnboundedSender<BoxErr
 
     let run = Run { due: attempt.due.unwrap_or(WallTime(0)).into(), attempt: attempt.number };
     let job = attempt.span.instrument(async { work(lead.clone(), run).await });
+
+    // `drive` (`elector/work.rs`) polls the job, and drops it when the lease expires.
     let outcome = tokio::select! {
         biased;
         () = cancelled(&lead) => Ok(Outcome::Dropped(LossCause::WorkEnded)),
@@ -77,6 +85,7 @@ async fn run_attempt(work: Work, attempt: Attempt, fatal: UnboundedSender<BoxErr
     };
 
     let ending = match outcome {
+        // The job may have reported a failure through its `Leadership`, and still returned `Ok`.
         Ok(Outcome::Returned(Ok(()))) => match lead.session.work_end() {
             Some(WorkEnd::Failed(failure)) => Ending::Failed(failure.clone()),
             _ => Ending::Returned,
@@ -102,6 +111,7 @@ async fn run_attempt(work: Work, attempt: Attempt, fatal: UnboundedSender<BoxErr
 
 /// Completes when the scheduler cancels the attempt. If the lease ends, `drive` drops the job.
 async fn cancelled(lead: &Leadership) {
+    // This wakes in both cases. Only a real end of the lease is recorded in the shared `lease`.
     lead.lease_lost().await;
     if lead.session.lease.loss().is_some() {
         pending::<()>().await;

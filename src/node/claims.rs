@@ -96,6 +96,8 @@ impl Claims {
             common.alarm(Alarm::ForeignRecord, Some(claim.by.clone()));
         }
 
+        // A pre-vote names the next term, and changes no state. `last: None` is behind every
+        // record, so the member refuses, and attaches its own record.
         let Some(term) = common.hard.term.next() else { return };
         let first = common.next_request.0;
         for node in common.others() {
@@ -167,7 +169,8 @@ impl Claims {
 }
 
 impl Common {
-    /// Whether the record lists `node` or, before there is a record, the configuration does.
+    /// Whether the record lists `node`. Before there is a record, the configured members count, and
+    /// the `unlisted` nodes: others from which this node accepts its first record.
     pub(super) fn is_known_member(&self, node: &NodeId) -> bool {
         match &self.hard.record {
             Some(record) => record.member(node).is_some(),

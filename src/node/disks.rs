@@ -1,6 +1,9 @@
 //! Disk admission (D2 in `src/properties.md`). A member is a node *and* a disk. A wiped disk has
 //! lost its votes, so it is *amnesiac*: it does not count until a committed record (the single
 //! replicated log entry, which holds the membership) names its new id.
+//!
+//! `hard` is the state in memory, and `storage.durable` what is known to be on disk. Admission sets
+//! `votes_above`, the term above which the disk may vote, and takes effect once that is durable.
 
 use std::sync::Arc;
 
@@ -12,6 +15,7 @@ impl Common {
     /// Whether this disk may not vote yet (D2), or no longer: a later process has used it (D1).
     pub(super) fn is_amnesiac(&self) -> bool {
         let durable = &self.storage.durable;
+        // The node has taken a new disk id (`starts.rs`), which is not stored yet.
         let replaced = durable.disk != self.hard.disk;
         durable.votes_above.is_none() || replaced || self.newer_start.known_since.is_some()
     }

@@ -35,6 +35,7 @@ impl Common {
     /// Grants the request as soon as everything that was decided so far is durable (S3, S12).
     /// `promised` is the length of the lease grant to report, and is zero for a vote.
     pub(super) fn grant_when_durable(&mut self, request: PendingRequest, promised: Duration) {
+        // The write that covers all changes so far. It may have finished, or not have started yet.
         let needs = self.storage.covering_write();
 
         // A sender has one open request of each kind, so it has abandoned any older one.
@@ -71,6 +72,7 @@ impl Common {
         }
     }
 
+    /// Asks the driver to store the current state. `afresh` marks a reset.
     fn start_write(&mut self, causes: Vec<PersistCause>, afresh: bool) {
         self.storage.started.0 += 1;
         let write = self.storage.started;
@@ -99,6 +101,7 @@ impl Common {
             return false;
         };
 
+        // The new disk id is durable, so messages may carry it. The disk must be admitted again.
         if cause == ResetCause::NewDisk {
             self.refresh_identity();
             self.warn_if_not_voting();

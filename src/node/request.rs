@@ -6,15 +6,18 @@ use crate::event::CallId;
 use crate::message::{Identity, Instance, Request, RequestId, RequestKind};
 use crate::types::{Term, Time};
 
+/// A request that has not been answered yet. It may be held until a disk write has finished.
 #[derive(Debug, Clone)]
 pub(super) struct PendingRequest {
+    /// The local driver's id for the request, by which it routes the reply.
     pub(super) call: CallId,
+    /// The sender's id for the request, which the reply repeats.
     pub(super) id: RequestId,
     pub(super) from: Arc<Identity>,
     pub(super) kind: RequestKind,
     pub(super) term: Term,
     pub(super) received: Time,
-    /// The request had an event, so the reply gets one too.
+    /// An event was emitted for the request's arrival, so one is emitted for the reply too.
     pub(super) announced: bool,
     /// The sender is a member, so the reply may reveal this node's full identity and term.
     pub(super) from_member: bool,
@@ -34,6 +37,7 @@ impl PendingRequest {
         }
     }
 
+    /// The sending process, as distinct from other starts of the same node.
     pub(super) fn sender(&self) -> Instance {
         self.from.instance()
     }

@@ -1,5 +1,9 @@
 //! Parses what members report in journal lines and spans: periodic status (signs of life), lost
 //! peers, the outcome of leader-only work, and conditions (lasting problems).
+//!
+//! `of_line` reads a journal's JSON line, as `observer/journal/report.rs` writes it, and `of_span`
+//! an exported span. Both give the same `Fact` (`fact.rs`), or `None` if the kind is unknown or a
+//! required field is missing. `Names` interns strings.
 
 use std::time::Duration;
 
@@ -9,7 +13,8 @@ use super::name::{Name, Names};
 use super::span::Span;
 use super::value::Fields;
 
-/// Parses the member's state from a report line, which omits default values.
+/// Parses the member's role, leader and vote from a report line. A sign of life has the role under
+/// `alive`. A leader does not name itself, and `vote` is omitted if it went to the leader.
 pub(super) fn state(line: &Fields<'_>, node: &Name, names: &mut Names) -> Option<State> {
     let role = Role::of(line.text("alive").or_else(|| line.text("role"))?)?;
     let mut name = |key| Some(names.get(line.text(key)?));
@@ -83,6 +88,8 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
     })))
 }
 
+/// Parses how long ago the work first and last reported progress, and a socket client last renewed
+/// its lease.
 fn progress_of_line(line: &Fields<'_>) -> Progress {
     let times = line.list("ago_ms");
     let ago = |index: usize| times.get(index)?.number().map(duration_of_millis);
@@ -94,6 +101,7 @@ fn duration_of_millis(millis: u64) -> Duration {
     Duration::from_millis(millis.min(1 << 42))
 }
 
+/// Parses the outcome of one attempt of a job.
 pub(super) fn attempt_of_line(line: &Fields<'_>, names: &mut Names) -> Option<Fact> {
     Some(Fact::JobAttempt(Box::new(JobAttempt {
         job: names.get(line.text("job")?),
@@ -207,6 +215,8 @@ fn attempt_of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
     })))
 }
 
+/// Builds the fact that a condition `holds` or has ended. `peers` has words of the form
+/// `NODE=CAUSE`.
 fn condition(
     condition: Name,
     holds: bool,
@@ -219,7 +229,9 @@ fn condition(
     Some(Fact::Condition { condition, holds, peers, text: text?.into() })
 }
 
-/// `b=140 c=silent d=non_voter,ok e`: a number is a round trip in microseconds.
+/// Parses a list such as `b=140 c=silent d=non_voter,ok e`. A number is a round trip in
+/// microseconds and, like `ok`, shows contact. Any other word but `non_voter` is the cause of lost
+/// contact. With a bare name, contact is unknown.
 fn peers(text: &str, names: &mut Names) -> Vec<Peer> {
     let peer = |word: &str| {
         let (node, known) = word.split_once('=').unwrap_or((word, ""));

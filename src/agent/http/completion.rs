@@ -1,4 +1,8 @@
 //! A future that runs to its end even if its caller stops waiting.
+//!
+//! An HTTP server drops a request's future when the client disconnects. A fenced handler, or the
+//! saving of a fencing token, must not be dropped halfway: its write could still land after the
+//! next one.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

@@ -3,6 +3,10 @@
 //!
 //! The *window* is the time from `--since` to `--until`. A *corrected* time has its member's clock
 //! skew removed. *Notes* are the agents' plans, events, worker states and lost work.
+//!
+//! Each reading method makes one `Scan` (`input/scan.rs`) over all inputs: `subjects` are its
+//! searches of the *backends* (Jaeger and Tempo), and `selected` counts the records that passed the
+//! filters. `collect` (`input/corrected.rs`) scans into `Histories`, the timelines of the groups.
 
 mod agents;
 mod corrected;
@@ -165,8 +169,8 @@ impl Input {
         self.stores.read_acts(self.range()?, &mut scan.reader, &mut note)?;
         let (mut acts, mut notes) = scan.reader.take_acts_and_notes();
 
-        // Do not filter by group: a request that no leader accepted names none, and the commands
-        // assign it.
+        // Filter agent spans by time only. A request that no leader accepted names no group, and
+        // the calling command assigns it to one.
         let mut period = Selection::new(self.window_of_acts(None)?, None, None);
         period.retain(&mut acts);
         period.retain_notes(&mut notes);
@@ -306,7 +310,9 @@ impl Input {
         let parse = |flag: &str, text: &str, base: Moment| {
             Moment::parse(text, base).map_err(|reason| format!("{flag} {reason}"))
         };
-        // A bare time of day refers to the day of the newest record, as with --at.
+        // `base` is the moment against which a text is parsed: now, except that a bare time of day
+        // refers to the day of the newest record, as with `--at`. Finding that takes an extra pass
+        // over the files, so it is done only on demand.
         let members_now = self.times.corrected_now.get().copied().or(self.live()?.borrow().now());
         let now = members_now.unwrap_or_else(now);
         let newest = OnceCell::new();

@@ -1,4 +1,7 @@
 //! Records the previous leader and the gap until this leader's work began, for telemetry.
+//!
+//! Each leadership has one `Takeover`. The module `agent` reads it when the leader resumes a *task*
+//! (an AI agent's request, made of *steps*), to record how long that task waited for a leader.
 
 use std::collections::HashSet;
 use std::sync::{Mutex, OnceLock};
@@ -28,7 +31,8 @@ pub(crate) struct Takeover {
     /// Hashes of the agent tasks (feature `agent`) that this leader took over from a former one.
     #[cfg_attr(not(feature = "agent"), allow(dead_code, reason = "only tasks read it"))]
     tasks: Mutex<HashSet<u64>>,
-    /// Read-locked by each stored attempt of a task's step, and write-locked by one that runs alone.
+    /// Lets one step of a task run alone: its attempt takes the write lock, and the other attempts
+    /// that are stored take the read lock.
     #[cfg(feature = "agent")]
     pub(crate) running_steps: std::panic::AssertUnwindSafe<tokio::sync::RwLock<()>>,
 }
@@ -38,6 +42,7 @@ impl Takeover {
     pub(crate) fn observe(&self, events: &[Event], had_leader_at_start: bool) {
         for event in events {
             let EventKind::Established { leaderless, lost, .. } = &event.kind else { continue };
+            // `lost` is the previous leader, and `leaderless` the time since it was last heard.
             let _ = self.predecessor.set(match lost.clone().zip(*leaderless) {
                 Some((lost, gap)) => Predecessor::Heard { lost, until: event.at.before(gap) },
                 None if had_leader_at_start => Predecessor::Unheard,
@@ -50,10 +55,11 @@ impl Takeover {
         self.work_began.get_or_init(|| (now, crate::clock::wall()));
     }
 
-    /// Returns true the first time that it is called for a task.
+    /// Returns true the first time that it is called for a task, so that its wait is recorded once.
     #[cfg(feature = "agent")]
     pub(crate) fn is_first_for(&self, task: impl std::hash::Hash) -> bool {
-        // Only tasks from before the leadership get here, unless their age is unknown.
+        // Bounds the memory. The set normally stops growing, as only tasks from before the
+        // leadership get here, but tasks of unknown age do too.
         const TASKS_MAX: usize = 1 << 21;
 
         let mut tasks = self.tasks.lock().unwrap_or_else(std::sync::PoisonError::into_inner);

@@ -2,6 +2,9 @@
 //!
 //! One thread per process waits for the next lease to end. A blocked or dead driver renews none, so
 //! the last published end applies. A renewed lease is checked about once per lease length.
+//!
+//! This file only schedules the checks. `Session` (`session.rs`) implements `Watched`, and stops
+//! the work in its `check`. `Alarm` (`clock/alarm.rs`) is a blocking timer that any thread may set.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,5 +1,8 @@
 //! Logs the length of a stall that cost a lease, and the pause tolerance that would cover it.
 //! `trace/explain/diagnosis/pauses.rs` derives the same tolerance for `why` and `stats`.
+//!
+//! A lease lapses either because this process stalled, or because no quorum answered. The first is
+//! logged at the lapse. The second is logged once there is a leader again, which gives its length.
 
 use std::time::Duration;
 
@@ -57,14 +60,16 @@ impl Stalls {
         })
     }
 
-    /// If this process stalled, returns a description and the stall's maximum length.
+    /// Records the first lapse of a term. If this process stalled, returns a description and the
+    /// stall's maximum length. Otherwise starts to time the quorum's silence.
     fn record_lapse(&mut self, now: Time, node: &Node, term: Term) -> Option<(String, Duration)> {
         if self.lapsed.replace(term) == Some(term) {
             return None;
         }
 
-        // Journals have the election timeout, but not each adaptive change of it, nor the rest of
-        // the timing. Bounds that need no more than that are the same in `why` and `stats`.
+        // Estimate the lease and the heartbeat interval from the election timeout alone, and use at
+        // least the default one. `hustings why` and `stats` must give the same advice from a
+        // journal, which has neither the other timings nor each adaptive change.
         let timeout =
             node.timing().election_timeout_min.max(Timing::default().election_timeout_min);
         let interval = timeout / 3;

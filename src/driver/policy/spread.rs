@@ -1,4 +1,10 @@
-//! The driver's part in spreading the leaders of a member's groups. `elector::groups` moves them.
+//! Makes the groups of a cluster prefer different leaders, so that no member leads them all.
+//!
+//! Each group orders the members differently, and a member's *place* is its position in that order.
+//! The place is its turn in the group's first election. It also gives an *offset*,
+//! `members - 1 - place`, which `spread_priorities` in `elector/groups.rs` adds to the member's
+//! configured *priority*. A higher priority is preferred as a successor, so place 0 is the
+//! favorite.
 
 use crate::config::Config;
 use crate::driver::peers::{PeerHistory, members};
@@ -6,12 +12,15 @@ use crate::node::Node;
 use crate::observer::CollectiveState;
 use crate::types::GroupId;
 
-/// One group's knowledge of the members, for deciding where the group may move.
+/// One group's view of the members, from which `elector/groups/` decides where its leadership may
+/// move.
 #[derive(Debug)]
 pub(crate) struct GroupReport {
+    /// The leader and each member's state, as this member last saw them.
     pub(crate) state: CollectiveState,
+    /// Each other member's priority, recent work failure and last restart.
     pub(crate) peers: Vec<PeerHistory>,
-    /// This member's priority in the group.
+    /// This member's priority in the group, including its offset.
     pub(crate) priority: u8,
     /// See [`offset_max`].
     pub(crate) offset_max: usize,
@@ -19,8 +28,12 @@ pub(crate) struct GroupReport {
     pub(crate) was_moved_by_user: bool,
 }
 
-/// Returns the most that `start_groups` has added to any member's priority in this group.
+/// Returns the largest offset that a member's priority may include. Peers report only the sum, so
+/// failback and the balancer take only a larger difference as the user's preference.
 pub(crate) fn offset_max(node: &Node) -> usize {
+    // Each member derived its offset from the list that it was started with. After an addition,
+    // that can be as long as the current membership, and after a removal as long as the list
+    // configured here.
     members(node).count().max(node.config().members.len()).saturating_sub(1)
 }
 

@@ -39,6 +39,7 @@ impl Driver {
         let observers = Observers::start(setup.observers, setup.propagator, names, gauges, &clock)
             .map_err(|error| StartError::from_spawn_error(&error))?;
 
+        // The rule derives a node's address from its name.
         let has_rule = setup.rule.is_some();
         let mut addresses = Addresses::new(configs[0].node.clone(), setup.addresses, setup.rule);
         let is_drained = storage.load_drained()?;
@@ -84,6 +85,9 @@ impl Driver {
 
         let has_records = states.iter().any(|state| state.record.is_some());
         let places = spread::places(&configs);
+
+        // A custom transport may deliver requests already. Do not check them against the groups
+        // until all are registered.
         driver.io.inbox.admission().set_starting(true);
         for ((config, state), place) in configs.into_iter().zip(states).zip(places) {
             let is_new = has_records && state.record.is_none();
@@ -102,8 +106,9 @@ impl Driver {
         Ok(driver)
     }
 
-    /// Creates a group's core, and executes its first output. For `is_new`, see [`Group::new`].
-    /// `place` is this member's turn in the group's first election.
+    /// Creates a group's core, and executes its first output. `is_new` means that the disk has
+    /// records of other groups, but none of this one. `place` is this member's turn in the group's
+    /// first election, which differs between groups to spread their leaders (`policy/spread.rs`).
     fn add_group(
         &mut self,
         config: Config,
@@ -115,9 +120,11 @@ impl Driver {
         let index = self.groups.len();
         let io = &mut self.io;
         let now = io.clock.now();
+        // The loop may be this late before the health check counts it as stalled.
         io.inbox.condition().allow(config.timing.election_timeout_max);
         self.by_name.insert(config.group.clone(), index);
 
+        // The core must not bootstrap a cluster until `policy/bootstrap.rs` consents.
         let mut node = Node::without_consent(config, state, io.clock.random(), now, &mut io.out);
         if setup.groups > 1 {
             node.set_first_place(place);
@@ -140,6 +147,7 @@ impl Driver {
         });
     }
 
+    /// Returns the handle through which an `Elector` sends commands to `group` and reads its state.
     pub(super) fn handle(&self, group: &Group) -> Handle {
         let published = group.published();
         Handle {
@@ -158,6 +166,7 @@ impl Driver {
             ended: self.ended[group.index].clone(),
             gauges: group.heartbeats.gauges().clone(),
             is_drained: self.is_drained.clone(),
+            // Terms begin at `fence_floor`, so only a higher one shows an election.
             is_first_start: group.node.term().0 <= group.node.config().fence_floor,
         }
     }

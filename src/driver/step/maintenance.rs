@@ -1,5 +1,9 @@
 //! Starts the automatic leadership transfers: after failed work, back to a member of higher
 //! priority (*failback*), and from a member on *standby* (drained or a witness: it runs no work).
+//!
+//! The state and the choices are in `driver/policy/`: `succession.rs` ranks the successors,
+//! `lifecycle.rs` has the *backoff* (the wait before failed work runs again), and `maintenance.rs`
+//! times the transfers. `Err(HasLeft)` means that the group has stopped for good.
 
 use super::{GroupMut, HasLeft};
 use crate::driver::error::LossCause;
@@ -15,6 +19,7 @@ use crate::types::NodeId;
 const RETRY_AFTER: u32 = 4;
 
 impl GroupMut<'_> {
+    /// Drains this member or ends its drain. A drained leader may then try a transfer at once.
     pub(in crate::driver) fn change_drained(&mut self, drained: bool) -> Result<(), HasLeft> {
         self.group.set_drained(drained);
         self.group.maintenance.handed_over = None;
@@ -25,6 +30,7 @@ impl GroupMut<'_> {
 
     /// Begins the most urgent transfer that is due, if any.
     pub(super) fn drive_maintenance(&mut self) -> Result<(), HasLeft> {
+        // A requested transfer (`transfer.rs`) comes before the automatic ones.
         self.drive_transfer()?;
         if self.group.has_unhandled_failure() {
             return self.hand_over_after_failure();
@@ -71,8 +77,11 @@ impl GroupMut<'_> {
         self.step(Input::Tick)
     }
 
+    /// Returns the member that should try the work next, which is this one if no other can.
     pub(super) fn successor_after_failure(&self) -> Option<NodeId> {
         let Group { node, peers, maintenance, .. } = &*self.group;
+        // Priorities count only if no other member's failure is known in this term. Otherwise the
+        // top two members would pass the work back and forth.
         let is_first_failure = maintenance.failure_seen_in != Some(node.term());
         succession::after_failure(node, peers, is_first_failure)
     }
@@ -109,22 +118,25 @@ impl GroupMut<'_> {
         }
     }
 
-    /// Returns a successor, which may be on standby too, for a leader that reaches no member that
-    /// can work. An unreachable voter might work, but cannot be elected while this leader's
-    /// followers refuse it their votes. Another leader may reach it, so this prefers the member
-    /// that has reported its campaign (the `notifier`).
+    /// Returns a successor, possibly on standby too, for a leader that reaches no member that can
+    /// work. A voter that it cannot reach might work, but gets no votes while the others follow
+    /// this leader. So leadership moves on, to a member that may reach that voter and hand over to
+    /// it.
     fn next_on_standby(&mut self) -> Option<NodeId> {
         let Group { node, peers, maintenance, .. } = &mut *self.group;
         if all_are_reachable(node) || node.is_changing_members() {
             return None;
         }
 
+        // The `notifier` has reported that voter's campaign, so it is the first choice. There is
+        // none without such a report, or before the wait between these transfers is over.
         let notifier = maintenance.take_rotation(self.io.clock.now(), node)?;
         let mut choices = std::iter::once(&notifier).chain(voters_in_rotation(node));
         choices.find(|name| peers.can_lead(node, name)).cloned()
     }
 
-    /// Whether to stop waiting for a better successor, which may not have answered a new leader.
+    /// Whether to settle for `successor`. A new leader may not have heard from a better one yet, so
+    /// it waits unless this one is willing, the time for replies is over, or all have replied.
     fn is_final_choice(&self, successor: Option<&NodeId>) -> bool {
         let node = &self.group.node;
         successor.is_some_and(|to| succession::is_willing(node, &self.group.peers, to))

@@ -3,6 +3,10 @@
 //! A *move* is a request to add a node that votes already, with a new address. A request that
 //! changes a member's address passes through twice: first to start a probe of that address in a
 //! task, and again with the result as its [`AddressCheck`].
+//!
+//! The outcome goes to `request.caller`: at once for a refusal, or else through a `Waiter`
+//! (`driver/lease/waiter.rs`) when the change ends. `Err(HasLeft)` is no refusal: it means that the
+//! group has stopped for good. `lease_in(None)` is the current lease, whatever its term.
 
 use std::sync::Arc;
 
@@ -54,8 +58,9 @@ impl GroupMut<'_> {
         self.begin_add_or_remove(request)
     }
 
-    /// Members store an address before the log entry that comes with it. So a quorum has the
-    /// address once an entry is committed, even one that only repeats the proclaimed value.
+    /// Replicates a voter's new address, by proclaiming the current value again. Addresses are not
+    /// part of the record, but a member stores them before the record that they arrive with. So a
+    /// quorum has the address once any new record is committed.
     fn begin_move(&mut self, request: MemberChange, lease: Arc<LeaseCell>) -> Result<(), HasLeft> {
         let value = self.group.node.newest_proposal().cloned().unwrap_or_default();
         self.group.wait(Waiter::Move { lease, index: None, caller: request.caller });
@@ -78,7 +83,9 @@ impl GroupMut<'_> {
         let Some(address) = &request.address else { return false };
         let node = &self.group.node;
 
-        // A member that has moved may lead. Then only its own list has its new address.
+        // This leader may itself have moved. The address is then not new here, as it is configured,
+        // but a member that has never called this process may lack it. `update_for` is `None` if an
+        // operator has set this address already; its time argument does not matter for that.
         let is_unannounced = request.node == node.config().node
             && !self.group.peers.all_have_called(node)
             && self.io.addresses.update_for(&request.node, address, 0).is_some();
@@ -112,14 +119,16 @@ impl GroupMut<'_> {
                     }
                     AddressCheck::Passed
                 }
+                // The transport cannot call an explicit address.
                 None => AddressCheck::Unsupported,
             };
             mail.send(Mail::Command(group, Command::ChangeMembers(request)));
         });
     }
 
-    /// Finds the process that now runs as the probe's receiver, if any. It is asked, since its last
-    /// heartbeat does not tell a live member from one that has just moved.
+    /// Returns the process that answers as this member at its old address, if any. It takes a
+    /// probe, since a recent heartbeat reply does not tell a live member from one that has just
+    /// moved.
     fn find_incumbent(&self, probe: Request) -> impl Future<Output = Option<Instance>> + use<> {
         let me = probe.from.clone();
         let node = probe.to.clone();

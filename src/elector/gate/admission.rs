@@ -1,4 +1,8 @@
 //! Admits the writes of one leader at a time, in the order of their fencing tokens (*fences*).
+//!
+//! This runs at the resource that the leaders write to. Checking the fence alone would let a slow
+//! write of the former leader land after the new leader's, so each write holds a `Pass`. A *group
+//! key* is a hash of the cluster and group names: fences of different groups are not comparable.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -40,13 +44,15 @@ pub(crate) struct Pass {
 }
 
 impl Admission {
+    /// Starts with `newest` as the highest fence seen so far.
     pub(crate) fn after(newest: u64) -> Arc<Admission> {
         let state = Mutex::new(State { newest, ..State::default() });
         Arc::new(Admission { state, drained: Notify::new() })
     }
 
     /// Makes `fence` the newest at once, so that an older leader starts no further write, and waits
-    /// for the writes that have started.
+    /// for the writes that it has started. Fails if they outlast `wait_max`, or if `advance`
+    /// refuses the fence, as it does when a newer one arrives during the wait.
     pub(crate) async fn admit(
         self: &Arc<Admission>,
         fence: Fence,
@@ -83,6 +89,7 @@ impl Admission {
         self.state().newest
     }
 
+    /// Sets the newest fence, even to a lower one, and forgets the group. Live passes still count.
     pub(crate) fn reset(&self, newest: u64) {
         let mut state = self.state();
         state.group_key = None;
@@ -104,6 +111,8 @@ impl State {
         if self.group_key.is_some_and(|bound| bound != group_key) {
             return Err(OutdatedFence::wrong_group(fence));
         }
+        // Accepting a fence far ahead, such as a timestamp sent by mistake, would lock all leaders
+        // out.
         if fence < newest || fence - newest > FENCE_JUMP_MAX {
             return Err(OutdatedFence { fence, newest });
         }

@@ -6,6 +6,11 @@
 //! A *group* is an independent election, and a member's *load* is the number of groups that it
 //! leads. A *move* hands one group over from a *donor* to a *target*. A *survey* reads the state of
 //! all groups on this member, and a *sample* that of one.
+//!
+//! The *first start* (`first_start.rs`) is a limited period after a new cluster's first election,
+//! which each move extends. `plan.rs` computes the moves. A `Receiver` (`receiver.rs`) gives a
+//! target its *allowance*: no group until it has been able to work for a while, and then growing
+//! batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,13 +29,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause, for each group, after a survey that found no move. It bounds the cost of an
 /// imbalance that cannot be removed.
 const REST_PER_GROUP: Duration = Duration::from_millis(30);
-/// The wait for each member whose turn comes earlier, and which moves nothing. It is longer than
-/// work takes to stop by default.
+/// How long to wait for each earlier donor that makes no move, before going ahead without it. It is
+/// longer than work takes to stop by default.
 const TURN_MAX: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Clone, Copy)]
 pub(in crate::elector) struct Policy {
-    /// Without it, balancing ends after the first start.
+    /// How long a member must have been able to work before it gets groups. Without it, balancing
+    /// ends after the first start.
     pub(in crate::elector) rebalance_after: Option<Duration>,
     pub(in crate::elector) has_failback: bool,
 }
@@ -101,6 +107,8 @@ pub(in crate::elector) fn spawn(policy: Policy, groups: &[Handle], clock: &Clock
 impl Balancer {
     async fn run(mut self) {
         while self.first_start.is_some() || self.policy.rebalance_after.is_some() {
+            // Sleep for one poll, but wake if a running group ends, so that the thread exits with
+            // the last.
             let running = self.groups.iter().find(|group| !group.ended.is_cancelled());
             let Some(ended) = running.map(|group| group.ended.clone()) else { return };
             if self.clock.timeout_on_thread(POLL_INTERVAL, ended.cancelled()).await.is_some() {
@@ -179,12 +187,14 @@ impl Balancer {
         let now = self.clock.now();
         self.first_start.take_if(|first_start| first_start.is_over(now, &survey));
 
-        // A member of higher priority keeps its groups.
+        // The members that can take groups are also expected to give some up, except one whose
+        // priority is above this member's in every group led here.
         let offers = self.offers(&survey);
         let mut donors = self.record_targets(&survey, &offers);
         donors.retain(|node| !survey.led().all(|(_, group)| outranks(group, node, &self.me)));
 
-        // Groups elsewhere, as on a witness, may yet come to this member.
+        // The first start may end early only if these members lead all groups. One that is led
+        // elsewhere, as by a witness, may yet come to this member.
         let shared: usize = donors.iter().chain([&self.me]).map(|node| self.loads.of(node)).sum();
         let is_settled = shared == survey.reports().count() && first_start::all_are_ready(&survey);
 
@@ -286,6 +296,7 @@ impl Balancer {
         let mut given: BTreeMap<NodeId, usize> = BTreeMap::new();
         let mut outcomes = Vec::new();
         for Move { to, group, .. } in moves {
+            // A move without a group is another donor's.
             let Some(group) = group else { continue };
             let count = given.entry(to.clone()).or_default();
             if *count >= self.allowance(&to, stable) {

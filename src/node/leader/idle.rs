@@ -2,6 +2,9 @@
 //! code (*work*), or reports itself *unfit*, hands over to a member that is *willing* to run it,
 //! and one whose disk is stalled resigns. If no other member is willing, the leader stays, so that
 //! members can still be changed and new disks admitted.
+//!
+//! `common.working` is the term in which the running work began. `self.idleness` (`state.rs`) holds
+//! the start of the idle time, and whether the event `LeaderIdled` has *announced* it.
 
 use std::time::Duration;
 
@@ -15,6 +18,7 @@ use crate::node::next::Next;
 use crate::types::Time;
 
 impl Leader {
+    /// Updates the idle time after a change of this node's own willingness.
     pub(crate) fn change_willingness(
         &mut self,
         common: &Common,
@@ -51,8 +55,9 @@ impl Leader {
         }
 
         let willingness = common.willingness();
-        // `stalled` excludes a storage that hangs outside a write: only the write of a record
-        // shows how fast the followers' disks are.
+        // Test for an overdue write, rather than for `Willingness::StorageStalled`, which also
+        // covers a storage that hangs between writes. Only while a record is being written do the
+        // followers show whether their disks are faster.
         if common.storage.stalled && self.has_healthy_successor(common) {
             return self.revoke(common, Revocation::StorageStalled);
         }
@@ -62,11 +67,14 @@ impl Leader {
 
         let now = common.now;
         let idle_delay = idle_delay(&common.timing);
+        // The time before the no-op was committed does not count, since no work could start then.
         let idle_since = self.idleness.since.max(self.lease.committed_at);
         if now.since(idle_since) < idle_delay {
             return Next::Stay;
         }
 
+        // With `None`, `can_transfer` (`ending.rs`) chooses the successor, and prefers a willing
+        // one.
         let successor = self.can_transfer(common, None).ok();
         let willing_since = successor
             .as_ref()
@@ -91,6 +99,7 @@ impl Leader {
         // A write may queue behind another, so a slower disk would stall under the new leader too.
         let limit = common.config.storage_stall / 2;
         let mut healthy = self.followers.iter().filter(|follower| {
+            // `None`: the follower need not have stored any particular record.
             follower.is_ready(None, common.now) && follower.writes_within(limit, common.now)
         });
 
@@ -98,6 +107,7 @@ impl Leader {
             && healthy.any(|follower| follower.willingness == Willingness::Willing)
     }
 
+    /// Emits `LeaderIdled` once per idle period, unless work is running.
     fn announce_idle(&mut self, common: &mut Common, willingness: Willingness, since: Time) {
         if common.working.is_none() && !self.idleness.announced {
             self.idleness.announced = true;
@@ -109,8 +119,10 @@ impl Leader {
 /// Whether a leader with this willingness should look for a successor to hand over to.
 fn is_idle_or_unfit(common: &Common, willingness: Willingness) -> bool {
     match willingness {
+        // After failed work the application still wants to lead. A stalled disk has its own rule.
         Willingness::Willing | Willingness::WorkFailed | Willingness::StorageStalled => false,
         Willingness::Unfit => true,
+        // In these states the leader is idle, unless work of this term is still running.
         Willingness::Idle
         | Willingness::WorkRunning
         | Willingness::Quarantined

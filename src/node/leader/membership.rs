@@ -6,6 +6,9 @@
 //! term: every later leader holds that record, which differs from the new one by one voter. The
 //! leader must also be exclusive: lease grants to earlier leaders were given under memberships that
 //! may differ by more, and by then those grants have ended (L6).
+//!
+//! `begin_change` starts a change, and `proceed_change` appends its records: one for a removal, and
+//! two for an addition (first as a non-voter, then as a voter).
 
 use std::time::Duration;
 
@@ -32,6 +35,7 @@ impl Leader {
         if !self.is_established() {
             return Err(MembershipRefused::NotLeader);
         }
+        // Volatile storage would forget the new members at a restart.
         if common.config.volatile {
             return Err(MembershipRefused::Volatile);
         }
@@ -79,6 +83,7 @@ impl Leader {
         self.change = Some(PendingChange { change, node: node.clone(), since, deadline });
 
         if change == Change::Add && self.followers.get(node).is_none() {
+            // `false`: it is not a voter.
             self.followers.add(node, false);
             if let Some(newcomer) = self.followers.get(node) {
                 self.send_heartbeat(common, newcomer);
@@ -144,6 +149,7 @@ impl Leader {
             return Some((with(record, non_voter), RecordCause::AddNonVoter));
         };
 
+        // Its disk must be admitted and hold this record, and its lease grant must be in force.
         let up_to_date = !newcomer.amnesiac && newcomer.durable >= Some(record.id);
         let in_contact = newcomer.promised_until > common.now;
         if !up_to_date || !in_contact {
@@ -160,7 +166,8 @@ impl Leader {
         self.followers.promised_by_quorum_of(record, &common.config.node) > common.now
     }
 
-    /// Applies the membership of a record that this leader appended to the followers and the lease.
+    /// Updates the followers to the members of a record that this leader has appended, and keeps a
+    /// node that is being added. From now on the lease needs a quorum of the new voters.
     pub(super) fn follow_members(&mut self, common: &Common, record: &Record) {
         let me = &common.config.node;
         let change = self.change.as_ref().filter(|pending| pending.change == Change::Add);

@@ -1,6 +1,8 @@
 //! Parts of the leader's state: its phase, a pending membership change, its idle time, and the send
 //! times of its heartbeats. The *work* is the application code that runs only on the leader, and
 //! its *guard* is its permission to act.
+//!
+//! The *user* is the application. It is *willing* while it waits to lead.
 
 use std::time::Duration;
 
@@ -108,8 +110,9 @@ impl Idleness {
 /// The number of rounds whose send time is kept. A reply to an older round extends no lease.
 const ROUNDS_KEPT: usize = 16;
 
-/// The send times of recent heartbeat rounds. A request between two rounds counts as sent with the
-/// earlier one, which can only shorten the lease.
+/// The send times of recent heartbeat rounds. The leader counts a lease grant from when it sent the
+/// request, and finds that time by the reply's id, since request ids only rise. A request between
+/// two rounds counts as sent with the earlier one, which can only shorten the lease.
 #[derive(Debug)]
 pub(crate) struct Rounds {
     /// A ring buffer of each round's first request and send time. Id 0 marks an unused slot.

@@ -3,6 +3,12 @@
 //! Its files never exceed their limit, and leave a reserve free. None stays open
 //! between batches, so that [`Space`] can free it at any time. Lines that cannot be written wait in
 //! memory, because they are needed to diagnose the full disk.
+//!
+//! Lines go to the *current* file. When that is full it becomes the *rotated* file, whose lines
+//! first move into the compressed *archive*. `Shares` (`files.rs`) divides the limit: `plain` for
+//! each of the first two, and `archive` for both the archive and its replacement while that is
+//! written. `Space` (`space.rs`) deletes these files when a write of the Raft state finds the disk
+//! full.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -16,7 +22,7 @@ use super::snapshot::Snapshot;
 use super::space::Space;
 use super::writer::{BUFFER_KEPT, dropped_line};
 
-/// The bytes that the journal leaves free on the disk. A new Raft state file needs a quarter.
+/// The bytes that the journal leaves free on the disk: four times what a new Raft state file needs.
 const RESERVED_BYTES: u64 = 1024 * 1024;
 const RESERVED_INODES: u64 = 8;
 /// The journal takes at most `1 / VOLUME_PARTS` of its file system.
@@ -65,7 +71,8 @@ impl InDataDir {
 
             let len = len_of(&files.current)?;
             let mut bytes = self.gap_line();
-            // One byte may be needed to end a torn line.
+            // One byte may be needed for a newline, if the file ends in a partly written (torn)
+            // line.
             let room = shares.plain.saturating_sub(len + bytes.len() as u64 + 1);
             let fitting = whole_lines(&self.unwritten, room);
 

@@ -1,5 +1,8 @@
 //! Passes the events of a [`Cluster`](super::Cluster) to observers, and attaches trace contexts to
 //! its requests, as the driver does.
+//!
+//! `at` is the index of a simulated host. A *tracer* turns one process's events into spans
+//! (`Observer`), and returns the trace contexts of those spans (`Propagator`).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,6 +22,7 @@ type Make = Box<dyn FnMut(&NodeId) -> Box<dyn Tracer> + Send>;
 pub(super) struct Telemetry {
     make: Make,
     tracers: BTreeMap<usize, Box<dyn Tracer>>,
+    /// By sending host and request. It stands in for the metadata that a real transport carries.
     contexts: BTreeMap<(usize, RequestId), TraceContext>,
 }
 
@@ -33,6 +37,7 @@ impl Telemetry {
         }
     }
 
+    /// Gives a starting process a new tracer, in place of that of the host's previous process.
     pub(super) fn start(&mut self, at: usize, node: &NodeId) {
         self.tracers.insert(at, (self.make)(node));
     }
@@ -62,6 +67,7 @@ impl Telemetry {
         }
     }
 
+    /// Returns the context that `send` stored for an arriving request, or an empty one.
     pub(super) fn context(&self, from: Caller) -> TraceContext {
         self.contexts.get(&(from.host, from.id)).copied().unwrap_or_default()
     }

@@ -1,6 +1,11 @@
 //! The simulated applications (*users*): one process each, with the tasks that call its elector. A
 //! user's *work* runs while its member leads, and *acts*: it records in the history, for the
 //! checker, that it would now write to a shared resource. A *group* is one independent election.
+//!
+//! `Usage` and `WorkKind` in `options.rs` choose and describe a user's behavior. In `history.rs`,
+//! `act` records an action only if the leadership is valid, and returns whether it is. `call`,
+//! `contend` and `begin` record a pending call, a wish to lead and running work, until their result
+//! is dropped.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -30,6 +35,7 @@ pub(super) struct Process {
     /// The index of its host.
     pub(super) at: usize,
     pub(super) executor: Executor,
+    /// Its clock and its simulated threads (*lanes*). `machine.user` is the application's lane.
     pub(super) machine: Arc<Machine>,
     pub(super) history: History,
     pub(super) usage: Usage,
@@ -47,6 +53,7 @@ pub(super) struct Process {
     pub(super) members: Arc<Vec<NodeId>>,
     /// The number of this start, counted over all hosts.
     pub(super) start_id: usize,
+    /// The nodes that have replied to this process, for the check of its readiness.
     pub(super) responders: Responders,
     /// The group of `elector` and `history`.
     pub(super) group: GroupId,
@@ -395,7 +402,8 @@ impl Process {
         }
     }
 
-    /// Shuts down, and reports what is left behind.
+    /// Shuts down all groups, which must take at most `bound`. Reports a violation for each
+    /// resource that `leftovers` still finds afterwards.
     pub(super) async fn shut_down(
         self,
         bound: Duration,

@@ -25,6 +25,7 @@ const CAPACITY_MAX: u64 = 1 << 48;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Head {
+    /// The save counter. The slot with the higher one is newer.
     pub(super) sequence: u64,
     /// The room for each log, in bytes: a multiple of [`SLOT_LEN`], so that they share no sector.
     pub(super) capacity: u64,
@@ -47,7 +48,8 @@ pub(super) enum OtherSlot {
     Copy,
     Older,
     Unreadable(String),
-    /// Holds the start of the log, which is corrupt in the newest slot. Neither may be written.
+    /// Has the only intact copy of the log's start, and the selected slot has the rest. Both are
+    /// needed to read the log, so neither may be overwritten.
     HoldsPrefix,
 }
 
@@ -87,7 +89,8 @@ impl Head {
 }
 
 impl NewestLog {
-    /// Selects a slot like [`slot::newest`]. `read` fills a buffer from a file offset.
+    /// Reads both slots, and returns the newest log that is intact or can be rebuilt. `read` fills
+    /// a buffer from a file offset.
     pub(super) fn read(
         path: &Path,
         mut read: impl FnMut(u64, &mut [u8]) -> io::Result<()>,
@@ -111,7 +114,8 @@ impl NewestLog {
         Ok(newest)
     }
 
-    /// The last state of each group. `path` is only named in errors.
+    /// The last state of each group. The type `Slot` is one decoded frame, not a slot of this file.
+    /// `path` is only named in errors.
     pub(super) fn states(&self, path: &Path) -> Result<BTreeMap<GroupId, Slot>, StorageError> {
         // The checksum matched, so this is no torn write, and the older slot is no valid fallback.
         let refused = |fault: SlotError| corrupt(path, &fault, &"it holds nothing newer");

@@ -1,5 +1,8 @@
 //! Records inbound requests (*calls*) as SERVER spans, renamed by their verdict (granted or not).
 //! An *instant* is all events with one timestamp.
+//!
+//! `Trace` (`trace.rs`) holds a group's open spans, each identified by a `Key`. A `plan` describes
+//! a span to open. `CallId` is this node's id for a request, and `RequestId` the sender's.
 
 use std::collections::BTreeMap;
 
@@ -92,11 +95,14 @@ impl Calls {
             ]);
         }
 
+        // `suppress` opens a placeholder, under which nothing is exported. `serve` opens a child of
+        // the sender's span.
         let key = match is_vote_request && !is_traced(trace, &from.node, context, event.at) {
             true => trace.tree.suppress(event.at),
             false => trace.tree.serve(context, plan),
         };
         self.open.insert(call, Call { key, from: from.node.clone(), id, kind });
+        // The other events of this instant attach to this span.
         trace.open.call = Some((event.at, key));
         trace.tree.log_context(key)
     }
@@ -137,8 +143,9 @@ impl Calls {
         Some(log_context)
     }
 
-    /// Ends older calls of the same sender and kind when a newer one waits for the disk. They are
-    /// superseded, but no event says so. A call is known to wait once its instant is over.
+    /// Ends the spans of superseded calls. When the core holds a reply for a disk write, it drops
+    /// the sender's older request of that kind without an event (`node/persistence.rs`). The newest
+    /// call is known to be held if it is still open after its instant.
     pub(super) fn settle(&mut self, trace: &mut Trace, now: Time) {
         let Some((at, key)) = trace.open.call.take_if(|(at, _)| *at != now) else { return };
         let Some(newer) = self.open.values().find(|call| call.key == key) else { return };
@@ -171,8 +178,8 @@ impl Calls {
 }
 
 /// Whether the voter records its part of an election. It follows the candidate's sampling, so that
-/// traces are complete. Each new trace costs the candidate one token, so that endless campaigning
-/// cannot flood the backend.
+/// traces are complete. New traces are rate-limited per candidate (`budget.rs`), so that endless
+/// campaigning cannot flood the backend.
 fn is_traced(trace: &mut Trace, candidate: &NodeId, context: TraceContext, now: Time) -> bool {
     if context.is_valid() && !context.is_sampled() {
         return false;

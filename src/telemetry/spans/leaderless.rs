@@ -1,5 +1,9 @@
 //! Records the time without a leader (`raft.leaderless`, with `raft.detect` on a candidate), and a
 //! new leader's wait for former leases to expire (`raft.lease_wait`).
+//!
+//! These spans are created only when their period is over, with a start in the past. A `plan`
+//! describes a span to open, and `plan.at` is its start. `Trace` (`trace.rs`) holds a group's
+//! spans.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -108,7 +112,8 @@ impl Leaderless {
         }
     }
 
-    /// Exports the period, now that a leader is known. Returns the context of the span.
+    /// Exports the period from `since` to `event`, which made `leader` known. Returns the span's
+    /// context.
     pub(super) fn end(
         &mut self,
         trace: &mut Trace,
@@ -120,6 +125,7 @@ impl Leaderless {
         self.started = None;
 
         let mut plan = trace.plan(event, span::LEADERLESS, SpanKind::Internal);
+        // A viewer's search misses a span that began long ago. An attribute has the true duration.
         plan.at = since.max(event.at.before(BACK_DATED_MAX)).min(event.at);
         let began = plan.at;
         plan.attributes.extend(keys::in_term(&event.who, event.term));
@@ -152,6 +158,7 @@ impl Leaderless {
         context
     }
 
+    /// Discards the decision to campaign, so that a later period does not report it.
     pub(super) fn forget_detection(&mut self) {
         self.detection = None;
     }
@@ -162,6 +169,8 @@ impl Leaderless {
 pub(super) fn end_lease_wait(trace: &mut Trace, event: &Event, after: Duration) -> TraceContext {
     let Some(leadership) = &mut trace.leadership else { return trace.add_event(event) };
     leadership.exclusive_after = Some(after);
+
+    // A leader that was exclusive as soon as it was established has not waited, and gets no span.
     let Some(since) = leadership.established_at.filter(|since| *since < event.at) else {
         return trace.add_event(event);
     };

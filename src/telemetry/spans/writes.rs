@@ -1,4 +1,8 @@
 //! Records disk writes: a `raft.hard_state.persist` span under each operation that waits for one.
+//!
+//! An *operation* is the span of an election, a transfer or an inbound request. Events outside any
+//! go into a *transition* span, one per *instant* (timestamp): see `trace.rs`. A `Key` identifies
+//! an open span. `start`, `end` and `fail` return the trace context for the event's log line.
 
 use std::collections::BTreeMap;
 
@@ -70,6 +74,7 @@ impl Writes {
             log_context.get_or_insert(trace.tree.log_context(key));
             trace.tree.end(key, event.at);
         }
+        // A transition span stays open until its last write has ended.
         trace.end_written_transitions(event.at);
         log_context.unwrap_or_default()
     }
@@ -96,6 +101,7 @@ impl Writes {
         std::mem::replace(&mut self.open, later).into_values().flatten().collect()
     }
 
+    /// Forgets the writes whose spans have all ended.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.open.retain(|_, keys| keys.iter().any(|key| trace.tree.is_open(*key)));
     }

@@ -2,6 +2,9 @@
 //! rest of each trace. A task is announced, its steps are awarded, and its outcome is reported.
 //! An *award* assigns a step to a worker: `by` is the leader, and `about` the worker. An *orphan*
 //! is an act with an ancestor span that was not exported.
+//!
+//! `split` divides each trace into parts, one per task, and `join` merges a task's parts from
+//! several traces. A *position* is an index into `acts`. `Act` is defined in `trace/agents.rs`.
 
 use std::collections::{BTreeMap, HashSet};
 use std::iter::successors;
@@ -47,7 +50,9 @@ fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> 
         found.map(|at| &acts[trace[at]])
     };
 
-    // Finds an act's task. `Err` means that it has none, and holds its topmost act.
+    // Finds an act's task by walking up to the announcement. Without one, the parent span of the
+    // task's topmost act stands in for it. `Err` means that there is no task, and holds the topmost
+    // ancestor.
     let owner = |act: &'a Act| {
         let (mut key, mut top): (Key<'a>, _) = (None, act);
         for act in successors(Some(act), parent).take(DEPTH_MAX) {
@@ -88,6 +93,7 @@ fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> 
             [only] if top.is_orphan() => only,
             _ => task_of(top, &lost),
         };
+        // An orphan that cannot be assigned to one of the trace's tasks is left out.
         if task.is_some() || tasks.is_empty() || !top.is_orphan() {
             parts.entry(task).or_default().push(at);
         }
@@ -108,7 +114,9 @@ fn lost_steps<'a>(acts: &'a [Act], task: Key<'a>, own: &[usize]) -> Vec<LostStep
     let step = |at: usize| {
         let award = &acts[at];
         let ends_it = |act: &&Act| match act.kind {
+            // A new leader has taken over, which ends a step that the former one ran itself.
             Kind::Resumed => award.by == award.about,
+            // The same step was awarded again: `detail` is its name.
             Kind::Awarded => act.detail == award.detail,
             kind => kind == Kind::Reported,
         };
@@ -119,9 +127,12 @@ fn lost_steps<'a>(acts: &'a [Act], task: Key<'a>, own: &[usize]) -> Vec<LostStep
     lost_awards(acts, own, &HashSet::new()).into_iter().map(step).collect()
 }
 
-/// Returns the only task that had a lost step open when `top` began.
+/// Returns the only task that had a lost step open when `top`, the topmost act of a subtree without
+/// a task, began. Steps awarded to the agent that performed `top` take precedence.
 fn task_of<'a>(top: &Act, lost: &[LostStep<'a>]) -> Key<'a> {
     let fits = |step: &&LostStep<'a>| {
+        // A step that the leader ran itself may also claim an act that is no orphan, unless that is
+        // a root span (parent 0).
         let is_local = step.award.by == step.award.about;
         (top.is_orphan() || is_local && top.parent != 0)
             && (step.award.start..step.until).contains(&top.start)
@@ -140,6 +151,7 @@ struct Part<'a> {
     task: &'a Name,
     start: u64,
     group: Option<&'a str>,
+    /// Whether it has more than announcements.
     has_work: bool,
     is_reported: bool,
     positions: Vec<usize>,

@@ -25,6 +25,8 @@ impl Ranges {
     /// Sorts and merges the ranges. Call it before any query.
     pub(super) fn join(&mut self) {
         self.0.sort_unstable();
+        // `dedup_by` passes a range and then the one before it, and removes the later one on
+        // `true`.
         self.0.dedup_by(|(first, last), (_, end)| {
             let meets = first.0 <= end.0.saturating_add(1);
             *end = if meets { (*last).max(*end) } else { *end };
@@ -36,6 +38,8 @@ impl Ranges {
     /// exactly. `counts` has each line's count, keyed by its end time.
     pub(super) fn bridged(&self, counts: &BTreeMap<u64, u64>) -> Ranges {
         let (mut bridged, mut counts) = (self.0.clone(), counts.iter().peekable());
+        // A gap lies between the events `before` and `first`. Add up the counts from that time: if
+        // they lead exactly to the number of `first`, no event is missing.
         bridged.dedup_by(|(first, last), (_, before)| {
             while counts.next_if(|(at, _)| **at < before.1).is_some() {}
             let mut next = before.0.saturating_add(1);

@@ -24,8 +24,12 @@ use crate::types::NodeId;
 pub(super) struct PeerContext {
     pub(super) node: NodeId,
     pub(super) security: Security,
+    /// The longest pause between two connection attempts, unless `pacing` allows more
+    /// (`backoff.rs`).
     pub(super) backoff_max: Duration,
     pub(super) pacing: Option<Pacing>,
+    /// False if a custom transport carries the elections. The server then refuses election
+    /// requests.
     pub(super) carries_elections: bool,
     pub(super) rule: Option<AddressRule>,
     pub(super) net: Net,
@@ -118,8 +122,9 @@ impl Peers {
         caller.is_one_of(self.table().entries.keys())
     }
 
-    /// Reports that a member has connected. Without TLS it has no name until its first request,
-    /// which a follower may never send, so it may be any peer.
+    /// Redials the peer that has just connected to this node, if the connection to it is down.
+    /// Without TLS a caller has no name until its first request, which a follower may never send,
+    /// so this then applies to every peer.
     pub(super) fn notify_connected(&self, caller: &Caller) {
         for (node, entry) in &self.table().entries {
             if caller.is_one_of(std::iter::once(node)) != Some(false) {
@@ -169,6 +174,7 @@ impl PeerTable {
         if let Some(Entry { task: Some(task), .. }) = self.entries.remove(node) {
             task.abort();
         }
+        // Free the tasks that have ended, which the set keeps until they are joined.
         while self.tasks.try_join_next().is_some() {}
     }
 }

@@ -1,4 +1,6 @@
 //! One pass over all inputs: filters the events (`Record`), and reports unusable input (`Flaw`).
+//!
+//! The inputs of a report command are running members, files, and *backends* (Jaeger and Tempo).
 
 use hustings::trace::{Each, Flaw, Reader, Record, printable};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -19,9 +21,11 @@ pub(super) struct Scan<'r> {
     pub(super) selection: Selection<'r>,
     /// The searches to run on each backend.
     pub(super) subjects: Vec<TraceKind<'r>>,
+    /// The files and downloaded journals that were read or skipped.
     pub(super) visited: Vec<Visit>,
     /// The number of records that passed the filters.
     pub(super) selected: u64,
+    /// Whether a file could not be opened, which is reported as a flaw at line 0.
     pub(super) open_failed: bool,
     /// Lines that are neither journal lines nor spans, summarized per file.
     foreign: Vec<Flaw>,
@@ -88,8 +92,9 @@ impl<'r> Scan<'r> {
         *visited = files::read(&input.paths(), reader, &mut |read| take(selection, read));
         visited.extend(fetched);
 
-        // If backends are the only input, a deferred window is the searched range, and the caller
-        // applies it after correcting the clocks.
+        // With `defers_window`, the caller (`corrected.rs`) filters by time once it has removed the
+        // members' clock skew. If backends are the only input, its filter is the searched range, so
+        // records outside that range must not be dropped here.
         let caller_applies_range =
             selection.defers_window && trace.is_none() && input.files.is_empty();
         let searched = subjects.iter().try_for_each(|subject| {
@@ -144,6 +149,7 @@ impl<'r> Scan<'r> {
                     let reason = format!("no hustings events found ({what})");
                     each(Err(Flaw { file: (*visited.name).into(), line: 1, reason, torn: false }));
                 }
+                // The other files of a data directory, such as the Raft state, need no warning.
                 Some(_) if !files::is_member_file(&visited.name) => skipped.push(visited),
                 _ => {}
             }

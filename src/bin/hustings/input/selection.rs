@@ -28,9 +28,10 @@ impl Window {
 #[derive(Default)]
 pub(super) struct Selection<'s> {
     pub(super) window: Window,
-    /// Records outside the window pass too: their receiver applies it after correcting the clocks.
+    /// If set, records outside the window pass too. `corrected.rs` applies the window later, once
+    /// the skew between the members' clocks is known.
     pub(super) defers_window: bool,
-    /// Whether any uncorrected time was in the window.
+    /// Whether any time was in the window by its member's own clock.
     pub(super) has_accepted_time: bool,
     cluster: Option<&'s str>,
     group: Option<&'s str>,
@@ -49,6 +50,7 @@ impl<'s> Selection<'s> {
         Selection { window, cluster, group, ..Selection::default() }
     }
 
+    /// Whether a record passes the filters. Notes a rejection for `empty_reason`.
     pub(super) fn accepts(&mut self, record: &Record) -> bool {
         if !self.accepts_group(&record.who.cluster, &record.who.group) {
             return false;

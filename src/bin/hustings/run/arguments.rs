@@ -1,5 +1,9 @@
 //! Decides from the merged settings how the command runs, and refuses those that contradict each
 //! other. clap cannot check this, because it sees neither the file nor the variables.
+//!
+//! By default the command runs only on the leader: continuously, or on a `schedule`. With `standby`
+//! it runs on every member, and asks for leadership as a *client* of the member's socket. A
+//! *sidecar* has no command, and serves that socket to programs that were started separately.
 
 use std::env;
 use std::ffi::OsString;
@@ -109,12 +113,15 @@ impl Arguments {
                     .to_owned());
             }
         }
+
+        // Sockets inherited from systemd (`LISTEN_FDS`) need a command that accepts on them.
         activation::check(!self.command.is_empty() && !settings.witness, self.standby)?;
 
         self.warn_of_settings(settings);
         Ok(())
     }
 
+    /// Checks that the socket's settings describe either a standby command or a sidecar.
     fn check_clients(&self, settings: &Settings) -> Result<(), String> {
         if !self.has_clients() {
             if settings.run.socket_mode.is_some() {
@@ -207,8 +214,9 @@ fn socket_path(command: &[OsString], settings: &Settings) -> Option<PathBuf> {
     configured
 }
 
-/// A sidecar with `HUSTINGS_SOCKET` looks like the command of another member, so its file overrules
-/// the variables that such a command inherits.
+/// Warns if the file's value for `key` has won over the variable `name`. That happens when
+/// `HUSTINGS_SOCKET` is set: this process then looks like the command of an outer `hustings run`,
+/// and the variable is taken to describe that outer member.
 fn warn_if_overruled(settings: &Settings, key: &str, in_force: Option<&str>, name: &str) {
     let is_from_file = matches!(settings.source_of(key), Source::File { .. });
     if is_from_file && variable(name).is_some_and(|value| value.to_str() != in_force) {

@@ -1,6 +1,10 @@
 //! One run of the user's command, as the supervisor (the main process of `hustings run`) sees it:
 //! starts it, renews its deadline, and passes on signals and progress. The *guard* is a child
 //! process that kills the command before the lease ends. If it fails, the supervisor takes over.
+//!
+//! A `Deadline` (`deadline.rs`) is three times just before the lease ends: the guard sends the stop
+//! signal at `terminate` and SIGKILL at `kill`, and the supervisor sends SIGKILL at `backstop`. The
+//! command shows progress, for `work_timeout`, by touching the *alive file*.
 
 use std::io;
 use std::time::Duration;
@@ -184,7 +188,8 @@ impl Runner {
         guard.send(&GuardCommand::Start { launch, stop: self.stop, deadline: attempt.sent })?;
 
         loop {
-            // Read before the reports, so that a pause here is not blamed on the guard.
+            // Read the clock before the reports, so that a pause of this process is not blamed on
+            // the guard. Check again after them, since they may confirm a later deadline.
             let is_overdue = attempt.backstop().has_passed();
             if let Some(ended) = attempt.read_reports(guard)? {
                 return Ok(ended);
@@ -257,7 +262,9 @@ impl<'a> Purpose<'a> {
         }
     }
 
-    /// Completes when the command is to get the stop signal.
+    /// Completes when the command is to get the stop signal. For `Work` that is as soon as the
+    /// member begins to give up leadership. A scheduled run may go on for `drain_limit` after that,
+    /// unless its own leadership is lost first.
     async fn must_stop(self, member: &'a Leadership, drain_limit: Duration) {
         let drained = async {
             member.lost().await;
@@ -327,7 +334,8 @@ impl Attempt<'_> {
         GuardCommand::Stop(signal)
     }
 
-    /// The time at which the supervisor kills the command itself.
+    /// The time at which the supervisor kills the command itself. A renewal postpones it only once
+    /// the guard has confirmed it, so that a stalled guard is noticed.
     fn backstop(&self) -> Timestamp {
         let lease = self.sent.backstop.min(self.confirmed.backstop);
         lease.min(self.drain_deadline.unwrap_or(Timestamp::NEVER))

@@ -1,4 +1,8 @@
 //! Starts and owns the *guard*: the child process that kills the command before the lease ends.
+//!
+//! The guard (`guard.rs`) is this executable, started again in another role. It connects back on a
+//! Unix socket. Other local processes could connect too, so it presents a secret from its
+//! environment.
 
 use std::ffi::OsString;
 use std::io;
@@ -29,7 +33,9 @@ pub(super) struct GuardHandle {
 struct Process(Pid);
 
 impl GuardHandle {
-    /// Spawns the guard and waits for it to connect. Fails as soon as the guard exits.
+    /// Spawns the guard and waits for it to connect. Fails as soon as the guard exits. The guard
+    /// runs `command` only when told to. `alive_file` is the file that the command touches to show
+    /// progress, and `data` the member's data directory.
     pub(super) async fn start(
         command: &[OsString],
         alive_file: Option<&Path>,

@@ -1,4 +1,7 @@
 //! Reaps child processes, and *sweeps*: kills what the command of `hustings run` leaves behind.
+//!
+//! Both the main process (the *supervisor*) and its child, the guard, have a `Reaper`. A *group*
+//! here is the command's process group.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -13,6 +16,7 @@ const SWEEP_TICK: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
 pub(super) struct Reaper {
+    /// The arrivals of SIGCHLD.
     exits: unix::Signal,
     /// Children that are not the command's: `sidecar & exec hustings run ...` leaves one.
     preexisting: Vec<Pid>,
@@ -63,7 +67,9 @@ impl Reaper {
         }
     }
 
-    /// Kills and reaps the group and all children, even newly inherited ones. True if all are gone.
+    /// Kills and reaps the group, and all children but the preexisting ones. It repeats, because
+    /// this process inherits the children of each that it kills. Returns whether all were gone
+    /// within `SWEEP_LIMIT`.
     pub(super) async fn sweep(&mut self, mut group: Option<Pid>) -> bool {
         let began = Instant::now();
         loop {

@@ -1,5 +1,8 @@
 //! `hustings run --standby`: runs the command on every member, leader or not, and restarts it if it
 //! fails. The command asks for leadership on a socket. Its parent process is called the *guard*.
+//!
+//! The guard (`guard.rs`) is a child of this process. It starts, signals and kills the command on a
+//! `GuardCommand`, and answers with `GuardReport`s (`channel.rs`). `Runner` is in `attempt.rs`.
 
 use std::future::pending;
 use std::io;
@@ -72,7 +75,8 @@ impl RestartBackoff {
 ///
 /// The command is not signalled sooner, because a server that exits ends the work inside it.
 async fn hand_over(elector: &Elector, drain_limit: Duration) {
-    // A follower may stay up for the leader's work. Its own command need not wait for that.
+    // A follower's shutdown may wait until the leader's work has ended. Without work of its own it
+    // can stop its command at once, so this future completes either immediately or never.
     let follows_without_work = async {
         let has_work = matches!(
             elector.work_state(),
@@ -133,6 +137,7 @@ impl Runner {
         until: impl Future<Output = ()>,
         group: &mut Option<Pid>,
     ) -> io::Result<Ending> {
+        // The command does not depend on a lease, so the guard gets no deadline for killing it.
         guard.send(&GuardCommand::Start {
             launch,
             stop: StopPolicy { drain_limit: self.stop.drain_limit.max(EXIT_TIME), ..self.stop },

@@ -4,6 +4,7 @@ use hyper_util::client::proxy::matcher::Matcher;
 use reqwest::Url;
 
 pub(super) struct Proxy {
+    /// The environment variable that named the proxy.
     pub(super) variable: &'static str,
     pub(super) proxy: ureq::Proxy,
 }
@@ -47,6 +48,7 @@ fn is_exempt(url: &Url, list: &str) -> bool {
     list == "*" || host.parse().is_ok_and(|host| matcher.intercept(&host).is_none())
 }
 
+/// Parses `[SCHEME://][USER:PASSWORD@]HOST[:PORT]`, with curl's default ports.
 fn parse(value: &str) -> Option<ureq::Proxy> {
     let (scheme, rest) = value.split_once("://").unwrap_or(("http", value));
     let authority = rest.trim_end_matches('/');

@@ -12,7 +12,7 @@ use crate::types::{NodeId, Time};
 pub(super) const ANOMALY_TTL: Duration = Duration::from_secs(10);
 /// The limit on the anomalies that are kept, one per kind and sender.
 pub(super) const SENDERS_MAX: usize = 16;
-/// The limit on the fingerprints (hashes of a peer's timing settings) that are traced to a timing.
+/// The most timing fingerprints that `identify_timing` looks up and caches.
 pub(super) const TIMINGS_MAX: usize = 4;
 /// The largest plausible rise of the term in one message.
 const TERM_JUMP_MAX: u64 = 1 << 32;
@@ -23,6 +23,7 @@ pub(super) struct Anomalies {
     timings: Vec<TimingSeen>,
 }
 
+/// One kind of unexpected message from the sender `node`, last seen at `newest`.
 #[derive(Debug)]
 pub(super) struct Anomaly {
     pub(super) kind: ConditionKind,
@@ -32,8 +33,9 @@ pub(super) struct Anomaly {
 }
 
 impl Anomalies {
-    /// Records an anomaly. Returns whether it is the first of its kind. Further senders are
-    /// reported with the next repetition, so that a flood of names costs no more than one.
+    /// Records an anomaly. Returns whether it is the first of its kind, and so needs a report now.
+    /// Further senders appear when that report is repeated, so a flood of names causes no flood of
+    /// log lines.
     pub(super) fn record(
         &mut self,
         now: Time,
@@ -67,6 +69,8 @@ impl Anomalies {
         }
     }
 
+    /// Returns the first mismatch between the request and the local `node`: the condition to raise,
+    /// and the detail to show for the sender.
     fn classify(&mut self, node: &Node, request: &Request) -> Option<(ConditionKind, PeerCause)> {
         let me: &Identity = node.identity();
         let from: &Identity = &request.from;
@@ -82,6 +86,7 @@ impl Anomalies {
         if request.to != me.node {
             return Some((ConditionKind::WrongAddress, PeerCause::Means(request.to.clone())));
         }
+        // The cluster names match, but the two clusters were created separately.
         if !same_bootstrap(me, from) {
             return Some((ConditionKind::OtherBootstrap, PeerCause::OtherBootstrap));
         }
@@ -97,8 +102,10 @@ impl Anomalies {
         None
     }
 
-    /// Searches for the timing with the fingerprint `theirs`. The result is cached, and the number
-    /// of searches is limited, so that no sender can make this node repeat them.
+    /// Tries to recover a peer's heartbeat interval for the report. Messages carry only a hash of
+    /// the timing settings, the *fingerprint* `theirs`, so `TimingSeen::of` searches for an
+    /// interval with that hash. The searches are cached and limited, so that no sender can keep
+    /// this node busy.
     pub(super) fn identify_timing(&mut self, theirs: u32, own: &Timing) -> TimingSeen {
         if let Some(known) = self.timings.iter().find(|seen| seen.theirs == theirs) {
             return *known;

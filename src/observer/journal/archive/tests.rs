@@ -1,3 +1,10 @@
+//! Tests that a journal keeps its history, within its size limit, through rotations and faults.
+//!
+//! Lines move from the `current` file to the `rotated` one, and then into the gzip `archive`, which
+//! is first written as `unfinished`. On the way they are *thinned*: markers replace repetitive
+//! lines, such as those of a *loop* (a recurring failure). `original_lines` also counts the
+//! replaced lines, so it shows any loss. `Recording` (`thinning/recording.rs`) generates the lines.
+
 use tempfile::TempDir;
 
 use super::super::in_data_dir::InDataDir;
@@ -10,7 +17,9 @@ const SMALL: u64 = 256 * 1024;
 
 #[derive(Debug, Clone, Copy)]
 enum Kind {
+    /// The journal in the data directory.
     Default,
+    /// A journal at a path that the user chose.
     Configured,
 }
 
@@ -20,12 +29,14 @@ struct Member {
     kind: Kind,
     bytes_max: u64,
     recording: Recording,
+    /// The number of lines written so far.
     lines: usize,
 }
 
 impl Member {
     fn new(kind: Kind, bytes_max: u64) -> Member {
         let directory = TempDir::new().expect("a directory");
+        // The default journal writes only while the data directory has its lock file.
         fs::write(directory.path().join("lock"), "").expect("a file");
         let files = Files::new(directory.path().join("hustings.journal"));
         Member { directory, files, kind, bytes_max, recording: Recording::new(), lines: 0 }
@@ -66,6 +77,7 @@ impl Member {
         text
     }
 
+    /// Returns the whole journal as text, including the archive.
     fn download(&self) -> String {
         let mut bytes = Vec::new();
         let snapshot = self.open().snapshot().expect("a snapshot");
@@ -73,6 +85,7 @@ impl Member {
         String::from_utf8(bytes).expect("text")
     }
 
+    /// Builds the archive that the next rotation would store.
     fn next_archive(&self) -> Vec<u8> {
         let rotated = Snapshot::of_rotated(&self.files).expect("it opens");
         build(&self.files, rotated, SMALL / 4).expect("an archive")
@@ -176,6 +189,7 @@ fn a_loop_does_not_begin_anew_in_each_file() {
         member.write(|it| it.repeat(10 * MINUTE, |it| it.fail("no database")));
     }
 
+    // Each rotation adds a gzip member. Only the first may hold the loop's unthinned beginning.
     let archive = Archive::read(&member.files.archive).expect("an archive");
     let lens = Vec::from_iter(archive.members.iter().map(|(_, len)| *len));
     assert!(lens.len() > 10 && lens[1..].iter().all(|len| *len < 3000), "{lens:?}");

@@ -4,6 +4,9 @@
 //! *streak*. A line is *notable* near either end of a streak, or beside a break such as a clock
 //! step or a missing *sign of life* (the member's periodic report). Notable lines stay, with those
 //! around them. A *marker* line replaces the others. Times are in nanoseconds.
+//!
+//! `thinning.rs` calls `add` for each line, then `finish`, and writes the markers. A kind is a hash
+//! of words, made by `key`. `EDGE` is the time that stays at each end of a streak, in seconds.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +16,7 @@ use super::{CONTEXT, SECOND, key};
 
 /// The writer reads the clocks again after a step of twice this size. Less is drift.
 const CLOCK_STEP_MIN: u128 = 50_000_000;
-/// The fewest lines at the end of a loop that stay.
+/// The lower bound of `tail_lines` in `finish`, which limits the lines kept at the end of a streak.
 const TAIL_LINES_MIN: usize = 200;
 
 #[derive(Default)]
@@ -27,6 +30,7 @@ pub(super) struct Stream {
     vote: Option<(Option<u64>, Option<u32>)>,
     /// The disk and the incarnation of the last line.
     disk: (u32, u64),
+    /// A break has occurred, so the next line is notable.
     is_interrupted: bool,
 }
 
@@ -38,8 +42,10 @@ pub(super) struct Item {
     pub(super) wall: u64,
     /// Wall clock minus monotonic clock.
     pub(super) offset: i128,
+    /// Identifies the process that wrote the line.
     pub(super) start_id: Option<u64>,
     pub(super) term: Option<u64>,
+    /// The first and last sequence number of the events that the line stands for.
     pub(super) sequences: Option<(u64, u64)>,
     pub(super) committed: Option<u64>,
     /// Whether it stands for events other than routine commits.
@@ -92,6 +98,7 @@ impl Stream {
         item.is_notable = std::mem::take(&mut self.is_interrupted);
 
         for kind in restart.into_iter().chain(self.kind(line, streaks)) {
+            // A line is news if it is early in its streak, or has a new error text.
             let (streak, is_news) =
                 streaks.add(scoped(kind, line), item.wall, line.text.as_deref());
             item.is_notable |= is_news;
@@ -109,7 +116,8 @@ impl Stream {
         }
     }
 
-    /// Returns the items of the first `lines` lines of the journal, with `is_kept` set.
+    /// Returns the items of the first `lines` lines, with `is_kept` set. Later lines were added
+    /// only to show which streaks go on.
     pub(super) fn finish(mut self, lines: usize) -> Vec<Item> {
         // The end of each streak stays. Limit it in lines as well as in time: a fast loop can fill
         // a small file within `EDGE`, and would then never be thinned.
@@ -148,8 +156,9 @@ impl Stream {
         self.sign = None;
         self.vote = None;
 
-        // A new process may have another monotonic clock, and a volatile one has no disk. Either is
-        // notable only if it is unusual.
+        // A new process may have another monotonic clock, and one with volatile storage has a new
+        // disk each time. So these are part of the kind, rather than breaks: a restart loop can
+        // still be thinned.
         let clock = if has_stepped { "other clock" } else { "" };
         let is_same_disk = disk.0 == former_disk.0 && disk.1 > former_disk.1;
         Some(key(["restart", clock, if is_same_disk { "" } else { "other disk" }]))
@@ -170,7 +179,8 @@ impl Stream {
         line.term < term || (line.term == term && former.is_some() && vote != former)
     }
 
-    /// Returns `None` for a line that shows no change.
+    /// Returns the line's kind, or `None` if it shows no change: a status, a sign of life like the
+    /// previous one, or a job's routine attempt after a success in the same term.
     fn kind(&mut self, line: &Line<'_>, streaks: &mut Streaks) -> Option<u32> {
         match &line.body {
             Body::Event { kind, .. } | Body::Report { kind } => Some(*kind),

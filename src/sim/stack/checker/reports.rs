@@ -1,6 +1,10 @@
 //! Checks that simulated members report the truth about their readiness, their *conditions*
 //! (lasting problems, such as no quorum) and the leader. The *record* is the single log entry,
 //! which lists the members and their disks. Rule ids refer to `src/properties.md`.
+//!
+//! `Snapshot` and `Status` are in `sim/stack/checker.rs`, and `at` is a host's index. A member is
+//! *unstalled* while none of its driver, writer and application is paused, and *serves* while its
+//! health is `Serving`. `history.report` records a violation.
 
 use std::time::Duration;
 
@@ -114,6 +118,10 @@ impl ReportChecker {
         let healthy = |status: &Option<Status>| {
             status.as_ref().is_some_and(|status| status.unstalled && status.serves())
         };
+
+        // Check only while nothing could justify a new leader. `quiet`: no application ends a
+        // leadership. `links_ok`: no link is cut or lossy, and no timing change or operator action
+        // is under way.
         if !snapshot.faults_over
             || !snapshot.quiet
             || !snapshot.links_ok
@@ -213,7 +221,8 @@ impl Member {
     }
 }
 
-/// The reason why the member must not report ready, if there is one.
+/// The reason why the member must not report ready, if there is one. It is judged by the
+/// simulator's own view of the traffic, and of every record that each disk has ever stored.
 fn why_unready(
     snapshot: &Snapshot<'_>,
     at: usize,

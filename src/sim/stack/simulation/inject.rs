@@ -74,6 +74,8 @@ impl Simulation {
         }
     }
 
+    /// Returns the host to hit: the leader if the fault aims at it and there is one, or else the
+    /// planned host.
     fn target(&self, fault: &Fault) -> usize {
         let leader = if fault.leader { self.leader() } else { None };
         leader.unwrap_or(fault.node)

@@ -8,6 +8,9 @@ use crate::sim::story::command::Inject;
 use crate::types::{ClusterId, NodeId, Term};
 
 impl Parser {
+    /// Parses the words after `inject`. `FROM -> TO` is the link that carries the request, and
+    /// `from=` overrides the name of its sender. `Inject` in `sim/story/command.rs` explains
+    /// `last=` and `members=`.
     pub(super) fn inject(&self, tokens: &mut Tokens<'_>) -> Parsed<Inject> {
         const KINDS: &str = "heartbeat, prevote, vote, resign or timeout_now";
         let from = self.node(tokens)?;

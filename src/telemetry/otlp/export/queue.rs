@@ -124,6 +124,7 @@ impl Queue {
 
     /// Requeues a batch for a retry. Returns those of its spans that were evicted meanwhile.
     pub(super) fn release(&mut self, mut batch: Batch) -> Batch {
+        // Clear `in_flight` of the spans that are still queued. The others remain in `batch`.
         batch.retain(|(key, _)| {
             self.entries.get_mut(key).map(|entry| entry.in_flight = false).is_none()
         });

@@ -1,5 +1,9 @@
 //! Resolves the OTLP endpoint, protocol, headers and certificates of one signal (traces or metrics)
 //! from the `OTEL_*` variables.
+//!
+//! `env.of_signal` (`environment.rs`) returns the name and value of
+//! `OTEL_EXPORTER_OTLP_{SIGNAL}_{SUFFIX}`, or else of the *general* variable, without the signal.
+//! `env.note` keeps a message for the user about a setting that does not prevent the export.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -248,6 +252,8 @@ struct Endpoint {
     insecure: Option<bool>,
 }
 
+/// Parses the `given` endpoint, or else the environment's, or else the localhost default. Without a
+/// scheme, `INSECURE` decides on TLS. If that is unset too, TLS is used only with certificates.
 fn endpoint(
     signal: Signal,
     protocol: Protocol,

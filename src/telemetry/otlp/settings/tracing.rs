@@ -1,5 +1,9 @@
-//! Sampling, limits and batching of spans. The SDK reads only some of these variables, in lower case
-//! only, and says nothing of a value that it cannot use.
+//! Reads the `OTEL_*` variables for the sampling, limits and batching of spans. The OpenTelemetry
+//! SDK reads only some of them, accepts only lower-case values, and ignores invalid ones silently.
+//!
+//! `env.number` and `env.positive` (`environment.rs`) return `None` for an unset or invalid
+//! variable. Their last two arguments only word the note to the user: what was expected, and what
+//! is used instead.
 
 use std::time::Duration;
 
@@ -59,6 +63,7 @@ impl Tracing {
         }
     }
 
+    /// The time for which spans are batched. Election and task spans are urgent.
     pub(in super::super) fn delay(&self, is_urgent: bool) -> Duration {
         let default = if is_urgent { ELECTION_DELAY } else { APPLICATION_DELAY };
         self.delay.map_or(default, Duration::from_millis).min(DELAY_MAX)

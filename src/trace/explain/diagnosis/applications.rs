@@ -23,6 +23,7 @@ pub(crate) struct DownApplications(pub(crate) BTreeMap<Name, Application>);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Application {
     pub(crate) fault: Option<Absence>,
+    /// The member has lost its socket and cannot create it again, so no application can connect.
     pub(crate) is_socket_lost: bool,
     /// The restarts of its standby command, in the spans of release 0.1.1.
     restarts: u64,
@@ -48,10 +49,13 @@ impl Absence {
 }
 
 impl DownApplications {
+    /// Replays the last `LOOKBACK` of each process that runs at `at`, and keeps the members that
+    /// are left with a fault.
     pub(crate) fn at(history: &History, at: Moment) -> DownApplications {
         let mut applications = BTreeMap::<Name, Application>::new();
         for event in history.during(at.before(LOOKBACK), at) {
-            // The faults of a process end with it.
+            // The faults of a process end with it: at its shutdown, or once its sign of life is
+            // overdue.
             let Some(process) = history.members.process(event.node(), at) else { continue };
             let has_ended = process.is_overdue(at) || process.is_stopped && process.last <= at;
             if event.at >= process.first && !has_ended {
@@ -62,6 +66,7 @@ impl DownApplications {
         // Release 0.1.1 has no conditions for this, but records that nothing asks for leadership.
         for (node, application) in &mut applications {
             let Some(since) = history.members.idle_since(node, at) else { continue };
+            // Here `standby` means drained or a witness. Such a member is idle on purpose.
             if history.members.standby(node, at).is_some() {
                 continue;
             }
@@ -84,6 +89,8 @@ impl DownApplications {
 }
 
 impl Application {
+    /// Applies the member's next event. A sign of life lists all conditions in force, and a
+    /// `Condition` reports that one `holds` or has ended.
     fn apply(&mut self, fact: &Fact) {
         match fact {
             Fact::Alive(sign) => self.fault = sign.conditions.iter().find_map(Absence::of),

@@ -20,16 +20,22 @@ pub(crate) struct DroppedWork {
     pub(crate) at: Moment,
     pub(crate) cause: Reason,
     pub(crate) drain_limit: Duration,
+    /// Whether the work's last run ended because it showed no progress.
     pub(crate) has_stalled: bool,
-    /// `None` if the evidence does not show when work began again.
+    /// The time without work that followed. `None` if the evidence does not show work beginning
+    /// again.
     pub(crate) gap: Option<Gap>,
 }
 
 impl DroppedWork {
+    /// Returns the cancelled work of the leadership (*era*) that this incident ended. `None` if it
+    /// ended no leadership, or no work was cancelled.
     pub(crate) fn of(history: &History, incident: &Incident) -> Option<DroppedWork> {
         let IncidentKind::Change { before: Some(before), .. } = incident.kind else { return None };
         let era = &history.eras()[before];
         let (at, cause, drain_limit) = era.dropped.clone()?;
+
+        // Find the gap at the end of the work, allowing for the error between the members' clocks.
         let ended = era.work_ended.unwrap_or(at);
         let gap = history.gaps_during(ended.min(at), ended.after(CLOCK_ERROR)).first();
         let gap = gap.filter(|gap| gap.after == Some(Work::Running)).cloned();

@@ -1,4 +1,9 @@
 //! Ranks incidents, and tells a fault from a start or a contested election.
+//!
+//! An *era* is a term that had a leader. An incident (`timeline/incident.rs`) is a `Change` between
+//! the eras with the indexes `before` and `after`, a member `Apart` from a leader that the others
+//! still follow, or the fault of a `Member` under an unchanged leader. `history.is_stopped()` means
+//! that all voters shut down cleanly in the end, so a missing leader or member is then no outage.
 
 use std::time::Duration;
 
@@ -28,7 +33,8 @@ impl Incident {
     /// it is over and was a clean restart.
     pub(crate) fn severity(&self, history: &History) -> Severity {
         let is_planned = |era: &Era| {
-            // A leader also steps down cleanly when a copy of its data directory has started.
+            // A leader also steps down cleanly when a second process starts from a copy of its data
+            // directory. That is a fault.
             let process = history.members.process(&era.leader, era.since);
             era.ended_as_planned() && !process.is_some_and(|it| it.is_outlived && it.is_duplicate)
         };
@@ -42,6 +48,7 @@ impl Incident {
             IncidentKind::Change { .. } | IncidentKind::Apart(_) => Severity::Fault,
             IncidentKind::Member(node) => match history.members.process_at(node, self.from) {
                 _ if self.until.is_none() && !history.is_stopped() => Severity::Fault,
+                // The member shut down cleanly. `next` is the process that followed.
                 (Some(process), next) if process.is_stopped && process.last <= self.end() => {
                     if next.is_some_and(|next| next.has_lost_disk) {
                         Severity::MemberFault
@@ -58,6 +65,8 @@ impl Incident {
     /// depose the first leader at once.
     pub(crate) fn is_start(&self, history: &History) -> bool {
         let IncidentKind::Change { before, .. } = self.kind else { return false };
+        // Deposed within half an election timeout. The process's start must be recorded too, or the
+        // evidence may merely begin at the end of a long leadership.
         let is_contested = |era: &Era| {
             let process = history.members.process(&era.leader, era.since);
             era.step_down == Some(Reason::HigherTerm)
@@ -73,6 +82,7 @@ impl Incident {
     pub(crate) fn is_runoff(&self, history: &History) -> bool {
         let IncidentKind::Change { before: Some(before), .. } = self.kind else { return false };
         let era = &history.eras()[before];
+        // `era.since` is the time of the election only if that is recorded.
         era.has_beginning
             && era.step_down == Some(Reason::HigherTerm)
             && self.end().since(era.since) < history.members.timeout(era.since) / 2

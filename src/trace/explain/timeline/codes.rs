@@ -1,4 +1,7 @@
-//! The telemetry codes that the rules depend on. No other module compares a code with text.
+//! Parses the codes and message texts in journals and spans on which the diagnosis in
+//! `trace/explain` depends. No other module compares a code with text.
+//!
+//! The strings repeat what members write, because `trace` imports none of the other modules.
 
 use std::time::Duration;
 
@@ -155,12 +158,13 @@ codes! {
 }
 
 impl SignOfLife {
+    /// Whether this periodic status report lists `problem` among the member's conditions.
     pub(crate) fn reports(&self, problem: &Problem) -> bool {
         self.conditions.iter().any(|code| *code == problem.code())
     }
 }
 
-/// The end of a command, which earlier releases record only as a status text.
+/// The end of the command of `hustings run`, which earlier releases record only as a status text.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum CommandStatus {
     Finished,
@@ -209,7 +213,7 @@ pub(crate) fn blocked_jobs(text: &str) -> impl Iterator<Item = Name> {
     entries.filter_map(|entry| Some(entry.trim().strip_prefix("job ")?.split_once(',')?.0.into()))
 }
 
-/// Returns the silence that the error of a timed-out attempt names.
+/// Returns how long a job's attempt had shown no progress, from the error text of its timeout.
 pub(crate) fn silence_in(error: &str) -> Option<Duration> {
     /// A scheduler waits this long for an attempt that it has cancelled.
     const CANCEL_LIMIT: Duration = Duration::from_secs(10);

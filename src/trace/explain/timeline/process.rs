@@ -1,6 +1,9 @@
 //! One process of a member, as its own records show it.
 //!
 //! A *sign of life* is the status report that a running member records periodically.
+//!
+//! A *record* here is one event from a journal or a span. `members.rs` assigns records to
+//! processes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -78,11 +81,13 @@ impl Process {
         self.interval.is_some_and(|interval| at.since(self.last) > interval * tenths / 10)
     }
 
-    /// Whether a start recorded at `at` must be that of another process.
+    /// Whether a start recorded at `at` must be that of another process: this one has its start
+    /// already, or has records from well before. It separates processes that have no random id.
     pub(super) fn began_before(&self, at: Moment) -> bool {
         self.has_start || at.since(self.first) > Duration::from_secs(1)
     }
 
+    /// Adds this process's next record: notes what it shows, and extends the `observed` time.
     pub(super) fn apply(&mut self, event: &Event) {
         let (record, at) = (&event.record, event.at);
 
@@ -107,6 +112,8 @@ impl Process {
             Fact::VoteCounted { voter: peer, .. }
             | Fact::PeerRegained { peer }
             | Fact::LeaderKnown { leader: peer } => drop(self.reached.insert(peer.clone())),
+            // This stands for repetitive lines that the journal has omitted. Their time counts as
+            // observed, unless they included elections or restarts (`hides_state`).
             Fact::Thinned { lasted, .. }
                 if !ThinnedLoop::of(event).is_some_and(|it| it.hides_state()) =>
             {

@@ -1,6 +1,10 @@
 //! Encodes messages as frames, and compresses repeats. Successive heartbeats, and their replies,
 //! usually differ only in `id`. Both ends cache each group's last one in a slot, so a repeat is 23
 //! bytes and needs no protobuf coding or allocation.
+//!
+//! A `MESSAGE` frame has the whole message, and names the slot to cache it in, or 0 for none. A
+//! `REPEAT` frame names a slot, and has only the new `id`. In both, `call` pairs a reply with its
+//! request. The connection raises `slots_max` once the client is known to be a member.
 
 use std::collections::HashMap;
 use std::hint::black_box;
@@ -58,6 +62,7 @@ impl Repeatable for Reply {
     }
 
     fn is_unique(&self) -> bool {
+        // Some replies carry the follower's wall-clock time, which never repeats.
         matches!(self.body, ReplyBody::Append { clock: Some(_), .. })
     }
 

@@ -1,4 +1,9 @@
 //! Serves one client of the socket: answers it while it is idle, and campaigns for it in its turn.
+//!
+//! A client is a local program that asks `hustings run` for leadership (`docs/socket.md`). It may
+//! declare jobs, and then sends `lead`. While it leads it is the *holder*, and `holder.rs` serves
+//! it until it *releases*, which says that its work has ended. The response `Idle` means that the
+//! client neither leads nor waits to.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,6 +99,8 @@ impl Client {
                         warn!("kill_holder cannot kill this client if it hangs: {cause}");
                     }
 
+                    // Warns if another client has declared different jobs. Later clients are
+                    // compared with this one while `_declared` lives.
                     let _declared = policy.compare_jobs(&self.plan);
                     match self.lead(&elector, &policy, &slot).await {
                         LeadOutcome::Answered => {}
@@ -164,10 +171,13 @@ impl Client {
         }
         let end = self.hold(&lead, policy, requested_at).await;
 
+        // If leadership was given up and no other member wants it, the next client campaigns at
+        // once.
         let cause = if lead.is_valid() { None } else { Some(lead.lost().await) };
         let has_resigned = match cause {
             Some(LossCause::Resigning) => true,
-            // A single member has lost only its client's lease, and has nobody to wait for.
+            // In a cluster of one, only the client's lease can lapse, and no other member can take
+            // over.
             Some(LossCause::LeaseLapsed) => elector.members().len() == 1,
             _ => false,
         };
@@ -203,12 +213,16 @@ impl Client {
         end
     }
 
+    /// Starts the task that kills the client's process if its work outlasts the leadership and the
+    /// drain limit.
     fn schedule_kill(&mut self, elector: &Elector, fence: u64, policy: &Policy) {
         // Unlike a clone, this handle does not keep the leadership alive.
         let lead = elector.leadership();
         let elector = elector.clone();
         let process = self.process.clone();
         let drain_limit = policy.drain_limit;
+        // The member's shutdown waits until this is dropped, so that it does not exit before the
+        // kill.
         let pending = policy.pending_kills.subscribe();
 
         let task = tokio::spawn(async move {
@@ -249,7 +263,8 @@ async fn campaign<'a>(
     }
 }
 
-/// Completes when the work should have ended. For a stuck job, that is before the drain limit.
+/// Completes when the work should have ended: `drain_limit` after it was asked to stop, or as soon
+/// as the member declares the drain over, which it does earlier for a stuck job.
 async fn drain_ended(lead: Option<Leadership>, drain_limit: Duration) {
     let Some(lead) = lead else { return sleep(drain_limit).await };
 

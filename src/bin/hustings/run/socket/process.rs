@@ -1,4 +1,7 @@
 //! The process of a socket's client: detects its exit, and kills it for the setting `kill_holder`.
+//!
+//! The *holder* is the client that has leadership. It *releases* that to say that its work has
+//! ended. With `kill_holder`, one that fails to release is killed, because its work may still run.
 
 use std::future::pending;
 use std::io;
@@ -58,7 +61,9 @@ impl Process {
         self.pidfd.as_ref().map(AsyncFd::get_ref).ok_or("this takes pidfd, of Linux 5.3 or later")
     }
 
-    /// Kills the process after the drain and the cleanup time. Drop this at its release.
+    /// Kills the process `CLEANUP` after `drain`, which completes when its work should have ended.
+    /// The caller drops this future if the client releases. `fence`, its fencing token, is only
+    /// logged.
     pub(super) async fn kill_when_overdue(
         &self,
         elector: &Elector,

@@ -1,5 +1,9 @@
 //! Selects a period by corrected time in one pass. The corrections are known only at the end of the
 //! input, so the records nearest to the period wait in a *margin* of bounded size.
+//!
+//! A *record* is one event of a member. Its `wall` time is by that member's clock, and its
+//! *corrected* time has the skew between the members removed (`Clocks` in `trace/clocks.rs`). So a
+//! record just outside the period may turn out to be inside.
 
 use std::sync::Arc;
 
@@ -49,6 +53,8 @@ impl Window {
 }
 
 impl Margin {
+    /// Keeps a record unless it is too far from the window. A full margin drops its farthest third,
+    /// and stays that narrow.
     pub(super) fn add(&mut self, record: Record, window: Window) {
         let distance = |record: &Record| record.wall.map_or(0, |wall| window.distance(wall));
         if self.width.is_some_and(|width| distance(&record) >= width) {
@@ -68,6 +74,7 @@ impl Margin {
 
     /// Estimates how many dropped records `clocks` would have moved into the window.
     pub(super) fn lost(&self, window: Window, clocks: &Clocks) -> u64 {
+        // Nothing was dropped, or no correction is large enough to cross the margin.
         if self.width.is_none_or(|width| clocks.correction_max() < width) {
             return 0;
         }
