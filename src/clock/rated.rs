@@ -64,6 +64,7 @@ impl Simulated for ScaledClock {
         }
     }
 
+    /// Returns at once. Only virtual time needs a wait here for the duration of a blocking call.
     fn after_blocking_call(&self) -> BoxedTask {
         Box::pin(std::future::ready(()))
     }

@@ -2,6 +2,8 @@
 //!
 //! If many groups lost their leaders and all campaigned at once, every reply would come too late.
 //! So due followers queue while many campaigns await a reply. Campaigning later is always safe.
+//!
+//! This file only stores both, by group index. The loop decides when to queue and release a group.
 
 use std::collections::VecDeque;
 
@@ -9,8 +11,8 @@ use crate::types::Time;
 
 #[derive(Debug)]
 pub(super) struct Deadlines {
-    /// Unsorted, because every heartbeat moves a deadline, and the loop searches once for a batch.
-    /// [`Time::NEVER`] while a group is queued, so that the wait does not count as a stall.
+    /// Not a heap: every heartbeat moves a deadline, while the loop searches only once for a batch
+    /// of inputs. [`Time::NEVER`] while a group is queued: an overdue deadline counts as a stall.
     by_group: Vec<Time>,
     is_queued: Vec<bool>,
     /// May include groups that have nothing to do any more.

@@ -10,6 +10,9 @@
 //! | `reach` | a reply, or a request of the current leader | reports of lost peers |
 //! | `gauges` | a reply to `AppendEntries`, while this node leads | metrics |
 //! | `streak` | an acknowledgement from a member that can run the work | failback |
+//!
+//! This file only stores the rows. `peers/state.rs`, `contact.rs` and `reach.rs` maintain the part
+//! of their name, and `followers.rs` the last two. The functions at the end list the members.
 
 mod contact;
 mod followers;

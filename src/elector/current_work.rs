@@ -67,7 +67,8 @@ pub(super) async fn await_reply<T>(
 ) -> Option<Result<T, oneshot::error::RecvError>> {
     let Some(work) = current_work else { return Some(outcome.await) };
 
-    // If this future is dropped, the command stays pending, and the work must assume it succeeds.
+    // While a command is counted as pending, the work must assume that it no longer leads. If this
+    // future is dropped, the count stays raised, because the driver may still execute the command.
     work.lease.begin_command();
     let answer = tokio::select! {
         biased;

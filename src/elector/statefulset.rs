@@ -1,4 +1,7 @@
 //! Derives the members and their addresses from the pod names of a Kubernetes `StatefulSet`.
+//!
+//! The first `bootstrap_pods` pods create the cluster. A *joining* pod has a higher ordinal, and is
+//! added to the cluster once that exists.
 
 use crate::record::MEMBERS_MAX;
 use crate::transport::AddressRule;
@@ -61,7 +64,8 @@ impl StatefulSet {
         indexes.take(MEMBERS_MAX).map(|index| self.pod(index))
     }
 
-    /// Returns a rule that gives the addresses of joining pods only.
+    /// Returns the rule by which the transport finds a node without a configured address. It covers
+    /// only joining pods: `peers` lists the addresses of the others.
     pub(super) fn address_rule(&self) -> AddressRule {
         let set = self.clone();
         AddressRule::new(move |node| {

@@ -1,4 +1,5 @@
-//! The span of one attempt. Without the feature `telemetry` it does nothing.
+//! The tracing span of one attempt of a job, which `telemetry/job_span.rs` builds. Without the
+//! feature `telemetry` it does nothing.
 
 #[cfg(feature = "telemetry")]
 pub(super) use traced::AttemptSpan;
@@ -18,7 +19,8 @@ mod traced {
     use crate::job_table::Outcome;
     use crate::telemetry::{JobAttempt, JobSpan};
 
-    /// Clones share the span. Dropping the last one ends it as interrupted.
+    /// Clones share the span. Dropping the last one ends it as interrupted. Holds `None` if the
+    /// attempt is not traced.
     #[derive(Debug, Clone)]
     pub(in crate::jobs) struct AttemptSpan(Option<Arc<Open>>);
 
@@ -30,10 +32,13 @@ mod traced {
     }
 
     impl AttemptSpan {
-        /// Begins the span before the start is committed, so that the table can name it.
+        /// Begins the span before the attempt's start is committed to the job table. The table
+        /// stores the span's ids, so that a retry can link to it, even on another leader.
         pub(in crate::jobs) fn begin(lead: &Leadership, job: &str, start: &Start) -> AttemptSpan {
             let session = &lead.session;
             let observers = session.handle.observers.clone();
+
+            // The span is ended on the observers' thread. Start none while that has a backlog.
             if !observers.admit() {
                 return AttemptSpan(None);
             }
@@ -66,6 +71,7 @@ mod traced {
             }
         }
 
+        /// Ends the span, unless it has ended. `gave_up`: no further attempt of this run follows.
         pub(in crate::jobs) fn end(&self, end: &End, gave_up: bool) {
             if let Some(open) = &self.0 {
                 open.end(end.outcome, end.error.clone(), gave_up);

@@ -1,4 +1,6 @@
-//! Reads the job table from the proclaimed value, and commits it in one term.
+//! Reads and writes the *job table* (`job_table.rs`), which has each job's due times and attempts.
+//! It is replicated as the group's proclaimed value, so that the next leader continues from it. A
+//! `Store` writes only in the term of its `Session`, which is one run of the leader's work.
 
 use std::sync::Arc;
 
@@ -20,12 +22,13 @@ pub(super) struct Store {
     pub(super) claim: Claim,
     /// The value that the next write replaces.
     value: Bytes,
-    /// `false` if the value is not this scheduler's. Writes then do nothing.
+    /// `false` if the proclaimed value cannot be read as a job table. Writes then do nothing, so
+    /// that they do not destroy it.
     pub(super) is_usable: bool,
 }
 
 impl Store {
-    /// Returns `None` if other jobs run in this term.
+    /// Returns `None` if another scheduler, or one of its attempts, still holds this term's claim.
     pub(super) fn open(session: &Arc<Session>) -> Option<Store> {
         let claim = Arc::new(session.lease.scheduler.clone().try_lock_owned().ok()?);
         Some(Store {
@@ -61,14 +64,15 @@ impl Store {
         Table { version: VERSION, cluster, ..Table::default() }
     }
 
-    /// Whether somebody else has replaced the table, or has cleared a value that was in its way.
-    /// Call it only while no write is in flight.
+    /// Whether somebody else has replaced the table, or has cleared the value that made this store
+    /// unusable. Call it only while no write is in flight.
     pub(super) fn is_outdated(&self) -> bool {
         let committed = self.session.proclaimed();
         committed != self.value && (self.is_usable || committed.is_empty())
     }
 
-    /// Commits `value`. Await the result before the next call.
+    /// Commits `value` by compare-and-swap: the driver refuses it unless its newest value is
+    /// `replaced`. Await the result before the next call.
     pub(super) fn write(
         &mut self,
         value: Bytes,
@@ -88,7 +92,8 @@ impl Store {
                 session.send(Command::CommitJobs { term, replaced, value: value.clone(), caller });
 
                 match outcome.await.unwrap_or(Err(ProclaimError::Stopped)) {
-                    // The disks hang. The value is still the newest, and nothing can start without it.
+                    // The value is not committed yet, but is the driver's newest, so the retry must
+                    // expect it. No job can start without the commit, so there is no limit.
                     Err(ProclaimError::TimedOut) => replaced = value.clone(),
                     outcome => return outcome,
                 }

@@ -7,6 +7,10 @@
 //!
 //! The configured list may be outdated, and unlisted nodes may hold a record. Only the driver can
 //! find those, so it decides when a node consents to a bootstrap.
+//!
+//! A member without a record is *empty*. Its messages have the `cluster_hash` 0, since that hash is
+//! derived from the first record. The *quarantine* is the wait after a start until any forgotten
+//! lease grant has ended. *Volatile* members have no disk.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -146,10 +150,13 @@ impl Bootstrap {
         common.hard.record.is_some() && reply.id < self.first_request
     }
 
+    /// Handles a probe's reply: adopts the record in it, or notes whether its sender is empty.
     pub(super) fn receive_reply(&mut self, common: &mut Common, reply: &Reply) {
         if reply.id < self.first_request.max(self.rounds[0]) {
             return;
         }
+
+        // A member with a clearly higher priority should campaign first.
         common.defer_first_campaign_to(&reply.from);
 
         // `NotAMember` counts only from a node with a record; others have just a configured list.
@@ -165,6 +172,7 @@ impl Bootstrap {
             return self.learn_record(common, record, reply.term, &reply.from);
         }
 
+        // An empty member has no admitted disk, so it refuses a probe with one of these reasons.
         let may_be_empty =
             matches!(reply.verdict, Verdict::Refused(Reason::Amnesiac | Reason::StorageError));
         if !may_be_empty {
@@ -205,6 +213,7 @@ impl Bootstrap {
         from: &Identity,
     ) {
         if common.hard.record.is_none() {
+            // The sender has finished the bootstrap first. Install its record as if built here.
             let is_first = record.id == RecordId::default();
             if is_first && record.cluster_hash() == from.cluster_hash {
                 return self.form_cluster(common, record.clone());
@@ -258,6 +267,7 @@ impl Bootstrap {
         common.join_cluster(cluster_hash);
 
         if record.has_voter(&common.config.node, common.identity.disk) {
+            // This admits the disk: it may vote in every term.
             common.hard.votes_above = Some(Term(0));
             // A fence floor means that an earlier cluster has run, whose work may not have ended.
             if !common.config.volatile

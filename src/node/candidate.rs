@@ -5,6 +5,11 @@
 //! A vote waits for the voter's disk, so a late vote may come from a slow voter or a dead one. The
 //! candidate tells them apart with a *probe*, a pre-vote without a record, which is answered from
 //! memory. It stays in its term while the voters that answer can still make a quorum (V1).
+//!
+//! `Campaign` (`campaign.rs`) sends the requests and keeps each voter's `Answer`. An answer is
+//! *open* while it is awaited or its call has failed. A granted vote has `free_at`, the end of the
+//! voter's lease grants to others. From those the winner computes its *barrier*, before which it
+//! leads but is not exclusive.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -51,7 +56,8 @@ impl Candidate {
         common.storage.changed(PersistCause::OwnVote);
         common.time_vote();
 
-        // The deadline is random, so that rival candidates do not retry together (§5.2).
+        // The deadline is random, so that rival candidates do not retry together (§5.2). Its
+        // minimum doubles with each attempt, up to an election timeout.
         let min = common.attempt_timeout();
         let is_short = min < common.timing.election_timeout_min;
         let max = if is_short { min * 2 } else { common.timing.election_timeout_max };
@@ -97,6 +103,7 @@ impl Candidate {
         self.probes.contains(&id)
     }
 
+    /// Notes that a voter whose vote is missing is alive, and may ask it again.
     pub(super) fn receive_probe_reply(&mut self, common: &mut Common, reply: &Reply) {
         self.probes.remove(&reply.id);
 
@@ -124,8 +131,9 @@ impl Candidate {
             return;
         }
 
-        // A slow voter needs an open call to answer on. In a long wait, other failed calls are
-        // repeated only with the probes, or a dead voter would flood the journal.
+        // Repeat a call that timed out soon: a slow voter needs an open call to answer on. In a
+        // long wait, other failed calls are repeated only with the probes, or a dead voter would
+        // flood the journal.
         let is_urgent =
             error == CallError::Timeout || self.waited(common) < common.attempt_timeout();
         if self.campaign.record_failure(common, id, to, error) && is_urgent {
@@ -163,7 +171,8 @@ impl Candidate {
     }
 
     /// When the grants to former leaders have ended on a quorum that includes this node. Every
-    /// quorum that granted a lease shares a voter with this one (E1).
+    /// quorum that granted a lease shares a voter with this one (E1). `within` returns the n-th
+    /// smallest time.
     fn barrier(&self, common: &Common) -> Time {
         let free_at = |(node, answer): (&NodeId, &Answer)| match answer {
             Answer::Granted { free_at } if *node != common.config.node => Some(*free_at),
@@ -197,6 +206,8 @@ impl Candidate {
         transfer.is_none() && round.granted() + may_grant < common.quorum()
     }
 
+    /// Extends or ends the candidacy at its deadline, and sends the probes and repeats that are
+    /// due.
     pub(super) fn tick(&mut self, common: &mut Common) -> Next {
         if common.now >= self.until && self.awaits_disks(common) {
             self.until = common.now + self.extension(common);
@@ -247,8 +258,8 @@ impl Candidate {
             && self.waited(common) < common.slow_disk_timeout()
     }
 
-    /// The longer the votes have taken, the more a new term would cost, and the longer a silent
-    /// voter is waited for.
+    /// The time by which the deadline is extended. It grows with the time waited, because a new
+    /// term would have to repeat the slow writes.
     fn extension(&self, common: &Common) -> Duration {
         self.waited(common).clamp(common.attempt_timeout(), common.timing.election_timeout_min)
     }

@@ -1,6 +1,12 @@
 //! The follower role: accepts a leader's heartbeats and records, and campaigns when they stop. The
 //! *record* is the single replicated log entry, which holds the membership. Ids such as V6 name
 //! rules in `src/properties.md`.
+//!
+//! To avoid split votes, the leader gives followers a *rank*, and each rank campaigns one *slot*
+//! later than the one before. A node is *promotable* if it is a voter on a working, admitted disk.
+//! An *obstacle* is a temporary reason not to campaign: earlier work still runs, or the disk is
+//! stalled (`succession.rs`). The *quarantine* is the wait after a restart until any forgotten
+//! lease grant has ended. A *volatile* node loses its state at each restart.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +27,7 @@ pub(super) struct Follower {
     leader: Option<Following>,
     /// The election deadline. Each heartbeat postpones it.
     campaign_at: Time,
+    /// The cause that a campaign at that deadline reports.
     trigger: Trigger,
     /// The start of the wait for that deadline, or the last contact with the leader.
     waiting_since: Time,
@@ -256,6 +263,7 @@ impl Follower {
         request: PendingRequest,
         append: &AppendEntries<'_>,
     ) {
+        // Adopt the leader's timing. If that is a change, the drawn timeout is outdated.
         let has_same_timing = request.from.timing == common.identity.timing;
         if common.follow_timing(has_same_timing, append.timing)
             && let Some(known) = &mut self.leader
@@ -263,6 +271,9 @@ impl Follower {
             known.timeout = common.draw_election_timeout();
         }
         self.follow(common, leader, append);
+
+        // A node that runs on an outdated copy of its disk may take a new disk id now that there is
+        // a leader to admit it (`starts.rs`).
         common.renew_disk();
 
         // `committed` may name the record that this node holds, or the one in the request.
@@ -293,6 +304,8 @@ impl Follower {
         if !self.leader.as_ref().is_some_and(|known| known.instance.is(leader)) {
             self.follow_new_leader(common, leader, append.election);
         }
+
+        // A heartbeat disproves any sign that the leader has crashed.
         common.evidence = None;
 
         let Some(known) = &mut self.leader else { return };
@@ -351,7 +364,8 @@ impl Follower {
 }
 
 /// Grants the leader a lease, as long as requested and as the stored `promise_max` permits. Returns
-/// the length to report; zero if this node could not honour a grant.
+/// the length to report; zero if this node could not honour a grant. The reported length is shorter
+/// than the grant if this node allows for more clock drift than the leader does.
 fn grant_lease(common: &mut Common, leader: &Instance, asked: Duration) -> Duration {
     if common.is_amnesiac() || common.storage.has_failed() {
         return Duration::ZERO;

@@ -3,6 +3,10 @@
 //! only asks for the receiver's record: to bootstrap, or to verify a sender's *claim* to hold a
 //! newer one. A *start* is one run of a process on a disk; a newer start of this node's disk means
 //! that this process runs on an outdated copy. Ids such as E4 name rules in `src/properties.md`.
+//!
+//! `common` is the state that all roles share, and `common.hard` its persistent part. A role's
+//! handler returns a `Next`, the role change that `enter` applies. To *announce* a message is to
+//! emit its event, in which `Counted` says whether a reply counted towards a quorum.
 
 use std::time::Duration;
 
@@ -24,6 +28,8 @@ use crate::message::{
 use crate::types::{NodeId, Term, TraceContext};
 
 impl Node {
+    /// Checks the sender (`admission.rs`), and handles the request. `call` identifies it for the
+    /// reply, and `peer` is the sender as the transport authenticated it, if it did.
     pub(super) fn receive_request(
         &mut self,
         call: CallId,
@@ -56,7 +62,8 @@ impl Node {
         }
 
         match request.body {
-            // This node may not form a cluster yet, and the usual reply would say that it may.
+            // The driver has not allowed a bootstrap yet (`bootstrap.rs`). The usual reply, that
+            // this node has no record, would count as its agreement to one.
             RequestBody::PreVote { last: None } if self.bootstrap.lacks_consent(&self.common) => {
                 self.common.refuse(&pending, Reason::Unverified);
             }
@@ -188,6 +195,7 @@ impl Node {
 }
 
 impl Node {
+    /// Drops outdated and foreign replies, and passes the others to the role that awaits them.
     pub(super) fn receive_reply(&mut self, reply: &Reply) {
         if self.is_outdated_refusal(reply) {
             return;
@@ -202,6 +210,7 @@ impl Node {
             return common.alarm(alarm, Some(reply.from.node.clone()));
         }
 
+        // The sender runs on a disk of which a newer start is known.
         if common.is_superseded(&reply.from) {
             return;
         }
@@ -275,6 +284,7 @@ impl Node {
             Role::Follower(follower)
                 if follower.follows(common, &reply.from.instance(), reply.term) =>
             {
+                // The leader itself has confirmed the record, and sends it next.
                 self.claims.trust(record);
             }
             // The leader was probed too, and only its reply counts.
@@ -320,6 +330,7 @@ impl Node {
     fn receive_newer_start(&mut self, reply: &Reply) {
         match self.common.learn_newer_start(reply) {
             NewerStartAction::Continue => {}
+            // Neither vote nor lead until this node has a new disk id (`starts.rs`).
             NewerStartAction::Suspend => {
                 let next = self.role.give_up(&mut self.common, LeadershipEnd::Removed);
                 self.enter(next);
@@ -335,6 +346,8 @@ impl Node {
     pub(super) fn receive_persisted(&mut self, write: WriteId) {
         let Some(finished) = self.common.finish_write(write) else { return };
 
+        // A leaderless node schedules a campaign if this write has reset its failed storage, has
+        // admitted its disk, or has stored a vote that took long (`slow_vote.rs`).
         if finished.recovered && self.common.is_leaderless() {
             let wait = self.common.election_timeout(Trigger::ElectionTimeout);
             self.enter(Next::Wait(wait));
@@ -355,6 +368,8 @@ impl Node {
         self.common.release_answers();
         let next = self.role.receive_persisted(&mut self.common);
         self.enter(next);
+
+        // While the write was stalled, this node could not campaign.
         if finished.stalled {
             self.campaign_after_obstacle();
         }

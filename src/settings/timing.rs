@@ -1,4 +1,7 @@
 //! Derives the timeouts from `tolerate_pauses` (the *tolerance*), `heartbeat` and `timing`.
+//!
+//! The tolerance is the longest pause of a process or the network that a leader must survive. If
+//! the keys contradict each other, the error names one of them and suggests a value that works.
 
 use std::time::Duration;
 
@@ -19,6 +22,7 @@ const LEASE_KEYS: [&str; 5] = [
 const CANDIDATES: &str = "10ms 20ms 50ms 100ms 200ms 500ms 1s 2s 3s 5s 10s 30s 1m 5m 30m off";
 
 impl Settings {
+    /// The tolerance in effect: the configured one, or else the default. Zero turns it off.
     pub(super) fn tolerance(&self) -> Option<Duration> {
         // The lease of a sole voter never lapses, and a long timeout would only delay its start.
         let has_default = !self.single && !LEASE_KEYS.iter().any(|key| self.has(key));
@@ -26,13 +30,17 @@ impl Settings {
         pause.filter(|pause| !pause.is_zero())
     }
 
-    /// The timing to give the builder; `None` leaves it to the builder.
+    /// Validates the timing keys, and returns the timing to set on the `ElectorBuilder`. With
+    /// `None`, the builder derives it from the tolerance, or uses its default with adaptive
+    /// heartbeats.
     pub(super) fn given_timing(&self) -> Result<Option<Timing>, SettingsError> {
         let timing = self.derived_timing().map_err(|error| self.timing_error(&error))?;
         let is_given = self.heartbeat.is_some() || self.timing != TimingSettings::default();
         Ok((is_given || (self.single && self.tolerance().is_none())).then_some(timing))
     }
 
+    /// Builds a timing from `heartbeat` or the tolerance, applies the `timing.*` keys, and checks
+    /// it.
     fn derived_timing(&self) -> Result<Timing, ConfigError> {
         let base = match (self.heartbeat, self.tolerance()) {
             (Some(heartbeat), _) => Timing::of(heartbeat),

@@ -1,5 +1,5 @@
 //! Finds the start of `raft.workless.duration`, the time in which no leader ran the application's
-//! work, for both the metric and the span attribute. `recovered` is the record found on disk.
+//! work, for both the metric and the span attribute.
 
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ pub(super) struct Downtime {
 }
 
 impl Downtime {
+    /// Notes the node's start. `recovered` is the record on its disk, which a new node lacks.
     pub(super) fn start_node(&mut self, at: Time, recovered: Option<RecordId>) {
         self.restarted = recovered.map(|_| at);
     }
@@ -23,6 +24,7 @@ impl Downtime {
     /// A node that restarted during an outage never heard the previous leader, so it counts from its
     /// own start. A new cluster had no work to interrupt, so it counts from the leadership.
     pub(super) fn take_start(&mut self, at: Time, leaderless: Option<Duration>) -> Time {
+        // `leaderless` is the time since the previous leader, if this node knew one.
         let restarted = self.restarted.take();
         leaderless.map(|gap| at.before(gap)).or(restarted).unwrap_or(at)
     }

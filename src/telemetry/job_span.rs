@@ -27,6 +27,7 @@ pub(crate) struct JobAttempt<'a> {
     pub(crate) previous: TraceContext,
 }
 
+/// The open span, inside the OpenTelemetry context in which the job runs.
 #[derive(Debug, Clone)]
 pub(crate) struct JobSpan(Context);
 
@@ -64,6 +65,7 @@ fn current_job() -> Option<JobAttributes> {
 impl JobAttempt<'_> {
     /// Starts the root of a new trace. Returns `None` without a provider.
     pub(crate) fn start(&self, gauges: &DriverGauges) -> Option<JobSpan> {
+        // The gauges hold a weak handle to the member's span recorder, which selects the provider.
         let tracer = Spans::upgrade(&gauges.spans()?)?.tracer(self.who)?;
 
         let in_term = keys::in_term(self.who, self.term);
@@ -76,6 +78,8 @@ impl JobAttempt<'_> {
         ]);
         attributes.extend(self.due.map(|due| KeyValue::new("raft.job.due", due.to_string())));
 
+        // Link to the election and to the previous attempt. Some viewers hide a link's attributes,
+        // so a *mirror* attribute of the span repeats its type and target.
         let mut links = Vec::new();
         for (kind, to, more) in [
             (link::AUTHORIZED_BY, self.election, &in_term[..]),
@@ -111,7 +115,8 @@ impl JobSpan {
         work.with_context(self.0.clone())
     }
 
-    /// Blocks if the provider exports synchronously.
+    /// Ends the span. `gave_up`: no further attempt of this run follows. Blocks if the provider
+    /// exports synchronously.
     pub(crate) fn end(
         &self,
         at: SystemTime,

@@ -1,4 +1,7 @@
 //! Parses spans from OTLP JSON and from the responses of Jaeger and Tempo.
+//!
+//! `Spans` walks a JSON document and yields each span's raw `Fields` (a JSON object, `value.rs`).
+//! `Span::of` then converts those to one form for all formats.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -34,7 +37,7 @@ pub(super) enum Found<'f> {
     Span(&'f Fields<'f>),
     /// The resource of the spans that follow; empty after the last of them.
     Resource(&'f Fields<'f>),
-    /// A top-level object without spans: its first fields, unparsed.
+    /// A top-level object without spans, such as a log line: up to `FIELDS_MAX` fields, unparsed.
     Other(BTreeMap<String, Box<RawValue>>),
 }
 
@@ -115,7 +118,7 @@ impl<'de> Visitor<'de> for Spans<'_> {
     ignore_values!(visit_u64(u64), visit_i64(i64), visit_f64(f64));
 }
 
-/// A span, independent of its export format.
+/// A span, independent of its export format. Times are Unix nanoseconds. A missing id is 0.
 #[derive(Debug)]
 pub(super) struct Span<'a> {
     pub(super) name: &'a str,
@@ -210,6 +213,7 @@ pub(super) struct SpanLink<'a> {
     pub(super) attributes: Attributes<'a>,
 }
 
+/// Returns a span's links: OTLP's `links`, or Jaeger's `references` other than the parent.
 pub(super) fn links<'a>(fields: &'a Fields<'_>) -> impl Iterator<Item = SpanLink<'a>> {
     let link = |link: &'a Value<'_>| {
         let link = link.fields().filter(|link| link.text("refType") != Some("CHILD_OF"))?;
@@ -239,6 +243,7 @@ fn id(text: &str) -> u128 {
     })
 }
 
+/// Narrows an id to the 64 bits of a span id; 0 if it does not fit.
 fn short(id: u128) -> u64 {
     u64::try_from(id).unwrap_or_default()
 }
@@ -289,6 +294,7 @@ impl<'a> Attributes<'a> {
         Some(super::value::DURATION_MAX.min(Duration::try_from_secs_f64(self.float(key)?).ok()?))
     }
 
+    /// Reads the id of a Raft log entry from `PREFIX.last_term` and `PREFIX.last_index`.
     pub(super) fn entry(&self, prefix: &str) -> Option<LogId> {
         let part = |name: &str| self.number(&[prefix, name].join("."));
         Some(LogId { term: part("last_term")?, index: part("last_index")? })

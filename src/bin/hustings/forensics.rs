@@ -1,6 +1,9 @@
 //! Reports from journals and traces: `hustings explain`, `why`, `terms`, `merge`, `state` and
 //! `stats`. A `Record` is one event read from them, a `History` the events of one election group,
 //! and an *era* the time in which one member led one term.
+//!
+//! A `Review` is a group's state, with the `explanation` of one incident if there is any. The
+//! *missing* of an `Input` are the running members whose journal could not be downloaded.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -90,7 +93,8 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
     }
 }
 
-/// Omits records such as role changes to save memory. Backends are searched near trace `around`.
+/// Reads each group's history, without records such as role changes, to save memory. Tracing
+/// backends (Jaeger, Tempo) are searched near the trace `around`, if it is given.
 fn read_lean_histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String> {
     let mut histories = Histories::lean();
     // Skip heartbeat gaps, so that all sources report alike: the Jaeger search here omits them.

@@ -1,8 +1,8 @@
-//! `hustings run`: a member that runs a program while it leads.
+//! `hustings run`: a member that runs a program (the *command*) while it leads.
 //!
 //! There are three processes. The *supervisor* runs the elector. Its child, the *guard*, starts the
-//! command and ends it before the lease does, even if the supervisor is stopped or killed. The
-//! supervisor does the same if the guard is.
+//! command and ends it before the lease ends, even if the supervisor is stopped or killed. If the
+//! guard is stopped or killed instead, the supervisor ends the command.
 //!
 //! With `--standby` the command runs on every member, and a sidecar has no command. In both modes
 //! clients request leadership on a Unix socket, and stop their work themselves.
@@ -86,7 +86,8 @@ fn supervise(_: &CommandLine) -> Result<ExitCode, String> {
         .to_owned())
 }
 
-/// Runs this process as the guard or as the command's launcher, if it was started as one.
+/// Runs this process as the guard or as the command's launcher, if it was started as one. Both are
+/// this executable with a hidden first argument. The launcher replaces itself with the command.
 #[cfg(unix)]
 pub(crate) fn helper_process() -> Option<ExitCode> {
     let arguments: Vec<OsString> = std::env::args_os().skip(1).collect();

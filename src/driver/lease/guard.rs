@@ -1,5 +1,9 @@
 //! The guard: a reference-counted token that all of the application's work in one term holds. The
 //! driver sends it to each API call that waits to lead, and a call *claims* it by accepting it.
+//!
+//! When the last holder drops it, the driver learns that the work has ended, and may give up the
+//! leadership. A call that is cancelled before it accepts the guard has run no work, and must not
+//! have that effect. So the guard travels in a `Delivery`, which hands it back if it is dropped.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -58,7 +62,8 @@ impl Drop for Guard {
         if self.is_disarmed {
             return;
         }
-        // All sessions are over, so no work acts. Earlier commands are handled first.
+        // Every run of the work holds the guard, so none acts any more. This message queues behind
+        // the commands that the work has sent.
         self.issuer.end_work(self.lease.term);
     }
 }

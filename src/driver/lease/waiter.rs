@@ -1,5 +1,8 @@
 //! API calls that wait for an outcome in the Raft core. `lease` identifies the leadership in which
 //! a call was made, and a *record* is the replicated log entry.
+//!
+//! This file has only the data. `driver/group/outcomes.rs` decides when a call is answered, and
+//! `caller` is the channel for that answer.
 
 use std::sync::Arc;
 
@@ -14,10 +17,13 @@ use crate::types::{NodeId, Time};
 /// A waiting call, with the data needed to recognise its outcome.
 #[derive(Debug)]
 pub(crate) enum Waiter {
+    /// Waits until this node may start work. The `Delivery` carries the permission (`guard.rs`).
     Lead {
         when: StartWhen,
         caller: Caller<Delivery>,
     },
+    /// Waits until a quorum has acknowledged a heartbeat that was sent at `since` or later.
+    /// `on_handover` says whether the call fails once a handover has begun.
     Verify {
         on_handover: OnHandover,
         since: Time,
@@ -32,6 +38,7 @@ pub(crate) enum Waiter {
         lease: Option<Arc<LeaseCell>>,
         caller: Caller<Result<TransferDone, TransferError>>,
     },
+    /// The addition or removal of the member `node`.
     Change {
         lease: Option<Arc<LeaseCell>>,
         change: Change,
@@ -44,6 +51,7 @@ pub(crate) enum Waiter {
         index: Option<u64>,
         caller: Caller<Result<(), MembershipError>>,
     },
+    /// Waits for the commit of a new value. Its timeout counts from `since`.
     Proclaim {
         lease: Arc<LeaseCell>,
         /// The record that carries the value, once it was appended.
@@ -59,6 +67,7 @@ impl Waiter {
         matches!(self, Waiter::Lead { caller, .. } if !caller.is_gone())
     }
 
+    /// Whether the call has been cancelled, so that nobody waits for its answer.
     pub(crate) fn is_gone(&self) -> bool {
         match self {
             Waiter::Lead { caller, .. } => caller.is_gone(),

@@ -1,5 +1,9 @@
 //! Derives a group's readiness and conditions (lasting problems, such as `no_quorum`) from the peer
 //! table and the core's steps. A *record* is the replicated log entry that lists the members.
+//!
+//! The `record_*` methods collect observations, and set `is_stale` if a condition may have changed.
+//! `update_conditions` then gathers the *findings*, the problems that hold now, and `Conditions`
+//! decides which of them to report.
 
 mod anomalies;
 mod certificates;
@@ -47,13 +51,16 @@ const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 pub(crate) struct Diagnosis {
+    /// Unexpected messages: from another cluster, for another node, or with a different timing.
     anomalies: Anomalies,
     discovery: Discovery,
+    /// This node's own problems, such as a slow disk or failing work.
     symptoms: Symptoms,
     certificates: Certificates,
     jobs: Jobs,
     readiness: Readiness,
     conditions: Conditions,
+    /// Builds the reports for the journal and the spans.
     pub(crate) reports: Reports,
     /// A condition may have begun or ended since the last evaluation.
     pub(crate) is_stale: bool,
@@ -123,6 +130,7 @@ impl Diagnosis {
             return None;
         }
 
+        // The names match, but the two clusters were bootstrapped separately.
         if !same_bootstrap(me, from) {
             let cause = PeerCause::OtherBootstrap;
             self.record_anomaly(now, ConditionKind::OtherBootstrap, &from.node, cause.clone());
@@ -134,6 +142,8 @@ impl Diagnosis {
             let seen = self.anomalies.identify_timing(from.timing, &node.config().timing);
             let cause = PeerCause::OtherTiming(seen);
             self.record_anomaly(now, ConditionKind::OtherTiming, &from.node, cause.clone());
+
+            // Only volatile members (those without a disk) refuse a peer with another timing.
             if node.config().volatile {
                 return Some(cause);
             }
@@ -171,6 +181,7 @@ impl Diagnosis {
         for event in &out.events {
             self.symptoms.record_event(event);
             if let EventKind::MembersChanged { voters, non_voters, .. } = &event.kind {
+                // Nodes that have become members are no longer unknown.
                 self.anomalies.admit(|node| voters.contains(node) || non_voters.contains(node));
             }
         }
@@ -206,7 +217,8 @@ impl Diagnosis {
         self.is_stale |= self.symptoms.record_work(stalled_since);
     }
 
-    /// While failures repeat, records the last one and how long a leader must last to end them.
+    /// Records the last failure of work that keeps failing, and how long a leader must last for the
+    /// failures to count as over. `None` if the work does not keep failing.
     pub(crate) fn record_failing(&mut self, failing: Option<(WorkFailure, Duration)>) {
         if self.symptoms.failing != failing {
             self.symptoms.failing = failing;
@@ -241,6 +253,8 @@ impl Diagnosis {
     /// Returns why this node is not ready, or `None` if it is.
     pub(crate) fn unready(&mut self, now: Time, node: &Node, peers: &Peers) -> Option<Unready> {
         let other_timing = node.config().volatile && self.anomalies.has(ConditionKind::OtherTiming);
+
+        // The members have answered that this node is not one of them.
         let is_rejected = self.symptoms.is_rejected();
         let reason = self.readiness.update(now, node, peers, is_rejected, other_timing);
 
@@ -249,7 +263,8 @@ impl Diagnosis {
         reason
     }
 
-    /// Whether the group cannot be ready before a rollout has reached other members.
+    /// Whether the group waits for members that do not run it yet, as during the rolling deployment
+    /// that adds it.
     pub(crate) fn awaits_rollout(&self) -> bool {
         self.readiness.awaits_rollout()
     }

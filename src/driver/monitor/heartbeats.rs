@@ -1,4 +1,10 @@
 //! Counts heartbeats, detects gaps, and samples one round in many for the observers.
+//!
+//! A *round* here is the leader's heartbeats to all followers in one interval. Heartbeats are too
+//! frequent to report each, so all are counted in the `Gauges` (metrics), and only a few become
+//! samples. Replies also serve to measure the followers' wall clocks.
+//!
+//! The driver calls `record_input` before a step of the core, and `record_output` after it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -223,6 +229,8 @@ impl HeartbeatSampler {
         }
     }
 
+    /// Publishes the end of the lease, and the send time of the newest heartbeats that a quorum has
+    /// acknowledged.
     fn record_leadership(&self, node: &Node) {
         let contact = node.quorum_contact();
         let lease = node.lease();

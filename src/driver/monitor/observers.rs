@@ -9,6 +9,9 @@
 //! request waits for are held for at most [`HOLD_MAX`]. While the propagator records nothing, only
 //! the first requests of an election or a handover wait, to learn whether that is still so. With
 //! the default telemetry none waits, because the loop can see that no provider is installed.
+//!
+//! *Observers* write the log, the journal and the spans. The *propagator* supplies the *context*
+//! (trace id and span id) that a request carries, so that the receiver's span joins its trace.
 
 #[cfg(all(feature = "jobs", feature = "telemetry"))]
 pub(crate) mod queue;
@@ -147,7 +150,7 @@ pub(crate) struct Observers {
     tracing: Vec<(Arc<Published>, Tracing)>,
     /// By group.
     elections: Vec<Election>,
-    /// By group.
+    /// By group: recognizes the steps that only replicate the job table (`routine.rs`).
     routine: Vec<RoutineSteps>,
     /// When the oldest event among the items happened.
     oldest: Option<Time>,
@@ -197,12 +200,14 @@ impl Observers {
         })
     }
 
+    /// Hands a group's gauges to the observers.
     pub(crate) fn attach(&mut self, gauges: &Arc<Gauges>) {
         self.items.push(Item::Notice(Notice::Gauges(gauges.clone())));
     }
 
     /// Queues a step's events, its heartbeat samples, and the members' state if that has changed.
     pub(crate) fn push_output(&mut self, now: Time, group: &mut Observed<'_>, out: &Output) {
+        // A marker precedes routine events, so that journals and spans can summarize them.
         if !out.events.is_empty()
             && let Some(steps) = self.routine.get_mut(group.index)
             && let Some(routine) = steps.classify(group.node, &out.events)
@@ -280,6 +285,7 @@ impl Observers {
         })
     }
 
+    /// Queues the members' state if the application's status text has changed.
     pub(crate) fn push_status(&mut self, now: Time, group: &mut Observed<'_>) {
         self.push_collective(group.members.take_status_change(now, group.node, group.peers));
     }
@@ -307,7 +313,8 @@ impl Observers {
         self.push(|| Item::Log(Box::new(line)));
     }
 
-    /// Gives the lease its election's context: at once if the observers lag, since work waits.
+    /// Has the observer thread store the election's context in the lease of group `at`. The work
+    /// waits for that before it starts, so if the observers lag, the last known context is used.
     fn request_election_context(&mut self, at: usize, lease: &Arc<LeaseCell>) {
         if self.has_propagator && !self.driver_gauges.observers().is_late() {
             self.items.push(Item::SetElection(at, lease.clone()));

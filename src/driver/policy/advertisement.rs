@@ -92,6 +92,7 @@ impl Advertisement {
         match delivery.confirmed_by {
             Some(confirmed_by) if confirmed_by != start => *delivery = DeliveryState::default(),
             None if reply.verdict.is_granted() => {
+                // Request ids rise, and every request since the first has carried the value.
                 let carried = delivery.first_request.is_some_and(|first| reply.id >= first);
                 delivery.confirmed_by = carried.then_some(start);
             }

@@ -29,7 +29,7 @@ pub(crate) struct Pace {
     stable_since: Time,
     /// The longest delay of a heartbeat or its reply since `stable_since`.
     delay_max: Duration,
-    /// When the newest round of this leadership was sent.
+    /// When this leader last sent heartbeats to all followers (a *round*); `None` unless it leads.
     round: Option<Time>,
     is_shortened: bool,
     /// The time of the latest step after which the interval was shorter than the configured one.
@@ -74,7 +74,8 @@ impl Pace {
         let sent = node.heartbeats_sent_at();
         let is_shortened = timing.heartbeat < node.config().timing.heartbeat;
 
-        // A follower's interval has grown without any event, so its leader has had a setback.
+        // A follower uses its leader's interval. If that is back at the configured one without any
+        // event, such as an election, the leader has had a setback.
         let has_slowed = !is_shortened && sent.is_none() && events.is_empty();
         if self.is_shortened && (has_slowed || events.iter().any(is_setback)) {
             self.record_setback(now);

@@ -33,6 +33,7 @@ impl Standby {
         Standby::read(member.willingness, member.status.as_deref())
     }
 
+    /// Recognises a standby from the willingness and the status text that a member has sent.
     pub(crate) fn read(willingness: Option<Willingness>, status: Option<&str>) -> Option<Standby> {
         match willingness? {
             Willingness::Drained => Some(Standby::Drained),
@@ -47,8 +48,8 @@ impl Standby {
         [Standby::Drained, Standby::Witness].into_iter().find(|standby| standby.code() == code)
     }
 
-    /// Returns the status text to send. On standby it begins with the mark. Otherwise a leading
-    /// space keeps the application's text from passing for one.
+    /// Returns the status text to send, given the application's `own`. On standby it begins with
+    /// the mark. Otherwise, an `own` text that looks like a mark gets a leading space.
     pub(crate) fn status(standby: Option<Standby>, own: Option<&Arc<str>>) -> Option<Arc<str>> {
         let text = match (standby, own) {
             (Some(standby), _) => format!("[{}] {}", standby.code(), own.map_or("", |own| own)),

@@ -1,4 +1,8 @@
 //! Tests that a `FenceGate` orders the writes of successive leaders, and bounds their waits.
+//!
+//! A gate (`elector/gate.rs`) is a lock around a resource. It refuses a *fence* (fencing token)
+//! that is older than the newest it has seen. `enter` locks it exclusively, and `share` for
+//! concurrent use by one leader. A newer leader waits at most `wait_max`, and then gets `Busy`.
 
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
@@ -39,6 +43,7 @@ async fn an_outdated_leader_cannot_write() {
 
 #[tokio::test]
 async fn a_newer_leader_waits_for_a_running_write_and_outdates_its_fence() {
+    // The gate has seen the token 4, and protects a counter.
     let gate = FenceGate::after(4, 0);
     let mut old = gate.enter(fence(5)).await.expect("the newest so far");
     let mut new = std::pin::pin!(gate.enter(fence(6)));
@@ -126,6 +131,8 @@ async fn a_leader_that_stops_at_any_step_never_writes_after_its_successor() {
         }
 
         let first_try = gate.enter(fence(2)).await.map(|mut writes| writes.push(2));
+
+        // After one or two polls, the old leader holds the lock.
         let is_inside = !is_dropped && matches!(steps, 1 | 2);
         assert_eq!(refusal(first_try), is_inside.then_some(FenceRefusal::Busy), "step {steps}");
 
@@ -181,6 +188,8 @@ fn the_wait_is_bounded_without_a_tokio_runtime() {
     }
 }
 
+/// A token far above the newest, such as a timestamp, would lock out every real leader. The jumps
+/// in the term that `disk recover` makes must still pass.
 #[tokio::test]
 async fn implausible_fences_are_refused_and_recoveries_pass() {
     let gate = FenceGate::new(());

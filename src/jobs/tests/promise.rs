@@ -1,5 +1,11 @@
-//! The promise of `docs/jobs.md`, under seeded crashes, lost writes, failures and clock faults. It
-//! is judged by the starts and ends that the jobs saw.
+//! Tests what a schedule guarantees (`docs/guide/4-jobs.md`), under seeded crashes, lost writes,
+//! failures and clock faults. A *run* is one due time of a job. It never starts early, overlaps
+//! another or repeats after a committed success, and is retried until its attempts are used up.
+//!
+//! `Leaders` (`jobs/tests.rs`) drives the scheduler's state machine without a cluster. `commit`
+//! stores its job table, `start` proposes and commits the due attempts, and `elect` replaces it
+//! with one that knows only the committed table. `machine.hold` is the step of a leader that is
+//! handing over: it leaves the due runs to its successor.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +27,7 @@ enum Clocks {
     FarAhead,
 }
 
+/// The observed attempts of one run. `was_far_ahead`: its leader's clock was, so it may repeat.
 #[derive(Debug, Default)]
 struct RunLog {
     attempts: u32,
@@ -32,13 +39,15 @@ struct World {
     random: Xoshiro256PlusPlus,
     seed: u64,
     clocks: Clocks,
+    /// The error of the current leader's wall clock.
     offset_secs: i64,
     leaders: Leaders,
     running: Vec<Start>,
     runs: BTreeMap<(usize, WallTime), RunLog>,
 }
 
-/// The old release lacks the last job.
+/// Returns a plan with the first `jobs` jobs. With 2, it models an older release of the
+/// application.
 fn release(jobs: usize) -> Plan {
     let mut plan = Plan::default();
     for (name, schedule, _, attempts) in &JOBS[..jobs] {
@@ -85,6 +94,8 @@ impl World {
         wall.0 = wall.0.saturating_add_signed(step * 1000);
     }
 
+    /// Starts the due attempts. The leader may crash before their commit (fault 0), after it has
+    /// withdrawn them (1), or just after they have started (2).
     fn start_due(&mut self) {
         let starts = self.leaders.machine.propose(self.leaders.now, true);
         let fault = self.random.random_range(0..30);
@@ -104,6 +115,7 @@ impl World {
         }
     }
 
+    /// Checks a start against the guarantees, and logs it.
     fn record_start(&mut self, start: Start) {
         let (seed, due) = (self.seed, start.due.unwrap());
         let (_, _, period, attempts) = JOBS[start.job];
@@ -125,6 +137,7 @@ impl World {
         self.running.push(start);
     }
 
+    /// Ends a random attempt. Sometimes a crash loses its success before the commit.
     fn end_one(&mut self) {
         if self.running.is_empty() {
             return;

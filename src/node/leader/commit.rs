@@ -2,6 +2,10 @@
 //! is the single replicated log entry, which holds the membership. A leader is *established* once
 //! its no-op is committed, and *exclusive* once all former leases have ended too. Ids such as L5
 //! name rules in `src/properties.md`.
+//!
+//! A member that lost its disk is *amnesiac*: it may have forgotten votes, and so may not vote. To
+//! admit its new disk, `replace_lost_disk` appends a record with the disk's id, `record_amnesiac`
+//! notes that the disk has stored it, and `notify_admitted_disks` tells the member of the commit.
 
 use std::sync::Arc;
 
@@ -28,6 +32,7 @@ impl Leader {
         common.emit(EventKind::RecordAppended { id, parent, cause });
         common.announce_members(old.as_deref());
 
+        // Update the followers and the lease to the record's members.
         self.follow_members(common, &record);
         let nodes: Vec<NodeId> = self.followers.iter().map(|f| f.node.clone()).collect();
         for node in nodes {
@@ -62,6 +67,8 @@ impl Leader {
         if let Some(value) = queued_proposal {
             self.proclaim(common, value);
         }
+
+        // A membership change may have waited for this commit (`membership.rs`).
         self.proceed_change(common);
     }
 
@@ -70,6 +77,7 @@ impl Leader {
         self.lease.committed_at < Time::NEVER
     }
 
+    /// Marks the no-op as committed, and reports the election as won, with its durations.
     fn establish(&mut self, common: &mut Common) {
         let now = common.now;
         self.lease.committed_at = now;

@@ -3,6 +3,11 @@
 //! The *work* is the application code that runs only on the leader, and its *guard* is its
 //! permission to act. The order is fixed: the guard is revoked, the work ends (*drains*), and only
 //! then are the followers' lease grants released (E5 in `src/properties.md`).
+//!
+//! The `Phase` (`state.rs`) goes from `Leading`, through `Preparing` in a transfer, to `Draining`,
+//! whose `AfterDrain` says what follows. The leader then steps down, or sends `TimeoutNow` and is
+//! `HandedOver`. A follower is *ready* if it is in contact, may campaign, and has stored the given
+//! record (`followers.rs`).
 
 use super::Leader;
 use super::followers::Progress;
@@ -135,6 +140,9 @@ impl Leader {
     /// E4: revokes the guard for the rest of the term. Heartbeats go on while the work ends.
     fn drain(&mut self, common: &mut Common, then: AfterDrain) -> Next {
         let cause = then.revocation();
+
+        // Note the silent voters now, for `LeadershipEnded`: they may answer again during the
+        // drain.
         if cause == Revocation::LeaseLapsed {
             self.missing = self.followers.silent();
         }
@@ -183,6 +191,7 @@ impl Leader {
     fn successor_after_drain(&self, common: &Common, then: &AfterDrain) -> Option<NodeId> {
         let last = common.hard.last();
         match then {
+            // After failed work, hand over only if a successor was chosen for that case.
             AfterDrain::Resign(Revocation::WorkEnded | Revocation::WorkStalled) => {
                 let chosen = self.followers.get(self.successor_after_failure.as_ref()?)?;
                 if chosen.is_ready(last, common.now) { Some(chosen.node.clone()) } else { None }
@@ -218,6 +227,7 @@ impl Leader {
         };
         let successor = match chosen {
             Some(chosen) => self.followers.get(chosen),
+            // The best successor, whichever record it has stored.
             None => self.followers.successor(None, common.now),
         };
         if successor.is_none_or(|to| to.durable >= last || !to.is_reachable(common.now)) {
@@ -244,7 +254,8 @@ impl Leader {
         }
     }
 
-    /// Ends the leadership. If work still runs, the lease binds this node like a lease grant (E5).
+    /// Ends the leadership. If work still runs, this node treats the rest of its own lease like a
+    /// lease grant, so that it helps no other node to act before that ends (E5).
     pub(crate) fn step_down(&mut self, common: &mut Common, cause: LeadershipEnd) -> Next {
         if let Phase::Preparing { to, .. } | Phase::Draining(AfterDrain::Transfer(to)) = &self.phase
         {

@@ -8,6 +8,10 @@
 //!
 //! To *thin* is to replace repetitive lines with markers. A gzip *member* is one independently
 //! compressed part of a gzip file, and has nothing to do with a cluster's members.
+//!
+//! A journal has up to four files (`files.rs`): `current` is being written, `rotated` is the one
+//! before it, `archive` has all older lines, and `unfinished` is the next archive while it is
+//! written. Before each rotation, `sink.rs` calls `Archiver::retire` with `build` and `store`.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -54,6 +58,7 @@ struct Archive {
 /// Handles the failures of archiving.
 #[derive(Default)]
 pub(super) struct Archiver {
+    /// When archiving last failed on a full disk.
     full_at: Option<Instant>,
 }
 
@@ -83,7 +88,8 @@ impl Archiver {
                 self.full_at = Some(Instant::now());
                 return Err(error);
             }
-            // Such a fault may last, and the newest lines matter most.
+            // Any other error may be permanent. Give up the rotated file's lines, so that the
+            // journal can go on writing new ones.
             Err(error) => warn(&files.archive, error),
         }
         remove_if_present(&files.rotated)
@@ -102,6 +108,7 @@ pub(super) fn build(files: &Files, rotated: Snapshot, len_max: u64) -> io::Resul
         let mut thinner = Thinner::new(std::mem::take(&mut archive.header.streaks));
         rotated.read_whole(|lines| archive.push(&thinner.push(&lines)))?;
 
+        // The thinner looks ahead into the current file, to see which repetitions continue.
         let (rest, streaks) = thinner.finish(&read_start(&files.current, CHUNK_LEN as u64)?);
         archive.push(&rest)?;
         archive.header = Header { source, streaks };
@@ -109,7 +116,7 @@ pub(super) fn build(files: &Files, rotated: Snapshot, len_max: u64) -> io::Resul
     archive.into_bytes(len_max)
 }
 
-/// Replaces the archive, or leaves it as it is.
+/// Replaces the archive atomically. After an error the former one is intact.
 pub(super) fn store(files: &Files, archive: &[u8]) -> io::Result<()> {
     let stored = File::create(&files.unfinished).and_then(|mut file| {
         file.write_all(archive)?;
@@ -129,6 +136,7 @@ impl Archive {
         while !rest.is_empty() {
             let mut decoder = GzDecoder::new(rest);
             match io::copy(&mut decoder, &mut io::sink()) {
+                // The member without text carries the header.
                 Ok(0) => {
                     let comment = decoder.header().and_then(|header| header.comment());
                     archive.header =

@@ -28,6 +28,7 @@ pub(super) trait Sink: Write + Send + 'static {
 pub(super) struct RotatingFile {
     files: Files,
     file: File,
+    /// The journal's size limit, divided among its files: `plain` for each uncompressed one.
     shares: Shares,
     archiver: Archiver,
 }
@@ -42,6 +43,8 @@ impl RotatingFile {
         Ok((RotatingFile { files, file, shares, archiver: Archiver::default() }, torn))
     }
 
+    /// Moves the previous rotated file into the archive, and makes the current file the rotated
+    /// one.
     fn rotate(&mut self) -> io::Result<()> {
         let RotatingFile { files, shares, archiver, .. } = self;
         archiver.retire(files, shares.archive, || {
@@ -77,6 +80,8 @@ impl Sink for RotatingFile {
     }
 
     fn reopen_if_needed(&mut self) -> io::Result<Option<bool>> {
+        // Whether the path still leads to the open file. An empty file is reopened too: it may have
+        // been truncated, and `Some` tells the writer that the earlier lines are gone.
         if resolves_to(&self.files.current, &self.file)? {
             let len = self.file.metadata()?.len();
             if len > 0 && len < self.shares.plain {

@@ -2,6 +2,10 @@
 //! simulator's own clock: rules E1, E4, E5, E6, E8 and F1 of `src/properties.md`. A lease rests on
 //! *grants*, the voters' pledges to elect no other leader for a time. The *work* (application code)
 //! checks the lease through a *guard*, which the leader revokes when it gives up.
+//!
+//! `published` records when each host claims that it may act, and `time_passes` compares the
+//! claims. `step` recomputes a leader's lease independently of the core. `at` is a host's index,
+//! and `hold!` returns a violation of the named rule unless its condition is true.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -94,7 +98,8 @@ impl Claims {
         self.leaderships[at] = Leadership::default();
     }
 
-    /// Replaces the host's claims with those of its current lease and work.
+    /// Replaces the host's claims with those of its current lease and work. `clock.when` converts a
+    /// time on the host's drifting clock to true time.
     pub(crate) fn published(&mut self, true_time: Time, at: usize, host: &Host) -> CheckResult {
         self.claims[at].clear();
         let Some(process) = &host.process else { return Ok(()) };
@@ -303,6 +308,8 @@ fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> CheckResu
     };
     let Some(record) = &step.node.hard_state().record else { return Ok(()) };
     let own = &step.node.config().node;
+
+    // The leader counts towards the quorum, without a time limit.
     let ends = record.members.iter().filter(|member| member.voter);
     let ends: Vec<Time> = ends
         .map(|m| if m.node == *own { Time::NEVER } else { leadership.promised(&m.node) })
@@ -332,6 +339,8 @@ fn check_established(step: &Step<'_>, leadership: &Leadership) -> CheckResult {
     let longest = step.node.config().timing.election_timeout_min * ESTABLISH_TIMEOUTS_MAX;
     let late = step.now > leadership.elected_at + longest.max(ESTABLISH_TIME_MAX);
     let keeps_lease = step.node.lease().is_some_and(|lease| !lease.revoked);
+
+    // The deadline binds only at a tick, which lets the core act on its timers.
     let ticked = matches!(step.input, Input::Tick);
     hold!(
         committed || !late || !keeps_lease || !ticked,

@@ -37,6 +37,8 @@ pub(super) enum WorkKind {
 }
 
 impl WorkKind {
+    /// The kinds that `Usage::draw` picks evenly. It relies on the first four running until they
+    /// are cancelled. `Leaves` and `Hangs` are chosen separately.
     const ALL: &[WorkKind] = &[
         WorkKind::Watches,
         WorkKind::Asks,
@@ -151,6 +153,7 @@ pub(super) struct Options {
     pub(super) drain_limit: Duration,
     /// Whether work starts at the election, without waiting for former leaders' leases to end.
     pub(super) elected: bool,
+    /// The shortest and the longest time that a message takes.
     pub(super) delay: (Duration, Duration),
     pub(super) loss: f64,
     /// The probability that a message arrives twice.
@@ -217,6 +220,8 @@ impl Options {
         }
     }
 
+    /// Derives the options from the seed: mostly `mixed`, and sometimes only timing changes or
+    /// broken work. Each named `Rng::stream` is independent, so one choice does not shift another.
     pub(super) fn draw(seed: u64) -> Options {
         if Rng::stream(seed, "changes timing").chance(0.05) {
             let steady = Options::steady(Duration::from_millis(1), Duration::ZERO);
@@ -313,7 +318,7 @@ impl Options {
             && self.usage.iter().take(self.members).all(Usage::is_quiet)
     }
 
-    /// Simplifications of the options, which the shrinker tries one by one.
+    /// Simplifications of the options, which the shrinker tries one by one to minimize a failure.
     pub(super) const WITHOUT: &[fn(&mut Options)] = &[
         |options| options.spare = false,
         |options| options.admits = false,

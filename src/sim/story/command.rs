@@ -81,6 +81,7 @@ pub(crate) enum Command {
     Set,
     Start(Vec<usize>),
     Kill(Vec<usize>, Death),
+    /// Kills the process, and replaces its disk with an empty one.
     Wipe(usize),
     /// Wipes the disk, unless too few admitted disks would remain to admit a new one (D2, D4).
     Lose(usize),
@@ -91,6 +92,7 @@ pub(crate) enum Command {
     Pause(usize, Duration),
     Input(usize, Input),
     Links(Vec<Edge>, LinkChange),
+    /// Closes the connections, like a TCP reset.
     Reset(Vec<Edge>),
     /// Closes the connection and refuses the reconnect: evidence of a crash, which may be false.
     Refuse(Vec<Edge>),
@@ -99,7 +101,9 @@ pub(crate) enum Command {
     Clock(usize, i32),
     /// Sets the clock reading and the drift (ppm) of a host that is down.
     Boot(usize, Time, i32),
+    /// Sets when the hosts' leader-only work starts and ends.
     Work(Vec<usize>, UserOptions),
+    /// Sets the random faults of all processes and messages.
     Faults(FaultOptions),
     /// Sets the protocol version that the host's messages claim.
     Version(usize, u16),
@@ -133,12 +137,14 @@ pub(crate) enum LinkChange {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum DiskChange {
     Options(DiskOptions),
+    /// Sets the time that each write takes.
     Write(Duration),
     Fail,
     Heal,
 }
 
-/// A check of a liveness rule. It passes if the rule's premises are not met.
+/// A check of a liveness rule. It passes if the rule's premises are not met. A string is the rule's
+/// id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Require {
     /// V1 and V11: an exclusive leader emerges within this time.

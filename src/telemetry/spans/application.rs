@@ -1,5 +1,8 @@
 //! Traces the application's input: the span that asked for a campaign or transfer, and the state of
-//! all members with the application's status text. An *instant* is all events with one timestamp.
+//! all members with the application's status text.
+//!
+//! The core's events do not name the command that caused them. So `Command` remembers the newest
+//! one just long enough for the span of its election or transfer to link to the caller's span.
 
 use opentelemetry::trace::SpanKind;
 use opentelemetry::{Array, KeyValue, StringValue, Value};
@@ -23,7 +26,8 @@ impl Command {
         *self = Command { newest: Some((command.kind, command.context)), at: None };
     }
 
-    /// Forgets the command once the instant of its events is over.
+    /// Takes the time of an event. The first call after `set` fixes `at`. An event with another
+    /// time was not caused by the command, which is then forgotten.
     pub(super) fn settle(&mut self, now: Time) {
         if self.newest.is_some() && *self.at.get_or_insert(now) != now {
             *self = Command::default();
@@ -37,9 +41,12 @@ impl Command {
     }
 }
 
-/// Exports the group state as an event of the open election, or else of a new transition span.
+/// Exports the members' state as a span event of the election in progress. Without one, a
+/// zero-length `raft.transition` span is created to carry the event.
 pub(super) fn record_state(trace: &mut Trace, state: &CollectiveState) {
     let mut attributes = describe(state);
+
+    // The sequence number of the core's newest event, which orders this state among the events.
     attributes.push(trace.sequence());
     if let Some(root) = trace.open.election.filter(|key| trace.tree.is_open(*key)) {
         return trace.tree.event(root, keys::COLLECTIVE_STATE, state.at, attributes);

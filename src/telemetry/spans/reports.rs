@@ -10,8 +10,11 @@ use crate::observer::report::{causes_text, conditions_text, peers_text};
 use crate::observer::{JobAttempt, MemberReport, Progress, ReportKind, SignOfLife, WorkFailure};
 use crate::telemetry::keys::{self, span};
 
+/// Exports `report` as the only span of a new trace. `Trace` (`trace.rs`) holds a group's open
+/// spans, and a *plan* describes a span before it starts.
 pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
-    // Each attempt has the span `raft.job`. But that may be unsampled, or lost with its process.
+    // Each attempt already has the span `raft.job`, which is enough if nothing went wrong. A
+    // failure gets a second span, because that one may be unsampled, or lost with its process.
     if let ReportKind::JobAttempt(attempt) = &report.kind
         && matches!(attempt.outcome, "succeeded" | "stopped")
         && !attempt.gave_up

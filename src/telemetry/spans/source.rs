@@ -18,7 +18,8 @@ pub(super) type Finder = Arc<dyn Fn(&Identity) -> Option<Provider> + Send + Sync
 pub(super) enum Source {
     Global,
     Given(Provider),
-    /// A provider per incarnation, so that its resource can name the node.
+    /// A provider per incarnation, so that its resource can name the node. Once the node's identity
+    /// is known, `select_provider` in `tree.rs` resolves this to `Given` or `Nowhere`.
     #[cfg_attr(not(feature = "otlp"), allow(dead_code))]
     ByIdentity(Finder),
     /// The `Finder` of `ByIdentity` returned no provider, so nothing is recorded.
@@ -31,6 +32,7 @@ impl Source {
         Arc::new(self.new_tracer())
     }
 
+    /// Whether a real provider is behind this source, and not OpenTelemetry's no-op default.
     pub(super) fn has_provider(&self) -> bool {
         setup_check::has_provider(&self.new_tracer())
     }
@@ -48,7 +50,8 @@ impl Source {
 
 #[cfg(feature = "jobs")]
 impl super::Spans {
-    /// Takes no lock that is held during an export.
+    /// Returns a tracer for the spans of `who`'s jobs, which start outside the observer thread. It
+    /// takes no lock that is held during an export, so a slow exporter delays no job.
     pub(in crate::telemetry) fn tracer(&self, who: &Identity) -> Option<Arc<BoxedTracer>> {
         match &self.shared.source {
             Source::ByIdentity(find) => Some(Source::Given(find(who)?).tracer()),

@@ -1,5 +1,8 @@
 //! Converts a span to an act (one operation of an agent), by the attribute conventions of
 //! OpenTelemetry GenAI, OpenLLMetry, OpenInference, the Vercel AI SDK, or the task spans of hustings.
+//!
+//! An act's `Kind` (`trace/agents.rs`) is `Worked` if an agent did the work, `Asked` if it called
+//! another agent, or a call of a `Model` or `Tool`. The other kinds are the stages of a task.
 
 use super::losses::is_cancellation;
 use super::{Act, Kind, Link};
@@ -46,10 +49,13 @@ const RELATIONS: [(&str, &str); 4] = [
     ("authorized_by", "raft.link.authorized_by"),
 ];
 
-/// Returns `None` for a span that is not an agent's operation.
+/// Returns `None` for a span that is not an agent's operation. `fields` is the span's raw JSON,
+/// which has its status and links.
 pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Option<Act> {
     let attributes = &span.attributes;
     let text = |keys: &[&str]| first(attributes, keys);
+
+    // By convention a span is named `OPERATION SUBJECT`, as in `execute_tool search`.
     let (operation, subject) = span.name.split_once(' ').unwrap_or((span.name, span.name));
     let (kind, subject) = (kind(span, operation)?, subject.trim_matches(['[', ']']));
 
@@ -74,14 +80,14 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
     let by = match kind {
         Kind::Worked => about,
         Kind::Asked if operation == "task.step" => text(&["raft.node.id"]),
-        // The caller is the agent above, and the leader only if there is none.
+        // Unknown from this span: it is the agent of an ancestor span, or else the leader.
         Kind::Asked => None,
         Kind::Model | Kind::Tool => text(&["gen_ai.agent.name"]),
         _ => text(&["gen_ai.agent.name", "raft.node.id"]),
     };
     let step = text(&["agent.task.step", "agent.task.resumed_from"]);
 
-    // Only hustings writes task spans, so other conventions need no lookup.
+    // Only hustings writes task spans, so they need only its own keys for tokens and cost.
     let is_task = !matches!(kind, Kind::Worked | Kind::Asked | Kind::Model | Kind::Tool);
     let (counts, prices) = if is_task { (&TOKENS[..1], &[][..]) } else { (&TOKENS[..], DOLLARS) };
     let dollars = || prices.iter().find_map(|key| attributes.float(key)).zip(Some("USD"));
@@ -109,7 +115,8 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
     })
 }
 
-/// Converts a cancelled span of a leader's work, or a failed attempt of a job, to a step.
+/// Converts a cancelled span of a leader's work, or a failed attempt of a job, to a `Worked` act
+/// with an error. Returns `None` for any other span.
 pub(super) fn unfinished(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Option<Act> {
     let text = |key| span.attributes.text(key);
     let election = text("raft.election.id")?;
@@ -145,6 +152,7 @@ fn first<'a>(attributes: &Attributes<'a>, keys: &[&str]) -> Option<&'a str> {
     keys.iter().find_map(|key| attributes.text(key).filter(|text| !text.is_empty()))
 }
 
+/// Returns the input and output tokens, from the first pair of keys that the span has.
 fn tokens(attributes: &Attributes<'_>, keys: &[[&str; 2]]) -> Option<[u64; 2]> {
     keys.iter().find_map(|[input, output]| {
         Some([attributes.number(input)?, attributes.number(output).unwrap_or_default()])

@@ -1,5 +1,9 @@
 //! Prepares the times without work for display, and assigns each election to the one it lies in.
 //! A *gap* is the history's record of such a time, and a *review* its diagnosis.
+//!
+//! An `Election` (`election.rs`) is any incident with its campaigns. It has an `outage`, the
+//! leaderless time, only if the leader changed. A gap's `before` and `after` are the states of the
+//! work around it, and `None` at an end of the evidence.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -30,6 +34,7 @@ pub(super) struct Downtime {
     pub(super) leader_changes: usize,
     /// Whether no work is recorded before it, as at a first start.
     pub(super) is_first: bool,
+    /// Whether it lasts until the end of the evidence.
     pub(super) is_open: bool,
     /// False if one election accounts for it, and so stands for it in lists.
     pub(super) has_own_row: bool,
@@ -59,7 +64,8 @@ pub(super) fn downtimes(history: &History, elections: &mut [Election]) -> Vec<Do
         let changes: Vec<&Election> =
             elections.iter().map(|one| &**one).filter(|one| one.outage.is_some()).collect();
 
-        // Without any work, one gap would swallow every election.
+        // A group that never runs work has one long gap. Omit it, or all of its elections would be
+        // listed as one downtime.
         let is_shown = if changes.is_empty() { !is_shutdown(history, gap) } else { has_work };
         if !is_shown {
             continue;
@@ -132,6 +138,8 @@ impl Downtime {
     }
 }
 
+/// Formats the gap's length. It is only a lower bound if its start or end is not recorded, or if
+/// the work may have waited for an unknown time before it failed.
 fn figure(gap: &Gap) -> String {
     let least = spoken(gap.at_least);
     let most = spoken(gap.at_most);
@@ -168,7 +176,7 @@ fn accounts_for(election: &Election, gap: &Gap) -> bool {
         && gap.until.since(may_work) <= ELECTION_MARGIN
 }
 
-/// An orderly shutdown of the whole group is its state, and no outage.
+/// Whether the gap is the final, orderly shutdown of the whole group, which is no outage.
 fn is_shutdown(history: &History, gap: &Gap) -> bool {
     let last_led = history.eras().last().map_or(gap.from, Era::led_until);
     gap.after.is_none()

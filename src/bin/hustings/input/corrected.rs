@@ -19,7 +19,8 @@ const SECOND: Duration = Duration::from_secs(1);
 
 impl Input {
     /// Adds the records of `scan` to `target`, which applies the window once it has corrected their
-    /// times. Returns the unusable lines and files.
+    /// times. Returns the unusable lines and files. `trace` is a trace ID from the command line,
+    /// near which the *backends* (Jaeger or Tempo, in `stores`) are searched.
     pub(super) fn collect<T: AsMut<Histories>>(
         &self,
         scan: &mut Scan<'_>,
@@ -27,6 +28,7 @@ impl Input {
         target: &mut T,
         add: fn(&mut T, Record),
     ) -> Result<Flaws, String> {
+        // The user's window, or the searched range if backends are the only input.
         let window = self.window_of_acts(trace)?;
         target.as_mut().set_window(window.since, window.until);
         scan.selection.defers_window = true;
@@ -45,7 +47,8 @@ impl Input {
             }
         }
 
-        // Relative times were resolved by the members' uncorrected clocks.
+        // Relative times were resolved by the members' uncorrected clocks. Discard the cached
+        // window, and compute it again from the corrected present.
         let histories = target.as_mut();
         if let Some(now) = self.corrected_now(histories)? {
             self.times.corrected_now.get_or_init(|| now);

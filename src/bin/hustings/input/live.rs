@@ -1,4 +1,7 @@
 //! Downloads the journals (event logs) of running members, given the address of any one of them.
+//!
+//! A *survey* (`survey.rs`) first asks the members for their status, which gives each group's
+//! members and addresses. A member that sends no journal is noted for the report, and is no error.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -104,7 +107,8 @@ impl LiveJournals {
             answers.any(|it| selection.is_group(it.cluster.as_str(), it.group.as_str()))
         };
 
-        // The journals may still hold a group that no longer runs.
+        // If no running group is selected, ask all members: their journals may still hold that
+        // group.
         let takes_all = !survey.groups.values().any(is_selected);
 
         // Both maps are keyed by cluster and node, so a member of several groups is listed once.
@@ -204,7 +208,8 @@ fn reason(error: &CallError) -> String {
 }
 
 impl Member {
-    /// Explains why the member did not answer. With `partial`, no listed address works from here.
+    /// Explains why the member did not answer. `partial` is set if the survey reached only the
+    /// addresses on the command line, as through a forwarded port.
     fn unreachable(
         self,
         error: Option<&CallError>,

@@ -2,6 +2,10 @@
 //! (the process that runs the elector) renews the lease. To *drain* is to exit after a stop signal.
 //!
 //! It logs nothing, since a full pipe must not delay a kill.
+//!
+//! The supervisor sends a `Deadline` with each renewal. At its `terminate` the guard sends the stop
+//! signal, and at its `kill` SIGKILL, so the command ends before the lease even if the supervisor
+//! hangs. `Reaper` (`reaper.rs`) collects the exits of the command and its descendants.
 
 use std::ffi::OsString;
 use std::io;
@@ -46,6 +50,8 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
 
     let socket = UnixStream::connect(address(socket)).await?;
     let channel = Channel::new(socket)?;
+
+    // The secret shows the supervisor that this connection comes from its own guard.
     channel.send(&GuardReport::Hello(secret))?;
     Guard { channel, reaper, is_orphan: false }.serve(command).await;
 
@@ -78,6 +84,7 @@ struct Child {
 }
 
 impl Guard {
+    /// Runs the command once for each `Start`, until the supervisor closes the channel.
     async fn serve(&mut self, command: &[OsString]) {
         while !self.is_orphan {
             match self.channel.next().await {
@@ -116,6 +123,8 @@ impl Guard {
         let mut child =
             Child { pid, policy, deadline, drain_until: None, has_lapsed: false, status: None };
         let ending = self.watch(&mut child).await;
+
+        // Kill whatever the command has left behind. `sweep` returns whether all of it is gone.
         let survivors = !self.reaper.sweep(Some(pid)).await;
         GuardReport::Ended {
             ending: if child.has_lapsed { Ending::Lapsed } else { ending },
@@ -150,6 +159,7 @@ impl Guard {
                 return Ending::Killed;
             }
 
+            // Timers do not count a system suspend, so the clock is read at least every `TICK`.
             tokio::select! {
                 () = self.reaper.exited() => {}
                 () = self.channel.readable(), if !self.is_orphan => {}
@@ -158,6 +168,7 @@ impl Guard {
         }
     }
 
+    /// Applies the messages that have arrived. A lapse is final, so a later renewal is ignored.
     fn handle_commands(&mut self, child: &mut Child) {
         while !self.is_orphan {
             match self.channel.receive() {

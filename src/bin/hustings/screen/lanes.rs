@@ -104,6 +104,8 @@ impl Lanes {
                 *shown = mark.max(*shown);
             }
             column.leader = sample.leader.or(column.leader);
+
+            // Like `Mark`, `Work` is ordered by how important it is to show.
             column.work = sample.work.max(column.work);
         }
         Lanes { names, columns }

@@ -130,6 +130,7 @@ struct Extent {
     matched: Option<u64>,
 }
 
+/// Fetches one trace by its ID, as JSON.
 pub(super) fn trace(backend: Backend<'_>, id: u128) -> Result<Vec<u8>, String> {
     let path = match services(backend)?.0 {
         Api::V3 => format!("/api/v3/traces/{id:032x}?raw_traces=true"),
@@ -138,6 +139,7 @@ pub(super) fn trace(backend: Backend<'_>, id: u128) -> Result<Vec<u8>, String> {
     Ok(backend.fetch(&path)?.success()?.body)
 }
 
+/// Passes the traces of `subject` that overlap `range` to `each`, as JSON, from all services.
 pub(super) fn search(
     backend: Backend<'_>,
     subject: TraceKind<'_>,
@@ -182,6 +184,7 @@ fn names(reply: &Reply) -> Result<BTreeSet<String>, String> {
     Ok(names.map(|(Named::Text(name) | Named::Object { name })| name).collect())
 }
 
+/// Returns the list, or an error if Jaeger reports that it is partial.
 fn complete_data<T>(reply: &Reply, listed: Listed<T>) -> Result<Vec<T>, String> {
     match listed.errors.unwrap_or_default().first() {
         Some(error) => Err(reply.partial_error(error)),
@@ -224,6 +227,8 @@ fn searches<'o>(
     let starts = StartFilter { range, min_duration: None };
     let mut searches =
         Vec::from_iter(instants.into_iter().map(|operation| Search { operation, starts }));
+
+    // `overlapping` (`store.rs`) adds earlier ranges, in which only long spans are wanted.
     for starts in subject.overlapping(range) {
         // If the service has only members' spans, one search finds all long ones.
         let can_combine =
@@ -235,7 +240,9 @@ fn searches<'o>(
 }
 
 impl Pages<'_> {
-    /// Passes on the spans that no earlier page had. A full page is discarded instead.
+    /// Passes on the spans that no earlier page had. A full page is discarded instead. The result
+    /// tells `Pager` what remains to search: `Since` means that traces before that time may be
+    /// missing, and `TooLarge` that Jaeger refuses this `limit`.
     fn read(&mut self, reply: Reply, search: Search<'_>, limit: usize) -> Result<Page, String> {
         // v3 reports an empty result as 404 with a JSON body. A proxy's 404 is an error.
         if reply.status == 404 && reply.error_contains("\"httpCode\"") {
@@ -290,7 +297,8 @@ impl Pages<'_> {
 }
 
 impl Search<'_> {
-    /// Whether a span has an entry in the index that Cassandra reads in the order of time.
+    /// Whether the span used up one of the index entries that Cassandra reads for this search (see
+    /// `ENTRIES_PER_TRACE`). Only searches without a minimum duration read them in time order.
     fn matches(self, name: Option<&str>, start: u64) -> bool {
         self.starts.min_duration.is_none()
             && self.starts.range.contains(start)

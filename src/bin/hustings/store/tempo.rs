@@ -131,6 +131,7 @@ pub(super) fn search(
     let cluster = match subject {
         TraceKind::Elections(None) => "span.raft.cluster.id != nil".to_owned(),
         TraceKind::Elections(Some(cluster)) => format!("span.raft.cluster.id = {}", json!(cluster)),
+        // The search for `Elections` includes them. Only Jaeger needs a separate one.
         TraceKind::HeartbeatGaps => return Ok(()),
         TraceKind::WorkerStates => {
             return fetch(backend, &format!("name = \"{WORKER_STATE}\""), subject, range, each);
@@ -138,7 +139,8 @@ pub(super) fn search(
         TraceKind::Agents => return fetch(backend, AGENTS, subject, range, each),
     };
 
-    // Fetch whole traces for all but `raft.alive` spans and the heartbeats that ended no gap.
+    // Fetch whole traces, except for `raft.alive` spans and routine heartbeats. A heartbeat with a
+    // `gap` followed a long silence, and is wanted.
     let others = format!(
         "{cluster} && name != \"{ALIVE_SPAN}\" && name != \"{HEARTBEAT}.request\" \
          && (name != \"{HEARTBEAT}\" || span.raft.heartbeat.gap != nil)"
@@ -174,6 +176,8 @@ fn fetch(
     each: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
     let mut known = HashSet::new();
+
+    // Spans are selected by their start, so `overlapping` adds searches for long, earlier ones.
     for StartFilter { range, min_duration } in subject.overlapping(wanted) {
         let min_duration =
             min_duration.map(|min_duration| format!(" && duration >= {}s", min_duration.as_secs()));
@@ -186,7 +190,8 @@ fn fetch(
     Ok(())
 }
 
-/// Passes each page of a query's results to `take`. A trace can be in several pages.
+/// Passes each page of a query's results to `take`. A trace can be in several pages. `Pager`
+/// (`paging.rs`) searches again with other ranges or limits until each page is `Complete`.
 fn find(
     backend: Backend<'_>,
     query: &str,

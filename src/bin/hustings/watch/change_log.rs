@@ -91,10 +91,13 @@ impl ChangeLog {
         (has_changed && now >= run.reported_at + SUMMARY_INTERVAL).then(|| run.report(group, now))
     }
 
+    /// Whether a fact is new, or has changed in a way that is not folded. The subject of a `Leader`
+    /// fact is the group's name.
     fn should_print(&self, subject: &str, fact: &Fact, now: Duration) -> bool {
         let Some((printed, printed_at)) = self.printed.get(subject) else { return true };
         match &fact.topic {
             _ if fact.state == printed.state => false,
+            // A `Role` topic includes the member's readiness, so a change of that is never folded.
             _ if fact.topic != printed.topic => true,
             Topic::Leader => !self.runs.contains_key(subject),
             Topic::Role { group, .. } | Topic::Overdue { group } => !self.runs.contains_key(group),
@@ -103,6 +106,7 @@ impl ChangeLog {
                 now >= *printed_at + SUMMARY_INTERVAL
                     || without_numbers(&fact.state).ne(without_numbers(&printed.state))
             }
+            // A member or an address that gave no status.
             Topic::Contact => true,
         }
     }
@@ -118,6 +122,7 @@ impl FailureRun {
         }
     }
 
+    /// Adds the failures that the members have counted since the last survey.
     fn count(&mut self, group: &Group) {
         for (node, failures) in counters(group) {
             let before = self.counters.insert(node, failures).unwrap_or(failures);
@@ -146,7 +151,8 @@ fn counters(group: &Group) -> impl Iterator<Item = (NodeId, u64)> {
     statuses.filter_map(|status| Some((status.node.clone(), status.work.as_ref()?.failures)))
 }
 
-/// Whether a run of failures accounts for who leads. A crash or a lost quorum is never folded.
+/// Whether the work keeps failing, and its last failure explains the current leader or the lack of
+/// one. A change of leader through a crash or a lost quorum is never folded.
 fn is_retrying(group: &Group) -> bool {
     let Some(failure) = last_failure(group) else { return false };
 

@@ -1,5 +1,8 @@
 //! Discovers an existing cluster: finds the nodes that hold a record (the replicated member list).
 //! Nodes that the Raft core does not call get a probe, which is a pre-vote that changes no state.
+//!
+//! Such a *holder* shows a node without a record that its cluster exists already. A node is
+//! *unlisted* if its address is known, but the configured member list omits it.
 
 use std::time::Duration;
 
@@ -10,7 +13,8 @@ use crate::node::{Input, Node};
 use crate::record::MEMBERS_MAX;
 use crate::types::{ClusterHash, NodeId, Time};
 
-/// The interval of probes from a member that is alone in its record, but not in its list.
+/// The interval of probes from a member that is alone in its record, while its configuration lists
+/// others. `hustings disk recover` leaves such a record.
 const SOLE_MEMBER_PROBE_EVERY: Duration = Duration::from_secs(1);
 /// The longest interval of probes before a bootstrap.
 const BOOTSTRAP_PROBE_INTERVAL_MAX: Duration = Duration::from_millis(250);
@@ -31,6 +35,7 @@ impl Discovery {
     /// Returns whether the holders have changed.
     pub(super) fn record_input(&mut self, node: &Node, input: &Input) -> bool {
         match input {
+            // `peer` is the sender as the transport authenticated it, if it did.
             Input::Request { request, peer, .. }
                 if peer.as_ref().is_none_or(|peer| *peer == request.from.node) =>
             {
@@ -58,6 +63,7 @@ impl Discovery {
             return false;
         }
 
+        // The hash is derived from the cluster's first record, and is 0 on a node without one.
         let has_record = from.cluster_hash != ClusterHash(0);
         let known = self.holders.iter().position(|holder| *holder == from.node);
         match (known, has_record) {
@@ -75,6 +81,7 @@ impl Discovery {
         let wants_probe = match &node.hard_state().record {
             None => !node.config().join_existing && peers.unlisted(node).next().is_some(),
             Some(record) => {
+                // `is_listed`: the record's only member is this node.
                 record.members.len() == 1 && is_listed(node) && node.config().members.len() > 1
             }
         };

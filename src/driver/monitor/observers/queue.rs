@@ -1,4 +1,6 @@
 //! Lets other threads make calls on the observers' thread, where blocking delays no work.
+//!
+//! `jobs/span.rs` uses it to end the span of a job's attempt, because an exporter may block.
 
 use std::sync::Arc;
 
@@ -21,7 +23,8 @@ impl Observers {
 }
 
 impl ObserverQueue {
-    /// Returns whether there is room for a later call. If not, counts it as dropped.
+    /// Returns whether the backlog has room for a later `run`. If not, counts a dropped sample. The
+    /// caller asks before it starts a span, because `run` itself has no limit.
     pub(crate) fn admit(&self) -> bool {
         let has_room = self.gauges.observers().waiting() < SAMPLES_WAITING_MAX;
         if !has_room {
@@ -36,6 +39,8 @@ impl ObserverQueue {
             return call();
         };
         self.gauges.observers().count_queued(1);
+
+        // `Item::Log` carries any closure.
         let _ = sender.send(vec![Item::Log(Box::new(call))]);
     }
 }

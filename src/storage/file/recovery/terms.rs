@@ -4,6 +4,9 @@
 //! Terms are divided into ranges, and range `n` belongs to lane `n % LANES`. Each member has a lane
 //! and recovers to the start of one of its ranges. Members of different lanes therefore never share
 //! a range, whatever their terms and floors are. The *record* is the stored list of members.
+//!
+//! Two members may be recovered without knowing of each other, and must not issue the same tokens.
+//! A `Slot` is the stored state of the member that is being recovered.
 
 use super::super::slot::Slot;
 use crate::config::FENCE_FLOOR_MAX;
@@ -35,6 +38,8 @@ pub(super) fn after_recovery(slot: &Slot, record: &Record, floor: u64) -> Result
             "cannot begin above {floor}: from term {term} the highest possible floor is {floor_max}"
         ));
     }
+
+    // `first` is the lowest range that is safe. Round it up to the next one of this member's lane.
     let first = term.saturating_add(UNSEEN_TERMS).max(floor).div_ceil(RANGE);
     let range = first + (lane(slot, record) + LANES - first % LANES) % LANES;
     let start = range.checked_mul(RANGE);
@@ -44,6 +49,7 @@ pub(super) fn after_recovery(slot: &Slot, record: &Record, floor: u64) -> Result
 /// Derives the member's lane from its name, so that it is the same in records that list other
 /// members. If names in the record collide, the later one takes the next free lane.
 fn lane(slot: &Slot, record: &Record) -> u64 {
+    // A recovery leaves a record with one member, and its chosen term in `votes_above`.
     let Term(recovered_at) = slot.state.votes_above.unwrap_or_default();
     if record.members.len() == 1 && recovered_at > 0 && recovered_at.is_multiple_of(RANGE) {
         // A repeated recovery: the record no longer shows the collisions that the first one avoided.

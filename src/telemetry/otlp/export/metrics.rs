@@ -1,5 +1,8 @@
-//! Exports metrics. They need no queue: the next export repeats cumulative values, and the SDK adds up
-//! new deltas for as long as an export is retried.
+//! Exports metrics over OTLP, with retries. They need no queue: the next export repeats cumulative
+//! values, and the SDK adds up new deltas for as long as an export is retried.
+//!
+//! A *delta* point has only the change since the last export, and is lost if its export fails. The
+//! destination's `reporter` logs failures, and counts lost points in a metric of `OWN_SCOPE`.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -49,6 +52,7 @@ impl ExportRuntime {
 struct MetricsExporter {
     client: Client,
     runtime: Handle,
+    /// Set when the export runtime shuts down.
     closed: Arc<RwLock<bool>>,
     temporality: Temporality,
     /// Whether the collector may accept only traces, so that "not found" is not a failure.
@@ -82,6 +86,7 @@ impl MetricsExporter {
             if failures <= RETRIES && began.elapsed() + pause <= to.route.timeout {
                 tokio::time::sleep(pause).await;
             } else if deltas > 0 && !to.closing.is_cancelled() {
+                // No point is lost yet, and `deltas` wait for the retry.
                 to.reporter.failed(&failure.reason, 0, deltas);
                 to.closing.run_until_cancelled(tokio::time::sleep(pause)).await;
             } else {
@@ -90,7 +95,8 @@ impl MetricsExporter {
         }
     }
 
-    /// Adds the exporter's own loss counts again if they were among the lost deltas.
+    /// Adds the loss counts in a failed export back to their counter, so that the next export has
+    /// them. As deltas they would be lost too.
     fn count_again(&self, metrics: &ResourceMetrics) {
         let own = metrics.scope_metrics().filter(|scope| scope.scope().name() == OWN_SCOPE);
         for metric in own.flat_map(|scope| scope.metrics()) {
@@ -169,6 +175,8 @@ impl PushMetricExporter for MetricsExporter {
                 }
                 self.count_again(metrics);
                 reporter.count("data_point", deltas);
+
+                // `deltas` points are lost, and none waits.
                 reporter.failed(&reason, deltas, 0);
                 return Err(OTelSdkError::InternalFailure("the export failed".to_owned()));
             }

@@ -1,5 +1,10 @@
 //! Defines the zero-length spans that report a member's liveness, peers, conditions (lasting
 //! problems), handovers and work (the application code that runs only on the leader).
+//!
+//! These are only declarations: `telemetry/spans/reports.rs` emits the spans. The exception is
+//! `raft.job`, which has a duration and comes from `telemetry/job_span.rs`. The arguments of `span`
+//! are the name, the kind, the parent (empty for a root), when it is emitted, its attributes and
+//! its link types.
 
 use super::span;
 use crate::telemetry::registry::Kind::Internal;

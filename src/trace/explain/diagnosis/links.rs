@@ -1,5 +1,13 @@
 //! Diagnoses network faults and misconfiguration. The network is blamed only if both ends ran. A
 //! *miss* is a member's failure to reach a peer, and a *cut* is a network partition.
+//!
+//! `misconfiguration`, `slow_network` and `cut` each test one explanation of an incident. In its
+//! `IncidentContext` (`context.rs`), `timeout` is the smallest election timeout. If the leader
+//! changed (`is_change`), `before` and `after` are the two leaderships (*eras*). An era's `missing`
+//! lists the voters whose missing acknowledgements ended it.
+//!
+//! A miss is `Unheard` if a follower timed out on its leader, `Silent` if a request got no answer
+//! in time, `Refused` if the connection was refused, and `Untried` if no call has completed yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -121,10 +129,12 @@ impl<'h> IncidentContext<'h> {
         Some(self.finding(Cause::ShortTimeouts, &[], sign).and(timeout))
     }
 
-    /// Whether a member provably ran while a call that failed was under way.
+    /// Whether `node` ran from `since` until `at`, neither stalled nor just started. If so, the
+    /// member itself does not explain a miss at `at`.
     fn ran(&self, node: &Name, at: Moment, since: Moment) -> bool {
         let Some(process) = self.members.process(node, since) else { return false };
-        // Without signs of life, healthy members record nothing under a leader.
+        // A process without `interval` writes no periodic reports. Under a stable leader it records
+        // nothing, so it may have run beyond its `last` record.
         let is_quiet = process.interval.is_none() && !self.is_change() && !process.is_stopped;
         let is_there = process.last >= at
             || is_quiet && self.members.process(node, at).is_some_and(|l| l.first == process.first);
@@ -144,7 +154,8 @@ impl<'h> IncidentContext<'h> {
             let had_ended = self.before.is_some_and(|era| {
                 era.leader == *miss.peer && era.missing.is_empty() && era.end.is_some()
             });
-            // The leader may take another timeout to reconnect to a member that was paused.
+            // The leader may take another timeout to reconnect to a member that was paused. An
+            // *exact* stall was long enough to get a record of its own.
             let stalls = self.members.stalls(miss.by, miss.at.before(2 * self.timeout), miss.at);
             let has_woken = stalls.iter().any(|stall| stall.is_exact);
             let is_explained = faulty.contains(&miss.peer)
@@ -159,7 +170,9 @@ impl<'h> IncidentContext<'h> {
         let mut broken: Vec<ContactFailure<'h>> =
             self.misses.iter().filter(is_broken).cloned().collect();
 
-        // A few calls may fail on a busy host. A lost leader or a lapsed lease is more than that.
+        // A few calls may fail on a busy host. So a link counts only if a leader's contact was lost
+        // on it, if both ends missed each other in a longer incident, or if its misses span an
+        // election timeout.
         let is_quick = self.after.is_some() && self.until.since(self.from) < 2 * self.timeout;
         let mut lasting = BTreeSet::new();
         let mut first: BTreeMap<Link<'h>, &ContactFailure<'h>> = BTreeMap::new();
@@ -203,7 +216,8 @@ impl<'h> IncidentContext<'h> {
             return Some(finding.one_of(&candidates, check));
         }
 
-        // The directions in which messages still arrived tell the kind of fault.
+        // The directions in which messages still arrived tell the kind of fault. In a one-way cut,
+        // those from `from` to `to` were lost.
         let finding = |cause| self.finding(cause, &side, sign.clone());
         let (from, to) = match self.directions(&links, one, first.at, last.at) {
             (true, true) => {
@@ -228,7 +242,8 @@ impl<'h> IncidentContext<'h> {
         Some(finding)
     }
 
-    /// Whether these links were fast at some time. A constant delay also lets late messages through.
+    /// Whether these links were fast at some time, which tells a flapping link from a constantly
+    /// slow one. That is assumed if the members write periodic reports (`interval`).
     fn had_quick_round_trip(&self, links: &BTreeSet<Link<'h>>) -> bool {
         let (mut sent, mut was_quick) = (BTreeMap::new(), false);
         for event in
@@ -283,7 +298,8 @@ impl<'h> IncidentContext<'h> {
         Some(finding.one_of(&[Cause::Misconfigured, Cause::Cut], check))
     }
 
-    /// Whether messages crossed these links from one side, and from the other, while they failed.
+    /// Returns whether messages from the side `one` crossed these links, and whether those from the
+    /// other side did. `first` and `last` are the times of the first and the last miss.
     fn directions(
         &self,
         links: &BTreeSet<Link<'h>>,

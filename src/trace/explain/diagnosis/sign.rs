@@ -1,4 +1,7 @@
 //! The pieces of evidence for a fault. `report/signs.rs` has the sentence for each.
+//!
+//! *Records* here are the events read from journals and spans. A `Name` alone is the member that
+//! the observation is about.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,14 +20,18 @@ use crate::trace::explain::timeline::runs::Run;
 /// may be too low.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Sign {
+    // `node` stopped before `unready` was ready again.
     StoppedEarly { node: Name, unready: Name },
     CampaignedOnRequest(Name),
     UnrecordedHandover { leader: Name, to: Name },
+    // These members started, and there was no leader yet.
     Started(Vec<Name>),
     OutOfContact(Name),
+    // A rival's higher term deposed it just after its election.
     Deposed(Name),
     ResignedForDisk(Name),
     ResignedWithoutReason(Name),
+    // No record shows why the group had no leader.
     Unexplained,
     RecordsEnd,
     NoWorkRecorded,
@@ -33,19 +40,24 @@ pub(crate) enum Sign {
     TooFewAnswered { running: usize, voters: usize },
     TooFewForBootstrap { running: usize, voters: usize },
     ElectionWaitedForDisk { node: Name, took: Duration },
+    // `split` of the `failed` elections had votes for several candidates.
     SplitVotes { split: u64, failed: u64 },
     ElectionsFailed(Duration),
     SlowElection(Duration),
+    // Two processes ran on copies of one data directory, and one of them stopped.
     Copied { node: Name, stopped: Moment },
     HandedOverForFailure(Name),
     HandedOver { node: Name, to: Option<Name>, reason: Reason },
+    // A handover by `node` that only a follower recorded. `has_stalled` is about the work.
     HandoverReceived { node: Name, reason: Reason, has_stalled: bool },
+    // Connections to it were refused.
     Refused(Name),
     DidNotResign(Name),
     RestartedOn { node: Name, at: Moment, disk: Disk },
     StartedOn { node: Name, at: Moment, disk: Disk },
     ShutDown { node: Name, back: Option<Moment> },
     ShutdownUnfinished { node: Name, back: Option<Moment> },
+    // It exited, but its records end earlier, at `last`.
     ExitUnrecorded { node: Name, back: Option<Moment>, last: Moment },
     Crashed { node: Name, back: Option<Moment> },
     Restarts { node: Name, is_partial: bool, count: usize, within: Duration },
@@ -53,32 +65,44 @@ pub(crate) enum Sign {
     StorageFailed(Name),
     WritePending { node: Name, took: Duration },
     Stalls { node: Name, count: usize, longest: Duration },
+    // Its timers fired late by `lag`.
     Stalled { node: Name, lag: Duration },
     Silent { node: Name, how: Silence, records: OwnRecords },
     Reports { by: Name, peers: Vec<Name>, problem: Problem },
     Logs { node: Name, text: Name },
+    // Their TLS certificates have expired.
     Expired(Vec<Name>),
+    // The one-way time of the fastest request.
     Latency(Duration),
+    // They measured round trips that are too long for a lease.
     TooFar(Vec<Name>),
     ElectionTimeout(Duration),
+    // The two sides of a partition, whose members were all running.
     LostContact { near: Vec<Name>, far: Vec<Name> },
+    // This leader received no acknowledgements in time.
     Unacknowledged(Name),
+    // Some messages still crossed the broken links: in both directions, or only from these members.
     ArrivedBothWays,
     ArrivedFrom(Vec<Name>),
     RefusedWhileRunning { by: Name, peer: Name },
     Flapped { nodes: Vec<Name>, count: usize },
+    // The work on `node` ended without an error, and `leader` did not start it again.
     Finished { node: Name, at: Option<Moment>, leader: Name, is_over: bool },
     IdleLeader { leader: Name, standby: Option<Standby> },
     NobodyTookOver { leader: Name, standby: Option<Standby> },
     ApplicationsDown { leader: Name, down: DownApplications },
     Failed(Box<Failures>),
+    // Successive leaders crashed or stalled, each while it ran the work.
     LeadersLost { count: usize, loss: Loss, within: Duration },
+    // A step of an agent's task was cut off.
     StepLost(LostStep),
+    // The work keeps ending without an error, and each restart waits for a backoff.
     RestartDelayed { node: Name },
+    // The requested time `at` is not between the first record and the last.
     OutsideEvidence { at: Moment, first: Moment, last: Moment },
 }
 
-/// The disk of a process that has lost its own.
+/// The data directory on which a member started after it had lost its stored state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Disk {
     Empty,
@@ -88,7 +112,9 @@ pub(crate) enum Disk {
 /// The last that the others saw of a silent member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Silence {
+    /// It gave up leadership.
     GaveUp,
+    /// Connections to it were refused.
     Refused,
     StoppedLeading,
     NoAnswer,

@@ -2,6 +2,9 @@
 //!
 //! An *episode* is a gap in the work, or a fault that cost no work. Its *verdict* has its cause and
 //! its other faults. A *cut* is a network partition.
+//!
+//! In a verdict (`verdict.rs`), `causes` has the cause and then its trigger, if any, and `others`
+//! has the remaining faults. An episode's *incidents* are its leader changes and member faults.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -35,7 +38,8 @@ pub(crate) struct Surroundings {
 }
 
 impl Verdict {
-    /// Adds the faults within a minute of `episode`. `until_now` adds those of members that are still absent.
+    /// Adds the faults within a minute (`NEAR`) of `episode` to `others`, and returns the rest of
+    /// its surroundings. `until_now` adds the faults of members that are still absent.
     pub(crate) fn look_around(
         &mut self,
         history: &History,
@@ -43,12 +47,14 @@ impl Verdict {
         episode: &Episode<'_>,
         until_now: bool,
     ) -> Surroundings {
-        // A member can be absent for weeks.
+        // A member can be absent for weeks, which would be near everything. So an ongoing episode
+        // counts only at its start, unless the group is without work or a leader.
         let end = |it: &Episode<'_>| if it.is_over || it.is_outage() { it.until } else { it.from };
         let from = episode.from.before(NEAR);
         let until = end(episode).after(NEAR);
 
-        // Select the most severe episodes nearby.
+        // Select the most severe episodes nearby. A *runoff* only completes the election before it,
+        // whose winner a rival deposed at once.
         let mut near =
             Vec::from_iter(episodes.iter().filter(|it| it.from <= until && from <= end(it)));
         near.retain(|it| !matches!(*it.incidents, [only] if only.is_runoff(history)));
@@ -57,7 +63,7 @@ impl Verdict {
         if until_now {
             near.extend(history.absent.iter().filter_map(|(_, since)| nearest(episodes, *since)));
         }
-        // Of repeated faults, the one nearest to the beginning stays, such as the last deploy.
+        // `remove_repeats` keeps the first of equal faults, so put the nearest episodes first.
         near.sort_by_key(|it| (it.distance(episode.from, episode.from), it.from));
         near.dedup_by(|one, other| std::ptr::eq(*one, *other));
         near.retain(|it| !std::ptr::eq(*it, episode));
@@ -87,15 +93,18 @@ impl Verdict {
         }
     }
 
-    /// Merges repeated cuts into one flapping link.
+    /// If a cause is a cut, and `REPEATED` or more cuts share a member, replaces them with one
+    /// flapping link.
     fn join_cuts(&mut self, members: &Members) {
         let Some(first) = self.causes.iter_mut().find(|fault| is_cut(fault)) else { return };
         let mut common = first.members.clone();
-        // The elections and the members each show the same break.
+        // An election and a member's report may show the same break, so breaks within one election
+        // timeout count once.
         let mut breaks = vec![first.at];
         let timeout = members.timeout(first.at);
         for other in self.others.iter().filter(|other| is_cut(other)) {
-            // A member that wakes behind a cut reads old heartbeats, and loses its leader once more.
+            // A member that resumes from a stall during a cut reads old heartbeats, and then loses
+            // its leader once more. That is no new break.
             let has_woken = other
                 .members
                 .iter()
@@ -142,6 +151,8 @@ impl Verdict {
             if fault.cause == Cause::Unknown && is_removed {
                 fault.remedy = Remedy::AlreadyRemoved;
             }
+
+            // Only the main cause can be ongoing. A past fault's remedy is advice for next time.
             fault.is_past = episode.is_over || at > 0;
         }
 
@@ -162,9 +173,11 @@ fn is_cut(fault: &Fault) -> bool {
 /// Whether `fault` says nothing that `known` does not.
 fn repeats(fault: &Fault, known: &Fault) -> bool {
     let is_same = match fault.cause {
+        // An unexplained fault of a member adds nothing to any other fault of that member.
         Cause::Unknown => !fault.members.is_empty() || known.cause == Cause::Unknown,
         Cause::Cut => is_cut(known),
-        // A member's second crash is news, unless it has been counted.
+        // A member's second crash is a new fault. The exception is a `known` fault that already
+        // counts a series of crashed leaders, which has a remedy other than `General`.
         Cause::Crash if known.remedy == Remedy::General => {
             let mut exits = fault.signs.iter().filter(|sign| matches!(sign, Sign::Crashed { .. }));
             known.cause == Cause::Crash && exits.all(|exit| known.signs.contains(exit))

@@ -1,5 +1,9 @@
 //! Diagnoses gaps in the work (the leader-only application code): it failed, stalled, finished or
 //! had no member to run on. A *drained* member or a *witness* votes, but runs no work.
+//!
+//! A *run* is one execution of the work, or one failed attempt of a job. A *gap* is a time without
+//! work; a series of failed runs is one gap (`timeline/gaps.rs`). An *era* is a term that had a
+//! leader. A `Fault` has a cause, the members to blame, its evidence (`Sign`) and a remedy.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,17 +30,22 @@ const QUOTED_MAX: usize = 3;
 const PROGRAM_NOT_FOUND: &str = "exit status 127";
 
 impl History {
-    /// Whether failures continue: a restart is due, or the newest run is still short.
+    /// Whether the gap's failures still go on at the end of the evidence (`span().1`). A single
+    /// failure does not count. `gap.after` is `None` if the gap lasts until that end.
     pub(crate) fn is_failing(&self, gap: &Gap) -> bool {
         let longest_retry =
             gap.failures.iter().skip(1).map(|(_, run)| run.until.since(run.from)).max();
         let lasted = self.span().1.since(gap.until);
+
+        // If the gap is open, another retry may still follow its backoff. If the work runs again,
+        // it has not recovered until it has clearly outlasted the longest failed retry.
         let goes_on = |longest: Duration| match gap.failures.last().filter(|_| gap.after.is_none())
         {
             Some((_, run)) => self.span().1.since(run.until) <= BACKOFF_MAX + PASSING + longest,
             None => lasted <= longest.saturating_mul(2) + PASSING,
         };
-        // A job's success is recorded, and ends its gap.
+        // A job's success is recorded and ends its gap, so no time limit is needed. `Unproven` is
+        // the state of an attempt in a series of failures.
         if gap.failures.last().is_some_and(|(_, run)| run.job.is_some()) {
             return longest_retry.is_some()
                 && gap.after.is_none()
@@ -53,7 +62,8 @@ pub(crate) fn failures_of(history: &History, gap: &Gap, of_stalls: bool) -> Opti
     failed(&failures, failures.len() > 1 && history.may_lack_failures(gap))
 }
 
-/// Explains why the leader of `era` had no work to run from `from` until `until`.
+/// Explains why the leader of `era` had no work to run from `from` until `until`. `is_over` is
+/// false if the idleness lasts until the end of the evidence.
 pub(crate) fn idleness(
     history: &History,
     era: &Era,
@@ -68,6 +78,8 @@ pub(crate) fn idleness(
     let standby = history.members.standby(&leader, at);
 
     let finished = last_run(history, at).filter(|(_, run)| run.end == End::Finished);
+
+    // `idle` has the times at which the leader reported that no work runs or waits.
     let reports_finish =
         era.runs.idle.iter().any(|(at, has_finished)| *has_finished && (from..=until).contains(at));
     if standby.is_none() && (reports_finish || finished.is_some()) {
@@ -125,6 +137,7 @@ pub(crate) fn failed(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Fau
     let cause = match (errors.is_empty(), has_stalled) {
         (false, _) => Cause::WorkFailed,
         (true, true) => Cause::WorkStalled,
+        // Release 0.1.0 records that a run ended by itself, but not whether it failed.
         (true, false) => Cause::Unknown,
     };
 
@@ -144,6 +157,7 @@ pub(crate) fn failed(failures: &[(&Name, &Run)], is_partial: bool) -> Option<Fau
             .one_of(&[Cause::WorkFailed, Cause::WorkFinished], Check::Impossible)
             .with_remedy(Remedy::ReadWorkLog),
         _ if is_not_found => fault.with_remedy(Remedy::FindProgram),
+        // `is_frozen`: the socket client that ran the work stopped renewing its lease, too.
         Cause::WorkStalled if failures.iter().any(|(_, run)| run.is_frozen) => {
             fault.with_remedy(Remedy::FindFreeze)
         }

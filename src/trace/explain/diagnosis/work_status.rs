@@ -1,4 +1,8 @@
 //! The state of the work at the end of the evidence.
+//!
+//! An *era* is a term that had a leader, a *run* one execution of the work, and a *gap* a time
+//! without work (`timeline/gaps.rs`). An era without `until`, and a gap without `after`, last until
+//! the end of the evidence.
 
 use std::time::Duration;
 
@@ -44,12 +48,16 @@ pub(crate) struct WorkStatus {
 impl WorkStatus {
     pub(crate) fn of(history: &History) -> WorkStatus {
         let (end, gap) = (history.span().1, history.gaps.last());
+
+        // The work runs if the current leader's last run has no recorded end, and was seen for as
+        // long as that leader is known to have led.
         let era = history.eras().last().filter(|era| era.until.is_none() && era.runs.is_open());
         let run =
             era.and_then(|era| era.runs.all.last().filter(|run| run.until >= era.led_until()));
         let node = era.filter(|_| run.is_some()).map(|era| era.leader.clone());
 
-        // `began` has the values of `since` and `has_beginning`. A gap is a time without work.
+        // `began` has the values of `since` and `has_beginning`. Repeated failures come first,
+        // because a retry may be running at the moment.
         let (state, began) = match (gap, run) {
             (Some(gap), _) if history.is_failing(gap) => {
                 (WorkState::Failing, Some((gap.from, true)))
@@ -58,6 +66,7 @@ impl WorkStatus {
             (Some(gap), None) if gap.after.is_none() && is_shown(history, gap) => {
                 (WorkState::Absent, Some(absent_since(history, gap)))
             }
+            // Every voter has shut down cleanly, and none is *silent* (without records).
             (_, None) if history.is_stopped() && history.silent().is_empty() => {
                 (WorkState::Absent, Some((end, false)))
             }
@@ -66,6 +75,8 @@ impl WorkStatus {
 
         let leading = history.eras().last().filter(|era| era.until.is_none());
         let runs = leading.iter().flat_map(|era| &era.runs.all);
+
+        // A leader asks its work to stop by revoking its permission to act.
         let stop_request =
             era.and_then(|era| era.revoked.as_ref()).filter(|_| state == WorkState::Running);
         let has_returned = |gap: &Gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned);
@@ -96,7 +107,8 @@ impl WorkStatus {
     }
 }
 
-/// Whether the records show that the work is absent, and do not merely lack it.
+/// Whether the records prove that no work ran. A gap can also come from missing records: its proven
+/// length, `at_least`, is then zero.
 fn is_shown(history: &History, gap: &Gap) -> bool {
     !gap.at_least.is_zero() || !gap.failures.is_empty() || history.is_stopped()
 }

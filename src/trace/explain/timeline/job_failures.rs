@@ -1,6 +1,12 @@
 //! Finds the times in which a job kept failing. The work that schedules it runs on meanwhile.
 //!
 //! A *sign of life* is a member's periodic status report. An *era* is a term that had a leader.
+//!
+//! A *scheduled* job has due times, and a recorded success ends its failures. A *continuous* job
+//! runs for as long as its member leads, so its recovery is inferred from signs of life. Failures
+//! that are no longer reported count as over after `PAIR_WITHIN` (15 s) for a continuous job, and
+//! after `STREAK_WITHIN` (10 min) for a scheduled one. A `Run` without `has_end` is a *hang*: an
+//! attempt whose end is not recorded.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +21,8 @@ use crate::trace::{Fact, JobAttempt, Name, Role, SignOfLife};
 
 /// The longest delay that is expected before failed work restarts.
 pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// A socket's holder dates its progress up to one renewal early.
+/// How much too early progress can be dated: by one lease renewal, if the work runs in a client of
+/// the socket of `hustings run`.
 const PROGRESS_LEAD: Duration = Duration::from_millis(1500);
 
 /// The time from a job's first failed attempt until its next success.
@@ -27,7 +34,7 @@ pub(crate) struct FailingJob {
     pub(crate) sequel: Sequel,
     /// The failed attempts, each with the position of its era.
     pub(crate) failures: Vec<(usize, Run)>,
-    /// Whether another job worked meanwhile.
+    /// Whether only this job failed: another one worked meanwhile.
     pub(crate) is_alone: bool,
     /// A continuous job records no success.
     is_continuous: bool,
@@ -50,7 +57,8 @@ struct Finder<'h> {
     /// The jobs that are still failing, by name.
     open: BTreeMap<Name, FailingJob>,
     successes: Vec<(Moment, &'h Name)>,
-    /// The times of reported progress that no failed attempt accounts for.
+    /// The times of reported progress that no failed attempt accounts for. Progress names no job,
+    /// so only these times show that another job worked.
     progress: Vec<Moment>,
 }
 
@@ -107,13 +115,15 @@ impl<'h> Finder<'h> {
 
         let Some(end) = End::of_failed(attempt) else { return };
 
-        // An attempt may report progress before it fails. The older progress of a long one was real work.
+        // Forget the progress that this failed attempt may have reported itself. Of a long attempt
+        // only the last `PAIR_WITHIN` is discounted: its older progress was real work.
         if attempt.ran.is_some_and(|ran| ran > PROGRESS_LEAD) {
             let accounted = began.max(event.at.before(PAIR_WITHIN)).before(PROGRESS_LEAD);
             self.progress.truncate(self.progress.partition_point(|at| *at < accounted));
         }
 
-        // A continuous job may have worked for days before it failed.
+        // A continuous job may have worked for days. So it counts as down only from its failure, or
+        // after a timeout from the start of the silence that the error text names.
         let is_continuous = attempt.due.is_none();
         let silence = attempt.error.as_deref().and_then(silence_in).unwrap_or_default();
         let from = if is_continuous { event.at.before(silence) } else { began };
@@ -191,7 +201,7 @@ impl<'h> Finder<'h> {
     }
 }
 
-/// Sets `is_alone`. Jobs that share a fault begin to fail, and recover, one after the other.
+/// Sets `is_alone` where another job succeeded or made progress during the failures.
 fn mark_lone_failures(all: &mut [FailingJob], successes: &[(Moment, &Name)], progress: &[Moment]) {
     let mut by_job = BTreeMap::<Name, Vec<(Moment, Moment)>>::new();
     for failing in &*all {
@@ -207,7 +217,8 @@ fn mark_lone_failures(all: &mut [FailingJob], successes: &[(Moment, &Name)], pro
         let later = &successes[successes.partition_point(|(at, _)| *at <= failing.from)..];
         let mut meanwhile = later.iter().take_while(|(at, _)| *at < failing.until);
 
-        // The success of a job that fails too counts only far from both ends.
+        // Jobs that share a fault begin to fail, and recover, one after the other. So the success
+        // of a job that fails too counts only far from both ends.
         let is_midway =
             |at: Moment| at.since(failing.from).min(failing.until.since(at)) > 2 * BACKOFF_MAX;
         failing.is_alone = meanwhile.any(|(at, job)| !fails_too(job) || is_midway(*at))
@@ -223,7 +234,8 @@ impl FailingJob {
             return sign.reports(&Problem::JobFailing) || at.since(self.until) <= PAIR_WITHIN;
         }
 
-        // A success ends that condition, even if its own span was not sampled.
+        // Only a success ends the condition `JobGaveUp`. Its end therefore shows a success whose
+        // span was not sampled.
         let had_given_up =
             std::mem::replace(&mut self.has_given_up, sign.reports(&Problem::JobGaveUp));
         if had_given_up && !self.has_given_up {
@@ -236,8 +248,9 @@ impl FailingJob {
         at.since(self.until) <= STREAK_WITHIN
     }
 
-    /// Ends the failures without a recorded success, by `at`. The next attempt came after a backoff,
-    /// and both it and the first may have waited as long as those in between.
+    /// Ends the failures without a recorded success, no later than `at`, and estimates both ends.
+    /// `wait` is the longest time that a retry took to fail. The fault may have begun that long
+    /// before the first failure, and lasted for a backoff and that long after the last.
     fn recover(self, at: Moment) -> FailingJob {
         let between = self.failures.iter().skip(1).filter_map(|(_, run)| run.waited);
         let wait = between.max().unwrap_or_default();

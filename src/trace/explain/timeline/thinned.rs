@@ -21,6 +21,7 @@ pub(crate) struct ThinnedLoop {
 }
 
 impl ThinnedLoop {
+    /// Returns the loop that `event` marks; `None` for a steady range or any other event.
     pub(crate) fn of(event: &Event) -> Option<ThinnedLoop> {
         let Fact::Thinned { lasted, failures, restarts, is_steady: false, incomplete_from, .. } =
             event.record.fact
@@ -31,12 +32,14 @@ impl ThinnedLoop {
             from: event.at.before(lasted),
             until: event.at,
             failures,
+            // The omitted events span several terms: from `incomplete_from` to the marker's own.
             has_elections: incomplete_from.is_some() && incomplete_from < event.record.term,
             has_restarts: restarts > 0,
         })
     }
 
-    /// Whether the member's state before it says nothing about the time in it.
+    /// Whether the member's role or process may have changed in the loop, so that its last recorded
+    /// state cannot be assumed to continue.
     pub(crate) fn hides_state(&self) -> bool {
         self.has_elections || self.has_restarts
     }
@@ -46,8 +49,9 @@ impl ThinnedLoop {
     }
 }
 
-/// Cuts the thinned ranges that cross an edge of a window. Nothing changed in a steady range, so the
-/// sign of life that closes it also stands for those at the edge.
+/// Shortens the thinned ranges that cross an edge of the window. For a steady range it also appends
+/// a sign of life at that edge to `events`, so that the member does not seem silent there. Nothing
+/// changed in such a range, so a copy of the sign that follows it is accurate.
 pub(crate) fn cut_ranges(events: &mut Vec<Event>, since: Option<Moment>, until: Option<Moment>) {
     for at in 0..events.len() {
         let Fact::Thinned { lasted, is_steady, .. } = events[at].record.fact else { continue };
@@ -66,7 +70,7 @@ pub(crate) fn cut_ranges(events: &mut Vec<Event>, since: Option<Moment>, until: 
             *lasted = part[1].since(part[0]);
         }
 
-        // Copy the closing sign of life to each new edge, without its progress.
+        // The copies omit the work's progress, whose times are relative to the original record.
         let who = &events[at].record.who;
         let closing = events[at..]
             .iter()

@@ -1,4 +1,7 @@
 //! Extracts node names from a certificate's subject alternative names.
+//!
+//! A certificate identifies a node by the DNS name `NODE`, by `NODE.DOMAIN` if `tls_domain` is set,
+//! or by the URI `spiffe://TRUST-DOMAIN/CLUSTER/NODE`.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -74,6 +77,7 @@ impl CertificateNames {
         self.by_dns.iter().any(is_same) || self.by_uri.contains(node)
     }
 
+    /// Whether the certificate has this whole DNS name or URI, which need not identify a node.
     pub(super) fn has_name(&self, name: &str) -> bool {
         self.dns_names.iter().any(|own| own.eq_ignore_ascii_case(name))
             || self.uris.iter().any(|own| own == name)

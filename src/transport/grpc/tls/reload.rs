@@ -1,4 +1,8 @@
 //! Holds the current certificates, and replaces them when their files change.
+//!
+//! A `TlsContext` is one version of the certificates. New files of an *unrelated* CA, where neither
+//! version trusts the other, would cut this member off from peers with the old ones. They are kept
+//! as `pending`, tried when a handshake with a peer fails, and adopted once one succeeds with them.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -195,7 +199,8 @@ fn load(
     let new = TlsContext::new(pem)?;
     members.iter().try_for_each(|member| new.validate(member))?;
 
-    // A client need not trust its own CA. If it did before, it still must.
+    // Without members, the certificates are a client's, and need not be signed by a CA that it
+    // trusts. But if the current ones are, require that of the new ones too.
     if members.is_empty() && current.validate_client().is_ok() {
         new.validate_client()?;
     }

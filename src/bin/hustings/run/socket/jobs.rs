@@ -1,6 +1,9 @@
 //! Runs jobs in the *holder*, the socket client that has leadership. The scheduler runs in this
 //! process: its *attempts* (single runs of a job) become orders to the client to start or cancel,
 //! and the client's reports of progress and outcomes go back to it.
+//!
+//! The scheduler cancels an attempt, for example at its timeout, by ending the attempt's own
+//! `Leadership`. So `!attempt.lead.holds_lease()` means that the attempt is cancelled.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -86,7 +89,8 @@ impl<'a> RemoteJobs<'a> {
 
         for (id, (attempt, mut sent)) in std::mem::take(&mut self.attempts) {
             match sent {
-                // The client was blocked for the whole timeout.
+                // Cancelled before the client fetched it, as when the client is blocked for the
+                // attempt's whole timeout.
                 Sent::Nothing if !attempt.lead.holds_lease() => {
                     attempt.end(Ending::NotStarted);
                     continue;
@@ -117,7 +121,8 @@ impl<'a> RemoteJobs<'a> {
         }
     }
 
-    /// Applies a renewal: the attempts that have ended, and those that made progress at `alive_at`.
+    /// Applies the reports in the client's lease renewal: the attempts that have ended, and those
+    /// that made progress at `alive_at`.
     pub(super) fn record(&mut self, ended: Vec<EndedAttempt>, alive: &[u64], alive_at: Time) {
         for (attempt, _) in alive.iter().filter_map(|id| self.attempts.get(id)) {
             attempt.lead.report_work(WorkEvent::Progressed(alive_at));
@@ -134,7 +139,8 @@ impl<'a> RemoteJobs<'a> {
     }
 }
 
-/// The attempts that the client was given are interrupted. The others do not count.
+/// An attempt that is just dropped counts as interrupted. Those that the client never got are ended
+/// as `NotStarted`, so that they use up none of the job's attempts.
 impl Drop for RemoteJobs<'_> {
     fn drop(&mut self) {
         while let Ok(attempt) = self.incoming.try_recv() {
