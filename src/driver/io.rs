@@ -1,4 +1,9 @@
 //! The I/O handles and the state that all groups of a driver share.
+//!
+//! `mail` sends to the event loop itself, and `calls` sends requests through the transport. `inbox`
+//! is shared with the transport: it queues incoming requests, and holds the member's health for
+//! probes (`condition`) and the names of the members (`admission`). A `usize` is the index of a
+//! group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -44,7 +49,7 @@ pub(super) struct Io {
     stop_requests: Option<Range<Time>>,
     /// Groups whose newest write failed.
     storage_failed: BTreeSet<usize>,
-    /// A pause was detected, and the messages that arrived during it have not been read yet.
+    /// This process was paused, and the messages that arrived meanwhile have not been read yet.
     pub(super) has_paused: bool,
     /// The core's output buffer, reused for each step.
     pub(super) out: Output,
@@ -104,8 +109,9 @@ impl Io {
         call
     }
 
-    /// Records a request to stop a group, and returns when the shutdown began. An application
-    /// may stop its groups one by one, and each must not wait anew for its leader to stop too.
+    /// Records a request to stop a group, and returns when the shutdown began. From that time, a
+    /// follower waits briefly in case its leader is stopping too (node/linger.rs). An application
+    /// may stop its groups one by one, and they must share that wait.
     pub(super) fn note_stop_request(&mut self, now: Time) -> Time {
         let began = match &self.stop_requests {
             Some(earlier) if now.since(earlier.end) < STOP_REQUEST_GAP_MAX => earlier.start,
@@ -192,6 +198,7 @@ impl Io {
     /// Stores the addresses, and attaches them to future requests.
     pub(super) fn publish_addresses(&mut self) {
         self.address_store.save(&self.addresses);
+        // The writer thread saves new addresses before each check of the storage, so request one.
         self.writer.verify_now();
         self.addresses_are_new = true;
         self.attach_addresses();

@@ -39,7 +39,7 @@ pub(crate) enum Mail {
         to: NodeId,
         round_trip: Duration,
     },
-    /// `who` replied to a request for `asked`.
+    /// A request for `asked` was answered by another node, `who`.
     Stray {
         group: usize,
         asked: NodeId,
@@ -70,7 +70,9 @@ pub(crate) struct MailSender {
     commands: mpsc::UnboundedSender<Mail>,
 }
 
-/// Sends the notifications of a group's guards as commands.
+/// Sends the notifications of a group's guards as commands. A `Guard` (lease/guard.rs) is the
+/// handle that a term's work holds. `end_work` says that its last holder has dropped it, and
+/// `take_back` that it never reached the call that waited for leadership.
 #[derive(Debug)]
 struct GuardMail {
     mail: MailSender,
@@ -109,6 +111,7 @@ impl MailSender {
 pub(super) struct Mailbox {
     awaited: mpsc::UnboundedReceiver<Mail>,
     commands: mpsc::UnboundedReceiver<Mail>,
+    /// The lanes that the transport fills: connections, members and non-members.
     arrivals: Arrivals,
 }
 
@@ -128,6 +131,7 @@ impl Quota {
         Quota { commands: 0, members: mailbox.arrivals.members.len(), non_members: 0 }
     }
 
+    /// Whether any lane has used up its quota. The loop then yields to other tasks.
     pub(super) fn is_spent(self) -> bool {
         self.commands == 0 || self.members == 0 || self.non_members == 0
     }

@@ -286,7 +286,9 @@ impl Transport for HoldingTransport {
     }
 }
 
-/// V5: a leader that has stepped down stays silent, even if a connection closes much later.
+/// V5 (src/properties.md): a leader that has stepped down stays silent, even if a connection closes
+/// much later. A heartbeat expires after `promise`. One that is resent reaches `call`, and fails as
+/// `Refused`; an expired one fails as `Timeout` without a call.
 #[tokio::test]
 async fn an_expired_heartbeat_is_not_resent() {
     for (promise, expected) in [(TIMEOUT, CallError::Refused), (Duration::ZERO, CallError::Timeout)]

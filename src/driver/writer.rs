@@ -1,5 +1,13 @@
-//! The thread that writes hard states, so that no heartbeat waits for a slow disk. After a save,
-//! `Storage::settle` writes a second copy. A *drain* is the stored flag that bars a member's work.
+//! The thread that writes hard states, so that no heartbeat waits for a slow disk. Results return
+//! to the event loop as `Mail`.
+//!
+//! `Storage::save` makes a state durable, and the core is told at once. `Storage::settle` later
+//! writes a redundant second copy. While nothing is written, `Storage::verify` checks that the
+//! files still exist and that the disk accepts writes. The thread also stores *drains*: changes of
+//! the flag with which an operator bars a member's work.
+//!
+//! The code is async only so that the simulator can run it. There, `after_blocking_call` waits for
+//! as long as a storage call would have taken. On a real clock it does nothing.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -44,11 +52,12 @@ const FINISH_MAX: Duration = Duration::from_secs(2);
 /// A request to store one group's hard state.
 #[derive(Debug)]
 pub(super) struct Job {
+    /// The group's index in the driver. The storage knows the group by `id`.
     pub(super) group: usize,
     pub(super) id: GroupId,
     pub(super) write: WriteId,
     pub(super) state: HardState,
-    /// An earlier write failed: the storage is to start over.
+    /// Use `Storage::start_over`, which writes a new file, as is needed after a failed write.
     pub(super) afresh: bool,
 }
 
@@ -280,8 +289,9 @@ async fn next_job(
     }
 }
 
-/// Saves all jobs in one batch, so that many groups share a sync, and reports their completions. A
-/// group that starts over is written alone, unless many do.
+/// Saves all jobs in one batch, so that many groups share a sync, and reports their completions. Up
+/// to `SEPARATE_GROUPS_MAX` groups have a file each, so they start over one by one and fail
+/// independently. More groups share a file, and start over together.
 async fn save(
     storage: &mut dyn Storage,
     jobs: impl Iterator<Item = Queued>,
@@ -360,6 +370,7 @@ struct RunningCheck {
 }
 
 impl Watched for RunningCheck {
+    /// Called on the watchdog's thread if the operation outlasts `hang_max`.
     fn check(&self, _: Time) -> Time {
         self.has_hung.store(true, Ordering::Relaxed);
         self.mail.send(Mail::DiskCheck(DiskCheck::Hangs(self.hang_max)));

@@ -1,4 +1,7 @@
 //! Answers status requests and admin commands on the member's port.
+//!
+//! The transport calls it through the trait `AdminService`, whose methods return `None` for an
+//! unknown group. Each group has an `Elector`, which is a handle to a `Shared`.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -97,12 +100,15 @@ impl AdminService for AdminHandler {
         let view = elector.view();
         let lead = elector.leadership();
 
-        // The view may be a step behind the leadership.
+        // `lead` is this member's own valid leadership, if any. It takes precedence over `view`,
+        // the state that the driver last published, which may be one step behind.
         let (leader, term) = match &lead {
             Some(lead) => (Some(lead.node()), lead.fence().term()),
             None => (view.leader.as_ref(), view.term),
         };
 
+        // `advertised` is the text that the view's leader has published, so it fits no other
+        // leader.
         let is_view_current = view.leader.as_ref() == leader;
         let advertised = if is_view_current { view.advertised.as_deref() } else { None };
 

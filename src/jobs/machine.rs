@@ -3,6 +3,12 @@
 //!
 //! The caller commits the value from `take_write` before it starts what `propose` has returned, and
 //! calls neither while a write is in flight. It then reports each attempt to `end` or `withdraw`.
+//!
+//! The *plan* lists the jobs that this leader declares. The *table* (src/job_table.rs) is their
+//! replicated state, with an `Entry` for each. A scheduled job has one *run* for each due time,
+//! which is *unfinished* until an attempt succeeds or the run gives up. `entry.due` is the last
+//! run's due time, and `entry.next` the earliest that has not started. A *continuous* job has
+//! neither. The methods of `Entry` that move due times are in due_times.rs.
 
 use std::time::Duration;
 
@@ -195,7 +201,8 @@ impl Machine {
         slot
     }
 
-    /// Adapts all due times to this leader's clock, and records a clock fault.
+    /// Adapts all due times to this leader's clock. Records a *clock fault* if a job has run for a
+    /// time that is more than `FAR` (a minute) ahead of it.
     fn align(&mut self, now: WallTime) {
         self.table.clock_fault.take_if(|fault| now >= fault.until || now + FAR < fault.found);
         let is_known = self.table.clock_fault.is_some();
@@ -208,12 +215,14 @@ impl Machine {
                 continue;
             };
 
-            // The last run was due far ahead of this clock, so this clock or its leader's is wrong.
+            // Either this clock is wrong, or that of the leader that started the run. If that one
+            // had jumped forward, its runs are forgotten, so that they run at their real time.
             entry.undo_jump(schedule, due.since(now), now);
             entry.align(schedule, now);
 
             // The job is paused if its coming due times have all started before.
             let is_paused = entry.next > Some(schedule.after(now + FAR));
+            // If this clock may be the wrong one, let another member try, but only once per fault.
             let may_be_behind = is_paused || entry.contradicts_several_leaders(now);
             self.should_hand_over |= may_be_behind && !is_known;
 
@@ -253,8 +262,9 @@ impl Machine {
             ready.push((entry.next.is_none(), entry.unfinished().is_none(), slot.period, job));
         }
 
-        // Where jobs take turns, continuous ones go last and retries first. Otherwise frequent jobs,
-        // which tend to be short, go before rare ones.
+        // Jobs that a crash interrupted may have caused it, so they take turns (`Risk`, in
+        // isolation.rs). Then continuous ones go last and retries first. Among the rest, frequent
+        // jobs, which tend to be short, go before rare ones.
         ready.sort_unstable();
         let mut starts = Vec::new();
         for (.., job) in ready {
@@ -351,8 +361,10 @@ impl Machine {
             }
         }
 
-        // A job makes up the due times of a handover. It makes up those that pass meanwhile only
-        // while it gains on its schedule, or it might never catch up.
+        // While `held` is set, past due times are run late instead of counting as missed. A
+        // handover sets it (see `hold`), and it stays until the due times up to the takeover have
+        // run. Later ones are made up only while runs succeed in less than a period, or the job
+        // might never catch up.
         let gains = end.outcome == Outcome::Succeeded && duration < slot.period;
         let owed_until = if gains { now.wall } else { self.took_over };
         let has_overrun = end.outcome == Outcome::TimedOut;
@@ -375,7 +387,8 @@ impl Machine {
         self.slots[job].is_stuck = is_stuck;
     }
 
-    /// Replaces `propose` while the leader drains: leaves the runs that are due to its successor.
+    /// Replaces `propose` while the leader hands over: starts nothing, and marks the jobs that come
+    /// due as `held`, so that the successor makes up their runs.
     pub(super) fn hold(&mut self, now: Now) {
         for slot in &self.slots {
             if let (Phase::Idle { .. }, Some(schedule)) = (&slot.phase, &slot.spec.schedule) {

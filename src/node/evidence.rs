@@ -12,6 +12,8 @@ use crate::event::EventKind;
 use crate::types::NodeId;
 
 impl Node {
+    /// Handles a failed reconnect. `refused`: the peer's host answered that nothing listens. With
+    /// new evidence, a follower gives up its leader without waiting for the election timeout.
     pub(super) fn receive_peer_lost(&mut self, peer: &NodeId, refused: bool) {
         if !self.common.record_crash_evidence(peer, refused) {
             return;

@@ -11,6 +11,11 @@
 //! A request that reports a newer start is not trusted, since anyone can send one. The receiver
 //! *probes* the sender with an empty pre-vote, and acts only on the reply, which is addressed to
 //! this exact start.
+//!
+//! The methods up to `newer_start_of` run on the node that notices the earlier start, and the rest
+//! on the outdated node. `a.outlives(b)` means that `a` is another start of the same disk with at
+//! least the incarnation of `b`. In a notice, `by` is the newer start, and `twin` says that both
+//! are running.
 
 use super::common::{Common, EarlierStart, Peer};
 use crate::event::{Alarm, Role};
@@ -156,8 +161,9 @@ impl Common {
         self.newer_start.recheck.as_ref().map_or(Time::NEVER, |(at, _)| *at)
     }
 
-    /// Probes the member that reported the newer start, while no leader is known. A leader would
-    /// report that both starts are running, but the newer start sends nothing to its own name.
+    /// Probes the member that reported the newer start, while no leader is known, to learn whether
+    /// both starts are running. A leader's requests would report that, but the leader may be the
+    /// newer start itself, which sends nothing to its own name.
     pub(super) fn recheck_newer_start(&mut self) {
         let Some((_, member)) = self.newer_start.recheck.take_if(|(at, _)| self.now >= *at) else {
             return;
@@ -169,8 +175,9 @@ impl Common {
         self.newer_start.recheck = Some((self.now + self.timing.election_timeout_max, member));
     }
 
-    /// Switches to a new disk id. This needs a leader that can admit it, and the newer start must
-    /// have been silent for a while. Otherwise the node would only lose its disk permanently.
+    /// Switches a suspended node to a new disk id, which cannot be undone. So a follower calls this
+    /// only when it hears a leader, which can admit the new disk. It also waits two election
+    /// timeouts, in which a newer start that still runs would be reported.
     pub(super) fn renew_disk(&mut self) {
         let Some(known_since) = self.newer_start.known_since else { return };
         let has_waited = self.now.since(known_since) >= self.timing.election_timeout_max * 2;

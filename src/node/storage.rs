@@ -1,4 +1,6 @@
-//! The node's view of its storage. [`super::persistence`] starts and finishes the writes.
+//! The node's view of its storage: what is durable, what is being written, and which replies wait
+//! for that. [`super::persistence`] starts and finishes the writes. Each stores the whole hard
+//! state, and only one is in flight: changes made meanwhile share the next.
 
 use std::time::Duration;
 
@@ -14,7 +16,10 @@ pub(super) struct Durable {
     pub(super) term: Term,
     pub(super) voted_for: Option<NodeId>,
     pub(super) last: Option<RecordId>,
+    /// The disk votes only in terms above this one. `None` until it is admitted.
     pub(super) votes_above: Option<Term>,
+    /// The longest lease grant that this node may give. After a restart it waits this long before
+    /// it votes, to honour a grant that it has forgotten.
     pub(super) promise_max: Duration,
 }
 
@@ -46,6 +51,7 @@ pub(super) struct InFlight {
 #[derive(Debug)]
 pub(super) struct HeldAnswer {
     pub(super) request: PendingRequest,
+    /// The length of the lease grant that the reply carries.
     pub(super) promised: Duration,
     pub(super) needs: WriteId,
 }
@@ -80,6 +86,7 @@ impl Durable {
 }
 
 impl Storage {
+    /// Returns the view of an idle storage on which `hard` is already durable.
     pub(super) fn holding(hard: &HardState) -> Storage {
         Storage {
             durable: Durable::of(hard),
@@ -115,8 +122,8 @@ impl Storage {
         idle || self.has_failed()
     }
 
-    /// The longest lease grant that is certainly on disk. A write in flight that lowers it may
-    /// already have landed.
+    /// The `promise_max` that a restart would find at least, and so the limit for a lease grant. A
+    /// write in flight that lowers it may already have landed.
     #[inline]
     pub(super) fn promise_max(&self) -> Duration {
         let in_flight = self.in_flight.as_ref().map(|in_flight| in_flight.contents.promise_max);

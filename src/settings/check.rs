@@ -1,4 +1,12 @@
 //! Checks that the settings are complete and agree with each other.
+//!
+//! Settings come from several sources, such as a file, variables and flags. `has` tests whether a
+//! key is set, and `cite` names it with its source (settings.rs). `advise`, `suggest` and `or_set`
+//! append a remedy to an error (error.rs).
+//!
+//! The members are given in one of three ways: `peers` lists them, `single` means only this one,
+//! and `statefulset.service` means the *pods* of a Kubernetes StatefulSet. The first
+//! `bootstrap_replicas` pods create the cluster, and later ones join it.
 
 use std::time::Duration;
 
@@ -108,6 +116,7 @@ impl Settings {
         }
     }
 
+    /// A size needs a journal to apply to. A size of 0 turns the journal off.
     fn check_journal_size(&self) -> Result<(), SettingsError> {
         let key = "journal_bytes_max";
         match (self.journal_bytes_max, &self.journal) {

@@ -1,5 +1,9 @@
 //! An elector's default telemetry: [`Spans`] for the global providers, unless one of the
 //! application's observers already feeds a `Spans` or a `Metrics`.
+//!
+//! `Spans` turns the core's events, and the driver's *notices*, into spans and metrics; `Metrics`
+//! into metrics alone. A second one would record everything twice. As the `Propagator`, this also
+//! supplies the trace context of outgoing requests, from whichever `Spans` is in use.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -76,6 +80,7 @@ impl Observer for Automatic {
         if state.is_adopted {
             return;
         }
+        // A `Spans` or a `Metrics` that has recorded this event has left a note in last_event.rs.
         let (spans, is_measured) = last_event::take_recorders(event);
         if let Some(spans) = spans.as_ref().and_then(Spans::upgrade) {
             return state.adopt(spans);

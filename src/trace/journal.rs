@@ -1,5 +1,9 @@
 //! Parses journal lines: `{"v":2,"event":{...}}`. Version 1 has other names for some fields. A
 //! journal is a member's event file. Its `run` lines name a process and give its wall-clock time.
+//!
+//! Each line becomes a `Record` with a `Fact`, the typed event. The parser first *selects* the
+//! line's process (a `Who`) in `Processes` (trace/processes.rs). `emit` there passes the record to
+//! the callback `each`, or buffers it until its cluster and wall-clock time are known.
 
 mod kind;
 mod scan;
@@ -16,13 +20,16 @@ use super::{Each, Flaw, LogId, Record, State, Who, report};
 use kind::KindReader;
 
 const VERSIONS: [u64; 2] = [1, 2];
+/// The most vote requests that journal/kind.rs remembers for a process until it reads their
+/// answers.
 const PENDING_VOTES_MAX: usize = 64;
 const UNKNOWN: &str = "is a journal line with a missing field, or of a kind that this release does \
                        not know: use the original file, or a newer hustings";
 
 #[derive(Debug, Default)]
 pub(super) struct Journal {
-    /// Wall clock minus monotonic clock, per process. Keys omit `start`, which a `run` may lack.
+    /// Wall clock minus monotonic clock, per process. Keys omit `start`, the random process id,
+    /// which a `run` line may lack.
     offsets: HashMap<Who, i128>,
 }
 
@@ -47,6 +54,7 @@ struct LineParser<'r> {
 }
 
 impl Journal {
+    /// Parses one line. `names` interns strings, and `place` is the file and the line number.
     pub(super) fn read_line(
         &mut self,
         names: &mut Names,
@@ -58,6 +66,8 @@ impl Journal {
         // Validating UTF-8 once per line is much faster than once per string.
         let text = std::str::from_utf8(text).map_err(|_| place.flaw("is not UTF-8 text"))?;
         let mut parser = LineParser { offsets: &mut self.offsets, names, processes, place, each };
+        // The fast path takes an event line in exactly the writer's layout. Any other line is
+        // parsed as general JSON.
         let read = if let Some((who, event, kind)) =
             scan::event(text, parser.processes.raw_who.as_deref())
         {
@@ -112,7 +122,8 @@ impl LineParser<'_> {
                 return Some(());
             }
 
-            // Only a report has a term.
+            // A report, such as a condition or a lost peer, has its term under one of these keys.
+            // Without one, this is a plain `run` line, which gives no record.
             let term = ["term", "in_term", "at_term"].into_iter().find_map(|key| line.number(key));
             let Some(term) = term else { return Some(()) };
             let state = report::state(line, &self.processes.current()?.who.node, self.names)?;
@@ -144,7 +155,8 @@ impl LineParser<'_> {
         Some(())
     }
 
-    /// Reads a line with routine commits of a job table, an attempt of a job, or both.
+    /// Reads a line with routine commits of a job table, an attempt of a job, or both. `omitted`
+    /// has the first and the last sequence number of the events that the line replaces.
     fn summary(&mut self, line: &Fields<'_>, term: u64, wall: u64, at: u64) -> Option<()> {
         if let [first, last] = line.list("omitted") {
             let first = first.number()?;
@@ -209,6 +221,7 @@ impl LineParser<'_> {
         Record { local, ..self.processes.record(wall, fact, self.place.source(None)) }
     }
 
+    /// Like `select`, for unparsed JSON. Skips the parsing if the previous line had the same text.
     fn select_raw(&mut self, who: &str) -> Option<()> {
         if self.processes.raw_who.as_deref() != Some(who) {
             self.select(&scan::fields(who).ok()?, None)?;
@@ -232,6 +245,7 @@ impl LineParser<'_> {
         let start = hex("start").and_then(|start| u64::try_from(start).ok());
         let start = start.or_else(|| fields.number("start_id")).or_else(|| fields.number("life"));
         let hash = fields.number("cluster_hash").unwrap_or(0);
+        // A journal has no OpenTelemetry resource, and so neither an instance nor an environment.
         self.processes.select(Who { start, ..clock }, hash, (None, None), self.each);
         self.processes.current()?.offset = offset;
         Some(())

@@ -1,5 +1,10 @@
 //! Converts exported `raft.*` spans to records. A span gives a fact (a typed event) for its start,
 //! for its end, and for each of its events, where those apply.
+//!
+//! A `Record` is a fact with its process, time, term and the sequence number of the node's event.
+//! Journals give the same records. `Processes` (trace/processes.rs) assigns them to the process
+//! that was last *selected*, and passes them to the callback `each`. A span that `is_server` was
+//! recorded by the receiver of a request.
 
 use std::time::Duration;
 
@@ -14,11 +19,15 @@ use super::{Each, Record, Who, report};
 
 #[derive(Debug, Default)]
 pub(super) struct SpanReader {
+    /// The process identity and the deployment environment of the spans that follow.
     resource: Resource,
+    /// Collects the operations of AI agents from the same spans, if the caller wants them.
     pub(super) acts: Option<Collector>,
 }
 
 impl SpanReader {
+    /// Reads the OpenTelemetry resource of the next spans. Its instance tells processes apart in
+    /// older spans, which have no `raft.node.start`.
     pub(super) fn set_resource(&mut self, names: &mut Names, resource: &Fields<'_>) {
         const INSTANCE_KEYS: [&str; 4] =
             ["service.instance.id", "service.namespace", "k8s.namespace.name", "k8s.cluster.name"];
@@ -119,7 +128,8 @@ fn who(names: &mut Names, span: &Span<'_>) -> Option<(Who, u64)> {
 const SEQUENCE: &str = "raft.event.sequence";
 const TERM: &str = "raft.term";
 
-/// Builds facts from the attributes of a span, or of one of its events.
+/// Builds facts from the attributes of a span, or of one of its events. Its methods return `None`
+/// if there is no such fact, or if a required attribute is missing.
 struct FactReader<'t> {
     span: &'t Span<'t>,
     attributes: &'t Attributes<'t>,

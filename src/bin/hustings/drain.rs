@@ -15,7 +15,8 @@ use crate::Verdict;
 use crate::output::stderr;
 use crate::survey::ConnectionArgs;
 
-/// Extra time for a reply. The member replies within `drain_limit`, its work's time to stop.
+/// Extra time for a reply. The member replies once its work has stopped, which may take its whole
+/// `drain_limit`. That setting is not known here, so this is generous.
 const DRAIN_MAX: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Subcommand)]

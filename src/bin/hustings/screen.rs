@@ -25,6 +25,7 @@ pub(crate) use sim_view::{Arguments, run as watch_sim};
 
 /// The state behind a screen, and its key bindings.
 trait View {
+    /// Updates the state after `elapsed` of real time.
     fn advance(&mut self, elapsed: Duration);
 
     /// Returns the current content for a screen of `width` columns.
@@ -46,12 +47,15 @@ struct Scene {
     is_healthy: bool,
     /// The reason for the headline, such as how the leader was elected.
     explanation: String,
+    /// The column titles of the table of members.
     header: Vec<String>,
     /// Each member's state, which sets the row's colour, and its cells.
     rows: Vec<(Mark, Vec<String>)>,
+    /// The index of the selected row.
     selected: usize,
     /// A line below the table about the whole cluster.
     note: String,
+    /// The timeline. A *lane* is one row of it, which shows a member's states over time.
     lanes: Lanes,
     panels: Vec<Panel>,
     /// The result of the last key press, or a prompt.

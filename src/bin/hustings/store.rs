@@ -47,10 +47,13 @@ struct StartFilter {
 pub(crate) enum TraceKind<'a> {
     /// The members' traces, optionally of one cluster, without sampled heartbeats.
     Elections(Option<&'a str>),
-    /// The heartbeats that ended a gap. Jaeger cannot filter for them, so this fetches all
-    /// heartbeats from it. On Tempo, `Elections` includes them and this fetches nothing.
+    /// The heartbeats that arrived after an unusually long silence. Jaeger cannot filter for them,
+    /// so this fetches all heartbeats from it. On Tempo, `Elections` includes them and this fetches
+    /// nothing.
     HeartbeatGaps,
+    /// The traces of AI agents: their tasks, and their model and tool calls.
     Agents,
+    /// The `agent.state` spans, in which the agents that work for a leader publish their state.
     WorkerStates,
 }
 

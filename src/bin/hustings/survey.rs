@@ -41,6 +41,7 @@ impl ConnectionArgs {
         self.timeout.unwrap_or(Duration::from_secs(2))
     }
 
+    /// Returns one of these flags that the user has set, for an error where they have no effect.
     pub(crate) fn given_flag(&self) -> Option<&'static str> {
         #[cfg(feature = "tls-no-provider")]
         if self.tls.is_some() {
@@ -101,7 +102,7 @@ pub(crate) enum PartialView {
     NotQueried,
 }
 
-/// An address to query, and the group to query it about.
+/// An address to query, and the group to query it about; `None` for the member's default group.
 type Query = (String, Option<GroupId>);
 /// The member that should reply at an address, if known.
 type ExpectedMember = Option<(ClusterId, NodeId)>;
@@ -285,7 +286,8 @@ fn is_local(address: &str) -> bool {
 }
 
 impl Group {
-    /// Whether no member replied at its listed address, not even one that replied elsewhere.
+    /// Whether the listed addresses seem not to work from here: no member replied at its own, not
+    /// even one that replied at a given address and so is running.
     fn is_forwarded(&self, answered: &BTreeSet<(String, NodeId)>) -> bool {
         // A member listed as `localhost:7300` also answers there if that port is forwarded to it.
         // So ignore replies at local addresses if all silent members have remote ones. This needs a

@@ -8,6 +8,10 @@
 //! A leadership ends in two stages. First the work is *asked to stop*: see `holds`, `stop_cause`,
 //! `stop_token` and `stop_requested`. It may then finish (*drain*) under a lease that is still
 //! renewed. Then the *lease is gone*: see `holds_lease`, `loss`, `loss_token` and `lease_lost`.
+//!
+//! The term's `LeaseCell` (lease_cell.rs) holds the lease, and its `tick` enters these stages when
+//! their time has come. The *watchdog* thread calls `check`, so that deadlines are enforced even
+//! while the driver or the work is blocked. `Command::Recheck` makes the driver notice the result.
 
 #[cfg(feature = "jobs")]
 mod attempts;
@@ -42,6 +46,8 @@ pub(crate) struct Session {
     pub(crate) handle: Handle,
     /// For an attempt of a job, the session of the work that schedules it.
     pub(crate) parent: Option<Arc<Session>>,
+    /// Whether a handover asks the work to `Stop`, or lets it `Finish` while the lease lasts. A
+    /// scheduled run finishes: if asked to stop, it could return half done and count as a success.
     pub(crate) on_handover: OnHandover,
     /// `None` once the session has ended.
     guard: Mutex<Option<Arc<Guard>>>,
@@ -61,7 +67,9 @@ pub(crate) struct Session {
     /// The work was polled after it was asked to end.
     was_polled: AtomicBool,
     slow_drain_logged: AtomicBool,
+    /// Tracks all sessions that share the guard, and which of them are stalled.
     running_work: Arc<RunningWork>,
+    /// This session's entry in `running_work`, with the time of its last progress.
     liveness: Arc<Liveness>,
     /// The longest time that the work may report no progress, and the response to such a stall.
     pub(crate) timeout: Option<(Duration, OnStall)>,
@@ -332,6 +340,7 @@ impl Session {
         });
     }
 
+    /// Whether this session belongs to the group and the driver of `handle`.
     pub(crate) fn is_of(&self, handle: &Handle) -> bool {
         self.handle.group == handle.group && self.handle.mail.is_same(&handle.mail)
     }

@@ -1,5 +1,10 @@
 //! Detects members that become unreachable (*lost*) or reachable again (*regained*), and measures
 //! round trips for *signs of life*: the periodic reports of this member's state.
+//!
+//! This is part of the peer table `Peers` (driver/peers.rs), in which only members have a `Reach`.
+//! `self.leader` is the leader that this node *follows*, so it is `None` on the leader itself. A
+//! `PeerCause` is the outcome of a call: `Answers`, `Untried` (unknown), or a kind of failure. The
+//! `record_*` methods collect outcomes, and `review` turns them into reports.
 
 use std::time::Duration;
 
@@ -58,8 +63,9 @@ impl Peers {
                 reach.reported.is_some()
             }
             PeerCause::Untried => false,
-            // These also occur between calls that show a precise cause, and after a stall of this
-            // node. They count once the peer has been silent for an election timeout.
+            // These vague causes also occur between calls that show a precise one, and after a
+            // stall of this node. So they leave a recent precise `failure` in place, and count only
+            // once the peer has been silent for an election timeout: see `loss`.
             PeerCause::Silent | PeerCause::Closed | PeerCause::Unreachable(_) => {
                 reach.failure.take_if(|(_, at)| now.since(*at) >= ALIVE_INTERVAL);
                 true
@@ -87,6 +93,7 @@ impl Peers {
             if is_timed && request.is_heartbeat() {
                 reach.timed = Some((request.id, now));
             }
+            // An earlier request is still unanswered, so the silence may now be too long.
             self.needs_review |= was_waiting;
         }
     }

@@ -1,5 +1,13 @@
 //! Times the automatic leadership transfers: from a member on *standby* (drained or a witness, so
 //! it runs no work), after failed work, and *failback* to a member of higher priority.
+//!
+//! driver/step/maintenance.rs starts the transfers, and this file keeps their state and waits.
+//!
+//! A *rotation* is for a leader on standby that reaches no member able to work. A voter that is cut
+//! off from it might work, but cannot be elected while the leader keeps its quorum. A follower that
+//! hears this voter campaign tells the leader with a *probe*, a pre-vote without a record
+//! (`leader_to_notify`). The leader then hands over, preferably to that follower, which can reach
+//! the voter (`take_rotation`).
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -16,8 +24,8 @@ use crate::types::{NodeId, Term, Time};
 /// After failbacks that did not last, the wait grows to at most this many stable periods.
 const BACKOFF_MAX: u32 = 32;
 
-/// The first and the longest time that a leader on standby stays while an unreachable voter
-/// campaigns. That voter may be on standby, too.
+/// The first and the longest time that a leader stays before a rotation. The wait grows because the
+/// unreachable voter may be on standby too, and rotations would then never end.
 const ROTATION_MIN: Duration = Duration::from_secs(1);
 const ROTATION_MAX: Duration = Duration::from_secs(30);
 /// After this long without such a handover, the wait is [`ROTATION_MIN`] again.
@@ -27,7 +35,8 @@ const ROTATION_MEMORY: Duration = ROTATION_MAX.saturating_mul(10);
 pub(crate) struct Failback {
     /// The stable period: how long the preferred member must have been healthy.
     pub(crate) after: Duration,
-    /// Priorities were raised by less than the member count, to spread the groups over the members.
+    /// Each member's priority includes an offset below the member count, which differs by group so
+    /// that the groups get different leaders (spread.rs).
     pub(crate) is_spread: bool,
 }
 
@@ -138,6 +147,7 @@ impl Maintenance {
             Some((at, waited)) if now.since(at) < ROTATION_MEMORY => ROTATION_MAX.min(waited * 2),
             _ => ROTATION_MIN,
         };
+        // `committed_at` is when this leader was established.
         if now.since(node.lease()?.committed_at) < wait {
             return None;
         }

@@ -3,6 +3,10 @@
 //! All followers lose their connections to a dead leader at once, and the first whose reconnect is
 //! refused campaigns (rule E2). A voter that is still reconnecting would reply that the leader is
 //! alive, and the election would have to start again. Replying later is always safe.
+//!
+//! Rule E2 (src/properties.md) lets a voter vote before its lease grant expires, once its own
+//! reconnect has failed. The loop in driver/run.rs calls `release` at the `deadline` and after each
+//! change of a connection, and handles the requests as if they had just arrived.
 
 use crate::event::Ballot;
 use crate::message::Request;
@@ -19,6 +23,8 @@ pub(crate) struct Reconnect {
 }
 
 impl Reconnect {
+    /// A reconnect begins with `PeerClosed`. `PeerConnected` is its success, `PeerLost` its
+    /// failure.
     pub(crate) fn record_input(&mut self, now: Time, input: &Input) {
         match input {
             Input::PeerClosed(peer) => self.to = Some((peer.clone(), now)),
@@ -29,8 +35,9 @@ impl Reconnect {
         }
     }
 
-    /// Returns the end of the delay, if the reconnect decides the reply. It lasts one succession
-    /// slot (the gap between two followers' campaigns), which is what a refusal would cost.
+    /// Returns the end of the delay, if `request` asks for a vote or pre-vote during a reconnect to
+    /// the leader. The limit is one succession slot (the gap between two followers' campaigns):
+    /// after a refusal, the next follower would campaign that much later anyway.
     pub(crate) fn holds_until(&self, node: &Node, request: &Request) -> Option<Time> {
         let (to, since) = self.to.as_ref()?;
         let decides = node.leader() == Some(to) && Ballot::of(request.body.kind()).is_some();

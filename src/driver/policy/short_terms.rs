@@ -2,6 +2,9 @@
 //!
 //! The member is elected as usual, and then waits before it starts the work. It holds the term
 //! meanwhile, so the others cannot continue the loop in its place.
+//!
+//! A run is *short* if it lasts less than `FULL_RUN`, one second. `backoff` (backoff.rs) is zero
+//! after the first such run, and then doubles with each.
 
 use std::time::Duration;
 
@@ -17,7 +20,7 @@ const WARN_AT: u32 = 6;
 pub(crate) struct ShortTerms {
     /// Consecutive terms that this member's work gave up after a short run.
     count: u32,
-    /// The last of those terms. Several calls may have worked in it.
+    /// The last of those terms. It counts once, even if several runs of the work end in it.
     counted: Option<Term>,
     backoff_until: Time,
     /// The last short run began before its backoff had ended.
@@ -29,7 +32,7 @@ pub(crate) struct ShortTerms {
 }
 
 impl ShortTerms {
-    /// Records a resignation of the leader. Call before the step.
+    /// Records that the leader whom this node follows has resigned. Call before `Node::step`.
     pub(crate) fn record_input(&mut self, node: &Node, input: &Input) {
         if let Input::Request { request, .. } = input
             && matches!(request.body, RequestBody::Resign)
@@ -39,7 +42,7 @@ impl ShortTerms {
         }
     }
 
-    /// `term` is set if the work resigns, and not an operator.
+    /// Records a request that this member resign. `term` is set only if it comes from the work.
     pub(crate) fn record_resignation(&mut self, term: Option<Term>) {
         self.resigned_by_work = self.resigned_by_work.max(term);
     }
@@ -78,8 +81,9 @@ impl ShortTerms {
 
     /// When work may start in `term`, which this member leads.
     pub(crate) fn starts_at(&self, term: Term) -> Time {
-        // A handover or a failover skips the backoff, but not twice in a row: a witness that is
-        // elected after each run hands over, too.
+        // The backoff applies if this term directly follows a resignation, as in the loop. After a
+        // handover or a failover the work starts at once, but not twice in a row: a witness that is
+        // elected after each run, and hands over, would otherwise defeat the backoff.
         let follows_resignation = self.vacated.and_then(Term::next) == Some(term);
         if follows_resignation || self.has_skipped { self.backoff_until } else { Time::ZERO }
     }

@@ -1,4 +1,9 @@
 //! Executes the commands that the public API (`Elector`) and the leader's work send to a group.
+//!
+//! `GroupMut` (driver/step.rs) is one group with the driver's I/O. `receive` passes an input to its
+//! core, and `Err(HasLeft)` means that the group has stopped for good. A `Caller` is the reply
+//! channel of an API call. If the answer depends on later steps, `group.wait` parks the caller as a
+//! `Waiter`. `lease_in(term)` is this leader's lease, in any term if `term` is `None`.
 
 use std::sync::Arc;
 
@@ -140,12 +145,14 @@ impl GroupMut<'_> {
         value: Bytes,
         caller: Caller<Result<(), ProclaimError>>,
     ) -> Result<(), HasLeft> {
-        // An empty value is the way to discard a job table.
+        // The scheduler of jobs keeps its table in the proclaimed value. The application must not
+        // overwrite that, but may discard it with an empty value.
         let clears = value.is_empty();
         self.replace_value(None, value, caller, |newest| clears || !is_table(newest))
     }
 
-    /// Proclaims `value` if this node leads, in `term` if that is set, and `may_replace` the newest.
+    /// Proclaims `value` if this node leads, in `term` if that is set. `may_replace` is given the
+    /// newest proposed value, and decides whether that may be overwritten.
     fn replace_value(
         &mut self,
         term: Option<Term>,
@@ -177,6 +184,8 @@ impl GroupMut<'_> {
         self.receive(Input::Proclaim(value))
     }
 
+    /// Gives up the leadership. `term` is set if the work asks, so that it cannot end a later term.
+    /// A transfer that still waits for its target's report is decided first, while this node leads.
     fn resign(
         &mut self,
         reason: HandoverReason,
@@ -220,6 +229,7 @@ impl GroupMut<'_> {
         if waits { Ok(()) } else { self.receive(Input::Shutdown) }
     }
 
+    /// Tells the observers of a user's command, with the trace context of its caller.
     pub(super) fn push_command(&mut self, kind: UserCommandKind, context: TraceContext) {
         let who = self.group.node.identity().clone();
         self.io.observers.push_command(UserCommand { who, kind, context });

@@ -1,8 +1,11 @@
-//! The period after a cluster's first start, in which the balancer spreads the leaders of the
-//! groups (independent elections) over the members even without `rebalance_after`.
+//! The period after a cluster's first start, in which the balancer (balancer.rs) spreads the
+//! leaders of the groups over the members, even if the user has not turned it on with
+//! `rebalance_after`. A *move* is the handover of one group.
 //!
-//! The order of the first campaigns is not enough for that: a member may start late, its
-//! application may ask to lead late, or it may be a witness, which only votes.
+//! Members take turns to campaign first in the groups, but that is not enough: a member may start
+//! late, its application may ask to lead late, or it may be a witness, which only votes.
+//!
+//! A `Survey` (survey.rs) holds this member's current report on each of its groups.
 
 use std::time::Duration;
 
@@ -32,7 +35,8 @@ impl FirstStart {
         self.since = now;
     }
 
-    /// Whether time is up, or something other than the start has moved the groups.
+    /// Whether time is up, or an imbalance may no longer be due to the first start: a leader has
+    /// handed over on request or to shut down, or a member has restarted.
     pub(super) fn is_over(&self, now: Time, survey: &Survey) -> bool {
         now.since(self.since) >= PERIOD
             || survey.reports().any(|group| group.was_moved_by_user)
@@ -45,8 +49,11 @@ pub(super) fn wait(survey: &Survey) -> Duration {
     if all_are_ready(survey) { WAIT } else { WAIT_FOR_ABSENT }
 }
 
-/// Whether every group has a leader, and every member asks for work or is not meant to.
+/// Whether every group has a leader, and every member could run work now or is on *standby*
+/// (drained or a witness), so that there is no point in waiting for it.
 pub(super) fn all_are_ready(survey: &Survey) -> bool {
+    // Only a leader hears from every member, so the other voters (`candidates`, with no target
+    // named) are judged in the groups that this member leads. It judges itself in all groups.
     let others = survey.led().flat_map(|(_, group)| target::candidates(&group.state, None));
     let own = survey.reports().filter_map(|group| group.state.member(&group.state.who.node));
     let is_ready = |member| matches!(Obstacle::to_work(member), None | Some(Obstacle::Standby(_)));

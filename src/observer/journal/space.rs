@@ -14,7 +14,8 @@ use crate::record::HardState;
 use crate::storage::{Storage, StorageError};
 use crate::types::GroupId;
 
-/// These files are deleted without notice, so no other program must have a reason to use the names.
+/// The name of the file being written, from which the older files' names derive. All may be deleted
+/// without notice, so it must be a name that no other program would use.
 const CURRENT: &str = "hustings.journal";
 
 /// The journal's files in one data directory.
@@ -22,7 +23,8 @@ const CURRENT: &str = "hustings.journal";
 pub(crate) struct Space {
     pub(super) directory: PathBuf,
     pub(super) files: Files,
-    /// The files that snapshots have open. The journal holds this lock while it takes space.
+    /// The files that snapshots have open. The journal also holds this lock while it writes, so
+    /// that it cannot use up the space that `reclaim` has just freed.
     downloads: Mutex<Vec<Weak<ClosableFile>>>,
 }
 
@@ -34,7 +36,8 @@ impl Space {
         Arc::new(Space { directory, files, downloads: Mutex::default() })
     }
 
-    /// Opens a snapshot whose files a full disk can close.
+    /// Opens a *snapshot*, the journal's files as a download reads them. Registers the files, so
+    /// that `reclaim` can close them.
     pub(super) fn open(&self, open: fn(&Files) -> io::Result<Snapshot>) -> io::Result<Snapshot> {
         let mut downloads = self.lock();
         let snapshot = open(&self.files)?;
@@ -108,6 +111,7 @@ struct Reclaiming<S> {
 }
 
 impl<S: Storage> Reclaiming<S> {
+    /// If `outcome` is a full disk, frees space and writes the last states to new files.
     fn or_start_over(&mut self, outcome: Result<(), StorageError>) -> Result<(), StorageError> {
         self.space.reclaim(outcome, || self.storage.start_over(&self.saved))
     }

@@ -62,7 +62,9 @@ const ANCHOR_AGE_MAX: Duration = Duration::from_secs(3600);
 /// The deviation of the wall clock from the anchor's prediction at which a new anchor is taken.
 const ANCHOR_ERROR_MAX: Duration = Duration::from_millis(100);
 
-/// Writes batches until the journal is closed and the queue is empty.
+/// Writes batches until the journal is closed and the queue is empty. `shared` has the queue, the
+/// count of entries `dropped` from it, and the requests for a flush or a *snapshot* (all lines so
+/// far, for a download). `torn`: the file already ends within a line.
 pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
     let guard = ExitGuard(Arc::clone(shared));
     let mut writer = Writer::new(sink, torn);
@@ -192,6 +194,7 @@ impl<S: Sink> Writer<S> {
             match entry {
                 Entry::Event(event) => {
                     self.push_summary_if(&event.who, |_| true);
+                    // The summary of earlier events was written first, to keep the lines in order.
                     repeats.observe(&event, (), &mut |item| self.emit(&item));
                 }
                 Entry::Routine(event) => self.summarize(&event),
@@ -280,6 +283,7 @@ impl<S: Sink> Writer<S> {
         self.push_line(&line);
     }
 
+    /// Adds a job's attempt to the summary, so that it can share a line with its commit.
     fn push_attempt(&mut self, report: &MemberReport, attempt: &JobAttempt) {
         let summary = self.summary(&report.who, report.at, report.term);
         summary.at = report.at;
@@ -309,6 +313,7 @@ impl<S: Sink> Writer<S> {
         &mut self.summaries[index]
     }
 
+    /// Ends and buffers the unwritten summary of `who`, if there is one and it `is_due`.
     fn push_summary_if(&mut self, who: &Identity, is_due: impl Fn(&Summary) -> bool) {
         if let Some(index) = self.summaries.iter().position(|it| it.is_of(who) && is_due(it)) {
             let summary = self.summaries.swap_remove(index);

@@ -2,6 +2,10 @@
 //! node. A *lease grant* (`promise`) is a voter's pledge to elect no other leader for a time.
 //!
 //! `at` is the index of a host. Rule ids refer to `src/properties.md`.
+//!
+//! `Adversary` is defined in sim/adversary.rs. A reaction (plans.rs) answers a *trigger*, an event
+//! on some node, with an `Action` on a `Target`. `counter` only keeps statistics on the sequences
+//! of events that a run has reached.
 
 use std::time::Duration;
 
@@ -103,6 +107,8 @@ pub(super) enum Target {
 }
 
 impl Adversary {
+    /// Applies `action`. A cut link or a stopped node also gets its repair scheduled, at a random
+    /// time that is measured in lease grants.
     pub(super) fn act(&mut self, action: Action, at: usize) {
         match action {
             Action::Crash
@@ -150,6 +156,7 @@ impl Adversary {
             Action::SlowDisk => {
                 let options = self.cluster.disk(at);
                 let promise = self.promise;
+                // `slow` is the probability that a write is slow.
                 options.slow = if options.slow > 0.0 { 0.0 } else { 0.7 };
                 options.slow_max = promise * 2;
                 return;

@@ -7,6 +7,9 @@ use super::actions::{ACTIONS, Action, Target};
 use super::triggers::Trigger;
 use crate::sim::rng::Rng;
 
+/// A rule of the simulator's fault injector: when the event `trigger` (triggers.rs) occurs on a
+/// node, apply `action` (actions.rs) to `target`, with this probability. `Target::Itself` is that
+/// node.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reaction {
     pub(super) trigger: Trigger,

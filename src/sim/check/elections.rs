@@ -1,6 +1,11 @@
 //! Checks votes and terms: rules S1 to S11 of `src/properties.md`. The *record* is the single log
 //! entry, which holds the membership. A *lease grant* is a voter's pledge to elect no other leader
 //! for a time, and a new leader's *barrier* is the time at which grants to former leaders end.
+//!
+//! The simulator calls this after every `Node::step`, and for every message that leaves. A `Step`
+//! (sim/check.rs) has the node's state `before`, the `input`, and the `node` afterwards. `hold!`
+//! returns a violation of the named rule unless its condition is true. Votes are counted here from
+//! the messages, so that the check does not rely on the node's own tally.
 
 use std::collections::BTreeMap;
 
@@ -43,6 +48,7 @@ pub(crate) struct Elections {
     led: BTreeMap<Term, Instance>,
     /// The highest term in which a disk voted or led.
     floors: BTreeMap<(NodeId, DiskId), Term>,
+    /// By the index of the host: `at`, or `step.host`.
     campaigns: Vec<Campaign>,
 }
 
@@ -80,6 +86,7 @@ impl Elections {
         Ok(())
     }
 
+    /// Checks one step. `disk` is the node's simulated disk, and `grants` the lease grants it gave.
     pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk, grants: &Grants) -> CheckResult {
         check_terms_and_votes(step)?;
         check_rejected_requests(step)?;
@@ -270,6 +277,7 @@ impl Elections {
         let Some(disk) = outgoing.durable else {
             return Err(("S3", format!("a vote in {term} is sent from an empty disk")));
         };
+        // A higher term on the disk is as safe: the node can never vote in `term` again.
         let kept = disk.term == term && disk.voted_for.as_ref() == Some(&reply.to.node);
         hold!(
             kept || disk.term > term,

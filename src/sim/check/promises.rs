@@ -5,6 +5,10 @@
 //! A leader *releases* the grants of its term by resigning or handing over. Two more rules are
 //! checked here: a node neither votes nor grants a lease from a disk that is not admitted (D2), or
 //! after a failed write (E8).
+//!
+//! A `Step` (sim/check.rs) is one call of `Node::step`, with the state `before` and the `node`
+//! afterwards. `hold!` returns a violation of the named rule unless its condition is true. An
+//! `Instance` is one process of a node. `votes_above` is `Some` once a disk is admitted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -73,7 +77,8 @@ impl Grants {
         }
     }
 
-    /// `least` is the longest grant that the node's configuration permits.
+    /// Resets the state for a new process, and begins its quarantine. `least` is the minimum
+    /// quarantine on an empty disk: the longest grant that the node's configuration permits.
     pub(crate) fn started(&mut self, now: Time, state: &HardState, least: Duration) {
         *self = Grants::new(self.timing.clone());
         self.is_first_start = state.record.is_none();
@@ -231,6 +236,7 @@ impl Grants {
         // A former leader whose work still runs must also report the rest of its own lease.
         let own =
             outgoing.work.filter(|work| work.exclusive).map(|work| work.until.since(outgoing.now));
+        // `owed` lengthens that time by the allowed clock drift.
         let own = outgoing.now + owed(&self.timing, own.unwrap_or_default());
         let end = self.granted_until(outgoing.now, &call.from).max(own);
         hold!(
@@ -334,6 +340,7 @@ fn check_leadership_is_kept(step: &Step<'_>, request: &Request) -> CheckResult {
     else {
         return Ok(());
     };
+    // If a deadline was due in this step, that may have ended the leadership, and not the request.
     let kept = step.node.role() == Role::Leader && step.node.term() == step.before.state.term;
     hold!(
         !is_from_candidate || kept || step.now >= step.before.deadline,

@@ -1,4 +1,7 @@
 //! The simulated links between hosts, one for each direction.
+//!
+//! Hosts are indexes. A link that is `cut` or `stalled` drops all messages, but only a cut one also
+//! fails attempts to connect.
 
 use std::time::Duration;
 
@@ -58,6 +61,7 @@ impl Network {
         if link.cut || link.stalled || self.loss.chance(link.loss) {
             return [None, None];
         }
+        // With the probability `tail`, a message is held for up to `tail_max` beyond its delay.
         let mut arrival = || {
             let held = if self.delay.chance(link.tail) { link.tail_max } else { Duration::ZERO };
             now + self.delay.between(link.delay) + self.delay.between((Duration::ZERO, held))

@@ -1,3 +1,7 @@
+//! Tests of parsing and running *stories*, the simulator's scenario scripts. `Story::tell` runs
+//! one. It returns a `Told`: the script with each command's output below it, in lines that start
+//! with `|`, and the expectations that failed.
+
 use super::*;
 
 fn refused(text: &str) -> String {

@@ -1,4 +1,7 @@
 //! Exports spans and metrics over gRPC or HTTP, from a background thread.
+//!
+//! This file has what the two *signals* share: the type of their destinations, and the runtime.
+//! export/spans.rs and export/metrics.rs do the sending.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -30,11 +33,14 @@ pub(super) const OWN_SCOPE: &str = "hustings.exporter";
 /// The destination of one signal, with its certificates loaded.
 #[derive(Debug)]
 pub(super) struct Destination {
+    /// The endpoint, protocol and other settings of this signal.
     pub(super) route: Route,
+    /// Logs failed exports, and counts the lost items.
     pub(super) reporter: Reporter,
     /// Cancelled when the shutdown begins: metrics then get their last attempt.
     pub(super) closing: CancellationToken,
-    /// The number of delta points in exports that are in flight.
+    /// The number of metric points with delta temporality in exports that are in flight. Unlike
+    /// cumulative points, no later export makes up for them.
     pub(super) pending: AtomicU64,
     transport: Transport,
 }
@@ -83,6 +89,7 @@ impl Drop for ExportRuntime {
     fn drop(&mut self) {
         *self.closed.write().unwrap_or_else(PoisonError::into_inner) = true;
         drop(self.stop.take());
+        // The last owner may be a task on that very thread, which cannot join itself.
         if let Some(thread) =
             self.thread.take().filter(|thread| thread.thread().id() != thread::current().id())
         {

@@ -1,4 +1,8 @@
-//! The providers of one exporter: one of each signal for the application, and one for each node.
+//! Creates and shuts down the OpenTelemetry tracer and meter providers of one OTLP exporter.
+//!
+//! A provider has one resource, which names the service and its instance. So the application has
+//! one provider for each *signal* (spans, metrics), and each node in the process gets its own on
+//! first use. All share the signal's `Destination` (export.rs), whose `reporter` counts lost items.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -38,6 +42,7 @@ pub(super) struct Providers {
 /// The providers of each node, keyed by cluster and node name.
 #[derive(Default)]
 struct Nodes {
+    /// Set by the shutdown. No provider is created after it.
     closed: bool,
     tracers: BTreeMap<(String, String), (SdkTracerProvider, SpanSender)>,
     meters: BTreeMap<(String, String), SdkMeterProvider>,
@@ -72,7 +77,8 @@ impl Providers {
         Ok(Some(Arc::new(Providers { settings, nodes, traces, meters, runtime })))
     }
 
-    /// Returns a builder that uses the node's own providers.
+    /// Returns a builder of `Spans`, the observer that turns a node's events into spans and
+    /// metrics, with the node's own providers. `providers` is `None` if nothing is exported.
     pub(super) fn spans_for(
         providers: Option<Arc<Providers>>,
         cluster: &str,
@@ -83,6 +89,7 @@ impl Providers {
         let meters = providers.as_ref().and_then(|providers| providers.node_meters(&key));
         let metrics = meters.map_or_else(Metrics::new, Metrics::with_provider);
         let counted = metrics.clone();
+        // Called for each incarnation of the node. Dropped spans count in its group's metrics.
         let provider = move |who: &Identity| -> Option<Provider> {
             let (provider, sender) = providers.as_ref()?.node_tracers(&key)?;
             sender.set_drop_counter(&who.group, counted.drops(&who.group));
@@ -107,7 +114,8 @@ impl Providers {
             outbox.flush(SPANS_FIRST);
         }
 
-        // Each meter provider exports once more as it shuts down.
+        // Each meter provider exports once more as it shuts down. `closing` tells an export that
+        // keeps retrying to give up.
         self.meters.iter().for_each(|(to, _)| to.closing.cancel());
         let application = self.meters.iter().map(|(_, provider)| provider.clone());
         let (done, finished) = mpsc::channel();
@@ -134,6 +142,7 @@ impl Providers {
         failed == 0 && self.lost() == lost_before
     }
 
+    /// The number of spans and metric points lost so far.
     fn lost(&self) -> u64 {
         let traces = self.traces.iter().map(|(outbox, _)| &outbox.to);
         traces.chain(self.meters.iter().map(|(to, _)| to)).map(|to| to.reporter.lost()).sum()

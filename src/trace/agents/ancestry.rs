@@ -1,6 +1,10 @@
 //! Follows the parents and links of all spans, to find each act's election, leader and job.
 //! An *act* is an agent's operation, read from a span. A *mark* is a derived fact stored on an act,
 //! and an *orphan* an act with an ancestor span that was not exported.
+//!
+//! The caller of an orphan is unknown, since it may have been the lost span. A *task* is a piece
+//! of work with an id, which is *announced* once and may continue under later leaders. A *job* is a
+//! named job of the scheduler; a *client* runs one in another process than the member.
 
 use std::collections::{HashMap, HashSet};
 use std::iter::successors;
@@ -14,7 +18,8 @@ use crate::trace::value::Fields;
 /// A trace id and a span id.
 type Key = (u128, u64);
 
-/// The leadership that a span names. `leader` and `job` have the prefixes of their marks.
+/// The leadership that a span names. A mark is a string with a prefix for its kind (marks.rs), and
+/// `leader` and `job` are stored in that form.
 #[derive(Debug, Clone, Default)]
 struct Authority {
     election: Option<Name>,
@@ -40,6 +45,7 @@ pub(super) struct Ancestry {
     links: HashMap<Key, Vec<Key>>,
     /// The topmost spans of a client's job. Their parent is a span of the member.
     below_members: HashSet<Key>,
+    /// Whether the input has any span of a member (`raft.*`).
     has_members: bool,
 }
 
@@ -106,12 +112,15 @@ impl Ancestry {
         let has_jobs = self.spans.iter().any(|span| span.authority.job.is_some());
         let mut broken = Vec::new();
         for at in 0..acts.len() {
+            // Skip waits and events of tasks. Also skip a nested act that has nothing to inherit:
+            // it names its election and who performed it (`by`), and there are no jobs.
             let is_complete = acts[at].election.is_some() && acts[at].by.is_some() && !has_jobs;
             if !acts[at].is_work() || is_complete && parents[at].is_some() {
                 continue;
             }
 
-            // A task outlives the leadership in which it was announced.
+            // A task outlives the leadership in which it was announced, so nothing is inherited
+            // from the announcement or from the spans above it.
             let above = successors(parents[at], |at| parents[*at]).take(DEPTH_MAX);
             let announcement = above.map(|at| &acts[at]).find(|act| act.kind == Kind::Announced);
             let limit = announcement.map(Act::key);
@@ -135,7 +144,8 @@ impl Ancestry {
         self.mark_orphans(acts, &broken);
     }
 
-    /// `broken` has the acts whose topmost exported ancestor has a parent, each with that ancestor.
+    /// Marks the acts whose missing ancestor was lost, and not just exported elsewhere. `broken`
+    /// has the acts whose topmost exported ancestor has a parent, each with that ancestor.
     fn mark_orphans(&self, acts: &mut [Act], broken: &[(usize, &Entry)]) {
         let traces: HashSet<u128> = broken.iter().map(|(_, top)| top.key.0).collect();
         let of_tasks = acts.iter().filter(|act| act.task.is_some() && traces.contains(&act.trace));
@@ -150,7 +160,7 @@ impl Ancestry {
         for (at, top) in broken {
             let is_lost = match above_tasks.get(&top.key.0) {
                 Some(harmless) => !harmless.contains(&top.parent),
-                // The members export elsewhere.
+                // The missing parent is a member's span, and the input has none of those at all.
                 None if !self.has_members && self.below_members.contains(&top.key) => false,
                 None if top.authority.election.is_some() => true,
                 // Outside a leader's work, an agent's caller may simply export elsewhere.

@@ -1,4 +1,12 @@
 //! Orders events on different nodes by message causality, without trusting their wall clocks.
+//!
+//! A request arrives after it was sent, and so does its response. Each vote exchange therefore
+//! bounds what one node's clock showed at a time on the other's: a *projection*. Two events are
+//! compared on a clock onto which both can be projected. Journals have monotonic times. Spans have
+//! wall-clock times, which may jump.
+//!
+//! In group.rs, a `Cast` is a vote response as the voter recorded it, and an `Answer` the same
+//! response as the candidate did.
 
 use std::iter::repeat;
 
@@ -7,7 +15,7 @@ use super::process::When;
 
 /// The allowed difference in clock rates: ten times what the protocol assumes.
 const DRIFT: f64 = 0.1;
-/// Wall clocks are slewed, and each trace reads them anew.
+/// The error allowed in a comparison: wall clocks are slewed, and each trace reads them anew.
 const TOLERANCE_NS: f64 = 10_000_000.0;
 
 /// A request and its response, each recorded by both nodes.
@@ -61,7 +69,8 @@ impl Clocks {
                 if term.casts.iter().any(is_other_start) || !group.has_all_events(voter, *number) {
                     continue;
                 }
-                // The request that was answered may be missing, and a later one be taken for it.
+                // The candidate's journal has omitted repeated events in this term. The request
+                // that was answered may be among them, and a later one be taken for it.
                 if group.thinned.covers(&cast.candidate, *number) {
                     continue;
                 }
@@ -131,6 +140,8 @@ impl Clocks {
             } else {
                 continue;
             };
+            // The least (`sign` -1) or the most (+1) that the peer's clock advanced from `moment`
+            // to `at`.
             let drifted = |moment: u64, sign: f64| {
                 let passed = (i128::from(at) - i128::from(moment)) as f64;
                 passed + sign * passed.abs() * DRIFT
@@ -145,7 +156,8 @@ impl Clocks {
     }
 }
 
-/// Whether two clocks may have had the same offset at both moments.
+/// Whether two clocks may have had the same offset at both moments, so that neither was stepped.
+/// Each argument holds the projections of the two moments onto one clock.
 fn is_steady(one: &(&Projection, &Projection), other: &(&Projection, &Projection)) -> bool {
     let apart = |one: &Projection, other: &Projection| {
         (one.earliest - other.latest - TOLERANCE_NS, one.latest - other.earliest + TOLERANCE_NS)

@@ -1,7 +1,10 @@
-//! Collects one group's votes, candidacies and commits by term, and runs all checks. Rule ids such
-//! as S8 are stated in `findings::RULES`. A `usize` process or voter indexes `Group::processes`.
-//! A *process* is one run of a node. A term is *thinned* if a journal dropped repeated events in
-//! it.
+//! Collects one group's votes, candidacies and commits by term (`add`), and then runs all checks
+//! (`judge`). Most checks are in votes.rs, elections.rs, leases.rs and log.rs. Rule ids such as S8
+//! are stated in `findings::RULES`, and `Findings::prove` counts one case in which a rule held.
+//!
+//! A *process* is one run of a node, and a `usize` process or voter indexes `Group::processes`. A
+//! `When` is a time on that process's own clock, and a `Source` the line or span of a record. A
+//! term is *thinned* if a journal dropped repeated events in it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,6 +18,7 @@ use crate::trace::time::nanos;
 use crate::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
 
 const ALARMS_MAX: usize = 20;
+/// The entry that bootstraps a cluster. No leader wrote it, so L4 does not apply to it.
 const FIRST: LogId = LogId { term: 0, index: 0 };
 
 #[derive(Debug, Default)]
@@ -64,6 +68,7 @@ type Round = (u64, Option<(u128, u64)>);
 #[derive(Debug, Default)]
 pub(super) struct Candidacy {
     pub(super) process: usize,
+    /// The start of its last round of votes.
     pub(super) began: Option<(When, Source)>,
     pub(super) voters: Option<u64>,
     pub(super) quorum: Option<u64>,
@@ -72,6 +77,7 @@ pub(super) struct Candidacy {
     won: Option<Round>,
     /// Responses to lower request numbers belong to an earlier round.
     pub(super) first_request: Option<u64>,
+    /// When it first asked each voter.
     pub(super) asked: Vec<(Name, When)>,
     pub(super) answers: Vec<Answer>,
     pub(super) elected: Vec<Elected>,
@@ -81,6 +87,7 @@ pub(super) struct Candidacy {
     held: Option<(When, Source)>,
     /// When a higher term ended the leadership. The lease held until then, unless `revoked` is set.
     ended: Option<(When, Source)>,
+    /// It revoked its work's guard, and so gave up the lease.
     revoked: bool,
 }
 
@@ -101,7 +108,8 @@ pub(super) struct Elected {
     pub(super) at: When,
     /// The time from the election until the voters' lease grants to former leaders expire.
     pub(super) barrier: Duration,
-    /// Whether the same span also records every vote before it.
+    /// Whether this comes from the election's own span. That span also lists every vote that was
+    /// counted, so none of them can be missing from the evidence.
     pub(super) with_votes: bool,
     pub(super) source: Source,
 }
@@ -314,6 +322,7 @@ impl Group {
         };
         let Some(term) = term else { return };
         let (at, source) = (When::of(record), record.source.clone());
+        // `election` is the id of the process's election span that was read last.
         let with_votes = source.span.is_some() && self.processes[process].election == source.span;
         let candidacy = self.candidacy(term, process);
 
@@ -410,9 +419,10 @@ impl Group {
         }
     }
 
-    /// A missing event may be the one that breaks a rule.
+    /// Notes for each rule the terms in which events are missing, since one of those may break it.
+    /// Thinned terms are reported separately.
     fn report_gaps(&self, findings: &mut Findings) {
-        // S1 (one leader) and S2 (one vote) know which events they need.
+        // S1 (one leader) and S2 (one vote) are left out: their checks report what they lack.
         const RULES: [&str; 11] =
             ["S3", "S4", "S5", "S6", "S7", "S8", "L3", "L4", "E1", "E8", "F1"];
         for (node, gaps) in &self.gaps {

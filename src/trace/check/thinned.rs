@@ -11,6 +11,7 @@ use crate::trace::Name;
 pub(super) struct Thinned(BTreeMap<Name, BTreeMap<u64, u64>>);
 
 impl Thinned {
+    /// Adds the terms `first..=last`, and merges the ranges that overlap them.
     pub(super) fn add(&mut self, node: &Name, mut first: u64, mut last: u64) {
         let ranges = self.0.entry(node.clone()).or_default();
         while let Some((&start, &end)) = ranges.range(..=last).next_back()
@@ -28,7 +29,8 @@ impl Thinned {
         range.is_some_and(|(_, last)| term <= *last)
     }
 
-    /// Lists only the first term of each range: a day's loop has tens of thousands.
+    /// Notes for every rule of `hustings check` that evidence is missing in these ranges. Lists
+    /// only the first term of each: a day's loop has tens of thousands.
     pub(super) fn report(&self, findings: &mut Findings) {
         for (node, ranges) in &self.0 {
             let Some((_, last)) = ranges.last_key_value() else { continue };

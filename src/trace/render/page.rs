@@ -4,6 +4,9 @@
 //! *downtime* a time without work. A *review* is the diagnosis that `hustings why` prints. To keep
 //! the page small, only some elections of a long trace are *detailed*: shown with their rounds,
 //! messages and events.
+//!
+//! The input is a `Chart` (trace/render.rs), with times in nanoseconds. The script in page.html
+//! draws the page from `Data`, and reads its tuples by position.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -66,6 +69,7 @@ pub(super) fn page(chart: &Chart) -> String {
 struct Data<'c> {
     groups: Vec<GroupData>,
     remarks: &'c [String],
+    /// The kinds of band, from lane.rs.
     marks: [&'c [Mark]; 4],
 }
 
@@ -77,6 +81,7 @@ struct GroupData {
     /// In microseconds since 1970.
     start: u64,
     length: u64,
+    /// The group's health, in words.
     state: String,
     /// Each node's bands (from, to), by CSS class.
     lanes: Vec<BTreeMap<&'static str, Vec<(u64, u64)>>>,
@@ -93,6 +98,7 @@ struct GroupData {
     /// Whether only the election of one term was asked for.
     is_one_term: bool,
     elections: Vec<Value>,
+    /// The tasks of AI agents, if the trace has any.
     tasks: TasksData,
     messages: Vec<MessageData>,
     /// Time, node, text, file, line, trace.
@@ -148,6 +154,7 @@ impl GroupData {
         for (election, (is_detailed, is_reviewed)) in group.elections.iter().zip(selection(group)) {
             let mut data = election_row(group, election, view);
             if is_detailed {
+                // A row is a round, and how often it occurred in succession with the same answers.
                 data["rounds"] =
                     election.rows().iter().map(|row| round_row(group, row.0, row.1)).collect();
                 arrows.extend(messages(group, election));
@@ -285,7 +292,8 @@ fn selection(group: &GroupChart) -> Vec<(bool, bool)> {
     let mut order: Vec<(usize, &Election)> = group.elections.iter().enumerate().collect();
     let (mut detailed, mut listed) = (vec![(false, false); order.len()], 0);
     order.sort_by_key(|(at, election)| {
-        // The many elections in a run of failures must not crowd out the other rows.
+        // A downtime has its own row in the list unless a single election accounts for it. The
+        // elections within one, as in a run of failures, must not crowd out the other rows.
         let is_nested =
             downtime_index(group, election).is_some_and(|at| group.downtimes[at].has_own_row);
         let leaderless = election.outage.as_ref().map(|(time, _)| time.len());
@@ -330,7 +338,8 @@ fn downtime_index(group: &GroupChart, election: &Election) -> Option<usize> {
     group.downtimes.binary_search_by_key(&from, |downtime| downtime.time.from).ok()
 }
 
-/// Returns a downtime's length and, unless an election stands for it, its entry in the list.
+/// Returns a downtime's length, and its entry in the list. It has no entry if a single election
+/// accounts for it: that election's entry is listed instead.
 fn listed_downtime(downtime: &Downtime, view: Viewport) -> Value {
     let mut data = json!({
         "figure": downtime.figure,

@@ -15,6 +15,7 @@ pub(super) async fn change_all(
     order: &Order,
     out: &mut dyn Write,
 ) -> io::Result<Result<String, String>> {
+    // The status of the member's default group (`None`) lists all of its groups.
     let groups = match client.fetch_status(None).await {
         Ok(status) if status.groups.is_empty() => vec![status.group],
         Ok(status) => status.groups,

@@ -1,4 +1,10 @@
 //! `hustings stats`: failover, latency and task statistics, and the check of SLOs.
+//!
+//! It reads journals and spans. An *objective* is one limit from the `--slo` file, and the
+//! `Verdict` becomes the exit status. Task statistics come from the spans of AI agents
+//! (src/trace/agents.rs): an *act* is one operation, such as a model call, and a `Request` has all
+//! acts of one task or trace. A `Loss` is killed or cancelled work, whose calls may lack spans, so
+//! that tokens and costs are only lower bounds.
 
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -22,6 +28,7 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
 
     let mut verdict = Verdict::Success;
     for (at, stats) in groups.iter().enumerate() {
+        // Statistics from agents' spans alone have no cluster name.
         let has_elections = !stats.cluster.is_empty();
         let group = has_elections.then_some((&*stats.cluster, &*stats.group));
         let judged: Vec<_> = objectives.iter().map(|objective| objective.judge(stats)).collect();
@@ -62,6 +69,7 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
 
 /// Returns the statistics of each group, or those of the agents if there are no elections.
 fn measure(input: &Input) -> Result<Vec<Stats>, String> {
+    // Collects a timeline for each group. `lean` drops records that the statistics do not need.
     let mut histories = Histories::lean();
     let (acts, notes) = input.records_and_acts(&mut histories, Histories::add)?;
     let requests = requests(&acts);

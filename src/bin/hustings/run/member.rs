@@ -1,4 +1,8 @@
 //! Starts and ends the member of `hustings run`: checks, log, telemetry, elector and exit code.
+//!
+//! There are two modes. By default, the `Supervisor` (supervisor.rs) runs the user's command while
+//! this member leads. With `--standby` or `--socket` (`has_clients`), *clients* request leadership
+//! from a `Server` on a local socket, and the command, if any, runs on every member.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -29,6 +33,7 @@ pub(super) async fn run(command_line: &CommandLine) -> Result<ExitCode, String> 
 
     let settings = command_line.settings.resolve().map_err(activation::explain_busy_port)?;
     let arguments = Arguments::new(&command_line.command, &settings);
+    // The job that `--schedule` declares, if any.
     let plan = arguments.plan(&settings)?;
     let builder = elector_settings(&settings, &arguments).builder();
     let builder = builder.map_err(|error| error.to_string())?.on_current_runtime();
@@ -37,6 +42,8 @@ pub(super) async fn run(command_line: &CommandLine) -> Result<ExitCode, String> 
     let exporter = exporter()?;
     let mut supervisor = Supervisor::new(&arguments, &settings)?;
     let listener = bind_socket(&arguments, &settings, &supervisor)?;
+    // The command of this member's previous process may still run. No new cluster may form until it
+    // has ended.
     supervisor.wait_for_orphans().await;
     if supervisor.is_shutting_down() {
         return Ok(ExitCode::SUCCESS);
@@ -46,6 +53,7 @@ pub(super) async fn run(command_line: &CommandLine) -> Result<ExitCode, String> 
     let builder = builder.serve_metrics()?.observer(LeaderLog::new(&settings));
     let elector = builder.start().await.map_err(|error| error.to_string())?;
 
+    // Start the `lease-guard` process and the socket's server. Both need the running elector.
     let prepared = async {
         supervisor.prepare().await?;
         let Some(listener) = listener else { return Ok(None) };
@@ -87,9 +95,11 @@ fn elector_settings(settings: &Settings, arguments: &Arguments) -> Settings {
     adapted.stop_target = None;
     adapted.kill_holder = false;
 
+    // A client that stops renewing its lease must be replaced even without a `work_timeout`.
     if arguments.has_clients() && settings.work_timeout.is_none_or(|limit| limit.is_zero()) {
         adapted.work_timeout = Some(socket::RENEWAL_TIMEOUT_DEFAULT);
     }
+    // A scheduled run may use the whole drain limit, and only then gets its stop signal.
     if settings.run.schedule.is_some() {
         let drain_limit = settings.drain_limit.unwrap_or(DRAIN_LIMIT);
         adapted.drain_limit = Some(drain_limit.saturating_add(RUN_CLEANUP));

@@ -1,4 +1,8 @@
 //! Declares a flag for each setting, and lays the flags out for `run -h` and `run --help`.
+//!
+//! A `Key` (src/settings/keys.rs) describes one setting. Its name is that in the TOML file, such as
+//! `timing.promise` in the table `timing`. It has no type, so that is inferred from its `example`,
+//! which is `true` for a switch.
 
 use std::path::PathBuf;
 
@@ -82,6 +86,7 @@ fn flag(key: &'static Key) -> Arg {
         return flag.action(ArgAction::Append);
     }
 
+    // If the flag is repeated, its last value counts.
     let flag = flag.overrides_with(key.name);
     match key.name {
         "restart" => flag.value_parser(["on-failure", "always"]),

@@ -1,5 +1,9 @@
 //! `hustings sim hunt`: searches for property violations. Each seed determines one simulated
 //! cluster and its faults. A failing run is shrunk to a short script that still fails.
+//!
+//! The profile selects one of three simulators: `swarm` (the core under random faults), `adversary`
+//! (the core under faults that react to its events) or `stack` (complete electors). The search
+//! keeps no event log (`Detail::Hash`), since a failing seed can be run again.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};

@@ -1,7 +1,9 @@
 //! The lines of `hustings status` about named jobs.
 //!
-//! A *run* is one due time of a scheduled job, and may take several *attempts*. A job is *declared*
-//! if the last leader that ran jobs had it.
+//! A *run* is one due time of a scheduled job, and may take several *attempts*. It *gives up* if it
+//! fails and is not retried: `gave_up` then holds its due time, until a later run succeeds. A
+//! *continuous* job has no schedule, and so no `next_due`. A job is *declared* if the last leader
+//! that ran jobs had it.
 
 use std::io::{self, Write};
 
@@ -15,7 +17,8 @@ const HEADER: [&str; 9] = [
     "job", "schedule", "last due", "attempt", "outcome", "failures", "missed", "next due", "error",
 ];
 
-/// The end of the headline. It names the problems that the exit status does not show.
+/// Returns the suffix for the group's summary line. It names the problems of jobs, which do not
+/// affect the exit status.
 pub(super) fn headline(leader: &Status) -> String {
     let gave_up: Vec<_> =
         leader.jobs.iter().filter(|job| job.declared && job.gave_up.is_some()).collect();
@@ -31,6 +34,7 @@ pub(super) fn headline(leader: &Status) -> String {
 }
 
 /// Whether the group's work consists of scheduled jobs, none of which failed in two runs in a row.
+/// The condition `work_failing` is then no fault, so that it does not block the rollout of a fix.
 pub(super) fn only_single_runs_failed(status: &Status) -> bool {
     let mut declared = status.jobs.iter().filter(|job| job.declared).peekable();
 

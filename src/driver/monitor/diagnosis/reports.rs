@@ -23,6 +23,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(300);
 
 #[derive(Debug)]
 pub(crate) struct Reports {
+    /// The number of groups in this process, which share the journal's budget.
     groups: u32,
     /// This member leads, and its work has finished.
     pub(super) has_finished: bool,
@@ -52,6 +53,7 @@ impl Reports {
         self.alive_at
     }
 
+    /// Brings the next sign of life forward if an event changes what it would show.
     pub(super) fn record_events(&mut self, now: Time, events: &[Event]) {
         if events.iter().any(changes_state) {
             self.alive_at = self.alive_at.min(now + SETTLING);
@@ -62,7 +64,9 @@ impl Reports {
     pub(crate) fn starts_timing(&mut self, now: Time, node: &Node, requests: &[Request]) -> bool {
         let is_timed = now >= self.timed_at && requests.iter().any(Request::is_heartbeat);
         if is_timed {
-            // A reply later than the lease grant is not delivered, so none is in flight by then.
+            // Take up to `ROUND_TRIPS_MAX` samples for each sign of life. Only one heartbeat per
+            // peer can be timed at once, so wait at least a lease grant: no reply is delivered
+            // later.
             self.timed_at = now + (self.interval() / ROUND_TRIPS_MAX).max(node.timing().promise);
         }
         is_timed
@@ -72,8 +76,9 @@ impl Reports {
         self.stall = self.stall.max(lag);
     }
 
-    /// Appends the conditions that began or ended to `kinds`, the changes of peers. Before a sign
-    /// of life, also appends those in `active` that differ from their last report.
+    /// Appends reports of conditions to `kinds`, which holds those of lost and regained peers. They
+    /// cover the `updates` that begin or end a condition and, if a sign of life is due, the
+    /// `active` conditions that differ from their last report.
     pub(super) fn add_conditions(
         &mut self,
         now: Time,
@@ -145,7 +150,7 @@ impl Reports {
                 return report;
             }
 
-            // Another interval may make the line longer.
+            // The line includes the interval, and may grow by a digit, so measure it again.
             sign.interval = needed.min(INTERVAL_MAX);
         }
     }

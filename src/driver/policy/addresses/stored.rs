@@ -1,4 +1,7 @@
 //! Stores the member addresses that were learned at run time, so that they survive a restart.
+//!
+//! The event loop must not wait for the disk. So `AddressStore::save` only leaves the JSON text in
+//! a shared slot, and `WithAddresses`, which wraps the writer thread's storage, writes it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -41,6 +44,7 @@ impl AddressStore {
                      Delete them, and list every member among the peers: they hold no votes"
                 ))
             })?;
+            // `true`: the configured peers have made part of the stored data obsolete.
             if addresses.restore(learned) {
                 store.save(addresses);
             }

@@ -1,11 +1,15 @@
 //! Setup and checks for the simulations in which *work*, the application code that runs on the
 //! leader, fails, finishes or hangs. A member without work is a *witness*, which only votes.
+//!
+//! Only these simulations set `options.work_timeout`, so both methods do nothing in the others.
+//! `at` is a member's index, and `options.usage[at]` describes its simulated application.
 
 use super::Simulation;
 use crate::elector::{ElectorBuilder, OnStall, RETRY_MAX};
 use crate::sim::stack::options::WorkKind;
 
 impl Simulation {
+    /// Makes the member hand over when its work hangs, and makes it a witness if it has no work.
     pub(super) fn with_work_timeout(&self, builder: ElectorBuilder, at: usize) -> ElectorBuilder {
         let options = &self.plan.options;
         let Some(limit) = options.work_timeout else { return builder };
@@ -13,13 +17,15 @@ impl Simulation {
         if options.usage[at].work.is_none() { builder.witness() } else { builder }
     }
 
-    /// Checks that work that would succeed runs after at most one attempt by each other member.
+    /// Checks V13 (src/properties.md): work that would succeed runs after at most one attempt by
+    /// each other member. Advances the simulation until it does.
     pub(super) fn check_good_work_runs(&mut self) {
         let options = &self.plan.options;
         let Some(work_timeout) = options.work_timeout else { return };
         let succeeds = |at: &usize| options.usage[*at].work.is_some_and(WorkKind::succeeds);
         let good: Vec<usize> = self.members.iter().copied().filter(succeeds).collect();
-        // The longest attempt of work that fails or hangs, with its handover.
+        // The longest attempt of work that fails or hangs: the longest backoff, six election
+        // timeouts for the handover, and the times to notice the hang and to stop the work.
         let turn = RETRY_MAX + self.timeouts(6) + work_timeout + options.drain_limit;
         let bound = turn * u32::try_from(self.members.len() - 1).unwrap_or(u32::MAX);
         let until = self.executor.now() + bound;

@@ -27,7 +27,8 @@ impl<'a> Environment<'a> {
         (self.variable)(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
     }
 
-    /// Returns the name and value of the signal's variable, or else of the general one.
+    /// Returns the name and value of the variable for `signal` (`TRACES` or `METRICS`), or else of
+    /// the general one.
     pub(super) fn of_signal(&self, signal: &str, suffix: &str) -> Option<(String, String)> {
         let names = [
             format!("OTEL_EXPORTER_OTLP_{signal}_{suffix}"),
@@ -36,7 +37,7 @@ impl<'a> Environment<'a> {
         names.into_iter().find_map(|name| self.get(&name).map(|value| (name, value)))
     }
 
-    /// Adds a note, unless the other signal has already added the same.
+    /// Adds a warning for the user, once: a general variable is read for both traces and metrics.
     pub(super) fn note(&mut self, note: String) {
         if !self.notes.contains(&note) {
             self.notes.push(note);

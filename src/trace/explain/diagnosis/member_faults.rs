@@ -1,6 +1,15 @@
 //! Diagnoses the faults of each process and its disk. Each finding needs a record that only its
 //! cause produces; a member that is merely silent gets an unknown cause. A *sign of life* is a
 //! member's periodic status report, and an *era* is a term that had a leader.
+//!
+//! `IncidentContext` (context.rs) is one incident, between `from` and `until`. If it is a leader
+//! change (`is_change`), `before` and `after` are the eras around it. A *lost leader* led `before`
+//! and recorded no step-down: the era has no `end`. `timeout` is the smallest election timeout. A
+//! member is *missed* when a peer records a failure to reach it.
+//!
+//! A *finding* is a `Fault`: a cause, its `Sign`s (the evidence) and a remedy. For an unknown
+//! cause, `one_of` lists the possible ones, and the `Check` that would tell them apart. A `Process`
+//! (timeline/process.rs) is one run of a member, from its `first` record to its `last`.
 
 use std::time::Duration;
 
@@ -71,6 +80,8 @@ impl<'h> IncidentContext<'h> {
     fn copy_finding(&self, node: &Name) -> Option<(Fault, bool)> {
         let processes = self.members.processes(node);
         let begun = &processes[..processes.partition_point(|it| it.first <= self.until)];
+        // The earlier process learned of a later start of its directory (outlived), and that this
+        // one runs at the same time (duplicate). It then shut down.
         let at = begun.iter().rposition(|it| it.is_outlived && it.is_duplicate && it.is_stopped)?;
         let (earlier, later) = (&processes[at], processes.get(at + 1));
         let later = later.filter(|later| later.first < earlier.last);
@@ -91,6 +102,7 @@ impl<'h> IncidentContext<'h> {
     /// Explains from its own records why the leader `node` stepped down voluntarily.
     fn handover_finding(&self, node: &Name) -> Option<Fault> {
         let era = self.before.filter(|era| era.leader == *node && era.ended_voluntarily())?;
+        // `failed` builds the fault for a list of failed runs. `false`: the list is complete.
         if let Some(run) = era.runs.all.last().filter(|run| run.has_failed()) {
             return failed(&[(node, run)], false);
         }
@@ -122,6 +134,7 @@ impl<'h> IncidentContext<'h> {
             Standby::Drained => Reason::Drained,
             Standby::Witness => Reason::Witness,
         });
+        // Prefer the recorded reason for the handover. Older releases have only the other sources.
         let reason = era.handover.clone().or(standby).or(cause.flatten()).or(revoked);
         let reason = reason.or(era.step_down.clone())?;
 
@@ -141,8 +154,9 @@ impl<'h> IncidentContext<'h> {
         Some(finding)
     }
 
-    /// Whether the leader had lost its quorum when it resigned. In release 0.1.1, a holder that
-    /// sees its lease run out before its member does is recorded as a request.
+    /// Whether the leader had lost its quorum when it resigned, so that this was no planned
+    /// handover. A socket client may see its lease run out before its member does, and give it
+    /// back. Release 0.1.1 records that as a handover on request.
     fn has_resigned_at_lapse(&self, era: &Era) -> bool {
         let earlier = era.led_until().before(self.timeout / 2);
         let was_down = |node: &&Name| {
@@ -230,7 +244,8 @@ impl<'h> IncidentContext<'h> {
             );
         }
 
-        // The record of a stop may be among those that are missing.
+        // The record of a shutdown may be missing: if followers saw the leader resign, or if the
+        // process was still heard well after its last record (`is_incomplete`).
         let may_have_stopped =
             if self.is_lost_leader(node) { self.has_resigned() } else { process.is_incomplete };
         if may_have_stopped {
@@ -379,7 +394,8 @@ impl<'h> IncidentContext<'h> {
             None => process.last < first_miss && self.is_change(),
         });
 
-        // A member without records ran if it won. At the first election, it may have started late.
+        // A member without records is not blamed if it won the election, which shows that it ran.
+        // Nor is it at the first election, if it was reached in the end: it may have started late.
         let has_won = self.after.is_some_and(|era| era.leader == *node)
             && (!self.is_lost_leader(node) || self.has_quorum_stalled() && !self.is_refusing(node));
         let absent = self.history.absent.iter().find(|(absent, _)| absent == node);

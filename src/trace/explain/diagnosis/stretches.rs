@@ -4,6 +4,10 @@
 //! A *gap* is a time without work, and an *era* a term that had a leader. Work is *unproven* while
 //! it runs close to a failure and reports no progress. A `usize` that stands for a fault is its
 //! position in `Stretches::faults`.
+//!
+//! `Stretches::of` cuts the gap at every moment at which an answer can change, and `blocker`
+//! answers for each piece. `PASSING` (2 s) is the time that a leader may take to start the work or
+//! to hand over without being blamed for the gap.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -60,6 +64,7 @@ pub(crate) struct Stretches<'h> {
 pub(crate) struct Change<'h> {
     pub(crate) incident: &'h Incident,
     pub(crate) cause: usize,
+    /// The initial fault, if it differs from the cause.
     pub(crate) trigger: Option<usize>,
     without_quorum: Vec<(Moment, Moment)>,
 }
@@ -139,7 +144,8 @@ impl<'h> Stretches<'h> {
                 era.runs.all.is_empty() && era.led_until().since(era.since) < PASSING
             });
         let own = self.add(cause);
-        // A leader that cannot work hands over at once. Its successor waits for the same former lease.
+        // A leader that cannot work hands over at once, and its successor waits for the same former
+        // lease. So the cause of the previous change is also the cause of this one.
         let cause = match self.changes.last() {
             Some(last) if is_passed_on => last.cause,
             _ => own,
@@ -209,13 +215,15 @@ impl<'h> Stretches<'h> {
             return Some((Blocker::Leader, None));
         };
 
-        // The new leader waits for the former lease to end. Only its own records show that.
+        // The new leader waits for the former lease to end. Only its own records show that, and
+        // `is_told` says that they cover this term.
         if change.is_some() && era.is_told && era.exclusive.is_none_or(|exclusive| from < exclusive)
         {
             return Some((Blocker::Lease, change.map(|change| change.cause)));
         }
 
-        // A leader stops its work before it steps down, and a lease ends before its leader notices.
+        // Work that stops just before the era ends is blamed on the `next` leader change: a leader
+        // stops its work before it steps down, and a lease ends before its leader notices.
         let next = self.changes.get(begun).map(|next| next.trigger.unwrap_or(next.cause));
         let run = era.runs.all[..era.runs.all.partition_point(|run| run.from <= from)].last();
         if work != Work::Unproven
@@ -286,7 +294,8 @@ impl<'h> Stretches<'h> {
                 continue;
             }
 
-            // A leader needs a moment to start the work or to hand over. That is part of the fault before.
+            // A leader needs a moment to start the work or to hand over. Such a stretch has no
+            // fault of its own, and inherits that of the stretch before it.
             let previous = at.checked_sub(1).and_then(|at| self.all[at].fault);
             let fault = self.idleness(stretch).map(|fault| self.add(fault));
             self.all[at].fault =
@@ -299,6 +308,7 @@ impl<'h> Stretches<'h> {
     fn idleness(&self, stretch: Blocked) -> Option<Fault> {
         let Blocked { from, until, by, .. } = stretch;
         let era = self.history.eras_until(until.before(Duration::from_nanos(1))).last()?;
+        // `gap.before` and `gap.after` are `None` where the gap reaches an end of the evidence.
         let is_over = self.gap.after.is_some() || until < self.gap.until;
 
         let is_standby = self.history.members.standby(&era.leader, from).is_some();
@@ -322,6 +332,7 @@ impl<'h> Stretches<'h> {
         }
 
         let fault = idleness(self.history, era, from, until, is_over);
+        // Work that finished twice in one term is periodic, and waits for its next restart.
         let restarts = era.runs.all.iter().filter(|run| run.end == End::Finished).nth(1).is_some();
         if by == Blocker::Work && fault.cause == Cause::WorkFinished && restarts {
             let sign = Sign::RestartDelayed { node: era.leader.clone() };

@@ -1,4 +1,8 @@
 //! The period that a report covers, and the list of the other incidents in it.
+//!
+//! An `Episode` (diagnosis/episode.rs) is one incident as the user sees it: a *gap* (a time without
+//! work) with its leader changes, or else a single leader change or fault of a member.
+//! `Verdict::of` diagnoses it, and lists the main cause first.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -59,7 +63,8 @@ impl Period {
         others.sort_by_key(|it| Reverse((it.cost(), it.until.since(it.from))));
         for (at, episode) in others.into_iter().enumerate() {
             if at < DIAGNOSED_MAX || Some(episode.from) == newest {
-                // A follower that loses its leader in a shutdown of all members had no fault.
+                // Omit a start or a planned change that cost neither work nor the leader, as when a
+                // follower loses contact in a shutdown of all members.
                 let cause = Verdict::of(history, episode).causes.swap_remove(0);
                 if cause.is_routine() && !episode.is_outage() {
                     self.count -= 1;
@@ -121,6 +126,7 @@ impl Period {
         format!("hustings why --at {} {}", iso(listed.from), self.arguments)
     }
 
+    /// Adds the period and its incidents to the JSON report.
     pub(crate) fn add_to(&self, report: &mut Value) {
         let one = |listed: &Listed| {
             let gap = listed.gap.as_ref();

@@ -1,6 +1,10 @@
 //! The text and JSON of the stretches of a gap.
 //!
 //! A *gap* is a time without work. A *stretch* is a part of it in which one thing blocked the work.
+//!
+//! A `Verdict` is the diagnosis of one incident. Each of its `stretches` (diagnosis/stretches.rs)
+//! has a blocker, which is what the work lacked, and the index in `faults` of the reason, if that
+//! is known. A *headline* is a fault's short description.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -15,7 +19,7 @@ use crate::trace::explain::diagnosis::stretches::{Blocked, Blocker};
 use crate::trace::explain::diagnosis::verdict::Verdict;
 use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
 
-/// A series of failures has several stretches for each attempt.
+/// The most stretches in the JSON. A series of failures has several for each attempt.
 const JSON_MAX: usize = 1000;
 const LINES_MAX: usize = 6;
 
@@ -53,12 +57,14 @@ struct Total {
 }
 
 impl Verdict {
-    /// Returns a line for each thing that blocked the work for a notable time, in the order of their first stretches.
+    /// Returns a line for each `Total`, in the order of their first stretches. Unless `in_full`,
+    /// only the longest are listed, and none with less than 5 % of the blocked time.
     pub(crate) fn stretch_lines(&self, in_full: bool) -> Vec<String> {
         let mut totals = self.totals();
         let blocked: Duration = totals.iter().map(|total| total.lasted).sum();
         if !in_full {
-            // The election's own line covers a quick failover.
+            // A quick failover, below `OUTAGE_MIN`, gets no lines: the election's own line covers
+            // it.
             totals.retain(|total| blocked >= OUTAGE_MIN && total.lasted >= blocked / 20);
             totals.sort_by_key(|total| Reverse(total.lasted));
             totals.truncate(LINES_MAX);

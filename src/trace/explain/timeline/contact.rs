@@ -1,4 +1,11 @@
 //! Reads from a record which peers its member failed to reach (*misses*), and its round trips.
+//!
+//! A `Fact` is the typed content of a record, and `Fact::Alive` a member's periodic status report.
+//! `Problem`, `Trigger` and `Reason` (codes.rs) are parsed from the codes in it.
+//!
+//! A follower loses its leader by `ConnectionLost` only after a failed reconnect, which counts here
+//! as `Refused`. `Unheard` is a leader whose heartbeats stopped, and `Silent` a peer that does not
+//! reply.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,6 +19,7 @@ impl Fact {
     /// Calls `each` with every peer that this fact reports as not reached or heard, and why.
     pub(crate) fn misses<'f>(&'f self, mut each: impl FnMut(&'f Name, Problem)) {
         match self {
+            // `Unanswered` is no failure: the request's span only ended before a reply came.
             Fact::CallFailed { to, error, .. } if Problem::of(error) != Problem::Unanswered => {
                 each(to, Problem::of(error));
             }
@@ -50,7 +58,8 @@ impl Fact {
 pub(crate) type PendingRequests<'h> = BTreeMap<(&'h Name, &'h Name, Ballot, Option<u64>), Moment>;
 
 impl Event {
-    /// Calls `each` with every round trip that this completes or reports, less the peer's own time.
+    /// Calls `each` with every round trip that this event completes or reports, less the peer's
+    /// processing time. Call it for the events in time order, with the same `sent`.
     pub(crate) fn round_trips<'h>(
         &'h self,
         sent: &mut PendingRequests<'h>,

@@ -4,6 +4,10 @@
 //! releases record none. A *stall* is a time in which a process did not run.
 //!
 //! It also tracks drains, idle applications, expired certificates and omitted journal lines.
+//!
+//! A `Process` (process.rs) is one run of a member, from its `first` record to its `last`.
+//! `has_start` says that its start is recorded. It is *overdue* at a time by which another sign of
+//! life should have followed `last`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -64,6 +68,7 @@ pub(crate) struct Members {
     standby: BTreeMap<Name, Vec<(Moment, Option<Standby>)>>,
     /// Whether no application asked for leadership on each member.
     idle: BTreeMap<Name, Vec<(Moment, bool)>>,
+    /// The ranges in which a journal has omitted the middle of a long repetition.
     pub(crate) thinned: Vec<ThinnedLoop>,
 }
 
@@ -76,6 +81,8 @@ impl Members {
             members.thinned.extend(ThinnedLoop::of(event));
         }
         members.named.extend(members.processes.keys().cloned());
+        // These passes need the last record of each process, and the second needs the first's
+        // result.
         events.iter().for_each(|event| members.apply_contact(event));
         members.apply_refusals(events);
         members
@@ -108,8 +115,9 @@ impl Members {
         processes[..begun.max(1)].last_mut().filter(|process| begun > 0 || !process.has_start)
     }
 
-    /// A refused connection shows that a process exited, unless that peer was also refused while it
-    /// ran, which points to a wrong address or a firewall.
+    /// Sets each process's `refused_at`: the first refused connection after its last record, which
+    /// shows that it exited. A caller that was also refused shortly before, while the process ran,
+    /// does not count: that points to a wrong address or a firewall.
     fn apply_refusals(&mut self, events: &[Event]) {
         let mut refused_while_up: BTreeMap<(&Name, &Name), Moment> = BTreeMap::new();
         for event in events {
@@ -126,6 +134,7 @@ impl Members {
                     .get(&(by, peer))
                     .filter(|when| **when >= process.first || !process.has_start);
                 if at.after(CLOCK_ERROR) < process.last {
+                    // The process still ran. Just after its start, its port may not be open yet.
                     let listens = !process.has_start || at > process.first.after(2 * timeout);
                     refused_while_up.extend(listens.then_some(((by, peer), at)));
                 } else if is_new
@@ -207,6 +216,8 @@ impl Members {
             Fact::ElectionStarted { timeout: Some(timeout), .. } => {
                 change(&mut self.timeouts, at, timeout.min);
             }
+            // Until a timeout is recorded, the time for which a started node may not vote stands
+            // in.
             Fact::Started { quarantine, .. } if self.timeouts.is_empty() => {
                 self.timeouts.extend((!quarantine.is_zero()).then_some((at, *quarantine)));
             }

@@ -1,4 +1,7 @@
-//! Splits the time without a leader into phases, from detecting the loss to the first commit.
+//! Splits a leader change into phases, from detecting the loss until the new leader is exclusive.
+//!
+//! An *era* is a term that had a leader, who was elected at `since`. Time is *unobserved* if the
+//! records do not show what happened in it.
 
 use std::time::Duration;
 
@@ -13,7 +16,9 @@ pub(crate) const VOTES_ON_DISK: &str = "votes on disk";
 pub(crate) const ESTABLISHMENT: &str = "establishment";
 pub(crate) const FORMER_LEASE: &str = "former lease";
 
-/// The parts of the time without a leader, in their order. Unobserved time is in no other part.
+/// Returns each phase's name and length, in order, without negligible ones. Unobserved time is a
+/// phase of its own, and is deducted from those up to the establishment. Empty unless `incident`
+/// ends with a new leader whose campaign is recorded.
 pub(crate) fn phases(history: &History, incident: &Incident) -> Vec<(&'static str, Duration)> {
     let IncidentKind::Change { after: Some(after), .. } = incident.kind else { return Vec::new() };
     let era = &history.eras()[after];
@@ -53,7 +58,8 @@ pub(crate) fn phases(history: &History, incident: &Incident) -> Vec<(&'static st
     phases.into_iter().filter(|(_, took)| took.as_micros() >= 5).collect()
 }
 
-/// The longest time that a decisive vote waited for its disk.
+/// The longest time that the winner, or a voter that granted its vote, waited for its disk. The
+/// voter's processing time in its reply (`peer_took`) counts as such a wait.
 fn disk_wait(history: &History, winner: &Name, from: Moment, until: Moment) -> Duration {
     let events = history.during(from, until);
     let mut writers = vec![winner];

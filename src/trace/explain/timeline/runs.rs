@@ -3,6 +3,9 @@
 //!
 //! A journal *thins* a loop: it omits the middle of a long repetition. A *holder* is a socket
 //! client that runs the work, and keeps renewing its lease.
+//!
+//! Work *stalls* when it reports no progress within its timeout. With named jobs, the work is their
+//! *scheduler*, and each successful attempt counts as its progress.
 
 use std::time::Duration;
 
@@ -65,7 +68,8 @@ pub(crate) struct Runs {
     pub(crate) idle: Vec<(Moment, bool)>,
     /// The time of the last record that showed the state of the work.
     known: Option<Moment>,
-    /// Set while signs of life still report work that has stalled or finished.
+    /// Set after the work has stalled or finished. Signs of life may still say `is_working` then,
+    /// which must not be taken for a new run.
     is_masked: bool,
     /// The newest attempt of a job, and when it ended.
     last_attempt: Option<(Moment, Box<JobAttempt>)>,
@@ -142,6 +146,7 @@ impl Runs {
     pub(crate) fn apply(&mut self, since: Moment, at: Moment, fact: &Fact) {
         let known = self.known.unwrap_or(since);
         match fact {
+            // No work runs at the election, so the state is known from here on.
             Fact::Elected { .. } => {}
             Fact::WorkStarted => {
                 // A sign of life can announce the run just before its start is recorded.
@@ -163,10 +168,12 @@ impl Runs {
                 self.stall(at.before(*silent_for));
                 self.apply_silence(*silent_for, progress);
             }
+            // In a steady range nothing changed. Any other may hide starts and ends.
             Fact::Thinned { lasted, is_steady: false, .. } => {
                 return self.apply_thinned(at.before(*lasted), at);
             }
             Fact::JobAttempt(attempt) => return self.apply_attempt(at, attempt),
+            // The stall is over (`holds` is false), and the resumed work counts as a new run.
             Fact::WorkStalled { silent_for, .. } if self.is_masked => {
                 self.open(at.before(*silent_for), true);
             }
@@ -206,7 +213,8 @@ impl Runs {
         }
     }
 
-    /// A thinned loop has omitted runs if it follows the end of one.
+    /// Marks a thinned range as unrecorded if a run ended shortly before it: the omitted
+    /// repetitions are then taken to be further runs.
     fn apply_thinned(&mut self, from: Moment, until: Moment) {
         let ended = self.all.iter().rfind(|run| run.end != End::Open);
         if ended.is_some_and(|run| from.since(run.until) <= LOOP_PERIOD_MAX) {

@@ -1,5 +1,9 @@
 //! The timeline of the work (the application code that runs only on the leader): when it ran, when
 //! it did not, and when the records do not say. An *era* is a term that had a leader.
+//!
+//! Work that ran close to a failure may have achieved nothing, and is *unproven* (series.rs).
+//! `Proof` is how this group's work shows that it functions: by jobs that succeed, by reports of
+//! progress, or not at all.
 
 use std::time::Duration;
 
@@ -17,11 +21,12 @@ use super::thinned::ThinnedLoop;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Work {
     Running,
-    /// An attempt in a run of failures, beyond the progress that it reported.
+    /// The work ran, but close to a failure, and no reported progress covers this time.
     Unproven,
     /// Somebody led, and that leader's records are missing.
     Unrecorded,
-    /// Work may have outlasted its leader's last sign, or too few members recorded anything.
+    /// Work may have outlasted the last evidence of its leader, or too few members recorded
+    /// anything.
     Unobserved,
     Idle,
 }
@@ -71,6 +76,7 @@ pub(crate) fn timeline(
     for (from, until) in unproven(&runs, proof) {
         add(Work::Unproven, from, until);
     }
+    // A job fails *alone* if another job worked meanwhile. The work as a whole then still ran.
     for job in jobs.iter().filter(|job| !job.is_alone) {
         add(Work::Unproven, job.from, job.until);
     }
@@ -88,7 +94,8 @@ pub(crate) fn timeline(
         let earlier = &runs[..runs.partition_point(|run| run.from < thinned.until)];
         let failed = earlier.iter().rfind(|run| run.has_failed());
         if thinned.failures > 0 && failed.is_some_and(|run| follows_failure(known, run, thinned)) {
-            // The records around the marker belong to terms of which a part is omitted.
+            // The runs next to the omitted range are only partly recorded. Include them, up to the
+            // distance at which two failures count as one series.
             add(Work::Unproven, thinned.from.before(PAIR_WITHIN), thinned.until.after(PAIR_WITHIN));
         }
     }
@@ -96,7 +103,10 @@ pub(crate) fn timeline(
     flatten(first, edges)
 }
 
-/// Returns the time before a forced end in which the work may already have been stuck.
+/// Returns the time before a forced end in which the work may already have been stuck. An end is
+/// forced if the lease lapsed, the work was dropped, or the era ended with no end of its last run
+/// recorded. The time begins at the run's last progress or renewal (`quiet_since`), or an election
+/// timeout before the lapse, whichever applies and is earlier.
 fn unproven_end(era: &Era, members: &Members, proof: Proof) -> Option<(Moment, Moment)> {
     let run = era.runs.all.last()?;
     let is_lost = run.end == End::Open && era.until.is_some();
@@ -114,7 +124,8 @@ fn unproven_end(era: &Era, members: &Members, proof: Proof) -> Option<(Moment, M
     Some((without_quorum.into_iter().chain(run.quiet_since).min()?, run.until))
 }
 
-/// Whether no steady work is recorded between a failed run and a thinned loop.
+/// Whether the thinned loop continues the failure of `failed`: no run that began between them
+/// outlasted the loop, or ran long enough to end a series of failures (`STREAK_WITHIN`).
 fn follows_failure(known: Leaderships<'_>, failed: &Run, thinned: &ThinnedLoop) -> bool {
     let runs = known
         .eras
@@ -159,7 +170,8 @@ fn proof(eras: &[Era]) -> Proof {
     }
 }
 
-/// `applies` says which of the variants of `Work` apply, in their order.
+/// `applies` is `[Running, Unproven, Unrecorded, Unobserved]`. `Unproven` counts only where work
+/// ran or may have run unrecorded: the pause between two failed runs stays idle.
 fn prevailing(applies: [bool; 4]) -> Work {
     match applies {
         [true, false, ..] => Work::Running,

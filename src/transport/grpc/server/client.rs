@@ -39,6 +39,7 @@ pub(super) struct ServerState {
     /// The number of connections from each address that claim to be a member at that address.
     claims: Mutex<BTreeMap<IpAddr, usize>>,
     pub(super) handshake_log: HandshakeLog,
+    /// Limits the concurrent downloads of the journal.
     pub(super) downloads: Arc<Semaphore>,
 }
 
@@ -69,6 +70,7 @@ pub(super) struct Client {
     is_member: AtomicBool,
     /// Whether the connection is counted in [`ServerState::claims`].
     has_claim: AtomicBool,
+    /// Whether it has sent a request. connections.rs evicts such connections last.
     pub(super) has_requested: AtomicBool,
     requests: AtomicUsize,
     own_scheduler: Scheduler,
@@ -139,7 +141,9 @@ impl Client {
         }
     }
 
-    /// Runs a task under the member's own scheduler, or the one that non-members share.
+    /// Runs a task under the member's own scheduler, or the one that non-members share. A scheduler
+    /// (scheduler.rs) polls its tasks one at a time. The shared one gets at most a quarter of the
+    /// thread's time, so that a flood cannot starve the members.
     pub(super) async fn run<F: Future>(&self, task: F) -> F::Output {
         scheduler::run(|| self.scheduler(), task).await
     }
@@ -160,6 +164,7 @@ impl Client {
             || self.server.requests.load(Ordering::Relaxed) < REQUESTS_MAX
     }
 
+    /// Counts a request without checking the limit: see `has_capacity`.
     pub(super) fn take_permit(self: &Arc<Client>) -> RequestPermit {
         self.has_requested.store(true, Ordering::Relaxed);
         let is_limited = !self.is_member();

@@ -1,4 +1,7 @@
 //! Tracks inbound connections. Those of non-members are limited, and evicted at the limit.
+//!
+//! client.rs decides whether a connection is a member's, by its address or its certificate. That
+//! can change after the connection is admitted, as when its TLS handshake ends.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -75,7 +78,9 @@ impl Connections {
         self.non_members.retain(|entry| !entry.client.is_member() && !entry.task.is_finished());
     }
 
-    /// Closes the oldest of the least active non-member connections of the busiest network.
+    /// Closes the oldest of the least active non-member connections of the network that has the
+    /// most, so that a flood evicts its own connections. The server also calls this when `accept`
+    /// fails, to free a file descriptor.
     pub(super) fn evict_one(&mut self) {
         self.prune();
 

@@ -94,6 +94,7 @@ impl Drop for Slice<'_> {
             let mut budget = lock(budget);
             let now = Instant::now();
 
+            // A slice of length t is within the share once `SHARE_DIVISOR` times t has passed.
             let charged = (now - self.begun).min(SLICE_MAX);
             budget.repaid_at = budget.repaid_at.max(self.begun) + charged * SHARE_DIVISOR;
             budget.ended_at = now;
@@ -101,7 +102,8 @@ impl Drop for Slice<'_> {
     }
 }
 
-/// Runs a task to completion. Each poll takes a slice from the scheduler that is current then.
+/// Runs a task to completion. Each poll takes a slice from the scheduler that is current then: a
+/// connection changes schedulers when its client turns out to be a member (client.rs).
 pub(super) async fn run<'a, F: Future>(
     scheduler: impl Fn() -> &'a Scheduler,
     task: F,

@@ -32,10 +32,13 @@ use crate::transport::crypto;
 
 /// One version of the certificates, with the client and server configurations built from it.
 pub(in crate::transport::grpc) struct TlsContext {
+    /// The contents of the CA, certificate and key files.
     pub(super) pem: Pem,
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
+    /// This node's certificate chain and private key.
     own: Arc<CertifiedKey>,
+    /// The trusted CAs.
     authorities: Arc<Authorities>,
     /// Set by the first successful `validate`.
     expiry: OnceLock<Expiry>,
@@ -100,6 +103,7 @@ impl TlsContext {
     }
 
     /// Whether these certificates still work, and neither they nor `new` trust the other's CA.
+    /// reload.rs then holds `new` back: it would cut this node off from peers with the old CA.
     pub(super) fn has_unrelated_ca(&self, new: &TlsContext) -> bool {
         self.trusts(self) && !self.trusts(new) && !new.trusts(self)
     }
