@@ -495,7 +495,7 @@ mod tests {
         let error =
             StartError::from(TransportError::Insecure { address: "0.0.0.0:7300".to_owned() });
         let printed = format!("{:?}", Box::<dyn std::error::Error>::from(error));
-        assert!(printed.contains("write .insecure()"), "{printed}");
+        assert!(printed.contains("set `insecure`"), "{printed}");
         assert_eq!(format!("{:?}", LeadError::Work("no disk".into())), "the work failed: no disk");
     }
 }

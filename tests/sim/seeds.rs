@@ -95,7 +95,7 @@ fn adversarial_schedules_violate_no_property() {
 
 #[test]
 fn random_faults_on_electors_violate_no_property() {
-    side_by_side(few_or_many(6, 192), |seeds| {
+    side_by_side(12 * DOSES, |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive) = (0, 0);
         for seed in seeds {

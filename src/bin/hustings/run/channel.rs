@@ -68,10 +68,7 @@ pub(super) enum GuardReport {
     /// Confirms that the guard now enforces this deadline.
     Renewed(Deadline),
     /// Sent once the command's processes are gone, or `survivors` could not be killed.
-    Ended {
-        ending: Ending,
-        survivors: bool,
-    },
+    Ended { ending: Ending, survivors: bool },
 }
 
 /// The reason that the command no longer runs.
