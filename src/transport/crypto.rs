@@ -16,6 +16,7 @@ pub(crate) const NO_PROVIDER: &str = "no rustls crypto provider is installed: ca
 /// Never installs one, nor lets rustls choose: rustls panics unless exactly one is compiled in.
 pub(crate) fn provider() -> Option<Arc<CryptoProvider>> {
     #[cfg(any(feature = "tls", feature = "otlp-tls"))]
+    #[allow(deprecated, reason = "rustls 0.23.48 deprecates ring, which these features promise")]
     let ring = || Some(Arc::new(tokio_rustls::rustls::crypto::ring::default_provider()));
     #[cfg(not(any(feature = "tls", feature = "otlp-tls")))]
     let ring = || None;

@@ -239,6 +239,7 @@ fn parse_retry_after(retry_after: &str) -> Option<Duration> {
 
 #[cfg(feature = "tls")]
 fn tls() -> ureq::tls::TlsConfig {
+    #[allow(deprecated, reason = "rustls 0.23.48 deprecates ring, which this feature promises")]
     let ring = std::sync::Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
     ureq::tls::TlsConfig::builder()
         .root_certs(ureq::tls::RootCerts::PlatformVerifier)
