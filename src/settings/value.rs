@@ -293,6 +293,10 @@ impl Field for Vec<String> {
 impl Field for Vec<(String, String)> {
     fn read(value: &Value) -> Result<Self, String> {
         if let Value::Table(entries) = value {
+            if let Some((name, _)) = entries.iter().find(|(name, value)| is_setting(name, value)) {
+                return Err(format!("{} is a setting: move it above [peers]", quoted(name)));
+            }
+
             let entry = |(id, address): &(String, Value)| match address.text() {
                 Ok(address) => Ok((id.clone(), address.to_owned())),
                 Err(problem) => Err(format!("the address of {}: {problem}", quoted(id))),
@@ -309,6 +313,12 @@ impl Field for Vec<(String, String)> {
     fn write(&self) -> Option<Json> {
         self.iter().map(|(id, address)| format!("{id}={address}")).collect::<Vec<_>>().write()
     }
+}
+
+/// Whether an entry of the peers is a setting that was appended to the file. A member may have a
+/// setting's name, but its address then has a port.
+fn is_setting(name: &str, value: &Value) -> bool {
+    super::Key::named(name).is_some() && !value.text().is_ok_and(|text| text.contains(':'))
 }
 
 impl<'de> Deserialize<'de> for Value {

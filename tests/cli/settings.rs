@@ -276,3 +276,9 @@ fn a_sidecar_warns_if_its_file_overrules_a_variable() {
 
     assert!(warnings.concat().contains("HUSTINGS_CLUSTER has no effect"), "{warnings:?}");
 }
+
+#[test]
+fn a_setting_below_the_peers_is_named() {
+    let said = refusal(b"id = 'a'\n[peers]\na = '127.0.0.1:1'\njoin = true\n", "");
+    assert!(said.contains("join") && said.contains("move it above [peers]"), "{said}");
+}
