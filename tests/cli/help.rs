@@ -141,3 +141,11 @@ fn bash_completes_commands_flags_and_values() {
         assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), expected, "{output:?}");
     }
 }
+
+#[test]
+fn a_bare_timeout_that_looks_like_seconds_gets_a_note() {
+    for (timeout, has_note) in [("2", true), ("2s", false), ("2000", false)] {
+        let (_, _, err) = run(&["status", "--timeout", timeout, "-h"]);
+        assert_eq!(err.contains("write 2s for seconds"), has_note, "{err}");
+    }
+}

@@ -4,6 +4,7 @@
 //! A *given* address comes from the command line, and a *listed* one from a member's reply.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
 use std::net::SocketAddr;
 #[cfg(feature = "tls-no-provider")]
 use std::path::PathBuf;
@@ -64,6 +65,11 @@ impl ConnectionArgs {
 /// Parses a duration such as `2s`, or a bare number as milliseconds.
 fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
     if let Ok(milliseconds) = text.parse() {
+        // Such a number was probably meant as seconds, and healthy members would seem to be down.
+        if milliseconds <= 60 {
+            let note = format!("--timeout {text} is in milliseconds; write {text}s for seconds");
+            let _ = writeln!(crate::output::stderr(), "hustings: {note}");
+        }
         return Ok(Duration::from_millis(milliseconds));
     }
 
