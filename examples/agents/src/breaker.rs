@@ -72,7 +72,7 @@ impl Permit<'_> {
     pub fn succeeded(mut self) {
         self.has_ended = true;
         let mut state = self.breaker.state();
-        // A call that began before the breaker opened must not close it.
+        // A call that began before the breaker opened must not cut its cooldown short.
         if !matches!(*state, State::Open { .. }) {
             *state = State::Closed { failures: 0 };
         }

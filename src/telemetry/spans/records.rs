@@ -30,7 +30,10 @@ impl Replication {
             return trace.add_event_to(key, event);
         }
         self.end(trace, event.at);
-        // A transition span normally covers one instant. Take it over, to keep it open.
+
+        // `Trace` collects the events of one instant that belong to no operation in a
+        // `raft.transition` span, and ends it when time moves on. This opens that span if need be,
+        // and makes this tracker responsible for ending it, at the commit.
         let key = trace.take_transition(event);
         (self.record, trace.open.record) = (Some(id), Some(key));
         trace.add_event_to(key, event)

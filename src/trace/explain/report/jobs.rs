@@ -97,7 +97,7 @@ impl fmt::Display for JobProblems {
         for (job, (count, at)) in self.missed.iter().take(LINES_MAX) {
             write!(
                 f,
-                "\nBy {}, job {job} had missed {count} of its due times, after downtime, long runs or a clock step.",
+                "\nBy {}, job {job} had missed {count} of its due times, after downtime, retries, long runs or a clock step.",
                 at.clock()
             )?;
         }
