@@ -217,5 +217,5 @@ fn the_handover_of_a_leader_whose_application_is_down_is_not_planned() {
 #[test]
 fn work_that_ran_between_two_failures_is_absent_only_since_the_second() {
     let (_, review) = whole("bad_release_twice.journal");
-    assert!(review.brief().contains("no work is running, since 03:10:0"), "{review}");
+    assert!(review.brief().contains("no work is running, since 03:09:55"), "{review}");
 }
