@@ -121,6 +121,9 @@ class Cluster:
     def is_ready(self, node: str) -> bool:
         return self._get(node, "/ready") is not None
 
+    def can_work(self, node: str) -> bool:
+        return self._get(node, "/ready/work") is not None
+
     def wait_until_ready(self) -> None:
         deadline = time.monotonic() + TIMEOUT
         for node in NODES:

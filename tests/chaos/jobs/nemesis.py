@@ -275,6 +275,9 @@ class Nemesis:
         self.cluster.wait_until_ready()
 
     def hand_over(self, node: str) -> None:
+        # A restarted member may vote before its application has loaded.
+        until(lambda: self.cluster.can_work(node), f"the application on {node}")
+
         command = [PROGRAM, "transfer", self.cluster.address(node), "--to-member", node]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
