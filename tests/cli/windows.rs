@@ -175,10 +175,25 @@ async fn assert_same_answers(
         for backend in backends {
             let found = answer(backend).await;
             let case = format!("{case}: {command} {backend:?} {flags:?}: {}", found.2);
-            assert_eq!((found.0, found.1.as_str()), (status, out.as_str()), "{case}");
+            assert_eq!(found.0, status, "{case}");
+            assert_eq!(without_sources(&found.1), without_sources(&out), "{case}");
         }
     };
     tokio::join!(compare("why"), compare("terms"), compare("stats"));
+}
+
+/// Parses the answers, and cuts each suggested command after `hustings why --at TIME`: the rest
+/// names the file or the backend.
+fn without_sources(output: &str) -> Vec<Value> {
+    let answers = serde_json::Deserializer::from_str(output).into_iter();
+    let mut answers: Vec<Value> = answers.map(|answer| answer.expect("JSON")).collect();
+
+    let lists = answers.iter_mut().filter_map(|answer| answer.get_mut("incidents")?.as_array_mut());
+    for command in lists.flatten().filter_map(|incident| incident.get_mut("command")) {
+        let words = command.as_str().expect("text").split(' ');
+        *command = words.take(4).collect();
+    }
+    answers
 }
 
 /// A recording whose first leadership lasts three weeks, with its start and its end.
