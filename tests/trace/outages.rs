@@ -59,6 +59,7 @@ fn nothing_is_named_that_did_not_happen() {
         ("lost_lease_as_request", "on request"),
         ("jobs_time_out", "WORK FAILED on a"),
         ("all_links_cut", "ONE-WAY"),
+        ("job_leader_thaws", "WORK STALLED"),
         ("shutdown_on_slow_disk", "CRASH"),
         ("inbound_firewall", "FLAPPING"),
         ("certificates_expire", "tolerate_pauses"),

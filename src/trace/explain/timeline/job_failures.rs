@@ -140,6 +140,14 @@ impl<'h> Finder<'h> {
         if self.open.contains_key(&job) {
             return;
         }
+
+        // A leader that resumes from a pause judges its outdated job table before it hears of its
+        // successor.
+        let latest = self.known.eras.iter().rfind(|era| era.since <= event.at);
+        if latest.is_some_and(|era| era.leader != *event.node()) {
+            return;
+        }
+
         let success = self.successes.iter().rfind(|(_, name)| **name == job);
         let run = Run::new(success.map_or(event.at, |(at, _)| *at), event.at, End::Stalled);
         self.add_failure(event, job, Run { has_start: false, has_end: false, ..run }, false);
