@@ -134,6 +134,7 @@ impl Cluster {
             history: history.clone(),
             network: network.clone(),
             elector: Arc::default(),
+            runtime: Arc::default(),
             leave: Arc::default(),
             leaks: Arc::default(),
         };

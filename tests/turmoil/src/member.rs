@@ -51,6 +51,8 @@ pub struct Member {
     pub(crate) history: History,
     pub(crate) network: Network,
     pub(crate) elector: Arc<Mutex<Option<Elector>>>,
+    /// The runtime of its latest start, which has its virtual clock.
+    pub(crate) runtime: Arc<Mutex<Option<tokio::runtime::Handle>>>,
     pub(crate) leave: Arc<Notify>,
     pub(crate) leaks: Arc<Mutex<Option<Leaks>>>,
 }
@@ -88,6 +90,15 @@ impl Member {
         self.elector.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    /// Whether it runs and is ready. Outside its runtime the elector would read the real clock, and
+    /// seem stalled whenever the simulation is slower than real time.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        let runtime = self.runtime.lock().unwrap_or_else(PoisonError::into_inner);
+        let _clock = runtime.as_ref().map(tokio::runtime::Handle::enter);
+        self.elector().is_some_and(|elector| elector.readiness().is_ready())
+    }
+
     pub(crate) fn set_elector(&self, elector: Option<Elector>) {
         let former = std::mem::replace(
             &mut *self.elector.lock().unwrap_or_else(PoisonError::into_inner),
@@ -98,7 +109,10 @@ impl Member {
 
     /// Runs the member's process until it is shut down, and then records its leaks.
     pub(crate) async fn run(self, address: IpAddr) -> turmoil::Result {
-        let tasks_before = tokio::runtime::Handle::current().metrics().num_alive_tasks();
+        let runtime = tokio::runtime::Handle::current();
+        let tasks_before = runtime.metrics().num_alive_tasks();
+        *self.runtime.lock().unwrap_or_else(PoisonError::into_inner) = Some(runtime);
+
         let machine = Machine {
             seed: self.seed ^ u64::from(self.disk.starts()),
             clock_ppm: self.clock_ppm,

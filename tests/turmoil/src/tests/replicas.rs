@@ -80,9 +80,7 @@ fn a_rolling_restart_removes_nobody_and_newcomers_count() {
             assert_eq!(cluster.shut_down(at), Ok(Leaks::NOTHING));
             cluster.run(Duration::from_secs(2));
             cluster.start(at);
-            let ready = |cluster: &Cluster| {
-                cluster.member(at).elector().is_some_and(|elector| elector.readiness().is_ready())
-            };
+            let ready = |cluster: &Cluster| cluster.member(at).is_ready();
             cluster.until(JOINS, ready).expect("it is ready again");
         }
         cluster.run(REMOVE_AFTER + Duration::from_secs(5));
