@@ -1,7 +1,7 @@
 //! The thread that writes hard states, so that no heartbeat waits for a slow disk. Results return
 //! to the event loop as `Mail`.
 //!
-//! `Storage::save` makes a state durable, and the core is told at once. `Storage::settle` later
+//! `Storage::save` makes a state durable, and the core is notified at once. `Storage::settle` later
 //! writes a redundant second copy. While nothing is written, `Storage::verify` checks that the
 //! files still exist and that the disk accepts writes. The thread also stores *drains*: changes of
 //! the flag with which an operator bars a member's work.

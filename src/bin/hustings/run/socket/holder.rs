@@ -5,7 +5,7 @@
 //! the next response back until the lease has grown or there is an order for the client.
 //!
 //! An *order* concerns an attempt of one of the client's jobs (`jobs.rs`). A lease is a `Deadline`
-//! (`run/deadline.rs`): the client is told that it ends at `terminate`, and the member assumes that
+//! (`run/deadline.rs`): the client learns that it ends at `terminate`, and the member assumes that
 //! the work may run until the later `kill`. So only a release or the end of the client's process
 //! ends the work sooner; a closed connection does not. `Response::Idle` says that the client does
 //! not lead. `lead.is_valid()` is false once the work is asked to stop, while `holds_lease()` stays
