@@ -250,7 +250,7 @@ impl Router {
         request: http::Request<Incoming>,
     ) -> impl Future<Output = Result<http::Response<bodies::Response>, tokio::time::error::Elapsed>> + Send
     {
-        self.client.identify_by_address();
+        self.client.identify(&self.session.caller);
         self.is_uncounted.store(request.uri().path() == routes::METRICS, Ordering::Relaxed);
         let is_grpc = routes::is_grpc(&request);
 

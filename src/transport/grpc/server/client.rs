@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 
 use super::super::journal::DOWNLOADS_MAX;
 use super::super::peers::Peers;
+use super::super::security::Caller;
 use super::handshake_log::HandshakeLog;
 use super::scheduler::{self, Scheduler};
 
@@ -99,12 +100,22 @@ impl Client {
         self.is_member.load(Ordering::Relaxed)
     }
 
-    /// Marks the client as a member if its address has a free claim, and takes that claim.
-    pub(super) fn identify_by_address(&self) {
-        let Some(address) = self.address else { return };
+    /// Checks a non-member again, since it may have been added or reached after it connected. Under
+    /// TLS only its certificate counts: other programs can share a member's address.
+    pub(super) fn identify(&self, caller: &Caller) {
         if self.is_member() {
             return;
         }
+
+        match self.server.peers.is_member(caller) {
+            Some(is_member) => self.set_member(is_member),
+            None => self.identify_by_address(),
+        }
+    }
+
+    /// Marks the client as a member if its address has a free claim, and takes that claim.
+    fn identify_by_address(&self) {
+        let Some(address) = self.address else { return };
         let members = self.server.peers.count_at(address);
         if members == 0 {
             return;
@@ -242,6 +253,36 @@ mod tests {
 
     fn server() -> Arc<ServerState> {
         Arc::new(ServerState::new(Arc::new(Peers::none())))
+    }
+
+    #[cfg(feature = "tls-no-provider")]
+    #[tokio::test]
+    async fn under_tls_a_members_address_does_not_make_a_client_a_member() {
+        use std::time::Duration;
+
+        use crate::transport::contract::{PATIENCE, inbox};
+        use crate::transport::grpc::{net::Net, server::serve};
+
+        let listener = Net::default().listen("127.0.0.1", 0).await.unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(serve(listener, inbox().0, Arc::new(Peers::none())));
+
+        // The client connects before this node has reached the member at the same address.
+        let server = server();
+        let client = Client::new(server.clone(), Some(address.ip()));
+        server.peers.reach(&"b".parse().unwrap(), &address.to_string()).unwrap();
+        let reached = async {
+            while server.peers.count_at(address.ip()) == 0 {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::time::timeout(PATIENCE, reached).await.expect("the member is reached");
+
+        client.identify(&Caller::Anonymous);
+        assert!(!client.is_member());
+
+        client.identify(&Caller::Unverified);
+        assert!(client.is_member(), "without TLS, the address counts");
     }
 
     #[tokio::test]

@@ -128,7 +128,7 @@ impl FrameServer {
     /// *slots*. A slot caches one group's last heartbeat or reply, so that the next can be a short
     /// `REPEAT` frame (`frames/repeats.rs`).
     fn welcome(&mut self) {
-        self.client.identify_by_address();
+        self.client.identify(&self.session.caller);
         if self.decoder.slots_max < SLOTS_MAX && self.client.is_member() {
             self.decoder.slots_max = SLOTS_MAX;
             self.encoder.slots_max = SLOTS_MAX;
