@@ -49,6 +49,7 @@ mod place;
 mod processes;
 pub mod render;
 mod report;
+mod sorting;
 mod span;
 mod span_reader;
 mod time;

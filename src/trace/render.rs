@@ -40,6 +40,7 @@ use super::explain::{Event, Histories, History, IntervalKind, Moment, campaigns}
 use super::time::{Band, length};
 pub use super::time::{NoTime, When};
 use super::{Fact, Name, Record};
+use crate::trace::sorting::OrderBy;
 use downtime::Downtime;
 use election::Election;
 use lane::Lane;
@@ -188,7 +189,7 @@ impl Timeline {
                 requests.len()
             ));
         }
-        groups.sort_by_key(|group| std::cmp::Reverse(group.elections.len()));
+        groups.order_by_key(|group| std::cmp::Reverse(group.elections.len()));
         if groups.is_empty() { Err(nothing) } else { Ok(Chart { groups, remarks }) }
     }
 }
@@ -290,9 +291,9 @@ impl GroupChart {
     fn worst(&self) -> (Vec<&Downtime>, usize) {
         const LISTED_MAX: usize = 12;
         let mut listed: Vec<&Downtime> = self.downtimes.iter().collect();
-        listed.sort_by_key(|downtime| downtime.rank());
+        listed.order_by_key(|downtime| downtime.rank());
         listed.truncate(LISTED_MAX);
-        listed.sort_by_key(|downtime| downtime.time.from);
+        listed.order_by_key(|downtime| downtime.time.from);
         (listed, self.downtimes.len().saturating_sub(LISTED_MAX) + self.downtimes_left_out)
     }
 
@@ -305,7 +306,7 @@ impl GroupChart {
             let outages = self.elections.iter().filter_map(|election| election.outage.as_ref());
             figures.extend(outages.map(|(time, text)| (*time, format!("no leader for {text}"))));
         }
-        figures.sort_by_key(|(time, _)| std::cmp::Reverse(time.len()));
+        figures.order_by_key(|(time, _)| std::cmp::Reverse(time.len()));
         figures
     }
 

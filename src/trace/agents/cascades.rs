@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::{Act, Ancestors, Kind, covered};
 use crate::trace::Name;
 use crate::trace::explain::{Moment, spoken};
+use crate::trace::sorting::OrderBy;
 
 const NAMED_MAX: usize = 5;
 /// A time without calls to other agents is slow above this multiple of the usual, plus `NOISE`.
@@ -103,7 +104,7 @@ fn agent_of(act: &Act) -> Option<Name> {
 fn error_origins(acts: &[Act], above: &Ancestors<'_>) -> Vec<ErrorOrigin> {
     let is_agent = |act: &&Act| matches!(act.kind, Kind::Worked | Kind::Asked);
     let mut failed: Vec<&Act> = acts.iter().filter(|act| act.has_own_error()).collect();
-    failed.sort_by_key(|act| act.end);
+    failed.order_by_key(|act| act.end);
     let callers = |act| above.chain(act).skip(1).take_while(|act| act.error.is_some());
 
     // `passed_on` has the callers that failed along with an agent below them, `sources` the failed
@@ -141,7 +142,7 @@ fn error_origins(acts: &[Act], above: &Ancestors<'_>) -> Vec<ErrorOrigin> {
         origin.reached.extend(reached.filter(|caller| *caller != origin.agent));
     }
     let mut origins: Vec<_> = origins.into_values().collect();
-    origins.sort_by_key(|origin| (std::cmp::Reverse(origin.count), origin.first));
+    origins.order_by_key(|origin| (std::cmp::Reverse(origin.count), origin.first));
     origins
 }
 
@@ -166,7 +167,7 @@ fn slowdowns(acts: &[Act], above: &Ancestors<'_>) -> Vec<Slowdown> {
     }
     let mut found: Vec<_> =
         own.into_iter().filter_map(|(agent, own)| slowdown(agent, own)).collect();
-    found.sort_by_key(|slowdown| slowdown.since);
+    found.order_by_key(|slowdown| slowdown.since);
     found
 }
 

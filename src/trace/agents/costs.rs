@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{Act, Ancestors, Kind};
 use crate::trace::Name;
+use crate::trace::sorting::OrderBy;
 
 /// The usage and cost of models and tools.
 #[derive(Debug, Clone, Default)]
@@ -63,7 +64,7 @@ impl Costs {
         }
         let row = |((agent, of, election), cost)| Row { agent, of, election, cost };
         let mut rows: Vec<Row> = rows.into_iter().map(row).collect();
-        rows.sort_by(|one, other| {
+        rows.order_by(|one, other| {
             let money = |row: &Row| row.cost.money.values().sum::<f64>();
             money(other)
                 .total_cmp(&money(one))

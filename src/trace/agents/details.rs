@@ -9,6 +9,7 @@ use super::notes::Note;
 use super::request::spent;
 use super::{Act, Kind, Notes, Request};
 use crate::trace::explain::{Moment, spoken};
+use crate::trace::sorting::OrderBy;
 
 const LISTED_MAX: usize = 20;
 
@@ -65,7 +66,7 @@ impl<'a> RequestDetails<'a> {
         let (request, owners) = (&requests[at], Owners::of(requests));
         let is_own = |note: &&Note| owners.get(note.trace, note.span) == Some(at);
         let mut events: Vec<Note> = notes.events.iter().filter(is_own).cloned().collect();
-        events.sort_by_key(|note| note.at);
+        events.order_by_key(|note| note.at);
         let (reached, has_cycle) = triggered_by(at, requests, &owners);
         let triggered = reached.iter().map(|at| &requests[*at]).collect();
         let mut details = RequestDetails { request, events, triggered, remarks: Vec::new() };

@@ -15,6 +15,7 @@ use std::time::Duration;
 use super::notes::Note;
 use super::{Act, Kind, grouping, marks};
 use crate::trace::name::{Name, Names};
+use crate::trace::sorting::OrderBy;
 use crate::trace::span::Span;
 
 /// A leader's report of a stored attempt without an outcome. A step that kills its process at once
@@ -128,7 +129,7 @@ pub(super) fn lost_awards(acts: &[Act], task: &[usize], traced: &HashSet<Name>) 
     let mut steps: HashMap<_, Vec<&Act>> = HashMap::new();
     let mut works: HashMap<_, Vec<&Act>> = HashMap::new();
     let mut order = task.to_vec();
-    order.sort_by_key(|at| acts[*at].start);
+    order.order_by_key(|at| acts[*at].start);
     for at in order {
         let act = &acts[at];
         match act.kind {
@@ -185,7 +186,7 @@ fn adopt(acts: &mut [Act], task: &[usize], lost: &[usize]) {
     // Orphans with one parent all go by the start of the earliest, because a worker may go on after
     // its leader is replaced. The last lost award before that start is preferred to other awards.
     let mut orphans: Vec<usize> = task.iter().copied().filter(|at| acts[*at].is_orphan()).collect();
-    orphans.sort_by_key(|at| acts[*at].start);
+    orphans.order_by_key(|at| acts[*at].start);
     for at in orphans {
         let orphan = &acts[at];
         let Some(mut pending) = children.remove(&(orphan.trace, orphan.parent)) else { continue };

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::request::takeovers;
 use super::{Act, Ancestors, Kind, Request, covered};
 use crate::trace::explain::spoken;
+use crate::trace::sorting::OrderBy;
 
 type Interval = (u64, u64);
 
@@ -165,7 +166,7 @@ impl Shares {
         let parts = self.parts().map(|part| part.as_nanos());
         let whole = Some(parts.iter().sum::<u128>()).filter(|whole| *whole > 0)?;
         let (mut percentages, mut order) = (parts.map(|part| part * 100 / whole), [0, 1, 2, 3]);
-        order.sort_by_key(|at| std::cmp::Reverse(parts[*at] * 100 % whole));
+        order.order_by_key(|at| std::cmp::Reverse(parts[*at] * 100 % whole));
         let missing = 100 - percentages.iter().sum::<u128>();
         order.into_iter().zip(0..missing).for_each(|(at, _)| percentages[at] += 1);
         Some(percentages)

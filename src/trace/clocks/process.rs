@@ -10,6 +10,7 @@ use std::sync::Arc;
 use super::exchanges::Messages;
 use super::hints::Hints;
 use super::steps::{Readings, Stamp};
+use crate::trace::sorting::OrderBy;
 use crate::trace::{Name, Record, Who};
 
 #[derive(Debug, Default)]
@@ -73,7 +74,7 @@ impl Processes {
         for processes in self.by_node.values() {
             let mut order = processes.clone();
             // By terms first, because incarnations start again on a new disk.
-            order.sort_by_key(|index| (self.all[*index].terms, self.all[*index].who.incarnation));
+            order.order_by_key(|index| (self.all[*index].terms, self.all[*index].who.incarnation));
             for pair in order.windows(2) {
                 predecessors[pair[1]] = Some(pair[0]);
             }

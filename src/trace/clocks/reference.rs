@@ -15,6 +15,7 @@ use super::steps::STEP_MIN;
 use super::track::Track;
 use super::{AGREEMENT, Nanos, SECOND};
 use crate::trace::Name;
+use crate::trace::sorting::OrderBy;
 
 /// Monotonic times that are further apart across a restart may be of different hosts.
 const RESTART_MAX: Nanos = 600 * SECOND;
@@ -146,7 +147,7 @@ impl<'a> Reference<'a> {
                 is_last: segment.first.segment == track.steps.last().segment,
             }));
         }
-        votes.sort_by_key(|vote| vote.ahead);
+        votes.order_by_key(|vote| vote.ahead);
         votes
     }
 

@@ -8,6 +8,7 @@ use super::downtime::Downtime;
 use super::election::Election;
 use crate::trace::explain::{Answer, Campaign, IncidentKind, Round, spoken};
 use crate::trace::name::plain;
+use crate::trace::sorting::OrderBy;
 use crate::trace::{Ballot, Fact, Name, Role, printable};
 
 pub(super) fn ballot(ballot: Ballot) -> &'static str {
@@ -134,7 +135,7 @@ fn outcome(code: &str) -> String {
 /// Returns the election's trigger and each candidate's result, the winner first.
 pub(super) fn summary(election: &Election) -> String {
     let mut all: Vec<&Campaign> = election.campaigns.iter().collect();
-    all.sort_by_key(|campaign| &campaign.candidate);
+    all.order_by_key(|campaign| &campaign.candidate);
     let mut results: Vec<String> = Vec::new();
     for own in all.chunk_by(|one, other| one.candidate == other.candidate) {
         let (first, last) = (own[0], own[own.len() - 1]);

@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::election::Election;
 use crate::trace::Name;
 use crate::trace::explain::{Era, Gap, History, Moment, Review, Reviewer, Status, Work, spoken};
+use crate::trace::sorting::OrderBy;
 use crate::trace::time::Band;
 
 /// An election accounts for a gap that extends at most this far beyond it and the former lease.
@@ -81,14 +82,14 @@ pub(super) fn downtimes(history: &History, elections: &mut [Election]) -> Vec<Do
     }
 
     downtimes.extend(history.job_gaps.iter().map(|gap| Downtime::of(gap, &[])));
-    downtimes.sort_by_key(|downtime| downtime.time.from);
+    downtimes.order_by_key(|downtime| downtime.time.from);
     downtimes
 }
 
 /// Diagnoses the most important downtimes, and drops the least. Returns how many it dropped.
 pub(super) fn diagnose(history: &History, downtimes: &mut Vec<Downtime>) -> usize {
     let reviewer = Reviewer::new(history);
-    downtimes.sort_by_key(Downtime::rank);
+    downtimes.order_by_key(Downtime::rank);
     for downtime in downtimes.iter_mut().filter(|one| one.has_own_row).take(REVIEWS_MAX) {
         downtime.is_diagnosed = true;
 
@@ -104,7 +105,7 @@ pub(super) fn diagnose(history: &History, downtimes: &mut Vec<Downtime>) -> usiz
         without_election += usize::from(downtime.leader_changes == 0);
         downtime.leader_changes > 0 || without_election <= LISTED_MAX
     });
-    downtimes.sort_by_key(|downtime| downtime.time.from);
+    downtimes.order_by_key(|downtime| downtime.time.from);
     without_election.saturating_sub(LISTED_MAX)
 }
 

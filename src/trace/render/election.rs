@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use crate::trace::explain::{Campaign, Era, History, Incident, IncidentKind, Round, Status};
+use crate::trace::sorting::OrderBy;
 use crate::trace::time::{Band, length};
 use crate::trace::{Ballot, Fact};
 
@@ -39,7 +40,7 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
 
     // Date a winner by its election: it may have started while the former leader still led.
     let decisive = |campaign: &Campaign| campaign.elected.unwrap_or(campaign.at);
-    campaigns.sort_by_key(decisive);
+    campaigns.order_by_key(decisive);
 
     // Indexes into `all`, which begins with the incidents: the first incident not yet begun, those
     // in progress, and the election of the previous campaign.
@@ -91,7 +92,7 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
     if history.health().status == Status::Stopped {
         all.retain(|election| !election.is_open() || !election.campaigns.is_empty());
     }
-    all.sort_by_key(|election| election.time.from);
+    all.order_by_key(|election| election.time.from);
     all
 }
 
@@ -138,7 +139,7 @@ impl Election {
     /// Returns the rounds in time order, with identical consecutive ones merged and counted.
     pub(super) fn rows(&self) -> Vec<(&Round, usize)> {
         let mut rounds: Vec<&Round> = self.rounds().collect();
-        rounds.sort_by_key(|round| round.at);
+        rounds.order_by_key(|round| round.at);
         let alike = rounds.chunk_by(|one, other| {
             let [ones, others] = [one, other].map(|round| {
                 let answers = round.votes.iter().map(|vote| (&vote.voter, &vote.answer));

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::trace::explain::{Event, History, Work};
+use crate::trace::sorting::OrderBy;
 use crate::trace::time::{Band, nanos};
 use crate::trace::{Fact, Name, Role};
 
@@ -125,7 +126,7 @@ fn is_unproven(history: &History, run: Band) -> bool {
 
 /// Sorts bands, and merges those that touch or overlap.
 pub(super) fn joined(mut bands: Vec<Band>) -> Vec<Band> {
-    bands.sort_by_key(|band| band.from);
+    bands.order_by_key(|band| band.from);
     bands.dedup_by(|next, last| {
         let meets = last.meets(*next);
         *last = if meets { last.with(*next) } else { *last };

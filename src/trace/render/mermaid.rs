@@ -5,6 +5,7 @@ use std::fmt::Write;
 use super::election::Election;
 use super::{GroupChart, describe};
 use crate::trace::explain::{Round, Vote, spoken};
+use crate::trace::sorting::OrderBy;
 use crate::trace::time::{clock, length};
 use crate::trace::{Name, printable};
 
@@ -87,7 +88,7 @@ impl Diagram<'_> {
         }
 
         let mut votes: Vec<&Vote> = round.votes.iter().collect();
-        votes.sort_by_key(|vote| vote.returned.or(vote.handled.map(|(_, answered)| answered)));
+        votes.order_by_key(|vote| vote.returned.or(vote.handled.map(|(_, answered)| answered)));
         for vote in votes {
             let (voter, text) = (self.id(&vote.voter), plain(&describe::answer(&vote.answer).1));
             let took = vote.took().map(|took| format!(", {}", spoken(took))).unwrap_or_default();

@@ -6,6 +6,7 @@ use super::election::Election;
 use super::{GroupChart, describe};
 use crate::trace::Fact;
 use crate::trace::explain::{Answer, Moment};
+use crate::trace::sorting::OrderBy;
 
 /// An arrow between the lanes with the indexes `from` and `to`.
 #[derive(Debug)]
@@ -70,6 +71,6 @@ pub(super) fn messages(group: &GroupChart, election: &Election) -> Vec<Message> 
             add(from, me, sent, Some(at), "say", "");
         }
     }
-    found.sort_by_key(|message| message.sent);
+    found.order_by_key(|message| message.sent);
     found
 }

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 
 use super::svg::{Svg, width};
 use crate::trace::agents::{Edge, Graph};
+use crate::trace::sorting::OrderBy;
 use crate::trace::{Name, printable};
 
 mod layout;
@@ -27,7 +28,7 @@ impl Graph {
 fn network(graph: &Graph) -> String {
     // Keep the nodes that led most often, and then the busiest.
     let mut order: Vec<&Name> = graph.nodes.keys().collect();
-    order.sort_by_key(|name| Reverse((graph.nodes[*name].led, graph.nodes[*name].requests)));
+    order.order_by_key(|name| Reverse((graph.nodes[*name].led, graph.nodes[*name].requests)));
     let left_out = order.len().saturating_sub(NODES_MAX);
     order.truncate(NODES_MAX);
     let numbers: BTreeMap<&Name, usize> = order.iter().copied().zip(0..).collect();

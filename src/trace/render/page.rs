@@ -22,6 +22,7 @@ use super::picture::picture;
 use super::svg::{MARKS, escape};
 use super::{Chart, GroupChart, Part, describe};
 use crate::trace::explain::{Event, Finding, Moment, Review, Reviewer, Round, Vote, phases};
+use crate::trace::sorting::OrderBy;
 use crate::trace::time::{Band, date, nanos};
 use crate::trace::{Fact, printable};
 use tasks::TasksData;
@@ -165,7 +166,7 @@ impl GroupData {
             }
             elections.push(data);
         }
-        arrows.sort_by_key(|message| message.sent);
+        arrows.order_by_key(|message| message.sent);
 
         // If all events fit, the page has full detail throughout. Otherwise it has that only around
         // the detailed elections.
@@ -291,7 +292,7 @@ fn is_noise(event: &Event) -> bool {
 fn selection(group: &GroupChart) -> Vec<(bool, bool)> {
     let mut order: Vec<(usize, &Election)> = group.elections.iter().enumerate().collect();
     let (mut detailed, mut listed) = (vec![(false, false); order.len()], 0);
-    order.sort_by_key(|(at, election)| {
+    order.order_by_key(|(at, election)| {
         // A downtime has its own row in the list unless a single election accounts for it. The
         // elections within one, as in a run of failures, must not crowd out the other rows.
         let is_nested =

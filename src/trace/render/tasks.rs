@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, HashMap};
 use crate::trace::Name;
 use crate::trace::agents::{Act, Kind, Request, requests};
 use crate::trace::explain::{History, Moment};
+use crate::trace::sorting::OrderBy;
 use crate::trace::time::{Band, nanos};
 
 const LISTED_MAX: usize = 300;
@@ -85,9 +86,9 @@ impl Tasks {
         listed.truncate(LISTED_MAX);
 
         let mut agents = Vec::from_iter(worked);
-        agents.sort_by_key(|(_, worked)| Reverse(worked.len()));
+        agents.order_by_key(|(_, worked)| Reverse(worked.len()));
         agents.truncate(AGENTS_MAX);
-        agents.sort_by_key(|(name, _)| name.clone());
+        agents.order_by_key(|(name, _)| name.clone());
         Tasks { agents, open, waits, listed, all }
     }
 

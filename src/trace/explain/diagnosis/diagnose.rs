@@ -21,6 +21,7 @@ use crate::trace::explain::timeline::event::Event;
 use crate::trace::explain::timeline::incident::IncidentKind;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::phases::{ESTABLISHMENT, VOTES_ON_DISK, phases};
+use crate::trace::sorting::OrderBy;
 use crate::trace::{Fact, Name};
 
 #[derive(Debug)]
@@ -123,7 +124,7 @@ impl IncidentContext<'_> {
         let network = self.slow_network().filter(|_| !is_stalling).or_else(|| self.cut(&faulty));
         found.extend(network);
 
-        found.sort_by_key(|finding| (finding.cause == Cause::Unknown, finding.at));
+        found.order_by_key(|finding| (finding.cause == Cause::Unknown, finding.at));
         found
     }
 

@@ -18,6 +18,7 @@ use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::incident::{Incident, IncidentKind};
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::series::STREAK_WITHIN;
+use crate::trace::sorting::OrderBy;
 
 /// A gap of this length is an outage, even if it was planned.
 pub(crate) const OUTAGE_MIN: Duration = Duration::from_secs(1);
@@ -68,7 +69,7 @@ pub(crate) fn episodes(history: &History) -> Vec<Episode<'_>> {
 
     found.append(&mut others);
     found.retain_mut(|episode| episode.rate(history));
-    found.sort_by_key(|episode| episode.from);
+    found.order_by_key(|episode| episode.from);
     found
 }
 

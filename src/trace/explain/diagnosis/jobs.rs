@@ -15,6 +15,7 @@ use crate::trace::explain::timeline::event::Event;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::explain::timeline::work::Work;
+use crate::trace::sorting::OrderBy;
 use crate::trace::{Fact, JobAttempt, Name, Role, SignOfLife};
 
 /// A condition follows its cause only after a commit, so a sign of life may lag by this much.
@@ -151,7 +152,7 @@ impl JobProblems {
     /// Returns the newest text of each condition that holds, by code.
     pub(crate) fn texts(&self) -> BTreeMap<&str, Option<&str>> {
         let mut reports = Vec::from_iter(&self.conditions);
-        reports.sort_by_key(|(_, (reported, _))| *reported);
+        reports.order_by_key(|(_, (reported, _))| *reported);
         reports.into_iter().map(|((code, _), (_, text))| (&**code, text.as_deref())).collect()
     }
 

@@ -24,6 +24,7 @@ use crate::trace::explain::timeline::codes::Problem;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::members::{Maintenance, Members};
 use crate::trace::explain::timeline::moment::Moment;
+use crate::trace::sorting::OrderBy;
 
 /// The most episodes, and the most changes by operators, that are shown around one.
 const NEAR_MAX: usize = 16;
@@ -58,13 +59,13 @@ impl Verdict {
         let mut near =
             Vec::from_iter(episodes.iter().filter(|it| it.from <= until && from <= end(it)));
         near.retain(|it| !matches!(*it.incidents, [only] if only.is_runoff(history)));
-        near.sort_by_key(|it| (Reverse(it.severity), it.distance(episode.from, episode.from)));
+        near.order_by_key(|it| (Reverse(it.severity), it.distance(episode.from, episode.from)));
         near.truncate(NEAR_MAX);
         if until_now {
             near.extend(history.absent.iter().filter_map(|(_, since)| nearest(episodes, *since)));
         }
         // `remove_repeats` keeps the first of equal faults, so put the nearest episodes first.
-        near.sort_by_key(|it| (it.distance(episode.from, episode.from), it.from));
+        near.order_by_key(|it| (it.distance(episode.from, episode.from), it.from));
         near.dedup_by(|one, other| std::ptr::eq(*one, *other));
         near.retain(|it| !std::ptr::eq(*it, episode));
 
@@ -76,7 +77,7 @@ impl Verdict {
         }
         self.join_cuts(&history.members);
         self.remove_repeats();
-        self.others.sort_by_key(|fault| (!own.contains(fault), fault.at));
+        self.others.order_by_key(|fault| (!own.contains(fault), fault.at));
         self.settle_remedies(history, episode);
 
         let incidents = [episode].into_iter().chain(near).flat_map(|it| &it.incidents);

@@ -9,6 +9,7 @@ use crate::trace::explain::timeline::agent_state::AgentState;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::moment::Moment;
 use crate::trace::name::Names;
+use crate::trace::sorting::OrderBy;
 use crate::trace::span::Span;
 
 /// Each state with the interval of its repetitions. `None` withdraws the state.
@@ -96,7 +97,7 @@ impl WorkerStates {
 
 /// The instances of one agent that run, or else the one that ran last.
 fn running(mut instances: Vec<(&Name, WorkerState)>) -> Vec<WorkerState> {
-    instances.sort_by_key(|(_, worker)| (worker.state.is_some(), worker.last));
+    instances.order_by_key(|(_, worker)| (worker.state.is_some(), worker.last));
     let count = instances.iter().filter(|(_, worker)| worker.state.is_some()).count();
     let named = |(instance, worker): (&Name, WorkerState)| match count {
         0 | 1 => worker,

@@ -17,6 +17,7 @@ use crate::trace::explain::timeline::intervals::Outage;
 use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
 use crate::trace::explain::timeline::phases::{FORMER_LEASE, phases};
 use crate::trace::name::plain;
+use crate::trace::sorting::OrderBy;
 use crate::trace::{Fact, Name};
 
 /// Of more failed campaigns than this, the timeline shows the first and a summary.
@@ -106,7 +107,7 @@ impl IncidentContext<'_> {
 
         story.extend(winner.map(|winner| (winner.at, winner.describe())));
         story.extend(self.ending());
-        story[1..].sort_by_key(|(at, _)| *at);
+        story[1..].order_by_key(|(at, _)| *at);
         // A hand-over begins while its leader still leads.
         story[0].0 = story.iter().map(|(at, _)| *at).min().unwrap_or(self.from);
         story

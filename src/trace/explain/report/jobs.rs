@@ -14,6 +14,7 @@ use crate::trace::explain::diagnosis::jobs::{Failure, JobProblems};
 use crate::trace::explain::timeline::codes::{JobOutcome, Problem};
 use crate::trace::explain::timeline::moment::iso;
 use crate::trace::name::plain;
+use crate::trace::sorting::OrderBy;
 use crate::trace::{JobAttempt, Name, printable};
 
 /// The conditions of jobs, each with its remedy.
@@ -79,7 +80,7 @@ impl fmt::Display for JobProblems {
         }
 
         let mut failures = Vec::from_iter(self.failures.values());
-        failures.sort_by_key(|it| Reverse((it.holds(), it.attempt.gave_up, it.at)));
+        failures.order_by_key(|it| Reverse((it.holds(), it.attempt.gave_up, it.at)));
         for Failure { attempt, node, at, runs_given_up, cleared } in failures.iter().take(LINES_MAX)
         {
             write!(f, "\nAt {} on {node}, {attempt}.", at.clock())?;

@@ -16,6 +16,7 @@ use crate::trace::explain::diagnosis::verdict::Verdict;
 use crate::trace::explain::timeline::gaps::Gap;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
+use crate::trace::sorting::OrderBy;
 
 const LINES_MAX: usize = 5;
 /// Only this many of the longest incidents, and the newest, are diagnosed. The rest are counted.
@@ -60,7 +61,7 @@ impl Period {
         self.count = others.len();
 
         let newest = others.last().map(|episode| episode.from);
-        others.sort_by_key(|it| Reverse((it.cost(), it.until.since(it.from))));
+        others.order_by_key(|it| Reverse((it.cost(), it.until.since(it.from))));
         for (at, episode) in others.into_iter().enumerate() {
             if at < DIAGNOSED_MAX || Some(episode.from) == newest {
                 // Omit a start or a planned change that cost neither work nor the leader, as when a

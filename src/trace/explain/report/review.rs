@@ -29,6 +29,7 @@ use crate::trace::explain::timeline::members::{CLOCK_ERROR, Maintenance};
 use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
 use crate::trace::explain::timeline::process::SILENCE_MAX;
 use crate::trace::explain::timeline::work::Work;
+use crate::trace::sorting::OrderBy;
 use crate::trace::{Name, printable};
 
 /// A group's health and a diagnosis of one incident. `Display` prints it as `hustings why` does.
@@ -398,7 +399,7 @@ impl Review {
 
         let also = self.also.iter().map(|other| (other.at, other.diagnosis.summary()));
         let mut also: Vec<_> = also.chain(self.maintenance()).collect();
-        also.sort_by_key(|(at, _)| *at);
+        also.order_by_key(|(at, _)| *at);
         lines.extend(also.iter().map(|(at, what)| format!("Also at {}: {what}.", at.clock())));
         lines.push(explanation.closing(&advice));
 

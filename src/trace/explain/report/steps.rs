@@ -15,6 +15,7 @@ use crate::trace::explain::diagnosis::health::{Health, Status};
 use crate::trace::explain::diagnosis::sign::Sign;
 use crate::trace::explain::diagnosis::surroundings::Surroundings;
 use crate::trace::explain::diagnosis::verdict::Verdict;
+use crate::trace::sorting::OrderBy;
 
 const STEPS_MAX: usize = 3;
 
@@ -27,7 +28,7 @@ pub(crate) fn steps(state: &Health, verdict: &Verdict, around: &Surroundings) ->
         verdict.all().filter(|fault| !fault.is_routine() && fault.signs != [Sign::RecordsEnd]);
     let mut faults = Vec::from_iter(faults);
     // Once a quorum is back, the faults that took its members matter more.
-    faults.sort_by_key(|fault| fault.cause == Cause::NoQuorum && fault.is_past);
+    faults.order_by_key(|fault| fault.cause == Cause::NoQuorum && fault.is_past);
     let mut of_faults = faults.iter().map(|fault| Finding::of(fault).advice);
 
     // Members whose application is down come first: a bad deploy may still be spreading.

@@ -18,6 +18,7 @@ use crate::trace::explain::diagnosis::sign::Sign;
 use crate::trace::explain::diagnosis::stretches::{Blocked, Blocker};
 use crate::trace::explain::diagnosis::verdict::Verdict;
 use crate::trace::explain::timeline::moment::{Moment, iso, spoken};
+use crate::trace::sorting::OrderBy;
 
 /// The most stretches in the JSON. A series of failures has several for each attempt.
 const JSON_MAX: usize = 1000;
@@ -66,9 +67,9 @@ impl Verdict {
             // A quick failover, below `OUTAGE_MIN`, gets no lines: the election's own line covers
             // it.
             totals.retain(|total| blocked >= OUTAGE_MIN && total.lasted >= blocked / 20);
-            totals.sort_by_key(|total| Reverse(total.lasted));
+            totals.order_by_key(|total| Reverse(total.lasted));
             totals.truncate(LINES_MAX);
-            totals.sort_by_key(|total| total.first);
+            totals.order_by_key(|total| total.first);
         }
 
         let line = |total: &Total| {

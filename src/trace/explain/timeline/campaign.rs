@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::codes::Problem;
 use super::event::Event;
 use super::moment::Moment;
+use crate::trace::sorting::OrderBy;
 use crate::trace::{Ballot, Fact, Name};
 
 /// The most rounds searched, in each direction, for the round of a response.
@@ -77,7 +78,7 @@ pub(crate) fn campaigns(events: &[Event]) -> Vec<Campaign> {
     // Requests come first: clocks are not so exact that each answer follows its request.
     events.iter().for_each(|event| _ = all.add_request(event));
     events.iter().for_each(|event| _ = all.add_response(event));
-    all.campaigns.sort_by_key(|campaign| campaign.at);
+    all.campaigns.order_by_key(|campaign| campaign.at);
     all.campaigns
 }
 

@@ -21,6 +21,7 @@ use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
 use super::work::{Stretch, Work};
 use crate::trace::Name;
+use crate::trace::sorting::OrderBy;
 
 /// A time without work. A series of failures is one gap, with the runs between them.
 #[derive(Debug, Clone)]
@@ -125,7 +126,7 @@ fn add_failures(gaps: &mut [Gap], known: Leaderships<'_>, jobs: &[FailingJob]) {
         );
     }
     failures.extend(jobs.iter().filter(|job| !job.is_alone).flat_map(|job| job.failures.clone()));
-    failures.sort_by_key(|(_, run)| run.until);
+    failures.order_by_key(|(_, run)| run.until);
 
     for (era, run) in failures {
         let at = gaps.partition_point(|gap| gap.until < run.until);

@@ -7,6 +7,7 @@ use super::codes::{Problem, Trigger};
 use super::leaderships::Leaderships;
 use super::members::{CLOCK_ERROR, Members};
 use super::moment::Moment;
+use crate::trace::sorting::OrderBy;
 use crate::trace::{Fact, Name, Role};
 
 /// A leader change or a member fault in a group.
@@ -78,7 +79,7 @@ pub(crate) fn find(known: Leaderships<'_>) -> (Vec<Incident>, Vec<(Name, Moment)
     };
     let separate: Vec<Incident> = incidents.into_iter().filter(is_separate).collect();
     found.extend(separate);
-    found.sort_by_key(|incident| incident.from);
+    found.order_by_key(|incident| incident.from);
     (found, absent)
 }
 

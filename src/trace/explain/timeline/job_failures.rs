@@ -17,6 +17,7 @@ use super::leaderships::Leaderships;
 use super::moment::Moment;
 use super::runs::{End, Run};
 use super::series::{PAIR_WITHIN, STREAK_WITHIN};
+use crate::trace::sorting::OrderBy;
 use crate::trace::{Fact, JobAttempt, Name, Role, SignOfLife};
 
 /// The longest delay that is expected before failed work restarts.
@@ -75,7 +76,7 @@ pub(crate) fn failing_jobs(known: Leaderships<'_>) -> Vec<FailingJob> {
     let end = known.span().1;
     let Finder { mut found, open, successes, progress, .. } = finder;
     found.extend(open.into_values().map(|failing| FailingJob { until: end, ..failing }));
-    found.sort_by_key(|failing| failing.from);
+    found.order_by_key(|failing| failing.from);
     mark_lone_failures(&mut found, &successes, &progress);
     found
 }

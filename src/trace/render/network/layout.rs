@@ -1,6 +1,7 @@
 //! Lays out a graph in columns, so that nearly all arrows point right (Sugiyama and others,
 //! *Methods for visual understanding of hierarchical system structures*).
 
+use crate::trace::sorting::OrderBy;
 use std::fmt::Write as _;
 
 const MARGIN: f64 = 20.0;
@@ -99,7 +100,7 @@ impl Layout {
                 let before = &self.places[*at].before;
                 before.iter().map(middle).sum::<f64>() / before.len().max(1) as f64
             };
-            here.sort_by(|one, other| pull(one).total_cmp(&pull(other)));
+            here.order_by(|one, other| pull(one).total_cmp(&pull(other)));
 
             // Leave room on the left for the curves and labels of incoming arrows.
             let labels = self.arrows.iter().filter(|arrow| self.places[arrow.to].column == column);
@@ -137,7 +138,7 @@ impl Layout {
                 let arrow = &self.arrows[*at];
                 middle(&self.places[arrow.over.last().copied().unwrap_or(arrow.from)])
             };
-            here.sort_by(|one, other| source(one).total_cmp(&source(other)));
+            here.order_by(|one, other| source(one).total_cmp(&source(other)));
             let place = self.places[to].clone();
             let top = middle(&place) - PORT * here.len() as f64 / 2.0;
             for (port, at) in here.into_iter().enumerate() {
