@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
@@ -14,11 +14,13 @@ use super::{jaeger, tempo};
 
 const SECOND: u64 = 1_000_000_000;
 const HOUR: u64 = 3600 * SECOND;
+/// In this recording, the clock of b is 2 s ahead, and only its elections show that.
+const SKEWED: &str = "otlp.jsonl.gz";
 /// All but the first are of earlier releases.
 const RECORDINGS: [&str; 7] = [
     "incidents/work_fails.spans.gz",
     "incidents/cut_leader.spans.gz",
-    "otlp.jsonl.gz",
+    SKEWED,
     "agents.jsonl.gz",
     "incidents/pause_follower.spans.gz",
     "incidents/crash_loop.spans.gz",
@@ -54,8 +56,11 @@ fn compare_in_parallel(seeds: Range<u64>) {
 async fn compare_seeds(seeds: impl Iterator<Item = u64>) {
     for seed in seeds {
         let random = &mut StdRng::seed_from_u64(seed);
-        let mut spans = load(RECORDINGS[seed as usize % RECORDINGS.len()]);
-        let resumed = pause(&mut spans, PAUSES[seed as usize % PAUSES.len()], random);
+        let recording = RECORDINGS[seed as usize % RECORDINGS.len()];
+        let mut spans = load(recording);
+        // A pause could move every sign of the skew beyond the minute that a backend is read for it.
+        let length = if recording == SKEWED { 0 } else { PAUSES[seed as usize % PAUSES.len()] };
+        let resumed = pause(&mut spans, length, random);
         if random.random() {
             share_service(&mut spans);
         }
@@ -74,6 +79,38 @@ async fn compare_seeds(seeds: impl Iterator<Item = u64>) {
             assert_same_answers(&file, &backends, &flags, &format!("seed {seed}")).await;
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_election_next_to_the_window_corrects_the_clocks_of_a_backend() {
+    let spans = load(SKEWED);
+    let limits = jaeger::Limits { depth: 1000, is_cassandra: false };
+    let jaeger = format!("http://me:secret@{}", jaeger::serve(spans.clone(), limits).await);
+    let file = write(&spans);
+
+    // By its own clock, b stopped in this window. By the others', it had stopped 2 s before.
+    let end = spans.iter().map(|span| span.end).max().expect("spans");
+    let window = flags([end - SECOND / 10, end]);
+    for source in [&["--jaeger", &jaeger][..], &[file.path().to_str().expect("UTF-8")]] {
+        let (status, out, err) = ask(&[&["terms", &window[0], &window[1]], source].concat()).await;
+        assert_eq!(status, 2, "{source:?}: {out}{err}");
+        assert!(err.contains("clocks are corrected: widen --since"), "{source:?}: {err}");
+    }
+}
+
+/// Each backend returns its traces in an order of its own.
+#[tokio::test]
+async fn corrected_times_do_not_depend_on_the_order_of_the_spans() {
+    let mut spans = load(SKEWED);
+    let mut answers = BTreeSet::new();
+    for seed in 0..12 {
+        spans.shuffle(&mut StdRng::seed_from_u64(seed));
+        let file = write(&spans);
+        let (status, out, err) = ask(&["merge", file.path().to_str().expect("UTF-8")]).await;
+        assert_eq!(status, 0, "{err}");
+        answers.insert(out);
+    }
+    assert_eq!(answers.len(), 1, "{answers:#?}");
 }
 
 /// The failover after three weeks of one leadership, which a backend has by a start before the window.

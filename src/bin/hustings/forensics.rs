@@ -102,23 +102,27 @@ fn read_lean_histories(input: &Input, around: Option<u128>) -> Result<Vec<Histor
         hustings::trace::Fact::HeartbeatGap { .. } => {}
         _ => histories.add(record),
     })?;
-    finish_histories(histories)
+    finish_histories(input, histories)
 }
 
 fn read_full_histories(input: &Input) -> Result<Vec<History>, String> {
     let mut histories = Histories::default();
     input.histories(None, &mut histories, Histories::add)?;
-    finish_histories(histories)
+    finish_histories(input, histories)
 }
 
-fn finish_histories(histories: Histories) -> Result<Vec<History>, String> {
+fn finish_histories(input: &Input, histories: Histories) -> Result<Vec<History>, String> {
     let found = histories.finish();
-    if found.is_empty() {
-        Err("the input has no hustings events with a time: pass the members' journals or spans"
-            .to_owned())
-    } else {
-        Ok(found)
+    if !found.is_empty() {
+        return Ok(found);
     }
+
+    let error = if input.has_window() {
+        "no election event is in this time, once the members' clocks are corrected: widen --since and --until"
+    } else {
+        "the input has no hustings events with a time: pass the members' journals or spans"
+    };
+    Err(error.to_owned())
 }
 
 fn group_name(history: &History) -> String {

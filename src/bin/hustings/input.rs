@@ -201,6 +201,11 @@ impl Input {
         scan.finish(flaws, not_found).map(|()| workers)
     }
 
+    /// Whether `--since` or `--until` was given.
+    pub(crate) fn has_window(&self) -> bool {
+        self.window().is_ok_and(|window| window != Window::default())
+    }
+
     pub(crate) fn until(&self) -> Option<Moment> {
         self.window().ok()?.until
     }

@@ -16,6 +16,7 @@ use super::process::Processes;
 use super::reference::Reference;
 use super::track::{Fix, Track};
 use super::{AGREEMENT, Nanos, SECOND, drift, exchanges, hints};
+use crate::trace::sorting::OrderBy;
 
 struct Meeting {
     quality: Quality,
@@ -50,11 +51,11 @@ pub(super) fn tracks(processes: &Processes) -> Vec<Track> {
     let mut comparisons = exchanges::compare(processes, &tracks);
     comparisons.extend(hints::compare(processes, &tracks, &predecessors));
     let mut reference = Reference::new(processes, &tracks, predecessors);
-    let mut solver = Solver::new(tracks, meetings(comparisons));
+    let mut solver = Solver::new(tracks, meetings(processes, comparisons));
 
     // The first pass over an island assumes that the clock of its first process is right.
     let mut order: Vec<usize> = (0..processes.all.len()).collect();
-    order.sort_by_key(|index| (processes.all[*index].terms, &processes.all[*index].who));
+    order.order_by_key(|index| (processes.all[*index].terms, &processes.all[*index].who));
     let mut islands = Vec::new();
     let mut island_of = vec![0; order.len()];
     for process in order {
@@ -88,18 +89,20 @@ pub(super) fn tracks(processes: &Processes) -> Vec<Track> {
 }
 
 /// Groups comparisons into meetings, keeping the most precise one for each peer.
-fn meetings(mut comparisons: Vec<Comparison>) -> Vec<Meeting> {
+fn meetings(processes: &Processes, mut comparisons: Vec<Comparison>) -> Vec<Meeting> {
+    // The index of a process depends on the order of the input, and the corrections must not.
+    let who = |side: Side| &processes.all[side.process].who;
     let key = |it: &Comparison| {
-        (it.quality, it.error() > AGREEMENT, it.term, it.own.process, it.own.point.segment)
+        (it.quality, it.error() > AGREEMENT, it.term, who(it.own), it.own.point.segment)
     };
-    comparisons.sort_by_key(|it| (key(it), it.own.point.steady));
+    comparisons.order_by_key(|it| (key(it), it.own.point.steady));
     let is_together = |one: &Comparison, next: &Comparison| {
         key(one) == key(next) && next.own.point.steady - one.own.point.steady < SECOND
     };
 
     let mut meetings = Vec::new();
     for together in comparisons.chunk_by_mut(is_together) {
-        together.sort_by_key(Comparison::error);
+        together.order_by_key(|it| (it.error(), who(it.peer)));
         let mut clocks = vec![Clock { side: together[0].own, ahead: 0, error: 0, likely: 0 }];
         for it in &*together {
             if clocks.iter().all(|clock| clock.side.process != it.peer.process) {
@@ -217,7 +220,7 @@ impl Meeting {
         // Corrected time must not drift away with one clock. It returns to the median clock
         // whenever drift can account for the distance.
         let mut order = self.clocks.clone();
-        order.sort_by_key(|clock| clock.likely);
+        order.order_by_key(|clock| clock.likely);
         let middle = &order[(order.len() - 1) / 2..=order.len() / 2];
         let median = middle.iter().min_by_key(|clock| (base + clock.likely).abs())?;
         let slack = AGREEMENT + fix.error + drift(best.side.point.steady - fix.point.steady);

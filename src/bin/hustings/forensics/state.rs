@@ -113,11 +113,15 @@ fn may_lack_agents(history: &History, first: &Snapshot) -> bool {
 
 fn read(arguments: &State) -> Result<Evidence, String> {
     let mut histories = Histories::default();
-    let workers = arguments.asked.input.records_and_workers(&mut histories)?;
+    let input = &arguments.asked.input;
+    let workers = input.records_and_workers(&mut histories)?;
 
     // Input without elections is an error only if it has no workers either.
-    let histories =
-        if workers.end().is_some() { histories.finish() } else { finish_histories(histories)? };
+    let histories = if workers.end().is_some() {
+        histories.finish()
+    } else {
+        finish_histories(input, histories)?
+    };
 
     let newest = histories.iter().map(|history| history.span().1).chain(workers.end()).max();
     let parse = |text: &Option<String>| {

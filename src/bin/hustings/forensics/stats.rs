@@ -73,7 +73,7 @@ fn measure(input: &Input) -> Result<Vec<Stats>, String> {
     let mut histories = Histories::lean();
     let (acts, notes) = input.records_and_acts(&mut histories, Histories::add)?;
     let requests = requests(&acts);
-    let histories = match finish_histories(histories) {
+    let histories = match finish_histories(input, histories) {
         Err(_) if !requests.is_empty() => {
             let requests = Vec::from_iter(&requests);
             let mut stats = Stats::of_requests(&requests);

@@ -2,6 +2,8 @@
 //!
 //! The inputs of a report command are running members, files, and *backends* (Jaeger and Tempo).
 
+use std::time::Duration;
+
 use hustings::trace::{Each, Flaw, Reader, Record, printable};
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -12,6 +14,9 @@ use crate::store::{Range, Store, TraceKind};
 
 /// The number of flaws that get a warning of their own.
 const FLAWS_MAX: usize = 5;
+/// How far a backend is searched beyond each end of the window. Elections show the offsets of the
+/// members' clocks, and a short window may have none, or no span of the skewed member at all.
+const CLOCK_MARGIN: Duration = Duration::from_secs(60);
 const PROGRESS_EVERY: u64 = 50_000;
 const NO_ELECTIONS: &str = "it has no election events; for agent spans use `hustings costs`";
 
@@ -98,7 +103,13 @@ impl<'r> Scan<'r> {
         let caller_applies_range =
             selection.defers_window && trace.is_none() && input.files.is_empty();
         let searched = subjects.iter().try_for_each(|subject| {
-            input.stores.read(*subject, input.range()?, trace, &mut |store, range, answer| {
+            let mut range = input.range()?;
+            if selection.defers_window {
+                range.from = range.from.before(CLOCK_MARGIN);
+                range.until = range.until.after(CLOCK_MARGIN);
+            }
+
+            input.stores.read(*subject, range, trace, &mut |store, range, answer| {
                 // A backend returns whole traces, also beyond the range that it was asked for.
                 reader.read(store, answer, &mut |read| match read {
                     Ok(Record { wall: Some(wall), .. })
