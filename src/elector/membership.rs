@@ -19,7 +19,9 @@ impl Elector {
     /// (dissertation §4). It changes this group only.
     ///
     /// For an existing member, this changes its address, in all groups. The member must answer at
-    /// the new address; otherwise nothing is changed.
+    /// the new address; otherwise nothing is changed. A transport without
+    /// [`call_at`](crate::transport::Transport::call_at) cannot check that, so the result is
+    /// `AlreadyMember`: remove the member, and add it again.
     ///
     /// The gRPC transport passes the address on to all members. Each stores it, and prefers it to
     /// an older address among its [`peers`](super::ElectorBuilder::peers).

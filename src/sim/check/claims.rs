@@ -42,7 +42,6 @@ struct Leadership {
     /// The end of each node's lease grant. Not by disk: a new disk honors the old one's (D2).
     promised: Vec<(NodeId, Time)>,
     was_revoked: bool,
-    was_exclusive: bool,
 }
 
 impl Leadership {
@@ -297,7 +296,6 @@ fn check_guard_stays_invalid(step: &Step<'_>, leadership: &mut Leadership) -> Ch
 
     let exclusive = step.node.lease().is_some_and(|lease| lease.is_exclusive(now));
     hold!(!(leadership.was_revoked && exclusive), "E4", "is exclusive again in {term}");
-    leadership.was_exclusive |= exclusive;
     Ok(())
 }
 
