@@ -1,8 +1,9 @@
 //! Lays out a graph in columns, so that nearly all arrows point right (Sugiyama and others,
 //! *Methods for visual understanding of hierarchical system structures*).
 
-use crate::trace::sorting::OrderBy;
 use std::fmt::Write as _;
+
+use crate::trace::sorting::OrderBy;
 
 const MARGIN: f64 = 20.0;
 const GAP: f64 = 22.0;
