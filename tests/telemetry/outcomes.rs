@@ -161,6 +161,9 @@ pub(crate) async fn the_survivors_know_why_their_leader_handed_over() {
         };
         let ((), (_, next)) = tokio::join!(end, first_to_lead_among(&electors, &others));
         let term = next.fence().term().0;
+
+        // The successor works for a while, or `why` would count the shutdown into the same incident.
+        tokio::time::sleep(Duration::from_secs(2)).await;
         drop(next);
         stop(&electors).await;
 
