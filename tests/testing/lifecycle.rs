@@ -4,6 +4,7 @@ use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use hustings::config::Timing;
 use hustings::elector::{ConditionKind, DrainError, OnStall, WorkFailure, WorkState};
 use hustings::event::Event;
 use hustings::observer::{Notice, Observer, ReportKind};
@@ -56,6 +57,11 @@ fn number(node: &NodeId) -> usize {
 
 fn name(number: usize) -> NodeId {
     NodeId::new(format!("node-{number}")).unwrap()
+}
+
+/// For tests that last many minutes, whose CPU time would mostly go to heartbeats.
+fn with_rare_heartbeats(builder: ElectorBuilder) -> ElectorBuilder {
+    builder.timing(Timing::of(10 * SECOND))
 }
 
 async fn run(lead: Leadership, jobs: Arc<Mutex<Vec<Job>>>) -> Result<(), BoxError> {
@@ -145,7 +151,8 @@ async fn every_member_is_tried_before_any_is_tried_twice() {
 #[tokio::test(start_paused = true)]
 async fn the_healthy_member_is_tried_although_each_failure_is_forgotten_before_the_next() {
     let priority = |at| [200, 150, 100][at];
-    let scenario = Scenario::new(3, move |at, builder| builder.priority(priority(at))).await;
+    let configure = move |at, builder| with_rare_heartbeats(builder).priority(priority(at));
+    let scenario = Scenario::new(3, configure).await;
     scenario.set([0], Job::FailsAfter(Duration::ZERO));
     scenario.set([1], Job::FailsAfter(11 * MINUTE));
     sleep(12 * MINUTE).await;
@@ -243,8 +250,9 @@ async fn hung_work_is_recorded_as_stalled_and_moves_on() {
 
 #[tokio::test(start_paused = true)]
 async fn the_healthy_member_is_tried_although_each_stall_is_forgotten_before_the_next() {
-    let scenario =
-        Scenario::new(3, |_, builder| builder.work_timeout(11 * MINUTE, OnStall::HandOver)).await;
+    let configure =
+        |_, builder| with_rare_heartbeats(builder).work_timeout(11 * MINUTE, OnStall::HandOver);
+    let scenario = Scenario::new(3, configure).await;
     scenario.set(0..2, Job::Hangs);
     sleep(23 * MINUTE).await;
     assert_eq!(scenario.take_starts(), [1, 2]);
@@ -335,7 +343,7 @@ async fn the_only_worker_is_started_again_through_a_witness() {
 
 #[tokio::test(start_paused = true)]
 async fn a_transfer_to_a_member_that_failed_is_refused_for_ten_minutes() {
-    let scenario = Scenario::plain(3).await;
+    let scenario = Scenario::new(3, |_, builder| with_rare_heartbeats(builder)).await;
     scenario.cluster.elector(name(0)).transfer_to(Some(name(2))).await.unwrap();
     sleep(SECOND).await;
     scenario.set([0], Job::FailsAfter(Duration::ZERO));
