@@ -96,14 +96,7 @@ impl Unproven<'_> {
             .filter(|run| run.is_work() && run.end != End::Stopped);
         let wait = attempts.clone().map(|run| wait_of(run)).max().unwrap_or_default();
         self.add_onset(first, wait);
-
-        // Within the series, only the time from a run's first progress to its last is proven.
-        for run in &series[1..] {
-            match run.progress {
-                Some((first, last)) => self.times.extend([(run.from, first), (last, run.until)]),
-                None => self.times.push((run.from, run.until)),
-            }
-        }
+        self.add_silences(&series[1..]);
 
         // For the recovery, ignore the waits of stalled runs: if the next run had stalled too, that
         // would have been recorded.
@@ -123,6 +116,28 @@ impl Unproven<'_> {
             }
             self.times.push((run.from, onset));
         }
+    }
+
+    /// Adds the times before each run's first progress and after its last. `runs` follow a failure,
+    /// and end with one. Jobs are silent between due times, so a silence of theirs that contains
+    /// only clean handovers is left out.
+    fn add_silences(&mut self, runs: &[&Run]) {
+        let mut silence = Vec::new();
+        let mut has_failure = true;
+        for run in runs {
+            if let Some((first, _)) = run.progress {
+                silence.push((run.from, first));
+                if has_failure || self.proof != Proof::Jobs {
+                    self.times.extend(&silence);
+                }
+                silence.clear();
+                has_failure = false;
+            }
+
+            silence.push((last_progress(run), run.until));
+            has_failure |= run.end != End::Stopped;
+        }
+        self.times.extend(silence);
     }
 
     /// The work has recovered once a run reports progress, or outlasts `wait`.
@@ -207,5 +222,21 @@ mod tests {
             let seconds = found.iter().map(|(from, until)| (from.0 / SECOND, until.0 / SECOND));
             assert_eq!(Vec::from_iter(seconds), expected, "{case}");
         }
+    }
+
+    #[test]
+    fn a_clean_deploy_between_two_failures_of_jobs_is_not_unproven() {
+        let runs = [
+            reporting(failed(0, 50), 5, 50),
+            reporting(ran(51, 92), 55, 90),
+            ran(92, 94),
+            reporting(ran(94, 122), 95, 120),
+            failed(122, 125),
+        ];
+
+        let found = unproven(&Vec::from_iter(&runs), Proof::Jobs);
+
+        let seconds = found.iter().map(|(from, until)| (from.0 / SECOND, until.0 / SECOND));
+        assert_eq!(Vec::from_iter(seconds), [(51, 55), (120, 122), (122, 125)]);
     }
 }
