@@ -146,7 +146,11 @@ fn a_time_outside_the_evidence_is_unknown() {
 
 /// The work ran for two minutes, failed on each leader for 844 s, and ran for two more.
 fn thinned_loop(since: Option<&str>, until: Option<&str>) -> Review {
-    let all = records("thinned_loop.journal");
+    window("thinned_loop.journal", since, until)
+}
+
+fn window(sample: &str, since: Option<&str>, until: Option<&str>) -> Review {
+    let all = records(sample);
     let day = Moment(all[0].wall.expect("a time"));
     let parse = |time| Moment::parse(time, day).expect("a time");
 
@@ -219,4 +223,22 @@ fn the_handover_of_a_leader_whose_application_is_down_is_not_planned() {
 fn work_that_ran_between_two_failures_is_absent_only_since_the_second() {
     let (_, review) = whole("bad_release_twice.journal");
     assert!(review.brief().contains("no work is running, since 03:09:55"), "{review}");
+}
+
+/// Both jobs failed until 10:38:40, the last 28 s under one leader.
+#[test]
+fn work_runs_only_since_its_jobs_recovered() {
+    let review = window("jobs_recover_in_place.journal", Some("10:38:22"), Some("10:38:58"));
+    assert!(review.brief().contains("work is running on n3, since 10:38:40"), "{review}");
+}
+
+/// Three attempts failed before the first sign of life in this window.
+#[test]
+fn a_window_that_begins_in_an_outage_has_all_its_failures_and_no_upper_bound() {
+    let review = window("jobs_recover_in_place.journal", Some("10:38:20"), Some("10:38:58"));
+    let gap = &review.to_json()["gap"];
+
+    assert_eq!((&gap["failures"], &gap["max_s"]), (&12.into(), &Value::Null), "{review}");
+    assert!(review.brief().contains("no proven work for 20.0"), "{review}");
+    assert!(!review.brief().contains("no leader"), "{review}");
 }

@@ -10,7 +10,7 @@ use crate::trace::Name;
 use crate::trace::explain::timeline::gaps::Gap;
 use crate::trace::explain::timeline::history::History;
 use crate::trace::explain::timeline::moment::Moment;
-use crate::trace::explain::timeline::runs::End;
+use crate::trace::explain::timeline::runs::{End, Run};
 use crate::trace::explain::timeline::work::Work;
 
 /// Work that takes longer to stop needs a look.
@@ -62,6 +62,9 @@ impl WorkStatus {
             (Some(gap), _) if history.is_failing(gap) => {
                 (WorkState::Failing, Some((gap.from, true)))
             }
+            (Some(gap), Some(run)) if has_recovered_within(gap, run) => {
+                (WorkState::Running, Some((gap.until, true)))
+            }
             (_, Some(run)) => (WorkState::Running, Some((run.from, run.has_start))),
             (Some(gap), None) if gap.after.is_none() && is_shown(history, gap) => {
                 (WorkState::Absent, Some(absent_since(history, gap)))
@@ -105,6 +108,12 @@ impl WorkStatus {
     pub(crate) fn needs_action(&self) -> bool {
         matches!(self.state, WorkState::Failing | WorkState::Absent) || self.is_slow_to_stop()
     }
+}
+
+/// Whether all jobs failed, and then worked again, during this one run of their scheduler.
+fn has_recovered_within(gap: &Gap, run: &Run) -> bool {
+    let is_within = |(_, failed): &(usize, Run)| failed.job.is_some() && failed.until > run.from;
+    gap.job.is_none() && gap.after.is_some() && gap.failures.last().is_some_and(is_within)
 }
 
 /// Whether the records prove that no work ran. A gap can also come from missing records: its proven

@@ -107,7 +107,11 @@ impl Gap {
         }
 
         let (least, most) = (spoken(self.at_least), spoken(self.at_most));
+        let begins_amid_failures = self.before.is_none() && !self.failures.is_empty();
         let mut text = match self.after {
+            _ if begins_amid_failures && self.at_least.as_secs() == 0 => {
+                format!("no proven work for {most}")
+            }
             after
                 if after == Some(Work::Unrecorded)
                     || self.before.is_none()

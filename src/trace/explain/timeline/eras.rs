@@ -209,12 +209,15 @@ struct EraBuilders<'h> {
     led: BTreeMap<&'h Name, u64>,
     /// The terms in which a granted vote is recorded.
     voted: BTreeSet<u64>,
+    /// The first failed attempt of a job, if it precedes every sign of a leader. It shows no leader
+    /// by itself, because a deposed one may report it in its successor's term.
+    early_failure: Option<&'h Event>,
 }
 
 /// Returns the eras in the order of their terms.
 pub(crate) fn reconstruct(events: &[Event], members: &Members) -> Vec<Era> {
     let (by_term, present, led, voted) = Default::default();
-    let mut builders = EraBuilders { members, by_term, present, led, voted };
+    let mut builders = EraBuilders { members, by_term, present, led, voted, early_failure: None };
     events.iter().for_each(|event| builders.apply(event));
 
     // Finish the newest first, since an era's successor bounds its end.
@@ -277,6 +280,12 @@ impl<'h> EraBuilders<'h> {
                 if self.by_term.is_empty() =>
             {
                 Some(me)
+            }
+            Fact::JobAttempt(attempt) if self.by_term.is_empty() => {
+                if End::of_failed(attempt).is_some() {
+                    self.early_failure.get_or_insert(event);
+                }
+                None
             }
             Fact::LeaderKnown { leader } => Some(leader),
             Fact::Alive(sign) if sign.role == Role::Leader => Some(me),
@@ -349,6 +358,12 @@ impl<'h> EraBuilders<'h> {
     }
 
     fn builder(&mut self, term: u64, leader: &Name, since: Moment) -> &mut EraBuilder<'h> {
+        let since = match self.early_failure {
+            Some(failure) if failure.node() == leader && failure.record.term == Some(term) => {
+                since.min(failure.at)
+            }
+            _ => since,
+        };
         self.by_term.entry(term).or_insert_with(|| EraBuilder {
             era: Era::new(term, leader, since),
             own: since,
