@@ -43,6 +43,7 @@ async fn a_foreign_value_fails_status_until_cleared_and_a_run_that_gave_up_does_
     until("the work runs again", || elector.leadership().is_some()).await;
     let (exit, out, _) = ask(&["status", &address]).await;
     assert_eq!(exit, 0, "{out}");
-    assert!(out.lines().next().unwrap().ends_with("; job report gave up"), "{out}");
+    let problems = "; all jobs failed their last attempt; job report gave up";
+    assert!(out.lines().next().unwrap().ends_with(problems), "{out}");
     assert!(out.contains("next due") && out.contains("database") && !out.contains('\x1b'), "{out}");
 }

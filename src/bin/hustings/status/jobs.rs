@@ -20,17 +20,33 @@ const HEADER: [&str; 9] = [
 /// Returns the suffix for the group's summary line. It names the problems of jobs, which do not
 /// affect the exit status.
 pub(super) fn headline(leader: &Status) -> String {
+    let mut words = String::new();
+    if all_jobs_failed(leader) {
+        words += "; all jobs failed their last attempt";
+    }
+
     let gave_up: Vec<_> =
         leader.jobs.iter().filter(|job| job.declared && job.gave_up.is_some()).collect();
-    let mut words = match gave_up[..] {
-        [] => String::new(),
-        [job] => format!("; job {} gave up", printable(&job.name)),
-        _ => format!("; {} jobs gave up", gave_up.len()),
-    };
+    match gave_up[..] {
+        [] => {}
+        [job] => words += &format!("; job {} gave up", printable(&job.name)),
+        _ => words += &format!("; {} jobs gave up", gave_up.len()),
+    }
+
     if super::has_condition(leader, "job_clock") {
         words += "; a job ran for a future time";
     }
     words
+}
+
+/// Whether the work runs, but only to retry its jobs, as in an outage of their database. A
+/// continuous job that runs again may have recovered.
+fn all_jobs_failed(leader: &Status) -> bool {
+    let has_failed = |job: &JobStatus| {
+        job.failures > 0 && (job.next_due.is_some() || job.outcome.as_deref() != Some("running"))
+    };
+    let mut declared = leader.jobs.iter().filter(|job| job.declared).peekable();
+    leader.working == "yes" && declared.peek().is_some() && declared.all(has_failed)
 }
 
 /// Whether the group's work consists of scheduled jobs, none of which failed in two runs in a row.
