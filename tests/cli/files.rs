@@ -322,3 +322,13 @@ fn the_help_lists_only_backend_flags_under_their_heading() {
         assert_eq!(flags, ["--jaeger", "--tempo", "--header"], "{command}");
     }
 }
+
+#[test]
+fn state_says_when_its_time_is_outside_the_evidence() {
+    let journal = samples::path("incidents/jobs_recover_in_place.journal.gz");
+    for (time, is_outside) in [("02:30:00", true), ("10:38:30", false), ("23:00:00", true)] {
+        let at = format!("2026-12-29T{time}Z");
+        let (_, out, err) = run(&["state", "--at", &at, &journal.to_string_lossy()]);
+        assert_eq!(out.contains("the evidence covers only"), is_outside, "{out}{err}");
+    }
+}

@@ -96,6 +96,11 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
         }
 
         impasses.iter().try_for_each(|impasse| writeln!(out, "  {impasse}"))?;
+        if let Some((begin, _)) = history.map(History::span)
+            && [Some(at), diff].iter().flatten().any(|time| !(begin..=end).contains(time))
+        {
+            writeln!(out, "Note: the evidence covers only {begin} to {end} UTC.")?;
+        }
         if history.is_some_and(|history| may_lack_agents(history, &first)) {
             writeln!(out, "Note: {NO_AGENT_STATES}")?;
         }
