@@ -242,3 +242,10 @@ fn a_window_that_begins_in_an_outage_has_all_its_failures_and_no_upper_bound() {
     assert!(review.brief().contains("no proven work for 20.0"), "{review}");
     assert!(!review.brief().contains("no leader"), "{review}");
 }
+
+/// The window begins with a failed attempt, which then ends the work.
+#[test]
+fn the_first_failure_in_a_window_is_counted_once() {
+    let review = window("bad_release_twice.journal", Some("03:10:24.3"), Some("03:10:24.35"));
+    assert_eq!(review.to_json()["gap"]["failures"], 1, "{review}");
+}

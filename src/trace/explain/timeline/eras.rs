@@ -209,15 +209,16 @@ struct EraBuilders<'h> {
     led: BTreeMap<&'h Name, u64>,
     /// The terms in which a granted vote is recorded.
     voted: BTreeSet<u64>,
-    /// The first failed attempt of a job, if it precedes every sign of a leader. It shows no leader
-    /// by itself, because a deposed one may report it in its successor's term.
-    early_failure: Option<&'h Event>,
+    /// The failed attempts of jobs that precede every sign of a leader. They show no leader by
+    /// themselves, because a deposed one may report them in its successor's term.
+    early_failures: Vec<&'h Event>,
 }
 
 /// Returns the eras in the order of their terms.
 pub(crate) fn reconstruct(events: &[Event], members: &Members) -> Vec<Era> {
     let (by_term, present, led, voted) = Default::default();
-    let mut builders = EraBuilders { members, by_term, present, led, voted, early_failure: None };
+    let mut builders =
+        EraBuilders { members, by_term, present, led, voted, early_failures: Vec::new() };
     events.iter().for_each(|event| builders.apply(event));
 
     // Finish the newest first, since an era's successor bounds its end.
@@ -283,7 +284,7 @@ impl<'h> EraBuilders<'h> {
             }
             Fact::JobAttempt(attempt) if self.by_term.is_empty() => {
                 if End::of_failed(attempt).is_some() {
-                    self.early_failure.get_or_insert(event);
+                    self.early_failures.push(event);
                 }
                 None
             }
@@ -358,17 +359,16 @@ impl<'h> EraBuilders<'h> {
     }
 
     fn builder(&mut self, term: u64, leader: &Name, since: Moment) -> &mut EraBuilder<'h> {
-        let since = match self.early_failure {
-            Some(failure) if failure.node() == leader && failure.record.term == Some(term) => {
-                since.min(failure.at)
+        self.by_term.entry(term).or_insert_with(|| {
+            let mut failures = std::mem::take(&mut self.early_failures);
+            failures.retain(|event| event.node() == leader && event.record.term == Some(term));
+
+            let since = failures.first().map_or(since, |first| since.min(first.at));
+            let mut era = Era::new(term, leader, since);
+            for failure in failures {
+                era.runs.apply(since, failure.at, &failure.record.fact);
             }
-            _ => since,
-        };
-        self.by_term.entry(term).or_insert_with(|| EraBuilder {
-            era: Era::new(term, leader, since),
-            own: since,
-            heard: BTreeMap::new(),
-            lost: BTreeMap::new(),
+            EraBuilder { era, own: since, heard: BTreeMap::new(), lost: BTreeMap::new() }
         })
     }
 
