@@ -47,7 +47,11 @@ def test_waiting_workers_that_crash_fail_the_probe_and_recycled_ones_do_not(lab)
     wait_until(lambda: "command_failing" in conditions(member), "it is a crash loop")
 
 
-@pytest.mark.parametrize(("report", "status"), [(REPORT, 0), (REPORT | {"error": "bug"}, 1)])
+@pytest.mark.parametrize(
+    ("report", "status"),
+    [(REPORT | {"returns": True}, 0), (REPORT | {"error": "bug"}, 1), (REPORT, 1)],
+    ids=["succeeds", "fails", "hangs"],
+)
 def test_the_trial_of_the_manual_notices_one_broken_job(lab, report, status):
     member = lab.member(LONG_LEASE)
     lab.driver([*COMMANDS["python"], json.dumps([report, RELAY])], member.socket)

@@ -32,11 +32,12 @@ def obey(lead):
             send("done", value=lead.stopping)
 
 
-def job_of(name, error=None, **options):
+def job_of(name, error=None, returns=False, **options):
     def in_thread(lead):
         if error:
             raise RuntimeError(error)
-        obey(lead)
+        if not returns:
+            obey(lead)
 
     async def in_task(lead):
         # The test decides when the attempt ends, also after it was cancelled.
