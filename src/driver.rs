@@ -110,6 +110,8 @@ pub(crate) struct Setup {
     /// Derives the addresses of nodes that may join by themselves.
     pub(crate) rule: Option<AddressRule>,
     pub(crate) is_witness: bool,
+    /// Campaign at the first evidence of the leader's crash, whatever work waits.
+    pub(crate) early_election: bool,
     pub(crate) failback: Option<Failback>,
     pub(crate) clock: Clock,
     /// Run as a task of the caller's runtime, and not on a thread of its own.

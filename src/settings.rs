@@ -111,6 +111,8 @@ pub struct Settings {
     pub fence_floor: Option<u64>,
     /// Treats a refused connection as proof that the leader is dead.
     pub trust_connection_refused: bool,
+    /// Campaigns as soon as the leader refuses connections, without waiting out the tolerance.
+    pub early_election: bool,
     /// The file to which every event is appended.
     pub journal: Option<PathBuf>,
     /// The size limit of the journal. Zero turns off the default journal of `hustings run`.

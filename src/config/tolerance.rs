@@ -63,11 +63,23 @@ impl Timing {
         }
     }
 
+    /// Whether this timing has the timeouts of [`Timing::tolerating`]: the shortest is longer than
+    /// by default, and their range is not.
+    pub(crate) fn is_from_tolerance(&self) -> bool {
+        let range = self.election_timeout_max.saturating_sub(self.promise);
+        self.promise > ROUND_TIMEOUT_MIN && range == ROUND_TIMEOUT_MIN
+    }
+
+    /// Returns how long the leader's work goes on after the last heartbeat that was answered.
+    pub(crate) fn usable_lease(&self) -> Duration {
+        self.lease_of(self.promise).saturating_sub(self.margin() * 2)
+    }
+
     /// Returns the longest pause that the lease survives, if the pause begins just before a
     /// heartbeat and the leader's clock runs fast.
     pub(crate) fn tolerated_pause(&self) -> Duration {
-        let usable = self.lease_of(self.promise).saturating_sub(self.margin() * 2);
-        let usable = scaled(usable, MILLION, MILLION + u64::from(self.drift_ppm), false);
+        let usable =
+            scaled(self.usable_lease(), MILLION, MILLION + u64::from(self.drift_ppm), false);
         whole_millis(usable.saturating_sub(self.renewal_time()))
     }
 
@@ -132,6 +144,7 @@ mod tests {
         for pause in pauses {
             let timing = Timing::tolerating(pause).expect("in range");
             timing.check_tolerance(pause, None).expect("its own timing");
+            assert!(timing.is_from_tolerance());
             assert!(timing.tolerated_pause() >= pause + ms(120), "{pause:?}: {timing:?}");
             assert_eq!((timing.round_timeout(), timing.succession_slot), (ms(150), ms(15)));
         }
@@ -156,6 +169,7 @@ mod tests {
     fn the_round_timeout_of_scaled_defaults_is_the_election_timeout() {
         for timing in [5, 50, 500, 600_000].map(ms).map(Timing::of) {
             assert_eq!(timing.round_timeout(), timing.election_timeout_min);
+            assert!(!timing.is_from_tolerance());
         }
     }
 }

@@ -82,6 +82,7 @@ pub(super) struct GroupSetup {
     pub(super) addresses: Arc<BTreeMap<NodeId, Arc<str>>>,
     pub(super) advertised: Option<Arc<str>>,
     pub(super) is_witness: bool,
+    pub(super) early_election: bool,
     pub(super) failback: Option<Failback>,
     pub(super) sample_every: u64,
     pub(super) drain_limit: Duration,
@@ -131,6 +132,8 @@ pub(super) struct Group {
     /// The lease of the current leadership, shared with its guards.
     lease: Option<Arc<LeaseCell>>,
     work: Option<Work>,
+    /// See [`Group::wants_early_election`].
+    early_election: bool,
     drain_limit: Duration,
     clock: Clock,
     /// A shutdown has begun.
@@ -188,6 +191,7 @@ impl Group {
             published_members: None,
             lease: None,
             work: None,
+            early_election: setup.early_election,
             drain_limit: setup.drain_limit,
             clock: setup.clock.clone(),
             is_leaving: false,

@@ -99,6 +99,10 @@ impl GroupMut<'_> {
         self.update_consent(now);
 
         let GroupMut { group, io } = self;
+        if matches!(input, Input::PeerLost { .. }) || group.node.suspects_leader() {
+            group.node.set_early_election(group.wants_early_election());
+        }
+
         // The text that the leader's application advertises, if this input carries it.
         let announcement = Advertisement::announced_in(&input);
         // After a pause of its process, a follower first listens for the next heartbeat. A tick

@@ -46,6 +46,7 @@ async fn start(
         addresses: std::collections::BTreeMap::new(),
         rule: None,
         is_witness: false,
+        early_election: true,
         failback: None,
         drain_limit: Duration::from_secs(1),
         sample_every: 100,

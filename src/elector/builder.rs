@@ -56,6 +56,7 @@ pub struct ElectorBuilder {
     remove_after: Duration,
     timing: Option<Timing>,
     tolerance: Option<Duration>,
+    early_election: bool,
     /// The timing without a tolerance is deliberate, and needs no warning.
     accepts_default_timing: bool,
     priority: u8,
@@ -134,6 +135,7 @@ impl ElectorBuilder {
             remove_after: REMOVE_AFTER,
             timing: None,
             tolerance: None,
+            early_election: false,
             accepts_default_timing: false,
             priority: 100,
             fastest_heartbeat: None,

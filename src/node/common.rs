@@ -54,6 +54,8 @@ pub(super) struct Common {
     pub(super) vote_write: Option<VoteWrite>,
     /// Evidence of a crash, which permits a vote before the lease grant has ended (E2).
     pub(super) evidence: Option<CrashEvidence>,
+    /// Whether that evidence starts a campaign at once.
+    pub(super) early_election: bool,
     /// The leader that this node follows, or itself. Every event carries it, and the role.
     pub(super) leader: Option<NodeId>,
     pub(super) role: Role,
@@ -178,6 +180,7 @@ impl Common {
             voted_instance: None,
             vote_write: None,
             evidence: None,
+            early_election: true,
             leader: None,
             role: Role::Follower,
             leader_hint: None,

@@ -4,6 +4,9 @@
 //! grant (`promise`) to that leader has expired. The grant itself stays: the vote reports what is
 //! left of it, and the new leader waits that long before it holds a lease. Only a *refused*
 //! reconnect with `trust_connection_refused` ends the grant.
+//!
+//! A proxy that restarts gives the same evidence as a crash. So a node can be set to wait for a
+//! heartbeat before it campaigns. That does not change how it votes.
 
 use super::Node;
 use super::common::{Common, CrashEvidence};
@@ -12,14 +15,27 @@ use crate::event::EventKind;
 use crate::types::NodeId;
 
 impl Node {
+    /// Sets whether this node campaigns as soon as it has evidence, which is the default. Otherwise
+    /// it waits for as long as the leader's work could go on. This also applies to a wait that has
+    /// begun.
+    pub(crate) fn set_early_election(&mut self, is_early: bool) {
+        self.common.early_election = is_early;
+    }
+
+    /// Whether this node still follows a leader that appears to have crashed.
+    pub(crate) fn suspects_leader(&self) -> bool {
+        matches!(&self.role, Role::Follower(follower) if follower.suspects_leader(&self.common))
+    }
+
     /// Handles a failed reconnect. `refused`: the peer's host answered that nothing listens. With
-    /// new evidence, a follower gives up its leader without waiting for the election timeout.
+    /// new evidence, a follower gives up its leader before the election timeout.
     pub(super) fn receive_peer_lost(&mut self, peer: &NodeId, refused: bool) {
         if !self.common.record_crash_evidence(peer, refused) {
             return;
         }
         if let Role::Follower(follower) = &mut self.role
             && self.common.leader.as_ref() == Some(peer)
+            && self.common.early_election
         {
             follower.lose_connection(&mut self.common);
         }

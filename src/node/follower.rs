@@ -89,8 +89,31 @@ impl Follower {
 
     /// The election deadline, delayed if this node is unwilling to lead. A node that cannot
     /// campaign still forgets its silent leader at that time (V6).
-    pub(super) fn campaigns_at(&self, common: &Common) -> Time {
+    fn campaigns_at(&self, common: &Common) -> Time {
         self.campaign_at + common.unwilling_delay()
+    }
+
+    pub(super) fn deadline(&self, common: &Common) -> Time {
+        self.campaigns_at(common).min(self.acts_on_evidence_at(common))
+    }
+
+    /// Whether there is evidence of the leader's crash, and no heartbeat has arrived since.
+    pub(super) fn suspects_leader(&self, common: &Common) -> bool {
+        let Some(evidence) = &common.evidence else { return false };
+        self.follows(common, &evidence.leader, evidence.term)
+    }
+
+    /// When a suspected leader counts as crashed. Its work has stopped by then even if it is alive,
+    /// and the election still fits into the rest of the lease grant.
+    fn acts_on_evidence_at(&self, common: &Common) -> Time {
+        if !self.suspects_leader(common) {
+            return Time::NEVER;
+        }
+
+        match &self.leader {
+            Some(leader) if !common.early_election => leader.contact + common.timing.usable_lease(),
+            _ => common.now,
+        }
     }
 
     pub(super) fn cancel_campaign(&mut self) {
@@ -116,6 +139,10 @@ impl Follower {
     }
 
     pub(super) fn tick(&mut self, common: &mut Common) -> Next {
+        if common.now >= self.acts_on_evidence_at(common) {
+            self.lose_connection(common);
+        }
+
         let due = self.campaigns_at(common);
         if common.now < due {
             return Next::Stay;
@@ -147,6 +174,10 @@ impl Follower {
     }
 
     pub(super) fn forget_leader(&mut self, common: &mut Common, cause: LossOfLeader) {
+        // Another node may act on the same crash first.
+        let has_crashed = cause == LossOfLeader::HigherTerm && self.suspects_leader(common);
+        let cause = if has_crashed { LossOfLeader::ConnectionLost } else { cause };
+
         let Some(Following { instance, term, contact, rank, .. }) = self.leader.take() else {
             return;
         };

@@ -35,7 +35,7 @@ impl Role {
 
     pub(super) fn deadline(&self, common: &Common) -> Time {
         match self {
-            Role::Follower(follower) => follower.campaigns_at(common),
+            Role::Follower(follower) => follower.deadline(common),
             Role::PreCandidate(pre_candidate) => pre_candidate.deadline(),
             Role::Candidate(candidate) => candidate.deadline(),
             Role::Leader(leader) => leader.deadline(common),

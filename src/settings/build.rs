@@ -155,6 +155,9 @@ impl Settings {
         if self.witness {
             builder = builder.witness();
         }
+        if self.early_election {
+            builder = builder.early_election();
+        }
         if self.trust_connection_refused {
             builder = builder.trust_connection_refused();
         }

@@ -30,6 +30,7 @@ const EXCLUSIVE: &[(&str, &str, &str)] = &[
     ("join", "single", SINGLE_REASON),
     ("priority", "single", SINGLE_REASON),
     ("failback_after", "single", SINGLE_REASON),
+    ("early_election", "single", SINGLE_REASON),
     ("trust_connection_refused", "single", SINGLE_REASON),
     ("witness", "single", "no member would run the work"),
     ("peers", "statefulset.service", "each lists the members"),

@@ -79,6 +79,7 @@ static KEYS: &[Key] = keys! {
     failback_after: "1m", "never", "Hand leadership back to the highest priority after this stable period";
     advertise: "http://planner-0:8080", "none", "What the others learn while this member leads, such as its URL";
     fence_floor: "1000", "0", "The fences of a new cluster start above this number";
+    early_election: "true", "false", "Campaign as soon as the leader refuses connections; a proxy's restart then stops the work";
     trust_connection_refused: "true", "false", "Treat a refused connection as a dead leader; unsafe behind a proxy or firewall";
     journal: "journal.jsonl", "DATA/hustings.journal in hustings run, else none", "Append every event to this file as a JSON line";
     journal_bytes_max as BytesOrOff: "134217728", "16777216 for the default journal, else 134217728", "The size limit of all files of the journal together, or off for no journal";

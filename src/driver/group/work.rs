@@ -134,6 +134,15 @@ impl Group {
         self.work.is_some() || self.waiters.iter().any(Waiter::wants_leadership)
     }
 
+    /// Whether to campaign at the first evidence of the leader's crash, which may be a proxy's
+    /// restart. Only work that starts at election gains by that: any other waits out the lease.
+    pub(in crate::driver) fn wants_early_election(&self) -> bool {
+        let starts_at_election = self.waiters.iter().any(|waiter| {
+            matches!(waiter, Waiter::Lead { when: StartWhen::Elected, .. }) && !waiter.is_gone()
+        });
+        self.early_election || (starts_at_election && self.maintenance.standby().is_none())
+    }
+
     /// Ends the work of `term`. Returns whether there was any, so that the core must be informed.
     pub(in crate::driver) fn end_work(&mut self, term: Term) -> bool {
         self.work.take_if(|work| work.lease.term == term).is_some()

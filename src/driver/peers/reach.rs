@@ -155,9 +155,11 @@ impl Peers {
         let mut reports = Vec::new();
         for peer in &mut self.rows {
             if let (Some(leader), Some(reach)) = (&self.leader, &mut peer.reach) {
-                // A follower does not call its peers, so it cannot lose them.
+                // A follower does not call its peers, so it cannot lose them. But it reports a
+                // leader that rejects its connections, which dates a crash.
+                let is_suspected = *leader == peer.node && node.suspects_leader();
                 reach.unanswered_since = None;
-                reach.failure = None;
+                reach.failure = is_suspected.then_some((PeerCause::Refused, now));
                 reach.lost = None;
                 if *leader != peer.node {
                     if reach.reported.is_some() {

@@ -77,6 +77,7 @@ impl Driver {
             addresses: Arc::new(driver.io.addresses.all()),
             advertised: setup.advertised,
             is_witness: setup.is_witness,
+            early_election: setup.early_election,
             failback: setup.failback,
             sample_every: setup.sample_every,
             drain_limit: setup.drain_limit,

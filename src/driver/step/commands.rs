@@ -120,6 +120,10 @@ impl GroupMut<'_> {
 
         self.group.wait(waiter);
         self.drive_willingness()?;
+        // Work that starts at election ends the wait for a leader that appears to have crashed.
+        if self.group.node.suspects_leader() {
+            self.step(Input::Tick)?;
+        }
         self.drive_work()
     }
 

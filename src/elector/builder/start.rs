@@ -168,6 +168,7 @@ impl ElectorBuilder {
         advertised: Option<String>,
     ) -> Setup {
         Setup {
+            early_election: self.elects_early(&configs[0].timing),
             configs,
             storage,
             transport,

@@ -52,11 +52,12 @@ impl ElectorBuilder {
     /// readiness and the limits for a stalled disk tolerate the same pause. `longest` is added to
     /// [`work_timeout`](Self::work_timeout) and [`remove_after`](Self::remove_after).
     ///
-    /// A handover, and the election after a process crashes, still take milliseconds. After a
-    /// crash, however, the new leader's work waits for the old lease to end, which takes 2.6 s for
-    /// a tolerance of 2 s. Work that sends a fencing token with every write can skip that wait with
-    /// [`start_when`](Self::start_when). A leader whose host is lost looks paused, and is replaced
-    /// only after those 2.6 s.
+    /// Refused connections count as a pause too, so the work survives the restart of a proxy.
+    ///
+    /// A handover still takes milliseconds. After a crash or the loss of a host, work resumes when
+    /// the old lease has ended, which takes 2.6 s for a tolerance of 2 s. Work that sends a fencing
+    /// token with every write can skip that wait after a crash with
+    /// [`start_when`](Self::start_when), which implies [`early_election`](Self::early_election).
     ///
     /// The start fails if `longest` is below [`TOLERANCE_MIN`](crate::config::TOLERANCE_MIN) or
     /// above [`TOLERANCE_MAX`](crate::config::TOLERANCE_MAX). If you also set a
@@ -65,6 +66,24 @@ impl ElectorBuilder {
     pub fn tolerate_pauses(mut self, longest: Duration) -> Self {
         self.tolerance = Some(longest);
         self
+    }
+
+    /// Campaigns as soon as the leader's connection closes and a new one is refused, instead of
+    /// waiting out [`tolerate_pauses`](Self::tolerate_pauses). The members then know a crashed
+    /// leader's successor within milliseconds, but **the restart of a proxy stops the work**.
+    /// Exclusive work still waits for the old lease, and gains only with slow disks or links.
+    ///
+    /// A member always does this without a tolerance, with
+    /// [`trust_connection_refused`](Self::trust_connection_refused), and while work waits on it that
+    /// [starts at election](Self::start_when).
+    pub fn early_election(mut self) -> Self {
+        self.early_election = true;
+        self
+    }
+
+    pub(super) fn elects_early(&self, timing: &Timing) -> bool {
+        let has_tolerance = self.tolerance.is_some() || timing.is_from_tolerance();
+        self.early_election || self.trust_connection_refused || !has_tolerance
     }
 
     /// Marks the default timing as chosen, without fixing its heartbeat interval as `timing` does.

@@ -28,6 +28,8 @@ pub(super) struct Fold {
     started: Option<Time>,
     /// The total time without a known leader. `observed.rs` reads it at each export.
     leaderless: Arc<Stopwatch>,
+    /// When this node last found evidence of its leader's crash.
+    evidence_at: Option<Time>,
     /// On a leader: the start of the downtime, until work starts.
     workless_since: Option<Time>,
     /// Finds the start of the downtime, also on a node that never heard the old leader.
@@ -94,7 +96,13 @@ impl Fold {
                 self.leaderless.start(event.at);
                 self.downtime.start_node(event.at, *record);
             }
-            EventKind::LeaderLost { last_contact, .. } => self.leaderless.start(*last_contact),
+            EventKind::EvidenceFound { .. } => self.evidence_at = Some(event.at),
+            EventKind::LeaderLost { last_contact, .. } => {
+                // The wait after a crash costs no work, and must not use up an alert's budget.
+                let evidence_at = self.evidence_at.take().filter(|at| at >= last_contact);
+                let tolerated = evidence_at.map(|at| event.at.since(at)).unwrap_or_default();
+                self.leaderless.start(*last_contact + tolerated);
+            }
             EventKind::LeaderChanged { .. } | EventKind::Stopped { .. } => {
                 self.leaderless.stop(event.at);
             }

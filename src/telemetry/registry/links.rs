@@ -23,7 +23,8 @@ pub const LINKS: &[Link] = &[
         mirror: "raft.link.triggered_by",
         attributes: &[],
         when: "from an election or a handover to its trigger: a handover request, the \
-               application's calling span, or the transition in which the leader was lost",
+               application's calling span, or the transition in which the leader was lost or \
+               appeared to crash",
     },
     Link {
         name: "elected_by",

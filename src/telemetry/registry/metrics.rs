@@ -69,7 +69,8 @@ pub const METRICS: &[Metric] = {
             Counter,
             "s",
             &[],
-            "total time without a leader since startup; grows during an outage",
+            "total time without a leader since startup, except while `tolerate_pauses` defers the \
+             election after a crash; grows during an outage",
         ),
         metric(
             "raft.workless.duration",

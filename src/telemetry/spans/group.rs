@@ -54,6 +54,8 @@ pub(super) struct Group {
     omitted: routine::Omitted,
     /// The span in which the leader was lost, until this node campaigns.
     lost_in: TraceContext,
+    /// The time and the span of the last evidence of the leader's crash.
+    evidence: Option<(Time, TraceContext)>,
     /// Whether the election in progress began while the group was [dormant].
     skips_election: bool,
     /// The time of the last sweep. `newest` is the time of the newest event.
@@ -82,6 +84,7 @@ impl Group {
             command: Command::default(),
             omitted: routine::Omitted::default(),
             lost_in: TraceContext::NONE,
+            evidence: None,
             skips_election: false,
             swept: Time::ZERO,
             newest: Time::ZERO,
@@ -203,7 +206,14 @@ impl Group {
             }
             E::PersistEnded { write, .. } => self.writes.end(trace, event, *write),
             E::PersistFailed { write, error, .. } => self.writes.fail(trace, event, *write, error),
-            E::LeaderLost { leader, leader_term, .. } => {
+            E::EvidenceFound { .. } => {
+                let found_in = trace.add_event(event);
+                self.evidence = Some((event.at, found_in));
+                found_in
+            }
+            E::LeaderLost { leader, leader_term, last_contact, .. } => {
+                // Evidence from before the last heartbeat is disproved.
+                self.evidence.take_if(|(at, _)| *at < *last_contact);
                 self.leaderless.record_leader_loss(leader, *leader_term);
                 self.lost_in = trace.add_event(event);
                 self.lost_in
@@ -248,6 +258,11 @@ impl Group {
         let caller = self.command.caller(UserCommandKind::Campaign);
         let triggering_call = call.and_then(|call| self.calls.context(trace, call));
         let lost_in = std::mem::take(&mut self.lost_in);
+        // With a tolerance, the evidence of a crash is in an earlier span than the leader's loss.
+        let lost_in = match self.evidence.take() {
+            Some((_, found_in)) if trigger == Trigger::ConnectionLost && attempt == 1 => found_in,
+            _ => lost_in,
+        };
         let triggered_by = || (link::TRIGGERED_BY, triggering_call.unwrap_or(lost_in));
         let previous_attempt = if attempt > 1 { trace.newest_election } else { TraceContext::NONE };
         let mut links = vec![

@@ -37,7 +37,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("Security", &["tls_domain", "operators", "insecure", "local_admin"]),
     ("Kubernetes", &["statefulset"]),
     ("Journal and traces", &["journal", "journal_bytes_max", "heartbeats_per_trace"]),
-    ("Timing", &["tolerate_pauses", "heartbeat", "fastest_heartbeat"]),
+    ("Timing", &["tolerate_pauses", "early_election", "heartbeat", "fastest_heartbeat"]),
     ("Protocol timeouts (rarely needed)", &["timing"]),
 ];
 

@@ -7,7 +7,7 @@
 //! as `Refused`. `Unheard` is a leader whose heartbeats stopped, and `Silent` a peer that does not
 //! reply.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::codes::{Problem, Reason, Trigger};
@@ -52,6 +52,38 @@ impl Fact {
         self.misses(|peer, cause| is_gone |= peer == node && cause == Problem::Refused);
         is_gone
     }
+}
+
+/// Returns the indexes of the events in which a follower was refused by a leader whose heartbeats
+/// then went on, as when a proxy restarts.
+pub(super) fn tolerated_refusals(events: &[Event]) -> BTreeSet<usize> {
+    let mut tolerated = BTreeSet::new();
+    // Each follower's leader, and the refusals since its last heartbeat.
+    let mut followers: BTreeMap<&Name, (Option<&Name>, Vec<usize>)> = BTreeMap::new();
+
+    for (index, event) in events.iter().enumerate() {
+        let (followed, refusals) = followers.entry(event.node()).or_default();
+        match &event.record.fact {
+            Fact::LeaderKnown { leader } => {
+                *followed = Some(leader);
+                refusals.clear();
+            }
+            Fact::LeaderLost { .. } | Fact::Started { .. } => {
+                *followed = None;
+                refusals.clear();
+            }
+            Fact::Alive(sign) => *followed = sign.leader.as_ref(),
+            Fact::PeerRegained { peer } if *followed == Some(peer) => {
+                tolerated.extend(refusals.drain(..));
+            }
+            _ => {}
+        }
+
+        if followed.is_some_and(|leader| event.record.fact.finds_gone(leader)) {
+            refusals.push(index);
+        }
+    }
+    tolerated
 }
 
 /// When each unanswered vote request was sent, by candidate, voter, ballot and request number.

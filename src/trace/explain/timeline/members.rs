@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::codes::{Problem, Reason};
+use super::contact::tolerated_refusals;
 use super::event::Event;
 use super::moment::Moment;
 use super::process::{Process, SILENCE_MAX};
@@ -120,7 +121,8 @@ impl Members {
     /// does not count: that points to a wrong address or a firewall.
     fn apply_refusals(&mut self, events: &[Event]) {
         let mut refused_while_up: BTreeMap<(&Name, &Name), Moment> = BTreeMap::new();
-        for event in events {
+        let tolerated = tolerated_refusals(events);
+        for (_, event) in events.iter().enumerate().filter(|(at, _)| !tolerated.contains(at)) {
             let (by, at, timeout) = (event.node(), event.at, self.timeout(event.at));
             event.record.fact.misses(|peer, cause| {
                 let Some(process) =
