@@ -358,6 +358,12 @@ impl Node {
             Role::Leader(leader) if leader.successor_after_failure.as_ref() == Some(&me) => {
                 Wait::until(Trigger::LeaderResigned, common.now)
             }
+            // With the newest record it would win. The others may miss its `Resign`, so they need
+            // time to campaign after their own timeouts.
+            Role::Leader(leader) if leader.cannot_commit => {
+                let until = common.now + common.config.timing.election_timeout_max * 2;
+                Wait::until(Trigger::ElectionTimeout, until)
+            }
             _ => common.election_timeout(Trigger::ElectionTimeout),
         };
         self.enter(Next::Wait(wait));
@@ -402,6 +408,13 @@ impl Node {
     pub(crate) fn set_successor_after_failure(&mut self, successor: Option<NodeId>) {
         if let Role::Leader(leader) = &mut self.role {
             leader.successor_after_failure = successor;
+        }
+    }
+
+    /// Makes this leader step down without waiting for its last record, and campaign last.
+    pub(crate) fn abandon_commit(&mut self) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.cannot_commit = true;
         }
     }
 

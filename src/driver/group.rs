@@ -32,6 +32,7 @@ use super::monitor::view::{self, Cause, EventSender, View};
 use super::peers::Peers;
 use super::policy::advertisement::Advertisement;
 use super::policy::applicants::Applicants;
+use super::policy::commits::Commits;
 use super::policy::lifecycle::Lifecycle;
 use super::policy::maintenance::{Failback, Maintenance};
 use super::policy::pace::Pace;
@@ -106,6 +107,7 @@ pub(super) struct Group {
     pub(super) applicants: Applicants,
     /// The state of planned handovers: requested transfers, drains and failback.
     pub(super) maintenance: Maintenance,
+    pub(super) commits: Commits,
     /// The work's state, failures and backoff.
     pub(super) lifecycle: Lifecycle,
     /// The reason for each handover, which the core's events do not carry.
@@ -182,6 +184,7 @@ impl Group {
             advertisement: Advertisement::new(setup.advertised.clone()),
             applicants: Applicants::default(),
             maintenance: Maintenance::new(setup.is_witness, setup.failback),
+            commits: Commits::default(),
             has_panicked: false,
             pause_reported: false,
             listen_until: Time::ZERO,

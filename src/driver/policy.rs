@@ -6,6 +6,7 @@ pub(super) mod advertisement;
 pub(super) mod applicants;
 pub(super) mod backoff;
 pub(super) mod bootstrap;
+pub(super) mod commits;
 pub(super) mod lifecycle;
 pub(super) mod maintenance;
 pub(super) mod pace;

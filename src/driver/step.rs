@@ -254,7 +254,9 @@ impl GroupMut<'_> {
             }
 
             // The leader then prefers other successors, but can still choose this member.
-            if self.group.diagnosis.has_slow_disk(&self.group.node) {
+            if self.group.diagnosis.has_slow_disk(&self.group.node)
+                || self.group.commits.has_resigned_recently(now)
+            {
                 Arc::make_mut(&mut reply.from).priority = 0;
             }
             request.reply.send(Ok(reply));

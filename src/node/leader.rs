@@ -69,6 +69,8 @@ pub(super) struct Leader {
     exclusive_announced: bool,
     /// A stalled write, here or on a voter, has delayed the no-op.
     has_seen_stall: bool,
+    /// This leader resigns because its records do not reach the voters.
+    pub(super) cannot_commit: bool,
     idleness: Idleness,
     /// The member to hand over to if the work fails, once that work has ended.
     pub(super) successor_after_failure: Option<NodeId>,
@@ -140,6 +142,7 @@ impl Leader {
             first_accepted: None,
             exclusive_announced: false,
             has_seen_stall: false,
+            cannot_commit: false,
             idleness: Idleness::since(now),
             successor_after_failure: None,
             missing: Vec::new(),
@@ -242,10 +245,7 @@ impl Leader {
             return self.election.won_at + common.slow_disk_timeout();
         }
 
-        // The no-op may queue behind one other write, and neither has to last long enough to stall.
-        let writes = common.config.storage_stall.saturating_mul(2);
-        let timeout = common.timing.election_timeout_min.saturating_add(writes);
-        self.election.won_at + timeout.min(common.slow_disk_timeout())
+        self.election.won_at + common.commit_timeout()
     }
 }
 

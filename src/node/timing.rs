@@ -74,6 +74,13 @@ impl Common {
         SLOW_DISK_WAIT.max(self.config.timing.election_timeout_min * 16)
     }
 
+    /// The longest time that a commit takes if no disk stalls. The record may queue behind one
+    /// other write, and neither has to last long enough to stall.
+    pub(super) fn commit_timeout(&self) -> Duration {
+        let writes = self.config.storage_stall.saturating_mul(2);
+        self.timing.election_timeout_min.saturating_add(writes).min(self.slow_disk_timeout())
+    }
+
     /// The timeout of each handover step. It covers disk writes, so it uses the configured timing.
     pub(super) fn handover_timeout(&self) -> Duration {
         self.config.timing.election_timeout_min / 2

@@ -1,6 +1,7 @@
 //! Read-only accessors of a node. The *work* is the application code that runs only on the leader.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -187,6 +188,21 @@ impl Node {
     /// [`Node::can_transfer`], this also answers while the work drains.
     pub(crate) fn reaches(&self, voter: &NodeId) -> bool {
         self.leading().is_some_and(|leader| leader.reaches(voter, self.common.now))
+    }
+
+    /// The record that this established leader waits to commit.
+    pub(crate) fn uncommitted(&self) -> Option<RecordId> {
+        self.leading()?.uncommitted(&self.common)
+    }
+
+    /// Whether this node leads, and that member has stored the newest record.
+    pub(crate) fn has_replicated_to(&self, member: &NodeId) -> bool {
+        self.leading().is_some_and(|leader| leader.has_replicated_to(&self.common, member))
+    }
+
+    /// The longest time that a commit takes if no disk stalls.
+    pub(crate) fn commit_timeout(&self) -> Duration {
+        self.common.commit_timeout()
     }
 
     /// Whether `TimeoutNow` was sent, and the outcome is not known yet.

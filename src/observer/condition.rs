@@ -104,6 +104,8 @@ kinds! {
     CommandFailing "command_failing" "the command keeps exiting",
     /// This member serves a socket, and no client has asked for leadership for a long time.
     WorkAbsent "work_absent" "no work waits here, so this member cannot take over",
+    /// Voters with healthy disks answer this leader's heartbeats, but do not receive its record.
+    CommitStalled "commit_stalled" "this leader cannot commit although its heartbeats are answered, as when the network drops large packets",
 }
 
 impl ConditionKind {

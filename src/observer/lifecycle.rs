@@ -162,6 +162,8 @@ pub enum HandoverReason {
     Balance,
     /// A client of the socket of `hustings run` left unasked, as a recycled worker does.
     Released,
+    /// Its records do not reach the voters, although its heartbeats do.
+    CommitStalled,
 }
 
 codes! {
@@ -179,14 +181,27 @@ codes! {
         Storage => "storage",
         Balance => "balance",
         Released => "released",
+        CommitStalled => "commit_stalled",
     }
 }
 
 impl HandoverReason {
     #[cfg(feature = "telemetry")]
     pub(crate) const CODES: &[&str] = &[
-        "failure", "finished", "drain", "witness", "failback", "removal", "shutdown", "request",
-        "idle", "unfit", "storage", "balance", "released",
+        "failure",
+        "finished",
+        "drain",
+        "witness",
+        "failback",
+        "removal",
+        "shutdown",
+        "request",
+        "idle",
+        "unfit",
+        "storage",
+        "balance",
+        "released",
+        "commit_stalled",
     ];
 }
 
@@ -210,8 +225,16 @@ impl HandoverNote {
     pub(crate) fn parse(code: &[u8]) -> Option<HandoverNote> {
         use HandoverReason as R;
         let planned = [R::Drain, R::Witness, R::Failback, R::Removal, R::Shutdown, R::Request];
-        let others =
-            [R::Failure, R::Finished, R::Idle, R::Unfit, R::Storage, R::Balance, R::Released];
+        let others = [
+            R::Failure,
+            R::Finished,
+            R::Idle,
+            R::Unfit,
+            R::Storage,
+            R::Balance,
+            R::Released,
+            R::CommitStalled,
+        ];
         let notes = planned.into_iter().chain(others).map(|reason| (reason, false));
         let mut notes = notes
             .chain([(R::Failure, true)])

@@ -162,7 +162,10 @@ fn proclaim_outcome(
         return Some(Ok(()));
     }
 
-    if group.holds_lease(lease) {
+    // Work that waits for a stalled commit would hold up the handover for the whole drain limit.
+    let is_abandoned = lease.stop_cause().is_some()
+        && !group.commits.overdue(group.clock.now(), &group.node).is_empty();
+    if group.holds_lease(lease) && !is_abandoned {
         return None;
     }
     Some(Err(ProclaimError::Lost(lease.stop_cause().unwrap_or(LossCause::Stopped))))

@@ -231,6 +231,12 @@ impl Diagnosis {
         self.symptoms.application = fault;
     }
 
+    /// Records the healthy voters that this leader's uncommitted record does not reach.
+    pub(crate) fn record_unreplicated(&mut self, voters: Vec<NodeId>) {
+        self.is_stale |= self.symptoms.unreplicated != voters;
+        self.symptoms.unreplicated = voters;
+    }
+
     pub(crate) fn record_certificates(&mut self, gauges: &DriverGauges) {
         self.is_stale |= self.certificates.record(gauges);
     }

@@ -72,6 +72,11 @@ pub(crate) fn is_willing(node: &Node, peers: &Peers, name: &NodeId) -> bool {
     suitability(node, peers, name) == Some(Suitability::Willing)
 }
 
+/// Whether the member would run the work if it led.
+pub(crate) fn can_work(node: &Node, peers: &Peers, name: &NodeId) -> bool {
+    suitability(node, peers, name) > Some(Suitability::Idle)
+}
+
 fn is_on_standby(node: &Node, peers: &Peers, name: &NodeId) -> bool {
     let Some(state) = peers.last_state(name) else { return false };
     Standby::read(node.willingness_of(name), state.status.as_deref()).is_some()

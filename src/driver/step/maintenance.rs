@@ -36,9 +36,16 @@ impl GroupMut<'_> {
             return self.hand_over_after_failure();
         }
 
-        let Group { node, peers, maintenance, lifecycle, .. } = &*self.group;
-        let Some(lease) = node.lease() else { return Ok(()) };
-        if lease.revoked || node.is_transferring() {
+        let Group { node, peers, maintenance, lifecycle, commits, .. } = &mut *self.group;
+        let Some(lease) = node.lease().filter(|lease| !lease.revoked) else { return Ok(()) };
+
+        // A transfer needs the last record to be committed, so this leader can only resign.
+        let now = self.io.clock.now();
+        if commits.take_resignation(now, node, peers) {
+            node.abandon_commit();
+            return self.step_for(Input::Resign, HandoverReason::CommitStalled);
+        }
+        if node.is_transferring() {
             return Ok(());
         }
 
@@ -47,11 +54,10 @@ impl GroupMut<'_> {
         }
 
         // Instead of waiting out its backoff, a leader yields to a member without a failure.
-        let now = self.io.clock.now();
         if node.working().is_none()
             && lifecycle.may_yield(now, lease.committed_at)
             && let Some(to) = self.successor_after_failure()
-            && succession::is_willing(node, peers, &to)
+            && succession::is_willing(&self.group.node, &self.group.peers, &to)
         {
             self.group.lifecycle.record_yield();
             return self.hand_over(to, HandoverReason::Failure);

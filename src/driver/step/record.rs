@@ -123,6 +123,10 @@ impl GroupMut<'_> {
         if let Some(warn) = stalls.record_output(now, node, &out.events) {
             self.io.observers.log(warn);
         }
+
+        let Group { node, commits, diagnosis, .. } = &mut *self.group;
+        commits.record_step(now, node);
+        diagnosis.record_unreplicated(commits.overdue(now, node));
     }
 
     /// Publishes readiness, conditions and reports, and sends the probes that are due.

@@ -249,6 +249,7 @@ impl GroupMut<'_> {
     fn log_handover(&mut self, reason: HandoverReason) {
         let why = match reason {
             HandoverReason::Balance => "this member leads more than its share of the groups",
+            HandoverReason::CommitStalled => "this member cannot commit, and others can take over",
             HandoverReason::Failback => "a member with a higher priority is back",
             HandoverReason::Removal => "this member is being removed",
             HandoverReason::Released => "the client that led is leaving",

@@ -77,6 +77,16 @@ impl Leader {
         self.lease.committed_at < Time::NEVER
     }
 
+    /// The newest record, if it is not committed and not the no-op.
+    pub(crate) fn uncommitted(&self, common: &Common) -> Option<RecordId> {
+        let last = common.hard.last();
+        if self.is_established() && self.committed != last { last } else { None }
+    }
+
+    pub(crate) fn has_replicated_to(&self, common: &Common, node: &NodeId) -> bool {
+        self.followers.get(node).is_some_and(|follower| follower.durable >= common.hard.last())
+    }
+
     /// Marks the no-op as committed, and reports the election as won, with its durations.
     fn establish(&mut self, common: &mut Common) {
         let now = common.now;

@@ -210,7 +210,10 @@ impl Leader {
     /// has it, even to a witness. `NEVER` while the work runs.
     pub(super) fn last_record_deadline(&self, common: &Common, then: &AfterDrain) -> Time {
         let Some(drained_at) = self.drained_at else { return Time::NEVER };
-        if !self.is_established() || then.revocation() == Revocation::LeaseLapsed {
+        if !self.is_established()
+            || self.cannot_commit
+            || then.revocation() == Revocation::LeaseLapsed
+        {
             return drained_at;
         }
 

@@ -49,6 +49,8 @@ pub(super) struct Symptoms {
     pub(super) failing: Option<(WorkFailure, Duration)>,
     /// Why the standby command or socket client of `hustings run` could not take over the work.
     pub(super) application: Option<ApplicationFault>,
+    /// The healthy voters that this leader's uncommitted record does not reach.
+    pub(super) unreplicated: Vec<NodeId>,
 }
 
 impl Symptoms {
@@ -139,6 +141,7 @@ impl Symptoms {
         findings.extend(self.membership(node, peers, holders));
         findings.extend(self.storage_failure());
         findings.extend(self.slowness(node));
+        findings.extend(self.stalled_commit(node));
         findings.extend(self.leaderlessness(node, peers));
         findings.extend(distance(node, peers, self.stalled_at.is_some()));
         if self.disk_admission_impossible {
@@ -178,6 +181,21 @@ impl Symptoms {
             (None, None) => return None,
         };
         Some(Finding::new(ConditionKind::StorageFailed).with_detail(detail))
+    }
+
+    fn stalled_commit(&self, node: &Node) -> Option<Finding> {
+        if self.unreplicated.is_empty() {
+            return None;
+        }
+
+        let voters: Vec<&str> = self.unreplicated.iter().map(NodeId::as_str).collect();
+        let bytes = node.hard_state().record.as_ref()?.proclaimed.len();
+        let detail = format!(
+            "a record with a value of {bytes} bytes has not reached {} for over {} s",
+            voters.join(", "),
+            node.commit_timeout().as_secs()
+        );
+        Some(Finding::new(ConditionKind::CommitStalled).with_detail(detail))
     }
 
     fn failing_work(&self) -> Option<Finding> {

@@ -53,6 +53,8 @@ pub enum Cause {
     NoWorker,
     /// Members refused each other's certificates, which had expired.
     CertificateExpired,
+    /// The leader's heartbeats reached the voters, and its records did not.
+    CommitStalled,
 }
 
 impl Cause {
@@ -83,6 +85,7 @@ impl Cause {
             Cause::Drained => "drained",
             Cause::NoWorker => "no_worker",
             Cause::CertificateExpired => "certificate_expired",
+            Cause::CommitStalled => "commit_stalled",
         }
     }
 }

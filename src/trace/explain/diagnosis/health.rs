@@ -18,7 +18,8 @@ use crate::trace::explain::timeline::process::SILENCE_MAX;
 use crate::trace::{Fact, Name};
 
 /// Conditions under which a group with a leader tolerates fewer failures than it should.
-const FAULTS: [Problem; 6] = [
+const FAULTS: [Problem; 7] = [
+    Problem::CommitStalled,
     Problem::WrongAddress,
     Problem::OtherBootstrap,
     Problem::StorageFailed,

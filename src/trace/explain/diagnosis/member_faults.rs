@@ -101,7 +101,15 @@ impl<'h> IncidentContext<'h> {
 
     /// Explains from its own records why the leader `node` stepped down voluntarily.
     fn handover_finding(&self, node: &Name) -> Option<Fault> {
-        let era = self.before.filter(|era| era.leader == *node && era.ended_voluntarily())?;
+        let era = self.before.filter(|era| era.leader == *node)?;
+        if let Some(reason @ Reason::CommitStalled) = era.handover.clone() {
+            let sign = Sign::HandedOver { node: node.clone(), to: None, reason };
+            return Some(self.finding(Cause::CommitStalled, &[node], sign));
+        }
+        if !era.ended_voluntarily() {
+            return None;
+        }
+
         // `failed` builds the fault for a list of failed runs. `false`: the list is complete.
         if let Some(run) = era.runs.all.last().filter(|run| run.has_failed()) {
             return failed(&[(node, run)], false);
@@ -181,6 +189,7 @@ impl<'h> IncidentContext<'h> {
         let cause = match reason {
             Reason::Failure if has_stalled => Cause::WorkStalled,
             Reason::Failure => Cause::WorkFailed,
+            Reason::CommitStalled => Cause::CommitStalled,
             // The disk may be slow or failed.
             Reason::Storage => return None,
             _ => Cause::Planned,

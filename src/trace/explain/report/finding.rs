@@ -100,7 +100,8 @@ impl Diagnosis {
                 | Cause::WorkStalled
                 | Cause::WorkFinished
                 | Cause::NoWorker
-                | Cause::CertificateExpired,
+                | Cause::CertificateExpired
+                | Cause::CommitStalled,
                 [_, ..],
             ) => {
                 format!("{label} on {who}")

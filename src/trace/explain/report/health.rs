@@ -61,6 +61,7 @@ impl Health {
                 "check time synchronization (NTP) on all members.".to_owned()
             }
             (Problem::StorageFailed, _) => Cause::FailedDisk.advice().replace("{}", &reporters),
+            (Problem::CommitStalled, _) => Cause::CommitStalled.advice().replace("{}", &reporters),
             (Problem::StorageSlow, _) => Cause::SlowDisk.advice().replace("{}", &reporters),
             _ => format!(
                 "run `hustings status` for the details and the remedy of the warning on {reporters} ({}).",

@@ -101,6 +101,10 @@ impl Cause {
                 "start the application on a member that is no witness, or read in its log why it does \
                  not ask for leadership. If this began with a deploy, roll it back."
             }
+            Cause::CommitStalled => {
+                "check the MTU of the network, overlay or VPN of {}, and any limit on the size of \
+                 messages. Until then, `hustings drain` keeps the work off that member."
+            }
             Cause::CertificateExpired => {
                 "renew the certificates of {}. Members load new files without a restart."
             }

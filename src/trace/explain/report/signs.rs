@@ -237,6 +237,9 @@ fn describe_handover(reason: &Reason) -> String {
         Reason::Witness => "it is a witness".to_owned(),
         Reason::Failback => "failback to a higher priority".to_owned(),
         Reason::Balance => "it led more than its share of the groups".to_owned(),
+        Reason::CommitStalled => {
+            "its heartbeats arrived but not its records, for a time that the gap omits".to_owned()
+        }
         Reason::Removal => "it was being removed".to_owned(),
         Reason::Shutdown => "it shut down".to_owned(),
         Reason::Request | Reason::Resigning => "on request".to_owned(),

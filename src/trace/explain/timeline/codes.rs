@@ -53,6 +53,7 @@ codes! {
     pub(crate) enum Reason {
         Api = "api",
         Balance = "balance",
+        CommitStalled = "commit_stalled",
         Drain = "drain",
         DrainLimit = "drain_limit",
         Drained = "drained",
@@ -119,6 +120,7 @@ codes! {
         ClocksDiffer = "clocks_differ",
         ClusterExists = "cluster_exists",
         CommandFailing = "command_failing",
+        CommitStalled = "commit_stalled",
         Refused = "connection_refused",
         DifferentTiming = "different_timing",
         DiskAdmissionImpossible = "disk_admission_impossible",

@@ -129,7 +129,10 @@ impl Era {
     /// Whether its end was no fault, by the leader's records or by the reason that it sent.
     pub(crate) fn ended_as_planned(&self) -> bool {
         match self.received_handover.as_ref().filter(|_| self.end.is_none()) {
-            Some((reason, _)) => !matches!(reason, Reason::Failure | Reason::Storage),
+            Some((reason, _)) => {
+                !matches!(reason, Reason::Failure | Reason::Storage | Reason::CommitStalled)
+            }
+            None if self.handover == Some(Reason::CommitStalled) => false,
             None => self.ended_voluntarily() && self.dropped.is_none() && !self.has_failed(),
         }
     }

@@ -1,0 +1,97 @@
+//! Detects a leader that cannot commit although its heartbeats are answered, as when the network
+//! drops large packets, and decides whether it resigns.
+//!
+//! A follower with a slow disk reports that in its replies, and does not count here: another leader
+//! would wait for the same disk.
+
+use std::time::Duration;
+
+use super::succession::{self, voters_in_rotation};
+use crate::driver::peers::Peers;
+use crate::node::Node;
+use crate::quorum::quorum;
+use crate::record::RecordId;
+use crate::types::{NodeId, Time};
+
+/// For this long after it has resigned, a member is the last choice as successor. This is also the
+/// longest wait before it resigns again.
+const PENALTY: Duration = Duration::from_secs(600);
+/// The growth of that wait. If all members have the fault, leadership must not keep circling.
+const BACKOFF_FACTOR: u32 = 4;
+/// After this long without a resignation, the wait is the shortest again.
+const BACKOFF_MEMORY: Duration = Duration::from_secs(3600);
+
+#[derive(Debug, Default)]
+pub(crate) struct Commits {
+    /// The uncommitted record of this established leader.
+    pending: Option<RecordId>,
+    /// The voters that have answered with a healthy disk while it was pending, and since when.
+    healthy: Vec<(NodeId, Time)>,
+    /// When this member last resigned over a commit, and how long it had waited.
+    resigned: Option<(Time, Duration)>,
+}
+
+impl Commits {
+    /// Call after each step. A leader's heartbeats make a timer needless.
+    pub(crate) fn record_step(&mut self, now: Time, node: &Node) {
+        let pending = node.uncommitted();
+        if std::mem::replace(&mut self.pending, pending) != pending {
+            self.healthy.clear();
+        }
+        if pending.is_none() {
+            return;
+        }
+
+        self.healthy.retain(|(name, _)| node.reaches(name));
+        for name in voters_in_rotation(node).filter(|name| node.reaches(name)) {
+            if !self.healthy.iter().any(|(known, _)| known == name) {
+                self.healthy.push((name.clone(), now));
+            }
+        }
+    }
+
+    /// Returns the voters that should have stored the pending record by now, and have not.
+    pub(crate) fn overdue(&self, now: Time, node: &Node) -> Vec<NodeId> {
+        if self.pending.is_none() {
+            return Vec::new();
+        }
+
+        let healthy = self.healthy_for(now, node.commit_timeout());
+        healthy.filter(|name| !node.has_replicated_to(name)).cloned().collect()
+    }
+
+    /// Returns whether to resign now, and records it. The healthy voters must be a quorum without
+    /// this member, and one of them must be able to run the work.
+    pub(crate) fn take_resignation(&mut self, now: Time, node: &Node, peers: &Peers) -> bool {
+        if self.pending.is_none() {
+            return false;
+        }
+
+        let wait = match self.resigned {
+            Some((at, waited)) if now.since(at) < BACKOFF_MEMORY => {
+                PENALTY.min(waited * BACKOFF_FACTOR).max(node.commit_timeout())
+            }
+            _ => node.commit_timeout(),
+        };
+
+        let voters = voters_in_rotation(node).count() + 1;
+        let has_quorum = self.healthy_for(now, wait).count() >= quorum(voters);
+        let has_successor =
+            self.healthy_for(now, wait).any(|name| succession::can_work(node, peers, name));
+        if !has_quorum || !has_successor {
+            return false;
+        }
+
+        self.resigned = Some((now, wait));
+        true
+    }
+
+    pub(crate) fn has_resigned_recently(&self, now: Time) -> bool {
+        self.resigned.is_some_and(|(at, _)| now.since(at) < PENALTY)
+    }
+
+    fn healthy_for(&self, now: Time, period: Duration) -> impl Iterator<Item = &NodeId> {
+        let lasting = self.healthy.iter().filter(move |(_, since)| now.since(*since) >= period);
+        lasting.map(|(name, _)| name)
+    }
+}
