@@ -19,6 +19,8 @@ mod elector {
     mod endings;
     #[cfg(all(feature = "sim", feature = "grpc"))]
     mod every_call;
+    #[cfg(all(feature = "sim", feature = "grpc"))]
+    mod faulty_links;
     mod groups;
     mod handle;
     mod healing;
@@ -28,7 +30,11 @@ mod elector {
     mod maintenance;
     mod membership;
     mod moves;
+    #[cfg(feature = "_test-deps")]
+    mod proxies;
     mod readiness;
+    #[cfg(all(feature = "sim", feature = "grpc"))]
+    mod refusals;
     mod rollouts;
     #[cfg(all(feature = "sim", feature = "grpc"))]
     mod service;
@@ -37,6 +43,8 @@ mod elector {
     #[cfg(all(feature = "sim", feature = "grpc"))]
     mod slow_disks;
     mod spread;
+    #[cfg(all(feature = "sim", feature = "grpc"))]
+    mod stalled_commits;
     mod statefulset;
     #[cfg(all(feature = "sim", feature = "grpc"))]
     mod stopping_together;

@@ -72,7 +72,14 @@ impl Service {
         members: &[Member],
         change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
     ) -> (Service, Job) {
-        let network = MemoryNetwork::new(1);
+        Service::start_on(MemoryNetwork::new(1), members, change).await
+    }
+
+    pub(super) async fn start_on(
+        network: MemoryNetwork,
+        members: &[Member],
+        change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
+    ) -> (Service, Job) {
         network.shape_all(|link| link.delay = ms(1)..ms(2));
 
         let mut electors = Vec::new();

@@ -11,6 +11,7 @@ mod logs;
 mod metrics;
 mod orphans;
 mod parent;
+mod proxies;
 mod rollout;
 mod schedule;
 mod scratch;

@@ -18,6 +18,7 @@ pub(crate) mod ports;
 #[cfg(feature = "grpc")]
 pub(crate) mod probe;
 pub(crate) mod process;
+pub(crate) mod proxy;
 #[cfg(feature = "trace")]
 pub(crate) mod samples;
 #[cfg(feature = "grpc")]

@@ -22,7 +22,7 @@ fn ask(cluster: &Cluster, request: &str, headers: &str) -> String {
 }
 
 /// Scrapes the member `a`, and returns the sum of a metric's series.
-fn scrape(cluster: &Cluster, metric: &str) -> Option<f64> {
+pub(super) fn scrape(cluster: &Cluster, metric: &str) -> Option<f64> {
     let page = ask(cluster, "GET /metrics", "");
     page.lines()
         .filter(|line| line.starts_with(&format!("{metric}{{")))

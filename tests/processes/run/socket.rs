@@ -27,12 +27,12 @@ impl Client {
         Client { stream: BufReader::new(stream), sent: Instant::now(), until: Instant::now() }
     }
 
-    fn send(&mut self, line: &str) {
+    pub(super) fn send(&mut self, line: &str) {
         self.sent = Instant::now();
         self.stream.get_ref().write_all(format!("{line}\n").as_bytes()).expect("it is sent");
     }
 
-    fn read(&mut self) -> Value {
+    pub(super) fn read(&mut self) -> Value {
         let mut line = String::new();
         self.stream.read_line(&mut line).expect("an answer");
         let answer: Value = serde_json::from_str(&line).expect("JSON");

@@ -1,0 +1,90 @@
+//! A leader whose heartbeats arrive, and whose records do not.
+
+use hustings::elector::{ConditionKind, Elector, ProclaimError};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::faulty_links::{LARGE, Links};
+use super::service::Member::{Witness, Worker};
+use super::service::{SECOND, Service, run_case};
+
+fn reports_stall(elector: &Elector) -> bool {
+    elector.conditions().iter().any(|condition| condition.kind == ConditionKind::CommitStalled)
+}
+
+#[tokio::test]
+async fn the_leader_yields_and_gets_no_failback() {
+    let (links, mut service, job) =
+        Links::start(&[Worker(1), Witness(1), Worker(1)], |at, builder| {
+            builder.priority(if at == 0 { 200 } else { 100 }).failback_after(5 * SECOND)
+        })
+        .await;
+    links.set_lossy(0, true);
+
+    let began = Instant::now();
+    let outcome = service.electors[0].proclaim(LARGE).await;
+    assert!(matches!(outcome, Err(ProclaimError::Lost(_))), "{outcome:?}");
+    assert!(reports_stall(&service.electors[0]));
+
+    job.finish.cancel();
+    let next = service.next_job().await;
+    assert!(next.at == 2 && began.elapsed() < 9 * SECOND, "{:?}", began.elapsed());
+    service.electors[2].proclaim(LARGE).await.expect("the successor commits");
+
+    sleep(30 * SECOND).await;
+    assert!(next.lead.is_valid() && !reports_stall(&service.electors[0]));
+}
+
+#[test]
+fn the_leader_stays_and_reports_it_if_the_others_cannot_take_over() {
+    let no_worker = ([Worker(1), Witness(1), Witness(1)], None);
+    let no_quorum = ([Worker(1); 3], Some(2));
+    for (members, lost) in [no_worker, no_quorum] {
+        run_case(async {
+            let (links, service, job) = Links::start(&members, |_, builder| builder).await;
+            lost.into_iter().for_each(|at| service.isolate(at));
+            links.set_lossy(0, true);
+
+            let mut commit = std::pin::pin!(service.electors[0].proclaim(LARGE));
+            timeout(20 * SECOND, &mut commit).await.expect_err("no commit");
+            assert!(job.lead.is_valid() && reports_stall(&service.electors[0]), "{members:?}");
+
+            links.set_lossy(0, false);
+            commit.await.expect("the record arrives");
+            sleep(SECOND).await;
+            assert!(job.lead.is_valid() && !reports_stall(&service.electors[0]), "{members:?}");
+        });
+    }
+}
+
+#[test]
+fn slow_disks_are_no_stalled_commit() {
+    for members in
+        [[Worker(2_600); 3], [Worker(9_000); 3], [Worker(1), Worker(9_000), Worker(9_000)]]
+    {
+        run_case(async {
+            let (service, job) = Service::start(&members).await;
+            for _ in 0..4 {
+                service.electors[0].proclaim(LARGE).await.expect("the value commits");
+                assert!(job.lead.is_valid(), "{members:?}");
+            }
+        });
+    }
+}
+
+#[tokio::test]
+async fn a_member_waits_longer_before_it_yields_again() {
+    let members = [Worker(1), Worker(1), Witness(1)];
+    let (links, mut service, mut job) = Links::start(&members, |_, builder| builder).await;
+    (0..3).for_each(|at| links.set_lossy(at, true));
+
+    let mut seconds_led = Vec::new();
+    for _ in 0..4 {
+        let began = Instant::now();
+        service.electors[job.at].proclaim(LARGE).await.expect_err("no member can commit");
+        seconds_led.push(began.elapsed().as_secs());
+
+        job.finish.cancel();
+        job = service.next_job().await;
+    }
+    assert_eq!(seconds_led, [8, 8, 32, 32]);
+}
