@@ -320,9 +320,12 @@ impl<'h> EraBuilders<'h> {
         if let Some(builder) = present.and_then(|(term, _)| self.by_term.get_mut(term))
             && is_fresh
         {
-            match builder.era.leader == *me {
-                true => builder.own = at,
-                false => drop(builder.heard.insert(me, at)),
+            if builder.era.leader == *me {
+                builder.own = at;
+            } else if !fact.finds_gone(&builder.era.leader) {
+                builder.heard.insert(me, at);
+            } else if let Fact::PeerLost { silent_for: Some(silence), .. } = fact {
+                builder.heard.insert(me, at.before(*silence));
             }
         }
         let term = match fact {
