@@ -67,6 +67,9 @@ def member(start_member):
 @pytest.fixture(scope="session")
 def postgres():
     """The URL of a server that listens only on a socket in its own folder."""
+    if "initdb" in os.environ.get("RUN_WITHOUT", "").split():
+        pytest.skip(".ci/run found no PostgreSQL")
+
     # Debian keeps the server's programs off PATH, and the server refuses to run as root.
     debian = Path("/usr/lib/postgresql").glob("*/bin/initdb")
     programs = Path(max(debian, default=None) or find("initdb")).parent
