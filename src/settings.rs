@@ -17,7 +17,7 @@ mod run;
 mod timing;
 mod value;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -166,7 +166,11 @@ pub struct TimingSettings {
 
 /// The source of each key. Used only in errors, and ignored in comparisons.
 #[derive(Clone, Default)]
-struct Origins(BTreeMap<&'static str, Origin>);
+struct Origins {
+    by_key: BTreeMap<&'static str, Origin>,
+    /// The `HUSTINGS_*` variables that resemble no key.
+    foreign_variables: BTreeSet<String>,
+}
 
 #[derive(Clone)]
 struct Origin {
@@ -193,7 +197,7 @@ impl Settings {
     /// `line_of` returns the line of a key, such as `timing.promise`, if it knows it.
     #[must_use]
     pub fn in_file(mut self, path: &Path, line_of: impl Fn(&str) -> Option<usize>) -> Settings {
-        let origins = self.origins.0.values_mut();
+        let origins = self.origins.by_key.values_mut();
         for origin in origins.filter(|origin| origin.source == Source::Configuration) {
             origin.source = Source::File { path: path.to_owned(), line: line_of(&origin.spelled) };
         }
@@ -225,7 +229,7 @@ impl Settings {
             SettingsError::new(key.name, source.clone(), problem).suggest(key.example)
         })?;
         let origin = Origin { source, spelled: spelled.to_owned(), value: (key.write)(self) };
-        self.origins.0.insert(key.name, origin);
+        self.origins.by_key.insert(key.name, origin);
         Ok(())
     }
 
@@ -238,7 +242,7 @@ impl Settings {
     #[must_use]
     pub fn source_of(&self, key: &str) -> Source {
         let value = Key::named(key).and_then(|key| (key.write)(self));
-        match self.origins.0.get(key) {
+        match self.origins.by_key.get(key) {
             Some(origin) if origin.value == value => origin.source.clone(),
             _ if value.is_some() => Source::Code,
             _ => Source::Unset,
@@ -265,6 +269,8 @@ impl Eq for Origins {}
 
 impl std::fmt::Debug for Origins {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_map().entries(self.0.iter().map(|(key, origin)| (key, &origin.source))).finish()
+        f.debug_map()
+            .entries(self.by_key.iter().map(|(key, origin)| (key, &origin.source)))
+            .finish()
     }
 }

@@ -21,5 +21,6 @@ mod cli {
     mod released;
     mod settings;
     mod tempo;
+    mod variables;
     mod windows;
 }

@@ -16,6 +16,9 @@ impl Settings {
     /// # Errors
     /// Those of [`Settings::check`].
     pub fn builder(&self) -> Result<ElectorBuilder, SettingsError> {
+        // An ignored variable may be the reason why the check finds a setting missing.
+        self.warn_of_foreign_variables();
+
         let builder = self.checked_builder()?;
         if self.single && self.data.is_none() && !self.volatile {
             tracing::warn!(

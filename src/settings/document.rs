@@ -59,7 +59,7 @@ impl<'de> DeserializeSeed<'de> for Entry<'_> {
             return Ok(());
         }
         // `origins` has the spelling of each key that is set. Two spellings may name one key.
-        if let Some(first) = self.settings.origins.0.get(key.name) {
+        if let Some(first) = self.settings.origins.by_key.get(key.name) {
             let (first, second) = (&first.spelled, &self.name);
             let problem = format!("it is set twice, as {first} and as {second}; remove one");
             return Err(de_error(&SettingsError::new(key.name, Source::Configuration, problem)));

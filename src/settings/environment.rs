@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
+use std::io::Write;
+
+use tracing::subscriber::NoSubscriber;
 
 use super::{Key, Settings, SettingsError, Source};
 
@@ -9,30 +12,12 @@ const PREFIX: &str = "HUSTINGS_";
 
 /// The variables that `hustings run` sets for its child, besides `NODE` and `CLUSTER`.
 const RUN_VARIABLES: &[&str] = &["ALIVE_FILE", "ATTEMPT", "DUE", "FENCE", "SOCKET", "TERM"];
-/// The variables of this crate's tests and benchmarks, besides `TEST_*` and `OPERATOR=1`.
-const TEST_VARIABLES: &[&str] = &[
-    "BIAS",
-    "FAULTS",
-    "FUZZ",
-    "JSON",
-    "MUTANT",
-    "PROGRAM",
-    "RELEASED",
-    "REWRITE",
-    "SEED",
-    "SEEDS",
-    "SHRINK",
-    "STAGE",
-    "STORY",
-    "SURVEY",
-    "ZIPKIN_JAR",
-];
 
 impl Settings {
     /// Reads the variables `HUSTINGS_*`, as [`Settings::with_env`] does.
     ///
     /// # Errors
-    /// A variable is unknown, or has a wrong value.
+    /// A variable nearly names a setting, or has a wrong value.
     pub fn from_env() -> Result<Settings, SettingsError> {
         Settings::default().with_env()
     }
@@ -45,8 +30,11 @@ impl Settings {
     /// child of `hustings run`, `HUSTINGS_CLUSTER` and `HUSTINGS_NODE` only fill in unset settings.
     /// `HUSTINGS_SOCKET` is for the clients of `hustings run`, and does not set `socket`.
     ///
+    /// A variable that resembles no setting, such as `HUSTINGS_VERSION`, is ignored too.
+    /// [`Settings::builder`] warns of it: in the log, or on stderr if there is no subscriber.
+    ///
     /// # Errors
-    /// A variable is unknown, or has a wrong value.
+    /// A variable nearly names a setting, or has a wrong value.
     pub fn with_env(self) -> Result<Settings, SettingsError> {
         self.with_variables(std::env::vars_os())
     }
@@ -54,7 +42,7 @@ impl Settings {
     /// Like [`Settings::with_env`], but reads these name-value pairs instead of the environment.
     ///
     /// # Errors
-    /// A variable is unknown, or has a wrong value.
+    /// A variable nearly names a setting, or has a wrong value.
     pub fn with_variables(
         mut self,
         variables: impl IntoIterator<Item = (impl Into<OsString>, impl Into<OsString>)>,
@@ -74,7 +62,10 @@ impl Settings {
                 "NODE" => ours.contains_key("ID") || (is_child && self.id.is_some()),
                 _ => false,
             };
-            if is_overruled || is_foreign(name, value) {
+            if is_overruled
+                || RUN_VARIABLES.contains(&name.as_str())
+                || is_service_link(name, value)
+            {
                 continue;
             }
             let source = Source::Variable(format!("{PREFIX}{name}"));
@@ -85,8 +76,14 @@ impl Settings {
             }
 
             let spelled = name.to_ascii_lowercase().replace("__", "_");
-            let key =
-                Key::named(&spelled).ok_or_else(|| SettingsError::unknown(&spelled, &source))?;
+            let Some(key) = Key::named(&spelled) else {
+                if Key::is_near_miss(&spelled) {
+                    return Err(SettingsError::unknown(&spelled, &source));
+                }
+                self.origins.foreign_variables.insert(format!("{PREFIX}{name}"));
+                continue;
+            };
+
             let invalid = |problem| SettingsError::new(key.name, source.clone(), problem);
             if let Some(first) = set_by.insert(key.name, name) {
                 return Err(invalid(format!("{PREFIX}{first} sets it too; remove one")));
@@ -98,6 +95,25 @@ impl Settings {
         }
         Ok(self)
     }
+
+    /// Warns of each variable that was ignored. Its value may be a secret, and is not shown.
+    pub(super) fn warn_of_foreign_variables(&self) {
+        let lacks_subscriber =
+            tracing::dispatcher::get_default(tracing::Dispatch::is::<NoSubscriber>);
+
+        for name in &self.origins.foreign_variables {
+            let warning = format!(
+                "the variable {} is not a setting of this release, and is ignored. If it is meant as one, \
+                 look up its name in docs/configuration.md",
+                name.escape_debug()
+            );
+            if lacks_subscriber {
+                let _ = writeln!(std::io::stderr(), "hustings: warning: {warning}");
+            } else {
+                tracing::warn!(target: "hustings::election", "{warning}");
+            }
+        }
+    }
 }
 
 /// `docker run --env-file` leaves quotes and a carriage return in a value.
@@ -105,14 +121,6 @@ fn trim_and_unquote(text: &str) -> &str {
     let text = text.trim();
     let unquoted = |quote| text.strip_prefix(quote)?.strip_suffix(quote);
     unquoted('"').or_else(|| unquoted('\'')).unwrap_or(text).trim()
-}
-
-/// Whether a variable has our prefix and is not a setting.
-fn is_foreign(name: &str, value: &OsStr) -> bool {
-    let is_of_tests = TEST_VARIABLES.contains(&name)
-        || name.starts_with("TEST_")
-        || (name == "OPERATOR" && value == "1");
-    RUN_VARIABLES.contains(&name) || is_of_tests || is_service_link(name, value)
 }
 
 /// Whether Kubernetes set this variable for a Service called `hustings` or `hustings-*`.

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use super::Key;
+use super::keys::ARGUMENTS;
 
 /// The origin of a setting's value, such as a file, variable or flag, for error messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +58,7 @@ impl SettingsError {
 
     pub(super) fn unknown(name: &str, origin: &Source) -> SettingsError {
         let text = match Key::nearest(name) {
-            _ if matches!(name, "command" | "config") => {
+            _ if ARGUMENTS.contains(&name) => {
                 "unknown setting; remove it. `hustings run` takes its file and its command only as \
                  arguments: --config FILE -- COMMAND"
                     .to_owned()

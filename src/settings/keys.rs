@@ -125,6 +125,12 @@ const GUESSES: &[(&str, &[&str])] = &[
     ("statefulset.bootstrap_replicas", &["statefulset_replicas"]),
 ];
 
+/// The arguments of `hustings run` that are not settings.
+pub(super) const ARGUMENTS: [&str; 2] = ["command", "config"];
+
+/// The lowest score at which two names count as similar.
+const SIMILARITY_MIN: f64 = 0.6;
+
 impl Key {
     /// Returns all keys of [`Settings`].
     #[must_use]
@@ -164,6 +170,22 @@ impl Key {
         KEYS.iter().find(|key| key.name.split_once('.').is_some_and(|(own, _)| own == table))
     }
 
+    /// Whether an unknown variable was probably meant as a setting. This is stricter than
+    /// `nearest`, because other programs share the environment and a near miss stops the member.
+    pub(super) fn is_near_miss(unknown: &str) -> bool {
+        let unknown = normalize(unknown);
+        let resembles_key = KEYS.iter().any(|key| {
+            let name = normalize(key.name);
+            let leaf = key.name.rsplit('.').next().unwrap_or(key.name);
+            is_typo(&unknown, &name) || is_typo(&unknown, leaf) || either_extends(&unknown, &name)
+        });
+
+        resembles_key
+            || ALIASES.iter().any(|(alias, _)| is_typo(&unknown, alias))
+            || GUESSES.iter().any(|(_, guesses)| guesses.contains(&unknown.as_str()))
+            || ARGUMENTS.contains(&unknown.as_str())
+    }
+
     /// The key that an unknown name probably means.
     pub(super) fn nearest(unknown: &str) -> Option<&'static Key> {
         let leaf = |name: &str| normalize(name.rsplit('.').next().unwrap_or(name));
@@ -178,15 +200,28 @@ impl Key {
             (similarity(&whole, &normalize(name)).max(misplaced), key)
         });
         let best = scored.reduce(|best, next| if next.0 > best.0 { next } else { best });
-        Key::named(best.filter(|(score, _)| *score >= 0.6)?.1)
+        Key::named(best.filter(|(score, _)| *score >= SIMILARITY_MIN)?.1)
     }
 }
 
 /// Scores from 0 to 1. A name that extends the other, like `listen_address`, scores at least 0.7.
 fn similarity(written: &str, name: &str) -> f64 {
     let edits = strsim::normalized_damerau_levenshtein(written, name);
+    if either_extends(written, name) { edits.max(0.7) } else { edits }
+}
+
+fn either_extends(one: &str, other: &str) -> bool {
     let extends = |long: &str, short| long.strip_prefix(short).is_some_and(|s| s.starts_with('_'));
-    if extends(written, name) || extends(name, written) { edits.max(0.7) } else { edits }
+    extends(one, other) || extends(other, one)
+}
+
+fn is_typo(written: &str, name: &str) -> bool {
+    // A short name with another first letter is another word: `uid` and `id`, `mode` and `node`.
+    let first_letter = written.trim_start_matches('_').chars().next();
+    if name.len() <= 4 && first_letter != name.chars().next() {
+        return false;
+    }
+    strsim::normalized_damerau_levenshtein(written, name) >= SIMILARITY_MIN
 }
 
 fn normalize(name: &str) -> String {
