@@ -1,26 +1,46 @@
 //! Runs the README's example programs, and compares their output with the README.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use super::README;
+use crate::support::ports;
 use crate::support::process::{self, ChildProcess};
 use crate::support::waiting::wait_for;
 
 // Each runs as a child of this binary, because cargo builds no examples for a filtered test run.
 #[path = "../../../examples"]
 mod examples {
+    #[path = "watch/main.rs"]
+    #[expect(dead_code, reason = "its `main` would read the arguments of the test harness")]
+    pub(super) mod watch;
+
+    /// Shadows `std::format` in the examples below, so that they run unchanged on free ports.
+    macro_rules! format {
+        ($($arguments:tt)*) => {
+            super::super::with_free_port(std::format!($($arguments)*))
+        };
+    }
+
     pub(super) mod http;
     #[cfg(all(unix, feature = "otlp"))]
     pub(super) mod service;
     #[cfg(target_os = "linux")]
     pub(super) mod systemd;
-    #[path = "watch/main.rs"]
-    #[expect(dead_code, reason = "its `main` would read the arguments of the test harness")]
-    pub(super) mod watch;
+}
+
+/// Replaces a fixed address at the end of `text` with the one that [`Service`] has reserved for it.
+fn with_free_port(text: String) -> String {
+    match text.split_once("127.0.0.1:") {
+        Some((scheme, port)) if port.parse::<u16>().is_ok() => {
+            let address = std::env::var(format!("ADDRESS_FOR_{port}"));
+            format!("{scheme}{}", address.expect("the test lists each port of its example"))
+        }
+        _ => text,
+    }
 }
 
 /// Returns the README's first code block with the info string `fence`, such as `text`.
@@ -87,19 +107,17 @@ fn watch_prints_single_requests_when_asked() {
 struct Service {
     replicas: Vec<ChildProcess>,
     folder: tempfile::TempDir,
-    /// A bound port as a machine-wide lock, because the examples use fixed ports.
-    _port_lock: TcpListener,
+    /// The address that stands in for each port of the example.
+    addresses: BTreeMap<usize, String>,
 }
 
 impl Service {
-    fn start() -> Service {
-        Service::start_with(|_| {})
-    }
-
-    fn start_with(prepare: impl Fn(&mut Command)) -> Service {
-        let port_lock = wait_for("another run to end", || TcpListener::bind("127.0.0.1:7309").ok());
+    /// `first_ports` are the example's ports for replica 0. The other replicas have the next two.
+    fn start(first_ports: &[usize], prepare: impl Fn(&mut Command)) -> Service {
+        let fixed_ports = first_ports.iter().flat_map(|first| *first..first + 3);
+        let addresses = fixed_ports.map(|port| (port, ports::free())).collect();
         let folder = tempfile::tempdir().expect("a folder");
-        let mut service = Service { replicas: Vec::new(), folder, _port_lock: port_lock };
+        let mut service = Service { replicas: Vec::new(), folder, addresses };
 
         for replica in ["0", "1", "2"] {
             let mut program = process::child_running(
@@ -108,6 +126,9 @@ impl Service {
                 &process::current_test(),
             );
             program.current_dir(service.folder.path()).stdout(Stdio::null());
+            for (port, address) in &service.addresses {
+                program.env(format!("ADDRESS_FOR_{port}"), address);
+            }
             prepare(&mut program);
             service.replicas.push(ChildProcess::spawn(&mut program));
         }
@@ -144,14 +165,14 @@ fn the_readmes_service_exports_its_trace_and_hands_over() {
     runtime
         .spawn(async { axum::serve(tokio::net::TcpListener::from_std(collector)?, routes).await });
 
-    let mut service = Service::start_with(|program| {
+    let mut service = Service::start(&[7300], |program| {
         program.env("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint);
         program.env("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf");
         program.env("OTEL_BSP_SCHEDULE_DELAY", "50");
     });
     let working = || {
         (0..3).find(|replica| {
-            let answer = http_get(&format!("127.0.0.1:730{replica}"), "/leader");
+            let answer = http_get(&service.addresses[&(7300 + replica)], "/leader");
             answer.is_some_and(|answer| answer.starts_with("HTTP/1.1 200"))
         })
     };
@@ -185,7 +206,7 @@ fn a_service_tells_systemd_when_it_is_ready() {
         let length = systemd.recv(&mut received).expect("the service reports");
         String::from_utf8_lossy(&received[..length]).trim().to_owned()
     };
-    let service = Service::start_with(|program| {
+    let service = Service::start(&[7340], |program| {
         program.env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "300000");
     });
     // A replica may feed its watchdog many times before the slowest one is ready.
@@ -208,16 +229,17 @@ fn each_replica_directs_clients_to_the_leader() {
     if process::is_child() {
         return examples::http::main().expect("the example succeeds");
     }
-    let mut service = Service::start();
+    let mut service = Service::start(&[7320, 7330], |_| {});
     // The leader answers itself; the others name its address.
     let agreed_leader = |asked: &[usize]| {
         let answers: Option<Vec<String>> = asked
             .iter()
-            .map(|asked| http_get(&format!("127.0.0.1:733{asked}"), "/count"))
+            .map(|asked| http_get(&service.addresses[&(7330 + asked)], "/count"))
             .collect();
         let answers = answers?;
         let leader = answers.iter().position(|answer| answer.contains(" under fence "))?;
-        let location = format!("location: http://127.0.0.1:733{}/count", asked[leader]);
+        let location =
+            format!("location: http://{}/count", service.addresses[&(7330 + asked[leader])]);
         let rest = answers.iter().enumerate().filter(|(at, _)| *at != leader);
         rest.clone()
             .all(|(_, answer)| answer.starts_with("HTTP/1.1 307") && answer.contains(&location))
