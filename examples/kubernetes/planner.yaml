@@ -39,6 +39,7 @@ spec:
   # With Parallel, a rollout may go on while a pod is unready. rollout-guard.yaml prevents that.
   podManagementPolicy: Parallel
   # A version that fails the readiness probe within this time stops the rollout at its first pod.
+  # Before Kubernetes 1.34, a Parallel rollout ignores it.
   # Without --standby only the leader starts the program: see "Stop a bad release" in docs/kubernetes.md.
   minReadySeconds: 10
   selector:

@@ -1,9 +1,9 @@
-//! The rollout guard through deletion and an upgrade.
+//! The rollout guard through deletion, an upgrade and a broken application.
 
 use serde_json::json;
 
 use super::kubelet::Kubelet;
-use super::{GUARD, started};
+use super::{GUARD, MANIFEST, node, started};
 
 /// The guard of b7a8ccd, which read the `StatefulSet`'s status.
 const RELEASED: &str = include_str!("released-guard.yaml");
@@ -54,8 +54,63 @@ impl Kubelet {
     }
 }
 
+/// Three guarded pods that have elected a leader, and are unready because their application is down.
+fn started_with_a_broken_application() -> Option<Kubelet> {
+    let mut node = node(true)?;
+    node.api.apply(&MANIFEST.replace("run, --, planner]", r#"run, --standby, --, "false"]"#));
+    node.api.apply(GUARD);
+    node.await_policies();
+
+    node.until("a leader", |node| node.runtime.log().contains("the leader changed"));
+    node.until("the guard to allow while all vote", |node| !node.guard_holds("planner-2"));
+    assert_eq!(node.ready(), [""; 0]);
+    Some(node)
+}
+
 mod long {
     use super::*;
+
+    #[test]
+    #[ignore = "needs root, etcd, kube-apiserver, kube-controller-manager and kubectl"]
+    fn the_guard_keeps_an_unready_voter_while_another_member_is_down() {
+        let Some(mut node) = started_with_a_broken_application() else { return };
+        node.delete_and_apply(GUARD);
+
+        for down in ["planner-0", "planner-2"] {
+            node.crash(down);
+            node.until("a hold for a crashed member", |node| node.guard_holds("planner-1"));
+            assert!(!node.guard_holds(down), "a member that is down may be replaced");
+            node.restart(down);
+            node.until("the guard to allow", |node| !node.guard_holds("planner-1"));
+        }
+
+        // The status that the node controller leaves when a node stops answering.
+        let patch =
+            json!({"status": {"conditions": [{"type": "ContainersReady", "status": "True"}]}});
+        node.api.must(&format!("patch pod planner-0 --subresource=status -p {patch}"));
+        node.until("a hold for an unreachable member", |node| node.guard_holds("planner-1"));
+
+        node.unschedulable = Some("planner-0");
+        node.api.must("delete pod planner-0 --wait=false");
+        node.until("a pending pod", |node| node.api.must("get pods").contains("Pending"));
+        assert!(node.guard_holds("planner-1"));
+    }
+
+    #[test]
+    #[ignore = "needs root, etcd, kube-apiserver, kube-controller-manager and kubectl"]
+    fn the_fix_of_a_broken_application_passes_the_guard_but_not_the_feature_gate() {
+        let Some(mut node) = started_with_a_broken_application() else { return };
+        node.api.start_controllers("--feature-gates=MaxUnavailableStatefulSet=true");
+        node.api.apply(&MANIFEST.replace("minReadySeconds: 10", "minReadySeconds: 1"));
+        node.until("the controller to act", Kubelet::has_seen_the_change);
+        node.until("a probe", |_| true);
+        assert_eq!(node.stopped, [""; 0]);
+
+        node.api.start_controllers("--feature-gates=MaxUnavailableStatefulSet=false");
+        node.settle(3);
+        assert_eq!(node.stopped, ["planner-2", "planner-1", "planner-0"]);
+        node.assert_work();
+    }
 
     #[test]
     #[ignore = "needs root, etcd, kube-apiserver, kube-controller-manager and kubectl"]

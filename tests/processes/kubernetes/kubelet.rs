@@ -59,8 +59,9 @@ impl Kubelet {
 
     /// Kills the pod's container and leaves it down, as in `CrashLoopBackOff`.
     pub(super) fn crash(&mut self, pod: &str) {
-        let container = self.pods.get_mut(pod).and_then(|pod| pod.container.take());
-        let mut container = container.expect("it runs");
+        let pod = self.pods.get_mut(pod).expect("a pod");
+        let mut container = pod.container.take().expect("it runs");
+        pod.ready = None;
         container.signal("KILL");
         poll("the container to end", || container.succeeded());
         self.sync();
@@ -111,9 +112,14 @@ impl Kubelet {
 
         if pod.ready.replace(ready) != Some(ready) {
             let now = humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string();
+            let state = if pod.container.is_some() { "running" } else { "waiting" };
+            status["containerStatuses"] =
+                json!([{"name": spec["name"], "ready": ready, "state": {state: {}}}]);
+
             let ready = if ready { "True" } else { "False" };
-            status["conditions"] =
-                json!([{"type": "Ready", "status": ready, "lastTransitionTime": now}]);
+            let condition =
+                |kind| json!({"type": kind, "status": ready, "lastTransitionTime": now});
+            status["conditions"] = json!(["Ready", "ContainersReady"].map(condition));
             let patch = json!({"status": status});
             self.api
                 .must(&format!("patch pod {name} --subresource=status --type=merge -p {patch}"));
