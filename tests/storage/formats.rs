@@ -31,6 +31,50 @@ fn a_shared_state_file_opens() {
     assert_opens("shared-v1", "groups.state", 12);
 }
 
+/// `src/jobs/tests/table.rs` decodes the table.
+#[test]
+fn a_state_file_keeps_its_job_table() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let stored = fixture("jobs-v1-restarted");
+    let file = "group-main.state";
+    std::fs::copy(stored.join(file), directory.path().join(file)).expect("a fixture");
+
+    let state = open(directory.path()).load(&GroupId::new("main").expect("a name"));
+    let record = state.expect("it loads").and_then(|state| state.record).expect("a record");
+    assert_eq!(record.proclaimed, std::fs::read(stored.join("table.json")).expect("a fixture"));
+}
+
+/// The numbers are those of the lines that `zcat` shows.
+#[cfg(feature = "trace")]
+#[test]
+fn an_archive_keeps_its_attempts_and_markers() {
+    use hustings::trace::{Fact, Reader};
+
+    let file = fixture("journal-v2-archive").join("hustings.journal.archive.gz");
+    let mut facts = Vec::new();
+    Reader::new().read_file(file, &mut |read| facts.push(read.expect("no flaw").fact));
+
+    let count = |is_wanted: fn(&Fact) -> bool| facts.iter().filter(|it| is_wanted(it)).count();
+    assert_eq!(count(|it| matches!(it, Fact::Started { .. })), 2);
+    assert_eq!(count(|it| matches!(it, Fact::Thinned { is_steady: true, .. })), 7);
+    assert_eq!(count(|it| matches!(it, Fact::JobAttempt(run) if run.outcome == "failed")), 33);
+    assert_eq!(count(|it| matches!(it, Fact::JobAttempt(run) if run.outcome == "succeeded")), 136);
+}
+
+/// A gap in the events that were read would leave `check` without a verdict.
+#[cfg(feature = "cli")]
+#[test]
+fn the_cli_checks_and_explains_an_archive() {
+    for (command, expected) in [("check", "  holds       L4"), ("why", "OSError: no database")] {
+        let mut cli = std::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
+        let output =
+            cli.arg(command).arg(fixture("journal-v2-archive")).output().expect("it starts");
+
+        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stdout).contains(expected), "{output:?}");
+    }
+}
+
 #[test]
 fn a_drain_marker_is_read_and_is_written_again_after_the_directory_was_lost() {
     let root = tempfile::tempdir().expect("a directory");
@@ -134,9 +178,12 @@ async fn a_stored_task_keeps_its_fields_and_its_failed_attempts() {
     let elector = builder.start().await.expect("it starts");
     let lead = elector.campaign().await.expect("it leads");
 
-    for (format, has_run_twice) in
-        [("task-v1", false), ("task-v1-attempts", true), ("task-v1-started", true)]
-    {
+    for (format, has_run_twice) in [
+        ("task-v1", false),
+        ("task-v1-attempts", true),
+        ("task-v1-started", true),
+        ("task-v1-stored", true),
+    ] {
         let text = std::fs::read_to_string(fixture(format).join("task.json")).expect("a fixture");
         let task: Task = serde_json::from_str(&text).expect("it loads");
 

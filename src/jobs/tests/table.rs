@@ -98,7 +98,16 @@ fn other_values_are_told_apart() {
 
 #[test]
 fn version_1_opens_whole_and_its_interrupted_run_is_retried() {
-    let stored = include_bytes!("../../../tests/storage/formats/jobs-v1/table.json");
+    assert_opens_and_retries(include_bytes!("../../../tests/storage/formats/jobs-v1/table.json"));
+}
+
+#[test]
+fn version_1_with_missed_runs_and_an_undeclared_job_opens_whole() {
+    let stored = include_bytes!("../../../tests/storage/formats/jobs-v1-restarted/table.json");
+    assert_opens_and_retries(stored);
+}
+
+fn assert_opens_and_retries(stored: &[u8]) {
     let mut table = Table::decode(stored).unwrap();
     assert_eq!(table.encode(), stored[..]);
     assert!(table.jobs.values().all(|entry| entry.unknown.is_empty()));
