@@ -2,10 +2,14 @@
 //! the lists, and never removes one.
 
 use std::collections::BTreeSet;
+use std::future::pending;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use hustings::Elector;
 use hustings::agent::conventions;
+use hustings::jobs::{Job, Jobs};
 use hustings::settings::Key;
 use hustings::telemetry::registry;
 use serde_json::Value;
@@ -102,6 +106,9 @@ fn json_fields_of_reports_are_kept() {
     report(&["who", "--term", "3"], &[samples::path("otlp.jsonl.gz")]);
     report(&["why"], &[samples::path("incidents/stalled_until_drain_limit.journal.gz")]);
     report(&["state", "--diff", "2026-12-20T19:26:05Z"], &[file("deadlock.jsonl")]);
+    for journals in ["journal-v2-jobs", "journal-v2-archive"] {
+        report(&["why"], &[file("../../storage/formats").join(journals)]);
+    }
     // One journal proves too little, and one whose term falls shows a violation.
     let forged = tempfile::NamedTempFile::new().expect("a file");
     let text = samples::plain("a.journal.gz").replace(r#""term":3,"role""#, r#""term":1,"role""#);
@@ -134,6 +141,31 @@ async fn json_fields_of_status_are_kept() {
         add_json("readiness", &elector.readiness().to_json(), &mut names);
     }
     assert_kept("status_fields.txt", &names);
+}
+
+/// From a job whose first run gave up, and whose second goes on.
+#[tokio::test]
+async fn json_fields_of_jobs_are_kept() {
+    let address = ports::free();
+    let builder = Elector::builder().cluster("test").node("a").listen(&*address).volatile();
+    let elector = builder.peers([("a", &*address)]).start().await.expect("it starts");
+
+    let runs = Arc::new(AtomicU32::new(0));
+    let counter = runs.clone();
+    let report = Job::scheduled("report", "1s", move |_, _| {
+        let is_first = counter.fetch_add(1, Ordering::Relaxed) == 0;
+        async move { if is_first { Err("no database".into()) } else { pending().await } }
+    });
+    let jobs = Jobs::new([report.attempts(1)]).expect("valid");
+    tokio::spawn(async move {
+        elector.while_leader_until(pending::<()>(), |lead| jobs.run(lead)).await
+    });
+    until("the second run", || runs.load(Ordering::Relaxed) > 1).await;
+
+    let mut names = Names::new();
+    add_json("status", &ask(&["status", &address, "--json"]).await.1, &mut names);
+    names.retain(|name| name.starts_with("status .jobs"));
+    assert_kept("job_fields.txt", &names);
 }
 
 fn file(name: &str) -> PathBuf {
