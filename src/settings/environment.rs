@@ -77,7 +77,9 @@ impl Settings {
 
             let spelled = name.to_ascii_lowercase().replace("__", "_");
             let Some(key) = Key::named(&spelled) else {
-                if Key::is_near_miss(&spelled) {
+                // These two belong to the simulator's tests, and earlier releases start with them.
+                let is_of_tests = name == "SEEDS" || (name == "OPERATOR" && value == "1");
+                if Key::is_near_miss(&spelled) && !is_of_tests {
                     return Err(SettingsError::unknown(&spelled, &source));
                 }
                 self.origins.foreign_variables.insert(format!("{PREFIX}{name}"));

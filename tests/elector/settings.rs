@@ -193,7 +193,7 @@ fn variables_tolerate_quotes_whitespace_and_unrelated_names() {
     assert_eq!(from_variables(untidy), clean);
     let foreign = "FENCE=3;TERM=3;NODE=n;CLUSTER=other;PORT=tcp://10.0.0.1:7300;SERVICE_HOST=10.0.0.1;\
         SERVICE_PORT_GRPC=7300;PORT_7300_TCP_ADDR=10.0.0.1;HEADLESS_PORT=tcp://10.0.0.2:1;SEED=7;\
-        TEST_CHILD=x";
+        OPERATOR=1;TEST_CHILD=x";
     let own = parsed(json!({"cluster": "mine", "id": "a"}));
     assert_eq!(own.clone().with_variables(variables(foreign)), Ok(own.clone()));
     let overridden = own.with_variables(variables("NODE=n;CLUSTER=other"));
