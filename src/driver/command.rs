@@ -29,6 +29,9 @@ pub enum StartWhen {
     Exclusive,
     /// As soon as this node is elected and its no-op is committed. A former leader's lease may
     /// still be valid, so every write of the work must carry the fencing token.
+    ///
+    /// While such work waits, its member [elects early](crate::ElectorBuilder::early_election), so
+    /// the restart of a proxy moves the work.
     Elected,
 }
 
