@@ -104,6 +104,10 @@ pub enum WorkEvent {
     Released,
     /// The work was ended because the member did not extend its lease in time.
     LeaseRanOut,
+    /// From now on, a stall or a stuck job causes no handover until `HangConfirmed`.
+    HangsDeferred,
+    /// The member is to hand over if the work still hangs.
+    HangConfirmed,
 }
 
 /// The outcome of one API call's work, which lasted for `ran`.

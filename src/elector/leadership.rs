@@ -361,6 +361,14 @@ impl Leadership {
         self.session.record(event);
     }
 
+    /// The start and the description of a hang whose handover is deferred. For `hustings run`; not
+    /// part of the API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hang(&self) -> Option<(Time, WorkFailure)> {
+        self.session.hang()
+    }
+
     /// The end of the lease, which is still renewed while the work drains; `None` once it is lost.
     /// For `hustings run`; not part of the API.
     #[doc(hidden)]

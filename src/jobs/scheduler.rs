@@ -221,7 +221,10 @@ impl<'a> Scheduler<'a> {
             Ending::NotStarted => self.withdraw(job, &running.span),
             ending => {
                 let failure = record(self.lead, self.plan, &mut self.machine, &running, ending);
-                if self.machine.have_all_failed() && self.lead.is_valid() {
+
+                // A stuck attempt has its own handover. While that is deferred, the others retry.
+                let is_any_stuck = self.running.values().any(|it| it.stuck_since().is_some());
+                if self.machine.have_all_failed() && self.lead.is_valid() && !is_any_stuck {
                     self.failure = failure;
                 }
             }
@@ -245,17 +248,28 @@ impl<'a> Scheduler<'a> {
         }
     }
 
-    /// Only another process can retry a stuck attempt. The other jobs go on until the handover
-    /// would no longer cost their runs an attempt.
+    /// Only another process can retry a stuck attempt.
     fn hand_over_if_stuck(&self, now: Now) {
+        let session = &self.lead.session;
+        let stuck = self.stuck_attempt(now);
+
+        if let Some(mut hangs) = session.deferred_hangs() {
+            hangs.stuck_attempt = stuck;
+        } else if let Some((_, failure)) = stuck
+            && session.work_end().is_none()
+        {
+            session.hand_over_stalled(failure);
+        }
+    }
+
+    /// Returns when the first attempt got stuck, and its failure. `None` also while a handover would
+    /// cost the runs of other jobs an attempt.
+    fn stuck_attempt(&self, now: Now) -> Option<(Time, WorkFailure)> {
         let stuck = self.running.values().filter_map(|it| Some((it.stuck_since()?, it)));
-        let Some((stuck_at, stuck)) = stuck.min_by_key(|(since, _)| *since) else { return };
+        let (stuck_at, stuck) = stuck.min_by_key(|(since, _)| *since)?;
 
         let must_wait = self.running.values().any(|it| it.is_spared(stuck_at, now.monotonic));
-        if !must_wait && self.lead.session.work_end().is_none() {
-            let failure = name_attempt(self.plan, stuck, stuck.timeout_failure());
-            self.lead.session.hand_over_stalled(failure);
-        }
+        (!must_wait).then(|| (stuck_at, name_attempt(self.plan, stuck, stuck.timeout_failure())))
     }
 
     /// Returns whether no attempt is left to wait for. Waiting for stuck ones would stop all jobs.

@@ -15,6 +15,7 @@
 
 #[cfg(feature = "jobs")]
 mod attempts;
+mod hang;
 mod progress;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -73,6 +74,8 @@ pub(crate) struct Session {
     liveness: Arc<Liveness>,
     /// The longest time that the work may report no progress, and the response to such a stall.
     pub(crate) timeout: Option<(Duration, OnStall)>,
+    /// Set if a hang is only recorded, and `hustings run` decides on the handover.
+    hangs: OnceLock<Mutex<hang::Hangs>>,
     /// A longer sleep is logged, because it would count as a stall.
     sleep_limit: Option<Duration>,
     long_sleep_logged: AtomicBool,
@@ -144,6 +147,7 @@ impl Session {
             running_work: guard.running_work.clone(),
             liveness: guard.running_work.begin(guard.lease.now()),
             timeout,
+            hangs: OnceLock::new(),
             who: guard.who.clone(),
             lease: guard.lease.clone(),
             handle: handle.clone(),
@@ -268,6 +272,11 @@ impl Session {
     fn report_stall(&self, now: Time, is_stalled: bool, on_stall: OnStall) {
         let silent_for = whole_millis(now.since(self.liveness.alive_at()));
         self.report_silence(now, silent_for, is_stalled);
+
+        if let Some(mut hangs) = self.deferred_hangs() {
+            hangs.stall = is_stalled.then_some(now);
+            return;
+        }
         if is_stalled && on_stall == OnStall::HandOver {
             self.hand_over_stalled(WorkFailure::Stalled);
         }

@@ -38,6 +38,8 @@ impl Session {
                 let silent_for = self.progress(now).renewed_ago.unwrap_or_default();
                 self.report_silence(now, silent_for, event == WorkEvent::FellSilent);
             }
+            WorkEvent::HangsDeferred => self.defer_hangs(),
+            WorkEvent::HangConfirmed => self.hand_over_if_hung(),
             // The holder leaves without being asked to.
             WorkEvent::Released => self.resign(HandoverReason::Released),
             // The work was ended because the member did not extend its lease in time. `Recheck`
