@@ -157,8 +157,10 @@ class Member:
         self.environment = environment
 
     def start(self):
-        # Under --standby the member chooses the socket, unless the test names one.
-        where = [] if "--standby" in self.arguments else ["--socket", self.socket]
+        # Under --standby the member chooses the socket, unless the test names one. A witness has none.
+        where = (
+            [] if {"--standby", "--witness"} & set(self.arguments) else ["--socket", self.socket]
+        )
         command = [PROGRAM, "run", *where, *self.arguments]
         self.process = self.lab.spawn(self.name, command, self.environment)
         return self
@@ -191,8 +193,8 @@ class Member:
     def work(self):
         return self.get("/status")[1]["work"]
 
-    def admin(self, command):
-        return self.lab.spawn(command, [PROGRAM, command, f"127.0.0.1:{self.port}", "--alone"])
+    def admin(self, command, flag="--alone"):
+        return self.lab.spawn(command, [PROGRAM, command, f"127.0.0.1:{self.port}", flag])
 
 
 class Lab(contextlib.ExitStack):

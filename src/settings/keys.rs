@@ -84,7 +84,7 @@ static KEYS: &[Key] = keys! {
     journal: "journal.jsonl", "DATA/hustings.journal in hustings run, else none", "Append every event to this file as a JSON line";
     journal_bytes_max as BytesOrOff: "134217728", "16777216 for the default journal, else 134217728", "The size limit of all files of the journal together, or off for no journal";
     heartbeats_per_trace: "100", "100", "Trace one heartbeat round in this many";
-    restart in run as Restart: "always", "on-failure", "After exit 0, run the command again with backoff (always), or wait until leadership changes (on-failure)";
+    restart in run as Restart: "always", "on-failure; for a standby command always, unless its work function has finished", "After exit 0, run the command again with backoff (always), or do not (on-failure)";
     schedule in run as ScheduleOrOff: "@daily", "off", "Run the command at these times: cron such as '30 2 * * *' or '@daily Europe/Berlin', or a period such as 15m";
     attempts in run: "3", "3", "Start a failed or interrupted scheduled run this often in all; 1 is at most once";
     standby in run: "true", "false", "Run the command on every member; it asks for leadership on the socket $HUSTINGS_SOCKET";
@@ -92,7 +92,7 @@ static KEYS: &[Key] = keys! {
     socket_mode in run as SocketMode: "660", "600", "The socket's permissions, such as 660 to admit its group";
     stop_signal as StopSignal: "INT", "TERM", "The signal that asks the command to stop";
     stop_target as StopTarget: "command", "group", "group signals the command's process group, command only its own process";
-    kill_holder: "true", "false", "Kill a socket client's process if its work outlasts drain_limit";
+    kill_holder: "true", "false", "Kill a socket client's process if its work outlasts drain_limit; spare the last application for up to 5m while an earlier victim is down";
 };
 
 /// Other names that are accepted: those of the builder and of `Timing`.

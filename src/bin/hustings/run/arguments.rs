@@ -32,16 +32,19 @@ pub(super) struct Arguments {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Restart {
-    /// After exit 0, keep leadership and run nothing until leadership changes.
+    /// After exit 0, run nothing until leadership changes. A standby command never runs again.
     OnFailure,
-    /// After exit 0, keep leadership and run the command again, with backoff.
+    /// After exit 0, run the command again, with backoff.
     Always,
+    /// The default for a standby command: as `Always`, unless a client has completed its work.
+    UnlessComplete,
 }
 
 impl Arguments {
     pub(super) fn new(command: &[OsString], settings: &Settings) -> Arguments {
         let restart = match settings.run.restart.as_deref() {
             Some("always") => Restart::Always,
+            None if settings.run.standby => Restart::UnlessComplete,
             _ => Restart::OnFailure,
         };
         Arguments {

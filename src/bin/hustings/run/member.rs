@@ -15,7 +15,7 @@ use hustings::telemetry::{self, Exporter, Init};
 
 use super::attempt::RUN_CLEANUP;
 use super::log::{self, LeaderLog};
-use super::socket::{self, Listener, Server};
+use super::socket::{self, Listener, Server, Victims};
 use super::supervisor::Supervisor;
 use super::{Arguments, CommandLine, activation, fail};
 
@@ -51,6 +51,8 @@ pub(super) async fn run(command_line: &CommandLine) -> Result<ExitCode, String> 
 
     let builder = if exporter.is_some() { builder } else { builder.without_telemetry() };
     let builder = builder.serve_metrics()?.observer(LeaderLog::new(&settings));
+    let victims = Victims::default();
+    let builder = if settings.kill_holder { builder.observer(victims.clone()) } else { builder };
     let elector = builder.start().await.map_err(|error| error.to_string())?;
 
     // Start the `lease-guard` process and the socket's server. Both need the running elector.
@@ -58,7 +60,7 @@ pub(super) async fn run(command_line: &CommandLine) -> Result<ExitCode, String> 
         supervisor.prepare().await?;
         let Some(listener) = listener else { return Ok(None) };
         let has_fixed_socket = arguments.socket.is_some();
-        listener.into_server(&elector, &settings, has_fixed_socket).await.map(Some)
+        listener.into_server(&elector, &settings, has_fixed_socket, victims).await.map(Some)
     };
     let mut server = match prepared.await {
         Ok(server) => server,
@@ -148,6 +150,7 @@ async fn serve(
     removed: impl Future<Output = ()>,
 ) {
     let path = server.path().to_owned();
+    let completion = server.completion();
     let until = async {
         tokio::select! {
             () = removed => {}
@@ -156,7 +159,7 @@ async fn serve(
     };
     tokio::select! {
         () = server.serve(elector) => {}
-        () = supervisor.run_standby(elector, &path, until) => {}
+        () = supervisor.run_standby(elector, &path, &completion, until) => {}
     }
 
     elector.shutdown().await;

@@ -6,6 +6,7 @@
 //! it, and a member that finds it waits that long. `socket/client.rs` serves each connection.
 
 mod client;
+mod completion;
 mod connection;
 mod endpoint;
 mod holder;
@@ -13,6 +14,7 @@ mod jobs;
 mod lease_record;
 mod process;
 mod protocol;
+mod sparing;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -31,10 +33,12 @@ use tokio::time::{interval, sleep};
 use tracing::{error, info, warn};
 
 use self::client::{Client, LeaderSlot};
+pub(super) use self::completion::Completion;
 use self::connection::Connection;
 use self::endpoint::{Endpoint, PRIVATE_MODE};
 use self::lease_record::LeaseRecord;
 use self::protocol::Response;
+pub(super) use self::sparing::Victims;
 use super::deadline::TICK;
 
 /// The environment variable with the socket's path, for the command and for a sidecar.
@@ -78,6 +82,8 @@ struct Policy {
     /// The user's `work_timeout`, which only a renewal with `progress` resets.
     work_timeout: Option<Duration>,
     kills_holder: bool,
+    victims: Victims,
+    completion: Completion,
     /// Has a receiver for each holder that is killed unless it releases.
     pending_kills: watch::Sender<()>,
     /// The names of the jobs of each client that waits or leads.
@@ -100,6 +106,7 @@ impl Listener {
         elector: &Elector,
         settings: &Settings,
         has_fixed_path: bool,
+        victims: Victims,
     ) -> Result<Server, String> {
         let Listener { endpoint, mut leases } = self;
         let single_lease = settings.tolerate_pauses.unwrap_or(TOLERATE_PAUSES) + SINGLE_SLACK;
@@ -138,6 +145,8 @@ impl Listener {
             single_lease,
             work_timeout: settings.work_timeout.filter(|limit| !limit.is_zero()),
             kills_holder: settings.kill_holder,
+            victims,
+            completion: Completion::default(),
             pending_kills: watch::Sender::new(()),
             declared: std::sync::Mutex::default(),
             leases: std::sync::Mutex::new(leases),
@@ -150,6 +159,10 @@ impl Listener {
 impl Server {
     pub(super) fn path(&self) -> &Path {
         self.endpoint.path()
+    }
+
+    pub(super) fn completion(&self) -> Completion {
+        self.policy.completion.clone()
     }
 
     /// Accepts clients, and never returns. Connected clients are served until [`Server::close`].
@@ -235,6 +248,12 @@ impl Server {
 impl Policy {
     fn leases(&self) -> MutexGuard<'_, LeaseRecord> {
         self.leases.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The number of clients that wait or lead.
+    fn count_clients(&self) -> usize {
+        let declared = self.declared.lock().unwrap_or_else(PoisonError::into_inner);
+        declared.iter().filter(|names| names.strong_count() > 0).count()
     }
 
     /// Warns if another client has declared other jobs than `plan`. Later clients are compared with

@@ -1,5 +1,5 @@
 //! `hustings run --standby`: runs the command on every member, leader or not, and restarts it if it
-//! fails. The command asks for leadership on a socket. Its parent process is called the *guard*.
+//! exits. The command asks for leadership on a socket. Its parent process is called the *guard*.
 //!
 //! The guard (`guard.rs`) is a child of this process. It starts, signals and kills the command on a
 //! `GuardCommand`, and answers with `GuardReport`s (`channel.rs`). `Runner` is in `attempt.rs`.
@@ -16,11 +16,13 @@ use rustix::process::{Pid, Signal};
 use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
+use super::Restart;
 use super::attempt::{REPORT_LIMIT, Runner};
 use super::channel::{Channel, Ending, GuardCommand, GuardReport, Launch, StopPolicy};
 use super::deadline::{Deadline, Timestamp};
 
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
+/// Short enough for a server to be back within 15 s of its database, however long that was down.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// A run of this length resets the backoff.
 const STABLE_PERIOD: Duration = Duration::from_secs(15);
@@ -36,25 +38,27 @@ pub(super) struct RestartBackoff {
 
 impl RestartBackoff {
     /// Logs an unrequested exit, and reports it to the elector. Returns the delay before
-    /// the restart, or `None` for no restart.
+    /// the restart, or `None` for no restart. `final_reason`: see [`why_success_is_final`].
     pub(super) fn record(
         &mut self,
         elector: &Elector,
         ending: Ending,
         began: Instant,
-        restarts_after_success: bool,
+        final_reason: Option<&str>,
     ) -> Option<Duration> {
         self.exits =
             if began.elapsed() >= STABLE_PERIOD { 1 } else { self.exits.saturating_add(1) };
 
+        if let (Ending::Exited(0), Some(reason)) = (&ending, final_reason) {
+            warn!(
+                "the command exited with 0: this member only votes now, because {reason}. To run it \
+                 again, use --restart always"
+            );
+            elector.report_application(ApplicationEvent::CommandFinished);
+            return None;
+        }
+
         let cause = match ending {
-            Ending::Exited(0) if !restarts_after_success => {
-                warn!(
-                    "the command exited with 0: this member only votes now. To run it again, use --restart always"
-                );
-                elector.report_application(ApplicationEvent::CommandFinished);
-                return None;
-            }
             Ending::Exited(status) => WorkFailure::Exit(status),
             Ending::Signaled(signal) => WorkFailure::Signal(signal),
             Ending::Error(text) => WorkFailure::Error(text.into()),
@@ -68,6 +72,15 @@ impl RestartBackoff {
         warn!("the command ended ({cause}), and starts again in {wait:?}");
         elector.report_application(ApplicationEvent::CommandExited(cause));
         Some(wait)
+    }
+}
+
+/// Returns why the command is not started again if it has exited with 0, or `None` if it is.
+pub(super) fn why_success_is_final(restart: Restart, is_complete: bool) -> Option<&'static str> {
+    match restart {
+        Restart::OnFailure => Some("restart is set to on-failure"),
+        Restart::UnlessComplete if is_complete => Some("its work function has returned by itself"),
+        Restart::UnlessComplete | Restart::Always => None,
     }
 }
 

@@ -31,7 +31,7 @@ use super::guard_handle::GuardHandle;
 use super::reaper::Reaper;
 use super::runtime_dir::{self, Prefix, RuntimeDir};
 use super::signals::{self, Signals};
-use super::standby::RestartBackoff;
+use super::standby::{RestartBackoff, why_success_is_final};
 use super::{Arguments, Restart, socket};
 
 /// The time that a command may outlive a single member, whose lease never ends.
@@ -164,6 +164,7 @@ impl Supervisor {
         &mut self,
         elector: &Elector,
         socket: &Path,
+        completion: &socket::Completion,
         until: impl Future<Output = ()>,
     ) {
         elector.report_application(ApplicationEvent::SocketOpened);
@@ -201,8 +202,11 @@ impl Supervisor {
                     );
                 }
                 _ if self.runner.is_shutting_down => return info!("the command stopped"),
-                _ => wait = backoff.record(elector, ending, began, self.restart == Restart::Always),
+                _ => {}
             }
+
+            let final_reason = why_success_is_final(self.restart, completion.take().await);
+            wait = backoff.record(elector, ending, began, final_reason);
         }
     }
 

@@ -169,7 +169,7 @@ impl Client {
         if policy.kills_holder {
             self.schedule_kill(elector, lead.fence().get(), policy);
         }
-        let end = self.hold(&lead, policy, requested_at).await;
+        let end = self.hold(elector, &lead, policy, requested_at).await;
 
         // If leadership was given up and no other member wants it, the next client campaigns at
         // once.
@@ -193,6 +193,7 @@ impl Client {
 
     async fn hold(
         &mut self,
+        elector: &Elector,
         lead: &Leadership,
         policy: &Policy,
         requested_at: Timestamp,
@@ -200,7 +201,10 @@ impl Client {
         let fence = lead.fence().get();
         info!(fence, "a client leads");
 
-        let end = holder::hold(lead, policy, self, requested_at).await;
+        policy.completion.record_start();
+        let end = holder::hold(elector, lead, policy, self, requested_at).await;
+        policy.completion.record_end(&end, self.plan.names().next().is_some());
+
         if matches!(end, WorkEnd::Killed) {
             let remedy =
                 if policy.kills_holder { "" } else { ". --kill-holder ends such a process" };

@@ -14,7 +14,7 @@
 use std::future::pending;
 use std::time::Duration;
 
-use hustings::elector::{Leadership, LossCause, WorkEnd, WorkEvent, WorkFailure};
+use hustings::elector::{Elector, Leadership, LossCause, WorkEnd, WorkEvent, WorkFailure};
 use hustings::jobs::internal::schedule;
 use hustings::types::Time;
 use tokio::sync::mpsc::unbounded_channel;
@@ -27,6 +27,7 @@ use super::connection::Connection;
 use super::jobs::RemoteJobs;
 use super::process::Process;
 use super::protocol::{Grant, Renewal, Request, Response, millis};
+use super::sparing::Sparing;
 use super::{Policy, RENEWAL_TIMEOUT_DEFAULT};
 use crate::run::deadline::{Deadline, TICK, Timestamp};
 
@@ -88,10 +89,13 @@ pub(super) struct Holder<'a> {
     stop: Option<Stop>,
     /// `None` if the client has declared no job.
     jobs: Option<RemoteJobs<'a>>,
+    /// `None` unless a hang would get the client killed.
+    sparing: Option<Sparing<'a>>,
 }
 
 /// Returns once the client's work or lease has ended. `requested_at`: when its `lead` arrived.
 pub(super) async fn hold(
+    elector: &Elector,
     lead: &Leadership,
     policy: &Policy,
     client: &mut Client,
@@ -106,6 +110,7 @@ pub(super) async fn hold(
         drain_limit_ms: millis(policy.drain_limit),
         work_timeout_ms: policy.work_timeout.map(millis),
     };
+    let may_be_killed = policy.kills_holder && client.process.kill_handle().is_ok();
     let mut holder = Holder {
         lead,
         policy,
@@ -120,6 +125,7 @@ pub(super) async fn hold(
         renewals: Renewals::Timely,
         stop: None,
         jobs: None,
+        sparing: may_be_killed.then(|| Sparing::begin(elector, lead, policy)),
     };
 
     if client.plan.names().next().is_none() {
@@ -171,6 +177,7 @@ impl Holder<'_> {
     /// Answers renewals until the client releases, its process ends, or its last lease expires.
     async fn run(&mut self, process: &Process) -> WorkEnd {
         loop {
+            self.check_hang().await;
             if let Err(error) = self.respond(Respond::OnChange) {
                 return self
                     .fail_after_lease(format!("cannot write the socket's lock file: {error}"))
@@ -300,6 +307,15 @@ impl Holder<'_> {
             self.renewals = Renewals::Missed;
             self.lead.report_work(WorkEvent::FellSilent);
         }
+    }
+
+    /// With `kill_holder`, hands over if the work hangs, unless the client is spared.
+    async fn check_hang(&mut self) {
+        let Some(sparing) = &mut self.sparing else { return };
+
+        let has_lease = self.granted.is_some_and(|granted| !granted.kill.has_passed());
+        let is_renewing = self.connection.is_open() && (has_lease || self.requested_at.is_some());
+        sparing.check(is_renewing).await;
     }
 
     /// Whether the member holds its lease, and has not given up on the work.
