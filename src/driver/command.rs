@@ -75,6 +75,10 @@ pub enum ApplicationEvent {
     SocketLost,
     /// The member has killed a client whose work hung.
     HolderKilled,
+    /// A killed client was one of several workers, and its replacement has yet to start.
+    ReplacementAwaited,
+    /// That replacement asks for leadership, or is no longer expected.
+    ReplacementSettled,
     /// The process of a waiting client has ended without a release, this long after it connected.
     ClientCrashed(Duration),
     /// The standby command has started.

@@ -22,7 +22,7 @@ use crate::driver::policy::backoff::RETRY_MAX;
 use crate::event::{Event, EventKind, Revocation};
 use crate::message::{Request, Willingness};
 use crate::node::Input;
-use crate::observer::{ApplicationFault, HandoverNote, HandoverReason, ReportKind, WorkFailure};
+use crate::observer::{HandoverNote, HandoverReason, ReportKind, WorkFailure};
 use crate::types::{Millis, NodeId, Term, Time};
 
 impl GroupMut<'_> {
@@ -88,7 +88,7 @@ impl GroupMut<'_> {
         // but they do carry the status text, so the fault goes there: `[command_failing] exit
         // status 1`. This applies only if the work comes from socket clients.
         if self.group.lifecycle.application.has_clients() {
-            self.set_status(verdict.fault.as_ref().map(ApplicationFault::status_text), None);
+            self.set_status(verdict.status_text(), None);
         }
         self.group.diagnosis.record_application(verdict.fault);
     }

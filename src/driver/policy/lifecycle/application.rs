@@ -8,6 +8,7 @@
 //! is the one that has it. `record` takes the events that `hustings run` reports, and `update`
 //! derives the answer of the readiness probe, with which a rollout stops at a broken release.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::driver::command::ApplicationEvent;
@@ -31,6 +32,8 @@ pub(crate) struct Application {
     is_socket_lost: bool,
     /// When this member killed a client whose work hung. The command may exit as a result.
     holder_killed_at: Option<Time>,
+    /// The number of killed workers whose replacements have yet to start.
+    replacements_awaited: u32,
     presence: Presence,
     /// Since when work has been absent, apart from brief returns.
     absent_since: Option<Time>,
@@ -58,6 +61,7 @@ pub(crate) enum Demand {
 pub(crate) struct Verdict {
     pub(crate) unready: Option<Unready>,
     pub(crate) fault: Option<ApplicationFault>,
+    awaits_replacement: bool,
 }
 
 /// Whether work waits or runs. After it has left, it is `Reconnecting` for [`RECONNECT_TIME`].
@@ -101,6 +105,16 @@ enum CommandRecord {
     Finished,
 }
 
+impl Verdict {
+    /// The member's status text. `hustings run` reads its mark on the leader, for `kill_holder`.
+    pub(crate) fn status_text(&self) -> Option<Arc<str>> {
+        match &self.fault {
+            Some(fault) => Some(fault.status_text()),
+            None => self.awaits_replacement.then(|| "[worker_killed] not replaced yet".into()),
+        }
+    }
+}
+
 impl Application {
     /// Applies the event, and returns its report for the observers.
     pub(super) fn record(
@@ -121,6 +135,14 @@ impl Application {
             }
             ApplicationEvent::HolderKilled => {
                 self.holder_killed_at = Some(now);
+                None
+            }
+            ApplicationEvent::ReplacementAwaited => {
+                self.replacements_awaited += 1;
+                None
+            }
+            ApplicationEvent::ReplacementSettled => {
+                self.replacements_awaited = self.replacements_awaited.saturating_sub(1);
                 None
             }
             ApplicationEvent::ClientCrashed(lasted) => {
@@ -236,7 +258,7 @@ impl Application {
             CommandRecord::Good if client_crash.is_none() => None,
             _ => Some(Unready::CommandExited),
         };
-        Verdict { unready, fault }
+        Verdict { unready, fault, awaits_replacement: self.replacements_awaited > 0 }
     }
 
     fn update_presence(&mut self, now: Time, is_present: bool) {
