@@ -61,7 +61,7 @@ def spare(lab, first, last, command):
 def test_a_stuck_job_is_spared_and_no_other_worker_leads_beside_it(lab, language):
     first, last = start_cluster(lab)
     _, stuck = spare(lab, first, last, with_jobs(language))
-    assert "hung on a is still down" in lab.logs()
+    assert "hung on a is still down" in lab.logs() and "stopped renewing" not in lab.logs()
 
     worker = last.connect()
     worker.request("lead")
@@ -97,6 +97,23 @@ def test_the_return_of_the_victim_ends_it(lab):
 
     assert_killed(application)
     assert "no longer spares the client: another member's application is up" in lab.logs()
+
+
+@long
+def test_a_victim_is_down_until_it_is_replaced_although_another_worker_waits(lab):
+    first, last = start_cluster(lab)
+    command = [*COMMANDS["python"], json.dumps([HANGS | {"timeout": 3}])]
+    victim, _ = hang(lab, first, command)
+    survivor = first.connect()
+    survivor.request("lead")
+    application = lab.driver(command, last.socket)
+    assert_killed(victim)
+    assert_spared(lab, application)
+
+    first.connect().request("lead")
+
+    assert_killed(application)
+    assert survivor.receive()["state"] == "leading"
 
 
 @long

@@ -23,7 +23,7 @@ use tracing::{info, warn};
 use super::connection::Connection;
 use super::process::Process;
 use super::protocol::{self, Request, Response};
-use super::{Policy, holder};
+use super::{Policy, holder, sparing};
 use crate::run::deadline::Timestamp;
 
 /// The kernel closes a process's connections a moment before it reports the exit.
@@ -145,7 +145,7 @@ impl Client {
     async fn lead(
         &mut self,
         elector: &Elector,
-        policy: &Policy,
+        policy: &Arc<Policy>,
         slot: &Mutex<LeaderSlot>,
     ) -> LeadOutcome {
         let requested_at = Timestamp::now();
@@ -219,18 +219,31 @@ impl Client {
 
     /// Starts the task that kills the client's process if its work outlasts the leadership and the
     /// drain limit.
-    fn schedule_kill(&mut self, elector: &Elector, fence: u64, policy: &Policy) {
+    fn schedule_kill(&mut self, elector: &Elector, fence: u64, policy: &Arc<Policy>) {
         // Unlike a clone, this handle does not keep the leadership alive.
         let lead = elector.leadership();
         let elector = elector.clone();
         let process = self.process.clone();
-        let drain_limit = policy.drain_limit;
+        let policy = policy.clone();
         // The member's shutdown waits until this is dropped, so that it does not exit before the
         // kill.
         let pending = policy.pending_kills.subscribe();
 
         let task = tokio::spawn(async move {
-            process.kill_when_overdue(&elector, fence, drain_ended(lead, drain_limit)).await;
+            // Count the workers at the end of the leadership, while the holder is still among them.
+            let mut workers = 0;
+            let drain = async {
+                if let Some(lead) = &lead {
+                    lead.lost().await;
+                }
+                workers = policy.count_clients();
+                drain_ended(lead, policy.drain_limit).await;
+            };
+
+            if process.kill_when_overdue(&elector, fence, drain).await && workers > 1 {
+                // In its own task, because a release that was under way would abort this one.
+                tokio::spawn(sparing::await_replacement(elector, policy, process, workers));
+            }
             drop(pending);
         });
         self.pending_kill = Some(task.abort_handle());
@@ -267,12 +280,11 @@ async fn campaign<'a>(
     }
 }
 
-/// Completes when the work should have ended: `drain_limit` after it was asked to stop, or as soon
+/// Completes when work that was just asked to stop should have ended: after `drain_limit`, or as soon
 /// as the member declares the drain over, which it does earlier for a stuck job.
 async fn drain_ended(lead: Option<Leadership>, drain_limit: Duration) {
     let Some(lead) = lead else { return sleep(drain_limit).await };
 
-    lead.lost().await;
     tokio::select! {
         () = sleep(drain_limit) => {}
         LossCause::DrainLimit = lead.lease_lost() => {}

@@ -231,7 +231,7 @@ impl Holder<'_> {
             end => end,
         });
         let Some(deadline) = end.map(Deadline::of_lease) else {
-            self.requested_at = None;
+            self.mark_answered();
             self.connection.send(&Response::Idle);
             return Ok(());
         };
@@ -252,10 +252,7 @@ impl Holder<'_> {
         if self.granted.is_none_or(|granted| granted.kill <= deadline.kill) {
             self.granted = Some(deadline);
         }
-        self.requested_at = None;
-        if let Some(stop) = &mut self.stop {
-            stop.is_sent = true;
-        }
+        self.mark_answered();
 
         self.connection.send(&Response::Leading {
             lease_ms: millis(Duration::from_nanos(
@@ -266,6 +263,13 @@ impl Holder<'_> {
             orders: self.jobs.as_mut().map(RemoteJobs::take_orders).unwrap_or_default(),
         });
         Ok(())
+    }
+
+    fn mark_answered(&mut self) {
+        self.requested_at = None;
+        if let Some(stop) = &mut self.stop {
+            stop.is_sent = true;
+        }
     }
 
     /// Whether a response with `deadline` would bring the client a longer lease or an order.

@@ -63,13 +63,13 @@ impl Process {
 
     /// Kills the process `CLEANUP` after `drain`, which completes when its work should have ended.
     /// The caller drops this future if the client releases. `fence`, its fencing token, is only
-    /// logged.
+    /// logged. Returns whether the process was killed.
     pub(super) async fn kill_when_overdue(
         &self,
         elector: &Elector,
         fence: u64,
         drain: impl Future<Output = ()>,
-    ) {
+    ) -> bool {
         let overdue = async {
             drain.await;
             for _ in 0..CLEANUP_STEPS {
@@ -78,7 +78,7 @@ impl Process {
         };
         tokio::select! {
             biased;
-            () = self.ended() => return,
+            () = self.ended() => return false,
             () = overdue => {}
         }
 
@@ -90,8 +90,12 @@ impl Process {
                     fence,
                     pid, "killed the client's process: its work was cancelled, and did not end"
                 );
+                true
             }
-            Err(cause) => error!(fence, pid, "cannot kill the client whose work hangs: {cause}"),
+            Err(cause) => {
+                error!(fence, pid, "cannot kill the client whose work hangs: {cause}");
+                false
+            }
         }
     }
 }

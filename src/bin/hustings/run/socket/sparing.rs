@@ -11,19 +11,24 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hustings::elector::{Elector, Leadership, WorkEvent};
+use hustings::elector::{ApplicationEvent, Elector, Leadership, WorkEvent};
 use hustings::event::Event;
 use hustings::message::Willingness;
-use hustings::observer::{ConditionKind, MemberState, Notice, Observer, ReportKind};
+use hustings::observer::{MemberState, Notice, Observer, ReportKind};
 use hustings::types::{NodeId, Time};
+use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::Policy;
+use super::process::Process;
+use crate::run::deadline::TICK;
 
 /// Longer than a database's failover. A call on a dead connection may never return by itself.
 const SPARE_LIMIT: Duration = Duration::from_secs(300);
 /// An application in a crash loop counts as up once it has waited for leadership this long.
 const RECOVERY_TIME: Duration = Duration::from_secs(5);
+/// A server that has outlived a killed worker for this long is up, even without a replacement.
+const REPLACEMENT_LIMIT: Duration = Duration::from_secs(60);
 
 /// The members whose holders have lost leadership for a hang. As an observer, it learns of the
 /// other members from the reasons of their handovers.
@@ -52,6 +57,27 @@ enum Application {
     /// It waits for leadership, but has kept crashing.
     Recovering,
     Up,
+}
+
+/// Marks this member's application as down, until it has as many `workers` as before a kill.
+///
+/// The surviving workers prove nothing: uvicorn and gunicorn end them if the replacement fails.
+pub(super) async fn await_replacement(
+    elector: Elector,
+    policy: Arc<Policy>,
+    victim: Arc<Process>,
+    workers: usize,
+) {
+    let replaced = async {
+        // The victim may count as a client until its task has ended, which drops the other handle.
+        while Arc::strong_count(&victim) > 1 || policy.count_clients() < workers {
+            sleep(TICK).await;
+        }
+    };
+
+    elector.report_application(ApplicationEvent::ReplacementAwaited);
+    let _ = timeout(REPLACEMENT_LIMIT, replaced).await;
+    elector.report_application(ApplicationEvent::ReplacementSettled);
 }
 
 impl Victims {
@@ -178,9 +204,9 @@ impl Application {
         }
 
         // Heartbeat replies carry a condition only as a mark in the status text.
-        let mark = format!("[{}]", ConditionKind::CommandFailing);
-        match &member.status {
-            Some(status) if status.starts_with(&mark) => Application::Recovering,
+        match member.status.as_deref().and_then(|status| status.split(' ').next()) {
+            Some("[worker_killed]") => Application::Down,
+            Some("[command_failing]") => Application::Recovering,
             _ => Application::Up,
         }
     }
