@@ -1,4 +1,4 @@
-"""Takes three services through releases and faults, and judges their rows.
+"""Takes web services through releases and faults, and judges their rows.
 
 Start it with .ci/services. A run named with a hyphen is a control: it lacks one safeguard, and
 passes only if the judge finds the damage.
@@ -25,7 +25,7 @@ import scenario
 from deployment import Deployment, Safeguards
 from harness import Lab
 from judge import JOBS, Row, Violation, judge_conversation, judge_rows
-from releases import DJANGO, EXPRESS, FASTAPI, Service
+from releases import DJANGO, EXPRESS, FASTAPI, WORKERS, Service
 
 
 class Run(NamedTuple):
@@ -41,6 +41,7 @@ RUNS = {
     "django": Run(DJANGO),
     "fastapi": Run(FASTAPI),
     "express": Run(EXPRESS),
+    "stall": Run(WORKERS, [scenario.database_stall]),
     "no-kill": Run(
         EXPRESS,
         [scenario.hung_calls],

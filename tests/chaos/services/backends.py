@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import signal
 import threading
+from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import NamedTuple
 
 import psycopg
-from harness import PROGRAM, Lab, wait_until
+from harness import PROGRAM, Lab, descendants, wait_until
 from judge import Row
 from psycopg.rows import class_row
 
@@ -42,6 +44,14 @@ class Database:
         self._server.start()
         wait_until(self._connect, "PostgreSQL has restarted")
 
+    @contextlib.contextmanager
+    def frozen(self) -> Iterator[None]:
+        self._signal_all(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self._signal_all(signal.SIGCONT)
+
     def rows(self) -> list[Row]:
         query = "SELECT job, due, fence, release, written FROM effects ORDER BY id"
         return self._connection.cursor(row_factory=class_row(Row)).execute(query).fetchall()
@@ -54,6 +64,12 @@ class Database:
         with PostgresSaver.from_conn_string(self.url) as saver:
             states = [it.checkpoint["channel_values"] for it in saver.list(None)]
         return [[it.id for it in state.get("messages", [])] for state in reversed(states)]
+
+    def _signal_all(self, number: int) -> None:
+        self._server.process.send_signal(number)
+        for pid in descendants(self._server.process.pid):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
 
     def _connect(self) -> bool:
         try:

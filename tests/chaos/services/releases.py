@@ -44,6 +44,7 @@ FASTAPI = Service(
         ', "graph", lead': "",
     },
 )
+WORKERS = Service("workers", "uvicorn app:app --workers 2 --port {port}", workers=2, unfenced={})
 DJANGO = Service(
     "django",
     "gunicorn app --workers 2 --bind 127.0.0.1:{port}",

@@ -22,6 +22,9 @@ FAILOVER = 4
 HANG_TOLERATED = JOB_TIMEOUT + DRAIN_LIMIT
 # Then its holder is killed after 2 s.
 HANDOVER_AFTER_HANG = 2
+# Every replica serves this soon after the database is back.
+RECOVERY_LIMIT = 15
+STALL_LIMIT = 180
 
 
 def first_release(site: Deployment) -> None:
@@ -92,6 +95,26 @@ def database_restart(site: Deployment) -> None:
     # A run that was due meanwhile may have given up.
     now = time.time()
     site.outages.append(Outage(call.due, now - call.due + PERIOD, missed_until=now))
+
+
+def database_stall(site: Deployment) -> None:
+    def have_victims_backed_off() -> bool:
+        assert any(map(site.serves, NODES)), "no replica serves during the stall"
+        return sum("starts again in 5s" in site.log(node) for node in NODES) == len(NODES) - 1
+
+    # The stall lasts until the backoff is at its longest.
+    began = time.time() - PERIOD
+    with site.database.frozen():
+        wait_until(have_victims_backed_off, "two servers keep failing to start", STALL_LIMIT)
+    resumed = time.time()
+
+    wait_until(lambda: all(map(site.serves, NODES)), "every replica serves", RECOVERY_LIMIT)
+    took = time.time() - resumed
+    assert took <= RECOVERY_LIMIT, f"the last replica served after {took:.0f} s"
+    print(f"all replicas serve {took:.1f} s after a stall of {resumed - began:.0f} s", flush=True)
+
+    site.outages.append(Outage(began, resumed - began + PERIOD, missed_until=resumed + PERIOD))
+    wait_for_replicas(site)
 
 
 def frozen_holder(site: Deployment) -> None:
