@@ -84,7 +84,7 @@ static KEYS: &[Key] = keys! {
     journal: "journal.jsonl", "DATA/hustings.journal in hustings run, else none", "Append every event to this file as a JSON line";
     journal_bytes_max as BytesOrOff: "134217728", "16777216 for the default journal, else 134217728", "The size limit of all files of the journal together, or off for no journal";
     heartbeats_per_trace: "100", "100", "Trace one heartbeat round in this many";
-    restart in run as Restart: "always", "on-failure; for a standby command always, unless its work function has finished", "After exit 0, run the command again with backoff (always), or do not (on-failure)";
+    restart in run as Restart: "always", "on-failure", "After exit 0, run the command again with backoff (always), or do not (on-failure). If this is not set, a standby command runs again unless its work function has finished";
     schedule in run as ScheduleOrOff: "@daily", "off", "Run the command at these times: cron such as '30 2 * * *' or '@daily Europe/Berlin', or a period such as 15m";
     attempts in run: "3", "3", "Start a failed or interrupted scheduled run this often in all; 1 is at most once";
     standby in run: "true", "false", "Run the command on every member; it asks for leadership on the socket $HUSTINGS_SOCKET";
