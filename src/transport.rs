@@ -92,6 +92,7 @@ pub trait Transport: Send + Sync + 'static {
     }
 
     /// Sends one request to `address`, to verify a member's new address before it is adopted.
+    /// Resolving the address may take up to 6 s in addition to `deadline`.
     ///
     /// The default returns `None`, for unsupported: a member then moves by being removed and added
     /// again.
@@ -105,6 +106,10 @@ pub trait Transport: Send + Sync + 'static {
         std::future::ready(None)
     }
 }
+
+/// The time that [`Transport::call_at`] may spend on a DNS lookup, in addition to its deadline. A
+/// lookup takes just over 5 s if the first name server is down.
+pub(crate) const LOOKUP_TIME_MAX: Duration = Duration::from_secs(6);
 
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 

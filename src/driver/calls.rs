@@ -23,7 +23,7 @@ use crate::message::{CallError, Identity, Reason, Reply, Request, RequestBody, V
 use crate::node::Input;
 use crate::observer::condition::NO_SUCH_GROUP;
 use crate::observer::{Gauges, PeerCause};
-use crate::transport::{AnyTransport, HeartbeatSender, PendingHeartbeat};
+use crate::transport::{AnyTransport, HeartbeatSender, LOOKUP_TIME_MAX, PendingHeartbeat};
 use crate::types::{NodeId, Time, TraceContext};
 
 /// The limit on a group's calls in flight to one peer. Three heartbeats and a few votes are usual.
@@ -246,7 +246,8 @@ impl Calls {
         let clock = self.clock.clone();
         async move {
             let call = transport.call_at(&address, request, deadline);
-            clock.timeout(deadline + GRACE, call).await.unwrap_or(Some(Err(CallError::Timeout)))
+            let limit = LOOKUP_TIME_MAX + deadline + GRACE;
+            clock.timeout(limit, call).await.unwrap_or(Some(Err(CallError::Timeout)))
         }
     }
 
