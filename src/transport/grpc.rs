@@ -87,8 +87,8 @@ pub struct GrpcConfig {
     /// The listen address, `host:port`. Port 0 picks a free port: see
     /// [`GrpcTransport::local_addr`].
     pub listen: String,
-    /// The members' addresses: `host:port`, with or without `http://`. A name is resolved again for
-    /// each new connection, and its addresses are tried concurrently.
+    /// The members' addresses: `host:port`, with or without `http://`. A name is resolved again
+    /// while its member is unreachable, and its addresses are tried concurrently.
     pub peers: Vec<(NodeId, String)>,
     /// The encryption and authentication of connections.
     pub security: Security,
@@ -289,7 +289,6 @@ impl Transport for GrpcTransport {
         deadline: Duration,
     ) -> Option<Result<Reply, CallError>> {
         let peers = self.running().as_ref()?.peers.clone();
-        let answer = tokio::time::timeout(deadline, peers.call_at(address, request)).await;
-        Some(answer.unwrap_or(Err(CallError::Timeout)))
+        Some(peers.call_at(address, request, deadline).await)
     }
 }

@@ -1,7 +1,9 @@
 //! How often members dial over a broken link, and how soon they use it again. In virtual time.
 
+mod names;
 mod network;
 
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hustings::config::Timing;
@@ -220,27 +222,30 @@ impl Cluster {
 }
 
 /// A disk in memory that counts as durable, so that a member bootstraps as in production.
-#[derive(Debug, Default)]
-struct BlankDisk(VolatileStorage);
+/// Clones share it.
+#[derive(Debug, Clone, Default)]
+struct BlankDisk(Arc<Mutex<VolatileStorage>>);
 
 impl Storage for BlankDisk {
     fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
-        self.0.load(group)
+        self.0.lock().expect("no task has panicked").load(group)
     }
 
     fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
-        self.0.save(states)
+        self.0.lock().expect("no task has panicked").save(states)
     }
 }
 
 fn builder(network: &Network, port: u16, peers: &[u16]) -> ElectorBuilder {
-    let builder = Elector::builder()
-        .cluster("planner")
+    machine(network, port)
         .node(format!("m{port}"))
-        .listen(address(port).to_string())
         .peers(peers.iter().map(|peer| (format!("m{peer}"), address(*peer).to_string())))
-        .without_event_log()
-        .storage(BlankDisk::default());
+        .storage(BlankDisk::default())
+}
+
+fn machine(network: &Network, port: u16) -> ElectorBuilder {
+    let builder =
+        Elector::builder().cluster("planner").listen(address(port).to_string()).without_event_log();
     let sockets = network.sockets(port);
     Machine { seed: network.next_seed(), clock_ppm: 0, disk_takes: ms(1), sockets }.carry(builder)
 }

@@ -41,8 +41,6 @@ pub(super) fn warning(
 
 /// Whether the lookup succeeds, and finds only loopback addresses.
 async fn resolves_to_loopback(peer: &Address, net: &Net) -> bool {
-    let mut lookup = net.look_up(&peer.host, peer.port);
-    let Ok(found) = lookup.wait_for(Option::is_some).await else { return false };
-    let Some(Ok(addresses)) = &*found else { return false };
+    let Ok(addresses) = net.look_up(&peer.host, peer.port).await else { return false };
     addresses.iter().all(|address| address.ip().is_loopback())
 }

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::oneshot;
 
 use crate::clock;
 
@@ -18,9 +18,6 @@ pub use simulated::{Answer, Connection, Listening, Sockets};
 /// should carry (RFC 9000, §14). On a path with a smaller MTU that drops ICMP, a larger segment is
 /// retransmitted forever and blocks the connection.
 const SEGMENT_LEN_MAX: u32 = 1_160;
-
-/// The addresses of a name, or the lookup error in a form that can be cloned.
-pub(super) type LookupResult = Result<Vec<SocketAddr>, (io::ErrorKind, String)>;
 
 /// The source of sockets. Without the feature `sim` it is zero-sized and always uses the system.
 #[derive(Debug, Clone, Default)]
@@ -37,28 +34,18 @@ impl Net {
 
     /// Looks up the addresses of a name, best first. A system lookup cannot be cancelled, so it
     /// runs on its own thread.
-    pub(super) fn look_up(&self, host: &str, port: u16) -> watch::Receiver<Option<LookupResult>> {
-        let (sender, receiver) = watch::channel(None);
-        let host = host.to_owned();
-        let to_pair = |error: io::Error| (error.kind(), error.to_string());
-
+    pub(super) async fn look_up(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         #[cfg(feature = "sim")]
-        if let Some(sockets) = self.simulated.clone() {
-            tokio::spawn(async move {
-                tokio::select! {
-                    biased;
-                    () = sender.closed() => {}
-                    found = sockets.lookup(&host, port) => drop(sender.send(Some(found.map_err(to_pair)))),
-                }
-            });
-            return receiver;
+        if let Some(sockets) = &self.simulated {
+            return sockets.lookup(host, port).await;
         }
 
+        let (sender, receiver) = oneshot::channel();
+        let host = host.to_owned();
         clock::spawn_lookup(move || {
-            let found = (host.as_str(), port).to_socket_addrs().map(Iterator::collect);
-            let _ = sender.send(Some(found.map_err(to_pair)));
+            let _ = sender.send((host.as_str(), port).to_socket_addrs().map(Iterator::collect));
         });
-        receiver
+        receiver.await.map_err(|_| io::Error::other("cannot start a thread for a DNS lookup"))?
     }
 
     pub(super) async fn connect(&self, to: SocketAddr) -> io::Result<Stream> {

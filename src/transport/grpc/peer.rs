@@ -4,14 +4,16 @@
 //! is a connection that ends too soon to show that the link works.
 //!
 //! When a connection ends, the task *reconnects* at once to the same address, to learn whether the
-//! peer has crashed. If that fails, it *dials*: it resolves the name and retries with backoff.
+//! peer has crashed. If that fails, it *dials*: it retries the known addresses with backoff, and
+//! resolves the name meanwhile.
 //!
 //! Each connection has an `Activity` (`activity.rs`). It is *verified* once the expected peer has
 //! replied, and its *silence* is the time for which a request has waited without any byte arriving.
 //! The `Inbox` passes news of the connection to this member's driver.
 
+use std::future::pending;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -26,10 +28,10 @@ use super::error::connect_error;
 use super::link::{Connection, Link, Protocol, Route, Target};
 use super::peers::PeerContext;
 use super::race;
-use super::resolver::Resolver;
+use super::resolver::{Resolver, resolve_once};
 use crate::message::{CallError, Reply, Request, RequestKind};
 use crate::observer::Traffic;
-use crate::transport::{Inbox, PendingHeartbeat};
+use crate::transport::{Inbox, LOOKUP_TIME_MAX, PendingHeartbeat};
 use crate::types::{NodeId, TraceContext};
 use crate::wire::Envelope;
 
@@ -65,7 +67,7 @@ const OVERDUE_MAX: Duration = Duration::from_secs(1);
 pub(super) struct Peer {
     from: NodeId,
     to: Arc<Target>,
-    resolver: Resolver,
+    resolver: Arc<Resolver>,
     /// The usual limit on the pause between connection attempts. The timeouts scale with it.
     backoff_max: Duration,
     /// The member's lease length and bootstrap timing, which tell when a pause may exceed
@@ -90,6 +92,35 @@ enum State {
     Down(CallError),
 }
 
+/// The connection attempts of one dial.
+#[derive(Debug, Default)]
+struct Attempts {
+    running: JoinSet<io::Result<Link>>,
+    /// The latest one with the long timeout.
+    long: Option<AbortHandle>,
+}
+
+/// How a connection was made.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Origin {
+    Dial,
+    /// A dial after [`Ending::Outdated`]. It never ends that way itself, because some names give
+    /// another address in each answer.
+    Correction,
+    Reconnect,
+}
+
+/// Why a connection ended.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Ending {
+    /// The other side closed it.
+    Closed,
+    /// It fell silent, or a wrong peer answered.
+    Unusable,
+    /// It was never verified, and the peer's name no longer has its address.
+    Outdated,
+}
+
 impl State {
     fn untried() -> State {
         State::Down(CallError::Unreachable("no connection yet".to_owned()))
@@ -97,7 +128,7 @@ impl State {
 }
 
 impl Peer {
-    pub(super) fn new(to: Target, resolver: Resolver, context: &PeerContext) -> Peer {
+    pub(super) fn new(to: Target, resolver: Arc<Resolver>, context: &PeerContext) -> Peer {
         Peer {
             from: context.node.clone(),
             to: Arc::new(to),
@@ -113,6 +144,10 @@ impl Peer {
         }
     }
 
+    pub(super) fn resolver(&self) -> Arc<Resolver> {
+        self.resolver.clone()
+    }
+
     pub(super) fn is_at(&self, address: IpAddr) -> bool {
         *self.address.lock().unwrap_or_else(PoisonError::into_inner) == Some(address)
     }
@@ -123,12 +158,19 @@ impl Peer {
         let mut backoff = Backoff::new(&self.from, &self.to.node);
         let mut flaps = 0;
         let mut link = self.dial(&mut backoff).await;
+        let mut origin = Origin::Dial;
 
         loop {
-            let (lifetime, was_closed) = self.use_link(&mut link, inbox).await;
+            let (lifetime, ending) = self.use_link(&mut link, origin).await;
             let route = link.route;
             let activity = link.connection.activity.clone();
             drop(link);
+
+            if ending == Ending::Outdated {
+                link = self.dial(&mut backoff).await;
+                origin = Origin::Correction;
+                continue;
+            }
 
             self.resolver.record_connection(route.address);
             if activity.is_verified() {
@@ -145,15 +187,16 @@ impl Peer {
             if activity.is_wrong_peer() || flaps > FLAPS_MAX {
                 self.avoid_address(route, &mut backoff).await;
                 link = self.dial(&mut backoff).await;
+                origin = Origin::Dial;
                 continue;
             }
 
             let began = Instant::now();
-            link = match self.reconnect(route, inbox.traffic()).await {
-                Ok(again) => again,
+            (link, origin) = match self.reconnect(route, inbox.traffic()).await {
+                Ok(again) => (again, Origin::Reconnect),
                 Err(error) => {
                     self.set(State::Down(connect_error(&error)));
-                    if suggests_crash(&error, was_closed) {
+                    if suggests_crash(&error, ending == Ending::Closed) {
                         let refused = error.kind() == io::ErrorKind::ConnectionRefused;
                         inbox.peer_lost(self.to.node.clone(), refused).await;
 
@@ -169,7 +212,7 @@ impl Peer {
                     backoff.raise_to(began.elapsed());
                     // An immediate retry would fail too, and compete with the election.
                     tokio::time::sleep(PAUSE_MIN).await;
-                    self.dial(&mut backoff).await
+                    (self.dial(&mut backoff).await, Origin::Dial)
                 }
             };
         }
@@ -179,11 +222,16 @@ impl Peer {
     /// flap.
     async fn avoid_address(&self, route: Route, backoff: &mut Backoff) {
         self.resolver.avoid(route.address);
+        self.resolver.refresh();
         self.set(State::untried());
 
         backoff.raise_to(self.backoff_max);
         let limit = if self.is_lease_at_stake(backoff) { self.backoff_max } else { PAUSE_MAX };
-        self.pause(backoff, limit).await;
+        tokio::select! {
+            biased;
+            () = self.pause(backoff, limit) => {}
+            () = self.resolver.until_new_address() => {}
+        }
     }
 
     /// Waits out the backoff, for at most `limit`. A sign of life from the peer may shorten the
@@ -191,7 +239,7 @@ impl Peer {
     async fn pause(&self, backoff: &mut Backoff, limit: Duration) {
         let is_alive = backoff.wait(limit, &self.alive).await;
         if is_alive {
-            self.resolver.clear_cache();
+            self.resolver.expire();
         }
     }
 
@@ -248,14 +296,21 @@ impl Peer {
         Ok(reply)
     }
 
-    /// Sends one request on a new connection, and closes the connection.
+    /// Sends one request on a new connection, and closes the connection. The lookup does not count
+    /// against the `deadline`, which scales with the election timeout.
     pub(super) async fn call_once(
         &self,
         request: Request,
-        traffic: &Arc<Traffic>,
+        deadline: Duration,
     ) -> Result<Reply, CallError> {
-        let link = self.attempt(traffic, 1).await.map_err(|error| connect_error(&error))?;
-        link.connection.protocol.clone().call(Envelope::bare(request, TraceContext::NONE)).await
+        let addresses = resolve_once(&self.to.address, &self.to.net, LOOKUP_TIME_MAX).await;
+        let addresses = addresses.map_err(|error| connect_error(&error))?;
+
+        let call = async {
+            let link = self.attempt(addresses, 1).await.map_err(|error| connect_error(&error))?;
+            link.connection.protocol.clone().call(Envelope::bare(request, TraceContext::NONE)).await
+        };
+        tokio::time::timeout(deadline, call).await.unwrap_or(Err(CallError::Timeout))
     }
 
     /// Sends a heartbeat. On a gRPC connection, drops it to have it resent by [`Peer::call`].
@@ -327,8 +382,9 @@ impl Peer {
     }
 
     /// Makes a connection available to calls until it ends or becomes unusable. Returns its
-    /// lifetime, and whether the other side closed it.
-    async fn use_link(&self, link: &mut Link, inbox: &Inbox) -> (Duration, bool) {
+    /// lifetime, and why it ended.
+    async fn use_link(&self, link: &mut Link, origin: Origin) -> (Duration, Ending) {
+        let inbox = &self.inbox;
         let since = Instant::now();
         *self.address.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(link.route.address.ip().to_canonical());
@@ -341,15 +397,31 @@ impl Peer {
         inbox.peer_connected(self.to.node.clone()).await;
 
         let unusable = self.until_unusable(link.connection.clone(), link.route.connect_time);
-        let was_closed = tokio::select! {
+        let outdated =
+            self.until_outdated(link.route.address, link.connection.activity.clone(), origin);
+        let ending = tokio::select! {
             biased;
-            () = link.ended() => true,
-            () = unusable => false,
+            () = link.ended() => Ending::Closed,
+            () = unusable => Ending::Unusable,
+            () = outdated, if origin != Origin::Reconnect => Ending::Outdated,
         };
 
         self.set(State::Down(CallError::Closed));
         inbox.peer_closed(self.to.node.clone()).await;
-        (since.elapsed(), was_closed)
+        (since.elapsed(), ending)
+    }
+
+    /// Returns if a dial has reached a former address of the peer. Another member may be there now,
+    /// and on a follower's idle connection no reply would show that.
+    async fn until_outdated(&self, address: SocketAddr, activity: Arc<Activity>, origin: Origin) {
+        let is_outdated = tokio::select! {
+            biased;
+            () = self.resolver.until_outdated(address), if origin == Origin::Dial => true,
+            () = self.resolver.recheck(address, || activity.is_verified()) => false,
+        };
+        if !is_outdated || activity.is_verified() {
+            pending::<()>().await;
+        }
     }
 
     /// Returns when a wrong peer has answered, or a request and then a ping have gone unanswered.
@@ -408,54 +480,60 @@ impl Peer {
     /// Tries until the peer is reached. Attempts overlap, so that one that hangs does not delay the
     /// next.
     async fn dial(self: &Arc<Self>, backoff: &mut Backoff) -> Link {
-        let mut attempts = JoinSet::new();
-        let mut long_attempt: Option<AbortHandle> = None;
+        let mut attempts = Attempts::default();
         loop {
-            if attempts.len() < ATTEMPTS_MAX {
-                let peer = self.clone();
-                let traffic = self.inbox.traffic().clone();
-                let is_long = long_attempt.as_ref().is_none_or(AbortHandle::is_finished);
-                let factor = if is_long { LONG_ATTEMPT_FACTOR } else { 1 };
-                let attempt = attempts.spawn(async move { peer.attempt(&traffic, factor).await });
-                if is_long {
-                    long_attempt = Some(attempt);
-                }
-            }
+            let is_urgent = self.is_lease_at_stake(backoff);
+            self.resolver.refresh();
+            self.start_attempt(&mut attempts, is_urgent);
 
             let limit = self.pause_limit(backoff);
             let mut pause = pin!(self.pause(backoff, limit));
             loop {
                 tokio::select! {
                     biased;
-                    Some(done) = attempts.join_next() => match done {
+                    Some(done) = attempts.running.join_next() => match done {
                         Ok(Ok(link)) => return link,
-                        Ok(Err(error)) => self.set(State::Down(connect_error(&error))),
+                        Ok(Err(error)) => {
+                            let cause = self.resolver.failure().unwrap_or(error);
+                            self.set(State::Down(connect_error(&cause)));
+                        }
                         Err(_) => {}
                     },
                     () = &mut pause => break,
+                    () = self.resolver.until_new_address() => {
+                        self.start_attempt(&mut attempts, is_urgent);
+                    }
                 }
             }
         }
     }
 
-    /// Resolves the name and connects once, with the connect timeout multiplied by `factor`. If the
-    /// lookup fails, tries the last known address.
-    async fn attempt(&self, traffic: &Arc<Traffic>, factor: u32) -> io::Result<Link> {
-        let limit = (self.backoff_max * ATTEMPT_PAUSES).max(ATTEMPT_TIMEOUT_MIN);
+    /// Starts an attempt at the known addresses, unless too many run or the first lookup does.
+    fn start_attempt(self: &Arc<Self>, attempts: &mut Attempts, is_urgent: bool) {
+        let addresses = self.resolver.addresses_to_try(is_urgent);
+        let awaits_lookup = addresses.is_empty() && self.resolver.failure().is_none();
+        if awaits_lookup || attempts.running.len() >= ATTEMPTS_MAX {
+            return;
+        }
+
+        let peer = self.clone();
+        let is_long = attempts.long.as_ref().is_none_or(AbortHandle::is_finished);
+        let factor = if is_long { LONG_ATTEMPT_FACTOR } else { 1 };
+        let attempt = attempts.running.spawn(async move { peer.attempt(addresses, factor).await });
+        if is_long {
+            attempts.long = Some(attempt);
+        }
+    }
+
+    /// Connects to one of the addresses, with the connect timeout multiplied by `factor`.
+    async fn attempt(&self, addresses: Vec<SocketAddr>, factor: u32) -> io::Result<Link> {
+        let limit = (self.backoff_max * ATTEMPT_PAUSES).max(ATTEMPT_TIMEOUT_MIN) * factor;
         let connect = |address| {
             let to = self.to.clone();
-            let traffic = traffic.clone();
-            async move { Link::connect(&to, address, limit * factor, traffic).await }
+            let traffic = self.inbox.traffic().clone();
+            async move { Link::connect(&to, address, limit, traffic).await }
         };
-
-        // With an address to fall back on, a slow name server is given up sooner.
-        let fallback = self.resolver.fallback();
-        let lookup_limit = if fallback.is_some() { limit / 4 } else { limit };
-        match (self.resolver.addresses(lookup_limit).await, fallback) {
-            (Ok(addresses), _) => race::first(addresses, connect).await,
-            (Err(error), Some(fallback)) => connect(fallback).await.map_err(|_| error),
-            (Err(error), None) => Err(error),
-        }
+        race::first(addresses, connect).await
     }
 
     fn state(&self) -> State {

@@ -1,7 +1,7 @@
 //! The table of peers: the configured ones, and those added since. With an address rule (a function
 //! from node name to address), an unknown peer is added when it is first called.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -18,6 +18,9 @@ use super::security::Caller;
 use crate::message::{CallError, Reply, Request};
 use crate::transport::{AddressRule, Inbox, TransportError};
 use crate::types::NodeId;
+
+/// The number of removed peers whose lookups are kept.
+const FORMER_MAX: usize = 16;
 
 /// The settings and handles from which each [`Peer`] is made.
 #[derive(Debug)]
@@ -47,6 +50,9 @@ pub(super) struct Peers {
 #[derive(Debug, Default)]
 struct PeerTable {
     entries: BTreeMap<NodeId, Entry>,
+    /// The resolvers of the peers that were removed last, by address. An attempt to add a member
+    /// can time out before its lookup ends, and the next attempt then uses the answer.
+    former: VecDeque<(String, Arc<Resolver>)>,
     tasks: JoinSet<()>,
 }
 
@@ -66,7 +72,7 @@ impl Peers {
     ) -> Result<Peers, TransportError> {
         let mut table = PeerTable::default();
         for (node, text) in list.iter().filter(|(node, _)| *node != context.node) {
-            let peer = context.peer(node, text)?;
+            let peer = context.peer(node, text, None)?;
             table.entries.insert(node.clone(), Entry { peer, address: text.clone(), task: None });
         }
         Ok(Peers { context, listed: list.iter().cloned().collect(), table: Mutex::new(table) })
@@ -135,8 +141,8 @@ impl Peers {
 
     /// Sets a node's address and connects to it. Fails if the address is unusable.
     pub(super) fn reach(&self, node: &NodeId, text: &str) -> Result<(), TransportError> {
-        let peer = self.context.peer(node, text)?;
         let table = &mut *self.table();
+        let peer = self.context.peer(node, text, table.take_resolver(text))?;
         let is_known = table.entries.get(node).is_some_and(|entry| entry.address == text);
         if is_known || *node == self.context.node {
             return Ok(());
@@ -158,10 +164,15 @@ impl Peers {
     }
 
     /// Sends one request to the address `text`, on a new connection.
-    pub(super) async fn call_at(&self, text: &str, request: Request) -> Result<Reply, CallError> {
-        let peer = self.context.peer(&request.to, text);
+    pub(super) async fn call_at(
+        &self,
+        text: &str,
+        request: Request,
+        deadline: Duration,
+    ) -> Result<Reply, CallError> {
+        let peer = self.context.peer(&request.to, text, None);
         let peer = peer.map_err(|error| CallError::Unreachable(error.to_string()))?;
-        peer.call_once(request, self.context.inbox.traffic()).await
+        peer.call_once(request, deadline).await
     }
 
     fn table(&self) -> MutexGuard<'_, PeerTable> {
@@ -170,9 +181,16 @@ impl Peers {
 }
 
 impl PeerTable {
+    fn take_resolver(&mut self, text: &str) -> Option<Arc<Resolver>> {
+        let at = self.former.iter().position(|(address, _)| address == text)?;
+        self.former.remove(at).map(|(_, resolver)| resolver)
+    }
+
     fn drop_entry(&mut self, node: &NodeId) {
-        if let Some(Entry { task: Some(task), .. }) = self.entries.remove(node) {
+        if let Some(Entry { peer, address, task: Some(task) }) = self.entries.remove(node) {
             task.abort();
+            self.former.push_front((address, peer.resolver()));
+            self.former.truncate(FORMER_MAX);
         }
         // Free the tasks that have ended, which the set keeps until they are joined.
         while self.tasks.try_join_next().is_some() {}
@@ -180,12 +198,18 @@ impl PeerTable {
 }
 
 impl PeerContext {
-    fn peer(&self, node: &NodeId, text: &str) -> Result<Arc<Peer>, TransportError> {
+    fn peer(
+        &self,
+        node: &NodeId,
+        text: &str,
+        resolver: Option<Arc<Resolver>>,
+    ) -> Result<Arc<Peer>, TransportError> {
         let address = self.security.parse_address(text)?;
         let node = node.clone();
         let net = self.net.clone();
         let security = self.security.clone();
-        let resolver = Resolver::new(address.clone(), net.clone());
+        let resolver =
+            resolver.unwrap_or_else(|| Arc::new(Resolver::new(address.clone(), net.clone())));
         let to = Target { node, address, net, security };
         Ok(Arc::new(Peer::new(to, resolver, self)))
     }

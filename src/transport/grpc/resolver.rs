@@ -1,39 +1,67 @@
-//! Resolves a peer's host name, and orders its addresses by past results.
+//! Resolves a peer's host name in the background, and orders its addresses by past results.
+//!
+//! A connection attempt never waits for a lookup: it takes the addresses that are known. Lookups
+//! are numbered from 1 as they start, because their answers may arrive in any order.
 
+use std::future::pending;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::address::Address;
-use super::net::{LookupResult, Net};
+use super::net::Net;
 
-/// The time for which a DNS result is reused. A peer that is down may be dialled in quick succession.
-const CACHE_TTL: Duration = Duration::from_millis(200);
-/// The time after which an unanswered lookup is retried; doubles with each retry. The system
-/// resends a lost query after five seconds at best.
+/// The least time between two lookups. A peer that is down may be dialled in quick succession.
+const LOOKUP_INTERVAL: Duration = Duration::from_millis(200);
+/// The time after which an unanswered lookup is repeated; doubles with each one that is unanswered.
+/// The system resends a lost query after five seconds at best.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The cap on those doublings, which keeps the shift from overflowing.
-const RETRY_DOUBLINGS_MAX: u32 = 16;
+const RETRY_DOUBLINGS_MAX: u64 = 16;
+/// The time for which DNS caches may still give a former address. Kubernetes caches for 30 s.
+const STALE_PERIOD: Duration = Duration::from_secs(60);
 
-/// Looks up the addresses of one peer. Connection attempts share a lookup, so an unresponsive name
-/// server costs a few threads per peer, not one per attempt.
+/// Looks up the addresses for a single connection, within `limit`.
+pub(super) async fn resolve_once(
+    address: &Address,
+    net: &Net,
+    limit: Duration,
+) -> io::Result<Vec<SocketAddr>> {
+    if let Some(literal) = literal(address) {
+        return Ok(vec![literal]);
+    }
+
+    timeout(limit, net.look_up(&address.host, address.port)).await.map_err(|_| no_answer())?
+}
+
+/// Keeps the addresses of one peer. An unresponsive name server costs a few threads per peer.
 #[derive(Debug)]
 pub(super) struct Resolver {
     address: Address,
     net: Net,
-    state: Mutex<State>,
+    state: watch::Sender<State>,
+    lookups: Mutex<JoinSet<()>>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// The start time and result of the latest lookup.
-    lookup: Option<(Instant, watch::Receiver<Option<LookupResult>>)>,
-    /// The number of consecutive unanswered lookups before that one.
-    unanswered: u32,
+    /// The highest numbers of a lookup that has started, has ended, and has found addresses.
+    last_started: u64,
+    last_ended: u64,
+    last_successful: u64,
+    /// The start time of `last_started`; `None` if the next lookup need not wait.
+    started_at: Option<Instant>,
+    /// The error of `last_ended`.
+    failure: Option<(io::ErrorKind, String)>,
+    /// The answer of `last_successful`, followed by those of earlier lookups that arrived after it.
+    addresses: Vec<SocketAddr>,
+    /// Whether an answer has added an address since the last connection attempt.
+    has_untried: bool,
     /// The address at which a reply last proved the peer's identity.
     verified: Option<SocketAddr>,
     /// The address of the last connection. Followers do not call each other, so no reply may have
@@ -45,98 +73,183 @@ struct State {
 
 impl Resolver {
     pub(super) fn new(address: Address, net: Net) -> Resolver {
-        Resolver { address, net, state: Mutex::default() }
+        let state = State { addresses: Vec::from_iter(literal(&address)), ..State::default() };
+        Resolver { address, net, state: watch::Sender::new(state), lookups: Mutex::default() }
     }
 
-    /// The addresses, the most promising one first.
-    pub(super) async fn addresses(&self, limit: Duration) -> io::Result<Vec<SocketAddr>> {
-        if let Ok(ip) = self.address.host.parse::<IpAddr>() {
-            return Ok(vec![SocketAddr::new(ip, self.address.port)]);
+    /// Starts a lookup, if one is due. Its answer is kept, however late it arrives.
+    pub(super) fn refresh(&self) {
+        if literal(&self.address).is_some() || !self.state.borrow().is_lookup_due() {
+            return;
         }
 
-        let mut answer = self.current_lookup();
-        let found = match timeout(limit, answer.wait_for(Option::is_some)).await {
-            Ok(Ok(found)) => found.clone(),
-            _ => None,
-        };
-        let mut addresses = match found {
-            Some(Ok(addresses)) => addresses,
-            Some(Err((kind, text))) => return Err(io::Error::new(kind, text)),
-            None => {
-                // `connect_error` recognizes a failed lookup by the system's wording.
-                let message = "failed to lookup address information: no name server answers";
-                return Err(io::Error::new(io::ErrorKind::TimedOut, message));
+        let number = self.state.borrow().last_started + 1;
+        self.state.send_modify(|state| {
+            state.last_started = number;
+            state.started_at = Some(Instant::now());
+        });
+
+        let Address { host, port } = self.address.clone();
+        let net = self.net.clone();
+        let state = self.state.clone();
+        let mut lookups = self.lookups.lock().unwrap_or_else(PoisonError::into_inner);
+        // A `JoinSet` keeps finished tasks until they are joined.
+        while lookups.try_join_next().is_some() {}
+        lookups.spawn(async move {
+            let found = net.look_up(&host, port).await;
+            state.send_modify(|state| state.record_answer(number, found));
+        });
+    }
+
+    /// Makes the next lookup due, because the peer may have moved, unless one is under way.
+    pub(super) fn expire(&self) {
+        self.state.send_modify(|state| {
+            if state.unanswered() == 0 {
+                state.started_at = None;
             }
-        };
+        });
+    }
+
+    /// Returns the addresses for a connection attempt, the most promising one first. An address
+    /// that the name has lost is still tried while lookups fail, or if the attempt `is_urgent`.
+    pub(super) fn addresses_to_try(&self, is_urgent: bool) -> Vec<SocketAddr> {
+        self.state.send_modify(|state| state.has_untried = false);
+        let state = self.state.borrow();
 
         // The verified address goes first and the avoided one last. The rest keep their order.
-        let state = self.lock();
+        let mut addresses = state.addresses.clone();
         addresses.sort_by_key(|&address| {
             (Some(address) == state.avoided, Some(address) != state.verified)
         });
-        Ok(addresses)
-    }
 
-    /// Returns the latest lookup if it can be reused, or else starts a new one.
-    fn current_lookup(&self) -> watch::Receiver<Option<LookupResult>> {
-        let mut state = self.lock();
-        let mut unanswered = 0;
-        if let Some((at, answer)) = &state.lookup {
-            let is_answered = answer.borrow().is_some();
-            // A lookup whose thread has exited never completes.
-            let is_open = !is_answered && answer.has_changed().is_ok();
-
-            let reuse_for = if is_answered {
-                CACHE_TTL
-            } else if is_open {
-                RETRY_AFTER * (1 << state.unanswered.min(RETRY_DOUBLINGS_MAX))
-            } else {
-                Duration::ZERO
-            };
-            if at.elapsed() < reuse_for {
-                return answer.clone();
-            }
-            unanswered = if is_open { state.unanswered + 1 } else { 0 };
+        if (is_urgent || state.failure.is_some())
+            && let Some(last) = state.connected.or(state.verified)
+            && !addresses.contains(&last)
+        {
+            addresses.push(last);
         }
-
-        let answer = self.net.look_up(&self.address.host, self.address.port);
-        state.lookup = Some((Instant::now(), answer.clone()));
-        state.unanswered = unanswered;
-        answer
+        addresses
     }
 
-    /// Discards a completed lookup, because the peer may have moved.
-    pub(super) fn clear_cache(&self) {
-        let mut state = self.lock();
-        state.lookup.take_if(|(_, answer)| answer.borrow().is_some());
+    /// Returns an error if the latest lookup has failed, or the first one is overdue.
+    pub(super) fn failure(&self) -> Option<io::Error> {
+        let state = self.state.borrow();
+        match &state.failure {
+            Some((kind, text)) => Some(io::Error::new(*kind, text.clone())),
+            None if state.last_ended == 0 && state.unanswered() > 1 => Some(no_answer()),
+            None => None,
+        }
     }
 
-    /// The fallback for when the lookup fails: the address of the last connection, or else the one
-    /// at which the peer last replied, or else the avoided one.
-    pub(super) fn fallback(&self) -> Option<SocketAddr> {
-        let state = self.lock();
-        state.connected.or(state.verified).or(state.avoided)
+    /// Waits until an answer has an address that the last connection attempt lacked.
+    pub(super) async fn until_new_address(&self) {
+        self.until(|state| state.has_untried).await;
+    }
+
+    /// Returns if `address`, which was just dialled, turns out to be outdated. The lookup that ran
+    /// beside the dial decides that. For the avoided address, any later one does too.
+    pub(super) async fn until_outdated(&self, address: SocketAddr) {
+        let lookup = self.state.borrow().last_started;
+        self.until(|state| state.last_successful >= lookup).await;
+
+        let is_confirmed = self.state.borrow().addresses.contains(&address);
+        if is_confirmed && !self.is_avoided(address) {
+            return pending().await;
+        }
+        self.until(|state| !state.addresses.contains(&address)).await;
+    }
+
+    /// Repeats the lookup while a connection to `address` may stem from a stale answer. If its
+    /// first request finds a wrong peer, as late as in an election, the right address is at hand.
+    pub(super) async fn recheck(&self, address: SocketAddr, is_verified: impl Fn() -> bool) {
+        let began = Instant::now();
+        let mut pause = RETRY_AFTER;
+        while literal(&self.address).is_none() && began.elapsed() < STALE_PERIOD {
+            sleep(pause).await;
+            if is_verified() {
+                return;
+            }
+
+            self.refresh();
+            if !self.is_avoided(address) {
+                pause *= 2;
+            }
+        }
     }
 
     pub(super) fn record_connection(&self, address: SocketAddr) {
-        self.lock().connected = Some(address);
+        self.state.send_modify(|state| state.connected = Some(address));
     }
 
     pub(super) fn record_verified(&self, address: SocketAddr) {
-        self.lock().verified = Some(address);
+        self.state.send_modify(|state| {
+            state.avoided.take_if(|avoided| *avoided == address);
+            state.verified = Some(address);
+        });
     }
 
-    /// Sorts `address` last until another is avoided: a wrong peer answers, or connections flap.
+    /// Sorts `address` last, because a wrong peer answers there or connections flap.
     pub(super) fn avoid(&self, address: SocketAddr) {
-        let mut state = self.lock();
-        state.verified.take_if(|verified| *verified == address);
-        state.connected.take_if(|connected| *connected == address);
-        state.avoided = Some(address);
+        self.state.send_modify(|state| {
+            state.verified.take_if(|verified| *verified == address);
+            state.connected.take_if(|connected| *connected == address);
+            state.avoided = Some(address);
+        });
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn is_avoided(&self, address: SocketAddr) -> bool {
+        self.state.borrow().avoided == Some(address)
     }
+
+    async fn until(&self, condition: impl FnMut(&State) -> bool) {
+        // This cannot fail, since `self` holds a sender.
+        let _ = self.state.subscribe().wait_for(condition).await;
+    }
+}
+
+impl State {
+    fn unanswered(&self) -> u64 {
+        self.last_started - self.last_ended
+    }
+
+    fn is_lookup_due(&self) -> bool {
+        let interval = match self.unanswered() {
+            0 => LOOKUP_INTERVAL,
+            count => RETRY_AFTER * (1 << (count - 1).min(RETRY_DOUBLINGS_MAX)),
+        };
+        self.started_at.is_none_or(|at| at.elapsed() >= interval)
+    }
+
+    fn record_answer(&mut self, number: u64, found: io::Result<Vec<SocketAddr>>) {
+        if number > self.last_ended {
+            self.last_ended = number;
+            self.failure = found.as_ref().err().map(|error| (error.kind(), error.to_string()));
+        }
+        let Ok(found) = found else { return };
+
+        let mut added = found.clone();
+        added.retain(|address| !self.addresses.contains(address));
+        self.has_untried |= !added.is_empty();
+
+        // An overtaken answer may be stale, or come from a slower server that knows better.
+        if number < self.last_successful {
+            self.addresses.extend(added);
+        } else {
+            self.last_successful = number;
+            self.addresses = found;
+        }
+    }
+}
+
+/// Returns the socket address, if the host is an IP address and so needs no lookup.
+fn literal(address: &Address) -> Option<SocketAddr> {
+    Some(SocketAddr::new(address.host.parse().ok()?, address.port))
+}
+
+fn no_answer() -> io::Error {
+    // `connect_error` recognizes a failed lookup by the system's wording.
+    let message = "failed to lookup address information: no name server answers in time";
+    io::Error::new(io::ErrorKind::TimedOut, message)
 }
 
 #[cfg(test)]
@@ -147,71 +260,58 @@ mod tests {
         Resolver::new(Address { host: host.to_owned(), port: 7300 }, Net::default())
     }
 
-    const LIMIT: Duration = Duration::from_secs(60);
+    fn addresses() -> [SocketAddr; 3] {
+        [1, 2, 3].map(|n| SocketAddr::from(([10, 0, 0, n], 7300)))
+    }
 
-    #[tokio::test]
-    async fn the_last_good_address_is_first_and_a_wrong_one_last() {
+    fn answer(resolver: &Resolver, number: u64, found: io::Result<Vec<SocketAddr>>) {
+        resolver.state.send_modify(|state| state.record_answer(number, found));
+    }
+
+    #[test]
+    fn the_last_good_address_is_first_and_a_wrong_one_last() {
         let resolver = resolver("planner-0");
-        let [a, b, c] = [1, 2, 3].map(|n| SocketAddr::from(([10, 0, 0, n], 7300)));
-        let answer = watch::channel(Some(Ok(vec![a, b, c]))).1;
-        resolver.lock().lookup = Some((Instant::now(), answer));
+        let [a, b, c] = addresses();
+        answer(&resolver, 1, Ok(vec![a, b, c]));
         resolver.record_verified(c);
-        assert_eq!(resolver.addresses(LIMIT).await.expect("an answer"), [c, a, b]);
+        assert_eq!(resolver.addresses_to_try(false), [c, a, b]);
         resolver.avoid(a);
-        assert_eq!(resolver.addresses(LIMIT).await.expect("an answer"), [c, b, a]);
+        assert_eq!(resolver.addresses_to_try(false), [c, b, a]);
         resolver.avoid(c);
-        assert_eq!(resolver.fallback(), Some(c), "no better one is known");
-        assert_eq!(resolver.addresses(LIMIT).await.expect("an answer"), [a, b, c]);
+        assert_eq!(resolver.addresses_to_try(false), [a, b, c]);
     }
 
     #[test]
     fn a_connection_without_a_call_is_the_fallback_until_it_proves_wrong() {
         let resolver = resolver("planner-0");
-        let [old, new] = [1, 2].map(|n| SocketAddr::from(([10, 0, 0, n], 7300)));
+        let [old, new, listed] = addresses();
+        answer(&resolver, 1, Ok(vec![listed]));
         resolver.record_verified(old);
 
         resolver.record_connection(new);
-        assert_eq!(resolver.fallback(), Some(new));
+        assert_eq!(resolver.addresses_to_try(false), [listed]);
+        assert_eq!(resolver.addresses_to_try(true), [listed, new]);
 
         resolver.avoid(new);
-        assert_eq!(resolver.fallback(), Some(old));
+        answer(&resolver, 2, Err(io::Error::other("no such name")));
+        assert_eq!(resolver.addresses_to_try(false), [listed, old]);
     }
 
-    #[tokio::test]
-    async fn attempts_share_one_pending_lookup() {
+    #[test]
+    fn an_overtaken_answer_is_tried_but_replaces_nothing() {
         let resolver = resolver("planner-0");
-        let (sender, answer) = watch::channel(None);
-        resolver.lock().lookup = Some((Instant::now(), answer));
-        for _ in 0..3 {
-            let error = resolver.addresses(Duration::from_millis(1)).await.expect_err("silence");
-            assert!(error.to_string().contains("no name server answers"), "{error}");
-        }
-        assert_eq!(sender.receiver_count(), 1, "the lookup outlives the attempts");
-        sender.send(Some(Ok(vec![SocketAddr::from(([10, 0, 0, 1], 7300))]))).expect("a receiver");
-        assert_eq!(resolver.addresses(LIMIT).await.expect("the late answer").len(), 1);
+        let [a, b, c] = addresses();
+        answer(&resolver, 2, Ok(vec![b]));
+        answer(&resolver, 1, Ok(vec![a, b]));
+        assert_eq!(resolver.addresses_to_try(false), [b, a]);
+
+        answer(&resolver, 3, Ok(vec![c]));
+        assert_eq!(resolver.addresses_to_try(false), [c]);
     }
 
-    /// A query that was sent while the name server was down is lost.
-    #[tokio::test]
-    async fn an_unanswered_lookup_is_retried_with_backoff() {
-        let resolver = resolver("localhost");
-        let retry_after_ten_seconds = |unanswered: u32| {
-            let (sender, answer) = watch::channel(None);
-            let before = Instant::now().checked_sub(Duration::from_secs(10)).expect("the past");
-            let mut state = resolver.lock();
-            (state.lookup, state.unanswered) = (Some((before, answer)), unanswered);
-            drop(state);
-            drop(resolver.current_lookup());
-            (sender.receiver_count() == 0, resolver.lock().unanswered)
-        };
-        assert_eq!(retry_after_ten_seconds(0), (true, 1), "a new lookup has replaced it");
-        assert_eq!(retry_after_ten_seconds(1), (true, 2));
-        assert_eq!(retry_after_ten_seconds(10), (false, 10), "the next retry is not due yet");
-    }
-
-    #[tokio::test]
-    async fn an_ip_address_needs_no_lookup() {
-        let found = resolver("::1").addresses(Duration::ZERO).await.expect("no lookup");
+    #[test]
+    fn an_ip_address_needs_no_lookup() {
+        let found = resolver("::1").addresses_to_try(false);
         assert_eq!(found, [SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], 7300))]);
     }
 }

@@ -17,7 +17,7 @@ use super::address::Address;
 use super::error::connect_error;
 use super::net::Net;
 use super::race;
-use super::resolver::Resolver;
+use super::resolver::resolve_once;
 use super::response::{JSON, TEXT};
 use super::security::Security;
 use super::tasks::ConnectionTasks;
@@ -163,10 +163,14 @@ pub(super) async fn send(
     let address =
         Address::parse(address).map_err(|error| CallError::Unreachable(error.to_string()))?;
 
-    let result = tokio::time::timeout(limit, async {
-        let resolver = Resolver::new(address.clone(), Net::default());
+    // The lookup has a timeout of its own, so that a slow name server is not blamed on the member.
+    let began = tokio::time::Instant::now();
+    let found = resolve_once(&address, &Net::default(), limit).await;
+    let found = found.map_err(|error| connect_error(&error))?;
+
+    let result = tokio::time::timeout(limit.saturating_sub(began.elapsed()), async {
         let connect = |to| async move { Net::default().connect(to).await };
-        let stream = race::first(resolver.addresses(limit).await?, connect).await?;
+        let stream = race::first(found, connect).await?;
         let stream = security.connect_any(stream, &address).await?;
 
         let request = Request::builder()

@@ -49,6 +49,9 @@ struct State {
     dials: BTreeMap<Path, u32>,
     connection_cost: Duration,
     last_seed: u64,
+    names: BTreeMap<String, u16>,
+    lookup_times: Vec<Duration>,
+    lookups: usize,
 }
 
 impl Network {
@@ -85,6 +88,36 @@ impl Network {
         self.state().dials.clear();
         sleep(span).await;
         self.state().dials.clone()
+    }
+
+    pub(super) fn set_name(&self, name: &str, port: u16) {
+        self.state().names.insert(name.to_owned(), port);
+    }
+
+    /// Makes lookups take these times, in turn.
+    pub(super) fn set_lookup_times(&self, times: &[Duration]) {
+        self.state().lookup_times = times.to_vec();
+    }
+
+    /// Waits for `span`, and returns the number of lookups that all members began meanwhile.
+    pub(super) async fn count_lookups(&self, span: Duration) -> usize {
+        let before = self.state().lookups;
+        sleep(span).await;
+        self.state().lookups - before
+    }
+
+    /// Answers with the record as it was at the question, which is the worst case.
+    async fn look_up(&self, name: &str) -> io::Result<Vec<SocketAddr>> {
+        let port = self.state().names.get(name).copied();
+        let time = {
+            let mut state = self.state();
+            state.lookups += 1;
+            state.lookup_times[state.lookups % state.lookup_times.len()]
+        };
+
+        sleep(time).await;
+        let port = port.ok_or(io::Error::other("failed to lookup address information"))?;
+        Ok(vec![address(port)])
     }
 
     async fn connect(&self, path: Path) -> io::Result<Box<dyn Connection>> {
@@ -149,14 +182,19 @@ impl Network {
         mut to: impl AsyncWrite + Unpin,
     ) -> io::Result<()> {
         let mut bytes = vec![0; BUFFER_LEN];
-        while let len @ 1.. = from.read(&mut bytes).await? {
+        loop {
+            let len = from.read(&mut bytes).await?;
+            // A cut also hides the end of a connection.
             if self.state().faults.contains_key(&path) {
                 return pending().await;
             }
+            if len == 0 {
+                return Ok(());
+            }
+
             drop(self.proxy.lock().await);
             to.write_all(&bytes[..len]).await?;
         }
-        Ok(())
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -171,8 +209,8 @@ struct Host {
 }
 
 impl Sockets for Host {
-    fn lookup<'a>(&'a self, _: &'a str, port: u16) -> Answer<'a, Vec<SocketAddr>> {
-        Box::pin(async move { Ok(vec![address(port)]) })
+    fn lookup<'a>(&'a self, name: &'a str, _: u16) -> Answer<'a, Vec<SocketAddr>> {
+        Box::pin(self.network.look_up(name))
     }
 
     fn connect(&self, to: SocketAddr) -> Answer<'_, Box<dyn Connection>> {
