@@ -75,7 +75,7 @@ use report::Report;
 use work::Kind;
 
 const USAGE: &str = "\
-usage: hustings-chaos [--seconds 60] [--seed N] [--members 3|5] [--only FAULT,..] [--control WHAT] [--script]
+usage: hustings-chaos [--seconds 60] [--seed N] [--members 3|5] [--only FAULT,..] [--control WHAT] [--script | --partial]
                       [--operator] [--strangers [--tls] [--heartbeat 200]] [--strict] [--keep] [--required]
        hustings-chaos --incidents [NAME,..] [--into DIR] [--jobs 10]
        hustings-chaos --incidents-score DIR [--incidents NAME,..]
@@ -84,6 +84,7 @@ usage: hustings-chaos [--seconds 60] [--seed N] [--members 3|5] [--only FAULT,..
   --operator  between the faults an operator changes members, disks, groups and certificates
   --control   `work` that ignores its guard, or `clocks` far out of bounds: the exit code is 0 only if the judge finds it
   --script    addresses that change, names that vanish and lie, packets that are swallowed: in a fixed order, without other faults
+  --partial   brief refusals, loss of large packets and late DNS answers, one at a time: none may interrupt the work
   --strangers no faults but every kind of stranger, all at once: the leader stays, and members get in
   --tls       members have certificates, and strangers have none
   --heartbeat milliseconds; strangers and members share this machine, which may be too busy for the default of 50
@@ -103,6 +104,7 @@ const KNOWN: &[&str] = &[
     "--operator",
     "--control",
     "--script",
+    "--partial",
     "--strangers",
     "--tls",
     "--heartbeat",
@@ -150,14 +152,22 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
         return cannot_run("needs root");
     }
     let operates = options.has("--operator");
-    let others = ["--script", "--strangers", "--control"];
+    let others = ["--script", "--partial", "--strangers", "--control"];
     if let Some(other) = others.into_iter().find(|other| operates && options.has(other)) {
         return Err(format!("--operator cannot be combined with {other}").into());
     }
 
-    if options.has("--script") {
-        return script::run(options.or("--seed", random_seed())?, options.has("--keep"))
-            .or_else(|what| cannot_run(&what));
+    let is_partial = options.has("--partial");
+    if is_partial && options.has("--script") {
+        return Err("--partial cannot be combined with --script".into());
+    }
+    if is_partial || options.has("--script") {
+        return script::run(
+            options.or("--seed", random_seed())?,
+            is_partial,
+            options.has("--keep"),
+        )
+        .or_else(|what| cannot_run(&what));
     }
 
     let control =

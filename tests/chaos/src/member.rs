@@ -56,6 +56,7 @@ const KNOWN: &[&str] = &[
     "--clock",
     "--value",
     "--heartbeat",
+    "--tolerance",
     "--files",
     "--record",
     "--certificates",
@@ -218,6 +219,9 @@ async fn start(
 
     if options.has("--heartbeat") {
         elector = elector.timing(options.timing()?);
+    }
+    if options.has("--tolerance") {
+        elector = elector.tolerate_pauses(Duration::from_millis(options.get("--tolerance")?));
     }
     if options.has("--fastest-heartbeat") {
         let fastest = Duration::from_millis(options.get("--fastest-heartbeat")?);

@@ -9,6 +9,7 @@ use hustings::config::Timing;
 /// Arguments that may be given without a value.
 const FLAGS: &[&str] = &[
     "--script",
+    "--partial",
     "--strangers",
     "--tls",
     "--operator",

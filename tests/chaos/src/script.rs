@@ -1,8 +1,10 @@
 //! A fixed sequence of faults: address and DNS changes as in a `StatefulSet`, and an MTU black
-//! hole.
+//! hole. `partial.rs` has a second sequence, for members with a tolerance.
 //!
 //! After each step, all members must agree on a working leader. The histories are checked as in a
 //! random run.
+
+mod partial;
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, TcpListener, UdpSocket};
@@ -31,7 +33,7 @@ const THREADS_MAX: usize = 24;
 ///
 /// # Errors
 /// This machine lacks a required program or permission.
-pub fn run(seed: u64, keeps: bool) -> Result<ExitCode, String> {
+pub fn run(seed: u64, is_partial: bool, keeps: bool) -> Result<ExitCode, String> {
     let folder = std::env::temp_dir().join(format!("hustings-script-{}", std::process::id()));
     let hosts = (MEMBERS, OTHERS);
     let cluster = Cluster::new(folder.clone(), hosts, &[Kind::Guarded], Clocks::Bounded, seed)?;
@@ -50,7 +52,11 @@ pub fn run(seed: u64, keeps: bool) -> Result<ExitCode, String> {
     let mut script = Script { cluster, names, failures: Vec::new() };
     script.cluster.named = true;
     println!("seed {seed}\n{:>10}  until all know one leader", "ms");
-    let result = script.names().and_then(|()| script.packets());
+    let result = if is_partial {
+        script.partial_faults(seed)
+    } else {
+        script.names().and_then(|()| script.packets())
+    };
 
     let Script { cluster, mut failures, .. } = script;
     failures.extend(result.err().map(|error| error.to_string()));
@@ -235,10 +241,7 @@ impl Script {
             }
         }
 
-        for at in self.all() {
-            let addresses = vec![v4(self.cluster.place(at))];
-            self.answer(at, Some(Answer::Late(Duration::from_millis(800), addresses)));
-        }
+        self.publish_late(Duration::from_millis(800));
         self.settle("a member has started meanwhile, and the name server answers late")?;
 
         for at in self.all() {

@@ -72,4 +72,10 @@ mod long {
     fn members_survive_address_and_dns_faults() {
         passes("--script");
     }
+
+    #[test]
+    #[ignore = "needs root, ip and cc"]
+    fn a_disturbance_shorter_than_the_tolerance_interrupts_no_work() {
+        passes("--partial");
+    }
 }
