@@ -1,7 +1,8 @@
 """Compares the time without work under hustings, an etcd lock and locks in PostgreSQL.
 
-It needs Linux, Python 3.11, psycopg, `etcd` on PATH and Debian's PostgreSQL. The method is in
-benches/README.md. It exits with 1 if hustings does not recover, or its exclusive work overlaps.
+It needs Linux, Python 3.11, psycopg, `etcd` and `haproxy` on PATH, and Debian's PostgreSQL. The
+method is in benches/README.md. It exits with 1 if hustings does not recover, or its exclusive work
+overlaps or is interrupted by a proxy's restart.
 """
 
 from __future__ import annotations
@@ -63,6 +64,8 @@ def breaks_a_promise(trial: Trial, outcome: Outcome) -> bool:
     if trial.system not in START_WHEN:
         return False
     is_exclusive = START_WHEN[trial.system] == "exclusive"
+    if is_exclusive and trial.fault == "proxy" and outcome.is_interrupted:
+        return True
     return outcome.without_work_ms is None or (is_exclusive and outcome.has_overlap)
 
 
@@ -86,6 +89,8 @@ def parse_arguments() -> argparse.Namespace:
         parser.error(f"{arguments.program} is not an executable file")
     if "etcd" in arguments.systems and shutil.which("etcd") is None:
         parser.error("etcd is not on PATH: install it, or name only the other systems")
+    if "proxy" in arguments.faults and shutil.which("haproxy") is None:
+        parser.error("haproxy is not on PATH: install it, or name only the other faults")
     return arguments
 
 

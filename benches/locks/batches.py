@@ -45,7 +45,12 @@ class Batch:
 def run_batch(trials: list[Trial], servers: Servers) -> Batch:
     starter = Groups(servers)
     groups = {
-        trial: starter.start(trial.system, str(at), needs_own_servers=trial.fault == "outage")
+        trial: starter.start(
+            trial.system,
+            str(at),
+            needs_own_servers=trial.fault == "outage",
+            needs_proxies=trial.fault == "proxy",
+        )
         for at, trial in enumerate(trials)
     }
     # The new data directories must not be written out during somebody's fsync.

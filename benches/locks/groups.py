@@ -10,7 +10,7 @@ from functools import partial
 import candidates
 from candidates import Contend, under_hustings, under_lock
 from rivals import AdvisoryLock, EtcdLock, LeaseRow, Lock
-from servers import NAMES, Server, Servers
+from servers import NAMES, Server, Servers, free_port
 from work import Log, Work
 
 SYSTEMS = {
@@ -32,6 +32,8 @@ class Group:
     ports: list[int]
     # Whether each job has one of the servers on its host.
     has_members: bool
+    # The proxy on each job's host, if the trial has proxies.
+    proxies: list[Server]
 
     def signal_job(self, holder: int, number: int) -> None:
         os.kill(self.jobs[holder], number)
@@ -56,19 +58,40 @@ class Groups:
         self._servers = servers
         self._shared: dict[bool, tuple[list[Server], list[int]]] = {}
 
-    def start(self, system: str, name: str, needs_own_servers: bool) -> Group:
+    def start(
+        self, system: str, name: str, needs_own_servers: bool, needs_proxies: bool = False
+    ) -> Group:
         contenders: list[Contend]
         if system in START_WHEN:
-            servers, ports, sockets = self._servers.hustings(START_WHEN[system])
+            proxies, views = self._member_proxies() if needs_proxies else ([], [])
+            servers, ports, sockets = self._servers.hustings(START_WHEN[system], views)
             contenders = [partial(under_hustings, socket) for socket in sockets]
         else:
             servers, ports = self._lock_servers(system == "etcd", needs_own_servers)
-            locks = [lock(system, ports[at:] + ports[:at], name) for at in range(len(NAMES))]
+            direct = [ports] * len(NAMES)
+            proxies, views = self._client_proxies(ports) if needs_proxies else ([], direct)
+            locks = [lock(system, view[at:] + view[:at], name) for at, view in enumerate(views)]
             contenders = [partial(under_lock, each) for each in locks]
+
         log = Log()
         self._servers.callback(log.close)
         jobs = [self._fork(contend, Work(log, at)) for at, contend in enumerate(contenders)]
-        return Group(log, jobs, servers, ports, has_members=system in START_WHEN)
+        return Group(log, jobs, servers, ports, has_members=system in START_WHEN, proxies=proxies)
+
+    def _member_proxies(self) -> tuple[list[Server], list[list[int]]]:
+        """Returns each member's proxy, which carries both directions, and its peer list's ports."""
+        public = [free_port() for _ in NAMES]
+        views = [[free_port() for _ in NAMES] for _ in NAMES]
+        proxies = []
+        for at, view in enumerate(views):
+            outbound = {view[peer]: port for peer, port in enumerate(public) if peer != at}
+            proxies.append(self._servers.proxy({public[at]: view[at], **outbound}))
+        return proxies, views
+
+    def _client_proxies(self, ports: list[int]) -> tuple[list[Server], list[list[int]]]:
+        """Returns each candidate's proxy, and the ports at which that offers the servers."""
+        views = [[free_port() for _ in ports] for _ in NAMES]
+        return [self._servers.proxy(dict(zip(view, ports))) for view in views], views
 
     def _lock_servers(self, is_etcd: bool, are_own: bool) -> tuple[list[Server], list[int]]:
         start = self._servers.etcd if is_etcd else self._servers.postgres

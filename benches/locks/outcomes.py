@@ -21,6 +21,10 @@ class Outcome:
     has_kept_holder: bool
     has_overlap: bool
 
+    @property
+    def is_interrupted(self) -> bool:
+        return not self.has_kept_holder or self.without_work_ms != 0
+
 
 @dataclass(frozen=True)
 class Incident:
@@ -36,7 +40,7 @@ class Incident:
 
     def is_recovery(self, step: Step) -> bool:
         may_work = self.fault.end is not None or step.candidate != self.before.candidate
-        return may_work and step.at > self.at + self.fault.lasts
+        return may_work and step.at > self.at + max(self.fault.lasts, self.fault.lingers)
 
     def outcome(self, steps: list[Step], ended: float) -> Outcome:
         has_resumed = any(self.is_recovery(step) and step.at <= self.deadline for step in steps)

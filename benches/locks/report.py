@@ -25,11 +25,14 @@ def table(outcomes: dict[Trial, Outcome]) -> str:
         [f"time without work, ms, {figures} (p50 ÷ hustings)", *map(SYSTEMS.__getitem__, systems)]
     ]
     for fault, row in cells.items():
-        if fault != "pause":
+        if fault not in ("pause", "proxy"):
             rows.append([FAULTS[fault].title, *(times(row, system) for system in systems)])
     if "pause" in cells:
         kept = [[each.has_kept_holder for each in cells["pause"][system]] for system in systems]
         rows.append([FAULTS["pause"].title, *map(share, kept)])
+    if "proxy" in cells:
+        stops = [[each.is_interrupted for each in cells["proxy"][system]] for system in systems]
+        rows.append([f"{FAULTS['proxy'].title}: interruptions", *map(share, stops)])
     overlaps = [
         [each.has_overlap for row in cells.values() for each in row[system]] for system in systems
     ]

@@ -29,6 +29,16 @@ UPDATE pg_database SET datistemplate = false
 DROP DATABASE template0
 DROP DATABASE template1
 """
+PROXY_SETTINGS = """global
+  nbthread 1
+  maxconn 100
+defaults
+  mode tcp
+  retries 0
+  timeout connect 1s
+  timeout client 1h
+  timeout server 1h
+"""
 # Below Linux's ephemeral ports, so that no connection takes the port of a server that is down.
 PORTS = range(20_000, 32_000)
 
@@ -67,20 +77,36 @@ class Servers(contextlib.ExitStack):
         super().__init__()
         self._program, self._template = program, template
 
-    def hustings(self, start_when: str) -> tuple[list[Server], list[int], list[str]]:
-        """Returns three members, their ports and their sockets."""
+    def hustings(
+        self, start_when: str, views: list[list[int]] | None = None
+    ) -> tuple[list[Server], list[int], list[str]]:
+        """Returns three members, their ports and their sockets.
+
+        `views` has the ports of each member's peer list, if those differ.
+        """
         folder = self._folder()
-        ports = [free_port() for _ in NAMES]
-        peers = [f"--peer={name}=127.0.0.1:{port}" for name, port in zip(NAMES, ports)]
+        views = views or [[free_port() for _ in NAMES]] * len(NAMES)
         members = [
             self._start(
                 folder,
                 *(self._program, "run", f"--id={name}", f"--data={name}", f"--socket={name}.sock"),
-                *(*peers, *HUSTINGS_OPTIONS, f"--start-when={start_when}"),
+                *(f"--peer={peer}=127.0.0.1:{port}" for peer, port in zip(NAMES, view)),
+                *(*HUSTINGS_OPTIONS, f"--start-when={start_when}"),
             )
-            for name in NAMES
+            for name, view in zip(NAMES, views)
         ]
+        ports = [view[at] for at, view in enumerate(views)]
         return members, ports, [str(folder / f"{name}.sock") for name in NAMES]
+
+    def proxy(self, routes: dict[int, int]) -> Server:
+        """Returns an HAProxy that forwards TCP from each key's port to its value's."""
+        folder = self._folder()
+        sections = [
+            f"listen from-{front}\n  bind 127.0.0.1:{front}\n  server only 127.0.0.1:{back}\n"
+            for front, back in routes.items()
+        ]
+        (folder / "haproxy.cfg").write_text(PROXY_SETTINGS + "".join(sections))
+        return self._start(folder, "haproxy", "-db", "-f", "haproxy.cfg")
 
     def etcd(self) -> tuple[list[Server], list[int]]:
         """Returns three servers, and their client ports."""
