@@ -83,6 +83,8 @@ pub(super) struct Peer {
     alive: Notify,
     /// Notified when a reply is overdue, invalid or from a wrong peer, to check the connection.
     suspect: Notify,
+    /// Notified when the peer connects, possibly from a new address, while our connection is up.
+    reconnected: Notify,
 }
 
 #[derive(Debug, Clone)]
@@ -141,6 +143,7 @@ impl Peer {
             address: Mutex::default(),
             alive: Notify::new(),
             suspect: Notify::new(),
+            reconnected: Notify::new(),
         }
     }
 
@@ -381,6 +384,14 @@ impl Peer {
         }
     }
 
+    /// Reports a new inbound connection that may be the peer's.
+    pub(super) fn notify_connected(&self) {
+        self.notify_alive();
+        if self.resolver.has_name() {
+            self.reconnected.notify_waiters();
+        }
+    }
+
     /// Makes a connection available to calls until it ends or becomes unusable. Returns its
     /// lifetime, and why it ended.
     async fn use_link(&self, link: &mut Link, origin: Origin) -> (Duration, Ending) {
@@ -397,12 +408,14 @@ impl Peer {
         inbox.peer_connected(self.to.node.clone()).await;
 
         let unusable = self.until_unusable(link.connection.clone(), link.route.connect_time);
+        let abandoned = self.until_abandoned(link.connection.clone(), link.route.connect_time);
         let outdated =
             self.until_outdated(link.route.address, link.connection.activity.clone(), origin);
         let ending = tokio::select! {
             biased;
             () = link.ended() => Ending::Closed,
             () = unusable => Ending::Unusable,
+            () = abandoned => Ending::Unusable,
             () = outdated, if origin != Origin::Reconnect => Ending::Outdated,
         };
 
@@ -421,6 +434,18 @@ impl Peer {
         };
         if !is_outdated || activity.is_verified() {
             pending::<()>().await;
+        }
+    }
+
+    /// Returns if the peer has connected anew, and does not answer on this connection. A vanished
+    /// host closes nothing, and a follower would otherwise notice that only in an election.
+    async fn until_abandoned(&self, connection: Connection, connect_time: Duration) {
+        loop {
+            self.reconnected.notified().await;
+            let wait = OVERDUE_MAX.max(connection.activity.latency_allowance(connect_time));
+            if tokio::time::timeout(wait, connection.protocol.ping()).await.is_err() {
+                return;
+            }
         }
     }
 

@@ -128,13 +128,13 @@ impl Peers {
         caller.is_one_of(self.table().entries.keys())
     }
 
-    /// Redials the peer that has just connected to this node, if the connection to it is down.
+    /// Redials the peer that has just connected to this node, or checks the connection to it.
     /// Without TLS a caller has no name until its first request, which a follower may never send,
     /// so this then applies to every peer.
     pub(super) fn notify_connected(&self, caller: &Caller) {
         for (node, entry) in &self.table().entries {
             if caller.is_one_of(std::iter::once(node)) != Some(false) {
-                entry.peer.notify_alive();
+                entry.peer.notify_connected();
             }
         }
     }

@@ -77,9 +77,14 @@ impl Resolver {
         Resolver { address, net, state: watch::Sender::new(state), lookups: Mutex::default() }
     }
 
+    /// Whether the host is a name, whose address may change.
+    pub(super) fn has_name(&self) -> bool {
+        literal(&self.address).is_none()
+    }
+
     /// Starts a lookup, if one is due. Its answer is kept, however late it arrives.
     pub(super) fn refresh(&self) {
-        if literal(&self.address).is_some() || !self.state.borrow().is_lookup_due() {
+        if !self.has_name() || !self.state.borrow().is_lookup_due() {
             return;
         }
 
@@ -164,7 +169,7 @@ impl Resolver {
     pub(super) async fn recheck(&self, address: SocketAddr, is_verified: impl Fn() -> bool) {
         let began = Instant::now();
         let mut pause = RETRY_AFTER;
-        while literal(&self.address).is_none() && began.elapsed() < STALE_PERIOD {
+        while self.has_name() && began.elapsed() < STALE_PERIOD {
             sleep(pause).await;
             if is_verified() {
                 return;

@@ -117,6 +117,28 @@ async fn followers_that_exchanged_addresses_fail_over_without_a_lookup() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_follower_leaves_its_idle_connection_to_a_host_that_vanished() {
+    for case in Case::all() {
+        let mut site = Site::settled(case, tolerant()).await;
+        let [moved, other] = site.followers();
+        // Until then, the names of new connections are checked anyway.
+        sleep(70 * SECOND).await;
+
+        site.relocate(moved, SPARE_PORT, Fault::Dropped).await;
+        site.publish();
+        sleep(case.bound()).await;
+
+        site.network.set_lookup_times(&[NEVER]);
+        let successor = node(&format!("m{other}"));
+        let transfer = site.members[&site.leader()].transfer_to(Some(successor.clone()));
+        transfer.await.expect("two votes are enough");
+        sleep(ms(300)).await;
+        assert_eq!(site.members[&moved].view().leader, Some(successor), "{case:?}");
+        site.stop_all().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn answers_may_be_lost_or_arrive_out_of_order() {
     for times in [[ms(5_000), ms(300), ms(2_500)], [NEVER, ms(700), ms(700)]] {
         let case = Case { lookup: ms(5_000), ..Case::PLAIN };
