@@ -35,7 +35,8 @@ async fn a_killed_leader_commits_nothing_more_on_several_threads_in_real_time() 
 
 #[tokio::test(start_paused = true)]
 async fn peers_notice_a_kill_at_once_but_get_no_hand_over() {
-    let (cluster, _commits) = jobs::start(tolerant(), SECOND).await;
+    let early = tolerant().configure(|_, member| member.early_election());
+    let (cluster, _commits) = jobs::start(early, SECOND).await;
     let (killed, at) = (cluster.leader().await, Instant::now());
     cluster.kill(&killed).await;
     let survivor = cluster.members().into_iter().find(|node| *node != killed).expect("three");

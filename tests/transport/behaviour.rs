@@ -146,6 +146,10 @@ async fn why_names_a_shutdown_from_the_survivors_journals(kind: Kind) {
     // The journals are written on another thread.
     until_told("`why` names the shutdown", async || {
         let (Ok(text) | Err(text)) = cluster.cli(survivor, "why").await;
+        #[allow(clippy::print_stderr, reason = "explains a failed test")]
+        {
+            eprintln!("{text}");
+        }
         text.contains(&format!("PLANNED, by n{leader}")) && text.contains("it shut down")
     })
     .await;
