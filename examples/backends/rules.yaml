@@ -115,8 +115,9 @@ groups:
           runbook: docs/alerts.md#raftjobfault
 
       # Uses the highest term of any member. A rolling restart of five members takes five terms.
+      # Prometheus may insert a 0 where a pushed series starts.
       - alert: RaftLeadershipFlaps
-        expr: max by (raft_cluster_id, raft_group_id) (raft_node_term) - min_over_time((max by (raft_cluster_id, raft_group_id) (raft_node_term))[10m:10s]) > 6
+        expr: max by (raft_cluster_id, raft_group_id) (raft_node_term) - min_over_time((max by (raft_cluster_id, raft_group_id) (raft_node_term) > 0)[10m:10s]) > 6
         labels:
           severity: page
         annotations:

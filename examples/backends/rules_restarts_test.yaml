@@ -196,3 +196,13 @@ tests:
         exp_samples:
           - labels: '{}'
             value: 1
+
+  # Pushed: a 0 at the start of a series is no former term.
+  - interval: 10s
+    input_series:
+      - series: 'raft_node_term{raft_cluster_id="p", raft_group_id="main", raft_node_id="a"}'
+        values: '18x5 0 19x10'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RaftLeadershipFlaps"})
+        eval_time: 2m
+        exp_samples: []
