@@ -77,9 +77,10 @@ impl Settings {
 
             let spelled = name.to_ascii_lowercase().replace("__", "_");
             let Some(key) = Key::named(&spelled) else {
-                // These two belong to the simulator's tests, and earlier releases start with them.
-                let is_of_tests = name == "SEEDS" || (name == "OPERATOR" && value == "1");
-                if Key::is_near_miss(&spelled) && !is_of_tests {
+                // Earlier releases start with these, although they resemble settings.
+                let was_accepted =
+                    name == "PORT" || name == "SEEDS" || (name == "OPERATOR" && value == "1");
+                if Key::is_near_miss(&spelled) && !was_accepted {
                     return Err(SettingsError::unknown(&spelled, &source));
                 }
                 self.origins.foreign_variables.insert(format!("{PREFIX}{name}"));
@@ -134,5 +135,5 @@ fn is_service_link(name: &str, value: &OsStr) -> bool {
         _ => false,
     };
     let is_url = value.to_string_lossy().contains("://");
-    name == "PORT" || (name.ends_with("_PORT") && is_url) || words.windows(2).any(is_link)
+    (words.last() == Some(&"PORT") && is_url) || words.windows(2).any(is_link)
 }

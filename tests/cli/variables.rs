@@ -17,7 +17,7 @@ fn variables_of_images_and_tools_are_accepted() {
     let names = "VERSION NODE_VERSION REVISION COMMIT SHA256 IMAGE TAG REPO URL BUILD_DATE FEATURES \
         HOME ROOT BIN INSTALL_DIR USER UID GID PID MODE ENV DEBUG LOG LOG_LEVEL TOKEN SERVICE_ACCOUNT \
         POSTGRES_BIN PYTHON PROGRAM EMBEDDED RELEASED REWRITE SEED STAGE STORY SURVEY SHRINK BIAS \
-        FAULTS FUZZ JSON MUTANT ZIPKIN_JAR TEST_CHILD TEST_REPLICA";
+        FAULTS FUZZ JSON MUTANT ZIPKIN_JAR TEST_CHILD TEST_REPLICA PORT SEEDS";
 
     let refused: Vec<_> = names.split(' ').filter_map(|name| single_with(name).err()).collect();
     assert!(refused.is_empty(), "{refused:#?}");
