@@ -71,7 +71,10 @@ pub(super) fn tls_failure(error: &(dyn Error + 'static)) -> Option<io::Error> {
 
 /// Converts the error of a failed connection attempt.
 pub(super) fn connect_error(error: &io::Error) -> CallError {
-    if let Some(failure) = tls_failure(error) {
+    // A proxy closes the connection in the handshake if its member is down. That is no TLS fault.
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    let is_closed = matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof);
+    if !is_closed && let Some(failure) = tls_failure(error) {
         return CallError::Tls(failure.to_string());
     }
 

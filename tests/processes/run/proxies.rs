@@ -46,12 +46,24 @@ fn count_in_journal(cluster: &Cluster, node: &str, text: &str) -> usize {
     cluster.read(&format!("{node}/hustings.journal")).matches(text).count()
 }
 
+/// Kills the leader, and returns the report of `why`, which must name the crash.
+fn explain_crash(cluster: &Cluster, leader: &str) -> String {
+    let count_starts = || NODES.map(|node| count_in_journal(cluster, node, "work_started"));
+    let starts = count_starts();
+    signal(cluster.pid(leader), Signal::KILL);
+    wait_for("a successor's work", || count_starts() != starts);
+
+    let report = why(cluster);
+    assert!(report.contains(&format!("Cause: CRASH of {leader}")), "{report}");
+    report
+}
+
 fn follower_of(leader: &str) -> &'static str {
     if leader == "a" { "b" } else { "a" }
 }
 
 #[test]
-fn the_command_survives_the_restart_of_a_sidecar_with_tls() {
+fn with_tls_the_command_survives_a_sidecars_restart_and_a_crash_reads_as_one() {
     let authority = Authority::new();
     let (cluster, mut proxies) = start(|cluster, node, member| {
         let directory = cluster.path(&format!("{node}.tls"));
@@ -68,6 +80,10 @@ fn the_command_survives_the_restart_of_a_sidecar_with_tls() {
 
     assert_eq!(cluster.get(&first.node, "/leader").0, 200);
     assert!(is_running(first.pid) && cluster.notes("start").len() == 1);
+
+    wait_for("new connections", || proxies.are_connected_to(&first.node));
+    let report = explain_crash(&cluster, &first.node);
+    assert!(!report.contains("MISCONFIGURATION"), "{report}");
 }
 
 #[test]
@@ -85,12 +101,7 @@ fn a_proxy_restart_is_no_incident_and_a_crash_after_it_is_one() {
     assert!(is_running(first.pid));
 
     wait_for("new connections", || proxies.are_connected_to(&first.node));
-    signal(cluster.pid(&first.node), Signal::KILL);
-    let next = cluster.note("start", 1);
-    wait_for("the journal", || count_in_journal(&cluster, &next.node, "work_started") > 0);
-
-    let report = why(&cluster);
-    assert!(report.contains(&format!("Cause: CRASH of {}", first.node)), "{report}");
+    let report = explain_crash(&cluster, &first.node);
     assert!(report.contains("(at least 2."), "the crash is dated by the evidence: {report}");
     assert!(leaderless() - leaderless_before < 2.0, "the wait counts toward an alert");
 }
