@@ -195,9 +195,10 @@ impl Node {
         self.leading()?.uncommitted(&self.common)
     }
 
-    /// Whether this node leads, and that member has stored the newest record.
-    pub(crate) fn has_replicated_to(&self, member: &NodeId) -> bool {
-        self.leading().is_some_and(|leader| leader.has_replicated_to(&self.common, member))
+    /// The voters that this leader reaches and that lack its newest record, each with the record
+    /// that it has stored.
+    pub(crate) fn lagging_voters(&self) -> Vec<(NodeId, Option<RecordId>)> {
+        self.leading().map(|leader| leader.lagging_voters(&self.common)).unwrap_or_default()
     }
 
     /// The longest time that a commit takes if no disk stalls.

@@ -106,6 +106,8 @@ kinds! {
     WorkAbsent "work_absent" "no work waits here, so this member cannot take over",
     /// Voters with healthy disks answer this leader's heartbeats, but do not receive its record.
     CommitStalled "commit_stalled" "this leader cannot commit although its heartbeats are answered, as when the network drops large packets",
+    /// A voter answers this leader's heartbeats, but does not receive its records. The others do.
+    ReplicationStalled "replication_stalled" "a voter receives heartbeats but no records, as when the network drops large packets, so it cannot replace another",
 }
 
 impl ConditionKind {

@@ -21,6 +21,7 @@ pub(super) const LARGE: &[u8] = &[7; 2_000];
 struct Host {
     inbox: OnceLock<Inbox>,
     is_lossy: AtomicBool,
+    loses_inbound: AtomicBool,
 }
 
 #[derive(Clone)]
@@ -54,8 +55,15 @@ impl Links {
         self.0[at].is_lossy.store(is_lossy, Ordering::Relaxed);
     }
 
-    fn loses(&self, sender: usize, record: &Record) -> bool {
-        self.0[sender].is_lossy.load(Ordering::Relaxed) && record.proclaimed.len() >= LARGE.len()
+    /// Sets whether the large records that are sent to this member are lost.
+    pub(super) fn set_lossy_inbound(&self, at: usize, is_lossy: bool) {
+        self.0[at].loses_inbound.store(is_lossy, Ordering::Relaxed);
+    }
+
+    fn loses(&self, from: usize, to: usize, record: &Record) -> bool {
+        let is_lossy = self.0[from].is_lossy.load(Ordering::Relaxed)
+            || self.0[to].loses_inbound.load(Ordering::Relaxed);
+        is_lossy && record.proclaimed.len() >= LARGE.len()
     }
 }
 
@@ -77,16 +85,16 @@ impl Transport for FaultyTransport {
         context: TraceContext,
         deadline: Duration,
     ) -> Result<Reply, CallError> {
+        let to = (0..self.links.0.len()).find(|at| node(*at) == request.to).expect("a member");
         if let RequestBody::AppendEntries { record: Some(record), .. } = &request.body
-            && self.links.loses(self.at, record)
+            && self.links.loses(self.at, to, record)
         {
             return time_out(deadline).await;
         }
 
-        let to = (0..self.links.0.len()).find(|at| node(*at) == request.to).expect("a member");
         let reply = self.inner.call(request, context, deadline).await?;
         if let ReplyBody::Vote { record: Some(record), .. } = &reply.body
-            && self.links.loses(to, record)
+            && self.links.loses(to, self.at, record)
         {
             return time_out(deadline).await;
         }

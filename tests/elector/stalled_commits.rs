@@ -88,3 +88,23 @@ async fn a_member_waits_longer_before_it_yields_again() {
     }
     assert_eq!(seconds_led, [8, 8, 32, 32]);
 }
+
+#[tokio::test]
+async fn a_follower_that_receives_no_records_is_reported_and_a_slow_one_is_not() {
+    let members = [Worker(1), Worker(1), Worker(1), Worker(2_000), Worker(1)];
+    let (links, service, job) = Links::start(&members, |_, builder| builder).await;
+    let leader = &service.electors[0];
+    links.set_lossy_inbound(4, true);
+
+    for _ in 0..12 {
+        leader.proclaim(LARGE).await.expect("a quorum stores it");
+        sleep(SECOND).await;
+    }
+    let [condition] = &leader.conditions()[..] else { panic!("{:?}", leader.conditions()) };
+    assert_eq!(condition.kind, ConditionKind::ReplicationStalled);
+    assert!(condition.detail.contains("n4") && !condition.detail.contains("n3"), "{condition}");
+
+    links.set_lossy_inbound(4, false);
+    sleep(3 * SECOND).await;
+    assert!(job.lead.is_valid() && leader.conditions().is_empty());
+}

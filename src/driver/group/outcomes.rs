@@ -163,8 +163,8 @@ fn proclaim_outcome(
     }
 
     // Work that waits for a stalled commit would hold up the handover for the whole drain limit.
-    let is_abandoned = lease.stop_cause().is_some()
-        && !group.commits.overdue(group.clock.now(), &group.node).is_empty();
+    let is_abandoned =
+        lease.stop_cause().is_some() && group.commits.is_stalled(group.clock.now(), &group.node);
     if group.holds_lease(lease) && !is_abandoned {
         return None;
     }

@@ -231,10 +231,13 @@ impl Diagnosis {
         self.symptoms.application = fault;
     }
 
-    /// Records the healthy voters that this leader's uncommitted record does not reach.
-    pub(crate) fn record_unreplicated(&mut self, voters: Vec<NodeId>) {
+    /// Records the healthy voters that this leader's records do not reach.
+    pub(crate) fn record_unreplicated(&mut self, voters: Vec<NodeId>, is_commit_stalled: bool) {
         self.is_stale |= self.symptoms.unreplicated != voters;
         self.symptoms.unreplicated = voters;
+
+        self.is_stale |= self.symptoms.is_commit_stalled != is_commit_stalled;
+        self.symptoms.is_commit_stalled = is_commit_stalled;
     }
 
     pub(crate) fn record_certificates(&mut self, gauges: &DriverGauges) {

@@ -1,5 +1,5 @@
-//! Detects a leader that cannot commit although its heartbeats are answered, as when the network
-//! drops large packets, and decides whether it resigns.
+//! Detects voters that receive a leader's heartbeats but not its records, as when the network drops
+//! large packets. If that prevents a commit, decides whether the leader resigns.
 //!
 //! A follower with a slow disk reports that in its replies, and does not count here: another leader
 //! would wait for the same disk.
@@ -27,6 +27,8 @@ pub(crate) struct Commits {
     pending: Option<RecordId>,
     /// The voters that have answered with a healthy disk while it was pending, and since when.
     healthy: Vec<(NodeId, Time)>,
+    /// The healthy voters that lack the newest record: what each has stored, and since when.
+    lagging: Vec<((NodeId, Option<RecordId>), Time)>,
     /// When this member last resigned over a commit, and how long it had waited.
     resigned: Option<(Time, Duration)>,
 }
@@ -34,30 +36,33 @@ pub(crate) struct Commits {
 impl Commits {
     /// Call after each step. A leader's heartbeats make a timer needless.
     pub(crate) fn record_step(&mut self, now: Time, node: &Node) {
+        track(&mut self.lagging, node.lagging_voters(), now);
+
         let pending = node.uncommitted();
         if std::mem::replace(&mut self.pending, pending) != pending {
             self.healthy.clear();
         }
-        if pending.is_none() {
-            return;
-        }
-
-        self.healthy.retain(|(name, _)| node.reaches(name));
-        for name in voters_in_rotation(node).filter(|name| node.reaches(name)) {
-            if !self.healthy.iter().any(|(known, _)| known == name) {
-                self.healthy.push((name.clone(), now));
-            }
+        if pending.is_some() {
+            let healthy = voters_in_rotation(node).filter(|name| node.reaches(name));
+            track(&mut self.healthy, healthy.cloned().collect(), now);
         }
     }
 
-    /// Returns the voters that should have stored the pending record by now, and have not.
+    /// Returns the voters that should have stored another record by now, and have not.
     pub(crate) fn overdue(&self, now: Time, node: &Node) -> Vec<NodeId> {
+        let overdue =
+            self.lagging.iter().filter(|(_, since)| now.since(*since) >= node.commit_timeout());
+        overdue.map(|((name, _), _)| name.clone()).collect()
+    }
+
+    /// Whether the pending record is overdue, and slow disks do not explain that.
+    pub(crate) fn is_stalled(&self, now: Time, node: &Node) -> bool {
         if self.pending.is_none() {
-            return Vec::new();
+            return false;
         }
 
-        let healthy = self.healthy_for(now, node.commit_timeout());
-        healthy.filter(|name| !node.has_replicated_to(name)).cloned().collect()
+        let overdue = self.overdue(now, node);
+        self.healthy_for(now, node.commit_timeout()).any(|name| overdue.contains(name))
     }
 
     /// Returns whether to resign now, and records it. The healthy voters must be a quorum without
@@ -93,5 +98,15 @@ impl Commits {
     fn healthy_for(&self, now: Time, period: Duration) -> impl Iterator<Item = &NodeId> {
         let lasting = self.healthy.iter().filter(move |(_, since)| now.since(*since) >= period);
         lasting.map(|(name, _)| name)
+    }
+}
+
+/// Makes `tracked` list the `current` items, each with the time since which it has been listed.
+fn track<T: PartialEq>(tracked: &mut Vec<(T, Time)>, current: Vec<T>, now: Time) {
+    tracked.retain(|(item, _)| current.contains(item));
+    for item in current {
+        if !tracked.iter().any(|(known, _)| *known == item) {
+            tracked.push((item, now));
+        }
     }
 }

@@ -126,7 +126,7 @@ impl GroupMut<'_> {
 
         let Group { node, commits, diagnosis, .. } = &mut *self.group;
         commits.record_step(now, node);
-        diagnosis.record_unreplicated(commits.overdue(now, node));
+        diagnosis.record_unreplicated(commits.overdue(now, node), commits.is_stalled(now, node));
     }
 
     /// Publishes readiness, conditions and reports, and sends the probes that are due.

@@ -83,8 +83,14 @@ impl Leader {
         if self.is_established() && self.committed != last { last } else { None }
     }
 
-    pub(crate) fn has_replicated_to(&self, common: &Common, node: &NodeId) -> bool {
-        self.followers.get(node).is_some_and(|follower| follower.durable >= common.hard.last())
+    /// See [`Node::lagging_voters`](crate::node::Node::lagging_voters).
+    pub(crate) fn lagging_voters(&self, common: &Common) -> Vec<(NodeId, Option<RecordId>)> {
+        let last = common.hard.last();
+        self.followers
+            .iter()
+            .filter(|follower| follower.durable < last && follower.is_reachable(common.now))
+            .map(|follower| (follower.node.clone(), follower.durable))
+            .collect()
     }
 
     /// Marks the no-op as committed, and reports the election as won, with its durations.

@@ -49,8 +49,9 @@ pub(super) struct Symptoms {
     pub(super) failing: Option<(WorkFailure, Duration)>,
     /// Why the standby command or socket client of `hustings run` could not take over the work.
     pub(super) application: Option<ApplicationFault>,
-    /// The healthy voters that this leader's uncommitted record does not reach.
+    /// The healthy voters that this leader's records do not reach.
     pub(super) unreplicated: Vec<NodeId>,
+    pub(super) is_commit_stalled: bool,
 }
 
 impl Symptoms {
@@ -141,7 +142,7 @@ impl Symptoms {
         findings.extend(self.membership(node, peers, holders));
         findings.extend(self.storage_failure());
         findings.extend(self.slowness(node));
-        findings.extend(self.stalled_commit(node));
+        findings.extend(self.stalled_replication(node));
         findings.extend(self.leaderlessness(node, peers));
         findings.extend(distance(node, peers, self.stalled_at.is_some()));
         if self.disk_admission_impossible {
@@ -183,19 +184,21 @@ impl Symptoms {
         Some(Finding::new(ConditionKind::StorageFailed).with_detail(detail))
     }
 
-    fn stalled_commit(&self, node: &Node) -> Option<Finding> {
+    fn stalled_replication(&self, node: &Node) -> Option<Finding> {
         if self.unreplicated.is_empty() {
             return None;
         }
 
         let voters: Vec<&str> = self.unreplicated.iter().map(NodeId::as_str).collect();
-        let bytes = node.hard_state().record.as_ref()?.proclaimed.len();
-        let detail = format!(
-            "a record with a value of {bytes} bytes has not reached {} for over {} s",
-            voters.join(", "),
-            node.commit_timeout().as_secs()
-        );
-        Some(Finding::new(ConditionKind::CommitStalled).with_detail(detail))
+        let seconds = node.commit_timeout().as_secs();
+        let detail = format!("no record has reached {} for over {seconds} s", voters.join(", "));
+
+        let kind = if self.is_commit_stalled {
+            ConditionKind::CommitStalled
+        } else {
+            ConditionKind::ReplicationStalled
+        };
+        Some(Finding::new(kind).with_detail(detail))
     }
 
     fn failing_work(&self) -> Option<Finding> {

@@ -18,8 +18,9 @@ use crate::trace::explain::timeline::process::SILENCE_MAX;
 use crate::trace::{Fact, Name};
 
 /// Conditions under which a group with a leader tolerates fewer failures than it should.
-const FAULTS: [Problem; 7] = [
+const FAULTS: [Problem; 8] = [
     Problem::CommitStalled,
+    Problem::ReplicationStalled,
     Problem::WrongAddress,
     Problem::OtherBootstrap,
     Problem::StorageFailed,

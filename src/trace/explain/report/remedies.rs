@@ -103,7 +103,7 @@ impl Cause {
             }
             Cause::CommitStalled => {
                 "check the MTU of the network, overlay or VPN of {}, and any limit on the size of \
-                 messages. Until then, `hustings drain` keeps the work off that member."
+                 messages. Until it is fixed, one more failure can stop the group."
             }
             Cause::CertificateExpired => {
                 "renew the certificates of {}. Members load new files without a restart."

@@ -141,6 +141,7 @@ codes! {
         OtherCluster = "other_cluster",
         Outlived = "outlived",
         Silent = "silent",
+        ReplicationStalled = "replication_stalled",
         StorageFailed = "storage_failed",
         StorageSlow = "storage_slow",
         Tls = "tls",
